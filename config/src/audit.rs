@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
+use crate::error::InvalidConfig;
 use crate::fields::SettingFields;
-use crate::refusal::InvalidConfig;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AuditSettings {
@@ -24,7 +24,7 @@ pub enum AuditDestination {
 }
 
 /// Settings that require `auditLog.destination`, with their flags.
-const DETAILS: [(&str, &str); 3] = [
+const DEPENDENT_SETTINGS: [(&str, &str); 3] = [
     ("auditLog.path", "--auditPath"),
     ("auditLog.format", "--auditFormat"),
     ("auditLog.filter", "--auditFilter"),
@@ -33,13 +33,13 @@ const DETAILS: [(&str, &str); 3] = [
 impl AuditSettings {
     /// Returns `None` if auditing is not configured.
     pub(crate) fn read(all: &SettingFields<'_>) -> Result<Option<AuditSettings>, InvalidConfig> {
-        let refused = |what: &str| Err(InvalidConfig::new(format!("Cannot start with {what}")));
+        let reject = |what: &str| Err(InvalidConfig::new(format!("Cannot start with {what}")));
         let (path, format) = (all.path("auditLog.path")?, all.optional_text("auditLog.format")?);
         let destination = match all.optional_text("auditLog.destination")?.as_deref() {
             None => {
-                for (key, flag) in DETAILS {
+                for (key, flag) in DEPENDENT_SETTINGS {
                     if all.optional_text(key)?.is_some() {
-                        return refused(&format!(
+                        return reject(&format!(
                             "{key} ({flag}): requires auditLog.destination (--auditDestination)"
                         ));
                     }
@@ -47,13 +47,15 @@ impl AuditSettings {
                 return Ok(None);
             }
             Some("console") if format.as_deref() == Some("BSON") => {
-                return refused("auditLog.format (--auditFormat BSON): the console destination supports only \
-                     JSON");
+                return reject(
+                    "auditLog.format (--auditFormat BSON): the console destination supports only \
+                     JSON",
+                );
             }
             Some("console") => AuditDestination::Console,
             Some(_) => {
                 let Some(path) = path else {
-                    return refused(
+                    return reject(
                         "auditLog.destination (--auditDestination file): requires auditLog.path \
                          (--auditPath)",
                     );

@@ -1,7 +1,7 @@
 //! Internal authentication between replica set members (`security.clusterAuthMode`).
 
+use crate::error::InvalidConfig;
 use crate::fields::SettingFields;
-use crate::refusal::InvalidConfig;
 use crate::table::TLS_MODE;
 use crate::tls::TlsMode;
 
@@ -29,7 +29,7 @@ impl ClusterAuth {
 
     /// Returns whether a certificate can authenticate a member.
     #[must_use]
-    pub fn believes_certificates(self) -> bool {
+    pub fn accepts_certificates(self) -> bool {
         self != ClusterAuth::KeyFile
     }
 
@@ -43,27 +43,29 @@ impl ClusterAuth {
         all: &SettingFields<'_>,
         has_key: bool,
     ) -> Result<ClusterAuth, InvalidConfig> {
-        let asked = all.optional_text("security.clusterAuthMode")?.unwrap_or_default();
-        let known = ClusterAuth::NAMES.into_iter().find(|(name, _)| *name == asked);
-        let Some((name, way)) = known.filter(|(_, way)| way.believes_certificates()) else {
+        let requested = all.optional_text("security.clusterAuthMode")?.unwrap_or_default();
+        let known = ClusterAuth::NAMES.into_iter().find(|(name, _)| *name == requested);
+        let Some((name, auth_mode)) =
+            known.filter(|(_, auth_mode)| auth_mode.accepts_certificates())
+        else {
             return Ok(ClusterAuth::KeyFile);
         };
         let mode = all.optional_text(TLS_MODE)?.and_then(|mode| TlsMode::named(&mode));
         let has_authorities =
             all.path("net.tls.CAFile")?.is_some() || all.path("net.tls.clusterCAFile")?.is_some();
-        let lacks = if mode < Some(TlsMode::Prefer) {
+        let problem = if mode < Some(TlsMode::Prefer) {
             "requires net.tls.mode preferTLS or requireTLS"
         } else if !has_authorities {
             "requires net.tls.CAFile (--tlsCAFile) to verify member certificates"
         } else if all.flag("net.tls.allowInvalidCertificates")? {
             "cannot be used with net.tls.allowInvalidCertificates"
-        } else if !has_key && way != ClusterAuth::X509 {
+        } else if !has_key && auth_mode != ClusterAuth::X509 {
             "requires security.keyFile"
         } else {
-            return Ok(way);
+            return Ok(auth_mode);
         };
         Err(InvalidConfig::new(format!(
-            "Cannot start with security.clusterAuthMode (--clusterAuthMode {name}): {lacks}"
+            "Cannot start with security.clusterAuthMode (--clusterAuthMode {name}): {problem}"
         )))
     }
 }

@@ -5,8 +5,8 @@
 //! Kubernetes injects variables such as `QUIRE_PORT` for a service named quire, and the build uses
 //! others.
 
+use crate::error::InvalidConfig;
 use crate::layer::Layer;
-use crate::refusal::InvalidConfig;
 use crate::setting::SettingKind;
 use crate::table;
 

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use config::{Config, ConfigError, Map, Value};
 
-use crate::refusal::InvalidConfig;
+use crate::error::InvalidConfig;
 use crate::table::PARAMETERS;
 
 /// Typed access to the merged layers. Values are already type-checked, so an error here means that

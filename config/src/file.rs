@@ -4,8 +4,8 @@
 
 use config::{File, FileFormat, Map, Source, Value, ValueKind};
 
+use crate::error::InvalidConfig;
 use crate::layer::Layer;
-use crate::refusal::InvalidConfig;
 use crate::setting::SettingKind;
 use crate::table::{self, COMPONENTS, PARAMETERS};
 
@@ -86,7 +86,9 @@ fn leaf(path: &str, kind: &ValueKind, layer: &mut Layer) -> Result<(), InvalidCo
         }
     };
     if layer.contains(setting.key) {
-        return Err(InvalidConfig::new(format!("{path} is specified twice, under different names")));
+        return Err(InvalidConfig::new(format!(
+            "{path} is specified twice, under different names"
+        )));
     }
     layer.set(setting, path, &text)
 }
@@ -100,7 +102,9 @@ fn parameters(value: Value, layer: &mut Layer) -> Result<(), InvalidConfig> {
             }
             Ok(())
         }
-        _ => Err(InvalidConfig::new("Bad value for setParameter: expected a mapping of names to values")),
+        _ => Err(InvalidConfig::new(
+            "Bad value for setParameter: expected a mapping of names to values",
+        )),
     }
 }
 

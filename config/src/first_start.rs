@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
-use crate::refusal::InvalidConfig;
+use crate::error::InvalidConfig;
 use crate::secret::SecretText;
 
 pub(crate) const PREFIX: &str = "MONGO_INITDB_";
@@ -58,8 +58,8 @@ fn value(
     read_file: &dyn Fn(&Path) -> io::Result<String>,
 ) -> Result<Option<String>, InvalidConfig> {
     let of_file = format!("{name}_FILE");
-    let given = |name: &str| variables.get(name).filter(|value| !value.is_empty());
-    match (given(name), given(&of_file)) {
+    let non_empty = |name: &str| variables.get(name).filter(|value| !value.is_empty());
+    match (non_empty(name), non_empty(&of_file)) {
         (None, None) => Ok(None),
         (Some(value), None) => Ok(Some(value.clone())),
         (None, Some(path)) => {

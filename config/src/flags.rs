@@ -1,9 +1,9 @@
 //! Command line parsing, with mongod's syntax: `--port 1`, `--port=1`, `-port 1`, `-vvv`, `-f
 //! file`.
 
+use crate::error::InvalidConfig;
 use crate::layer::Layer;
-use crate::refusal::InvalidConfig;
-use crate::setting::{FlagSpelling, Gives, Setting, SettingKind};
+use crate::setting::{FlagSpelling, FlagValue, Setting, SettingKind};
 use crate::table;
 
 /// The parsed command line.
@@ -18,13 +18,13 @@ pub(crate) struct CommandLine {
 }
 
 /// Parses the arguments that follow the program name.
-pub(crate) fn read(program: String, words: Vec<String>) -> Result<CommandLine, InvalidConfig> {
+pub(crate) fn read(program: String, args: Vec<String>) -> Result<CommandLine, InvalidConfig> {
     let mut reader = Reader {
         line: CommandLine { argv: vec![program], ..CommandLine::default() },
-        words: words.into_iter().peekable(),
+        args: args.into_iter().peekable(),
         seen: Vec::new(),
     };
-    while let Some(word) = reader.words.next() {
+    while let Some(word) = reader.args.next() {
         reader.word(&word)?;
     }
     Ok(reader.line)
@@ -32,7 +32,7 @@ pub(crate) fn read(program: String, words: Vec<String>) -> Result<CommandLine, I
 
 struct Reader {
     line: CommandLine,
-    words: std::iter::Peekable<std::vec::IntoIter<String>>,
+    args: std::iter::Peekable<std::vec::IntoIter<String>>,
     /// Each setting seen so far and the flag that set it, to reject duplicates.
     seen: Vec<(&'static str, String)>,
 }
@@ -72,36 +72,38 @@ impl Reader {
         &mut self,
         name: &str,
         argument: Option<String>,
-        shown: &str,
+        flag_text: &str,
     ) -> Result<(), InvalidConfig> {
         match name {
             "help" => {
                 self.line.help = true;
-                return no_argument(argument, shown);
+                return no_argument(argument, flag_text);
             }
             "version" => {
                 self.line.version = true;
-                return no_argument(argument, shown);
+                return no_argument(argument, flag_text);
             }
             "config" => {
-                self.once("config", shown)?;
-                self.line.config_file = Some(self.argument(argument, shown, false)?);
+                self.once("config", flag_text)?;
+                self.line.config_file = Some(self.argument(argument, flag_text, false)?);
                 return Ok(());
             }
             "configExpand" => {
-                let expansions = self.argument(argument, shown, false)?;
+                let expansions = self.argument(argument, flag_text, false)?;
                 return match expansions.as_str() {
                     "none" => Ok(()),
-                    _ => Err(InvalidConfig::command_line("configExpand supports only the value 'none'")),
+                    _ => Err(InvalidConfig::command_line(
+                        "configExpand supports only the value 'none'",
+                    )),
                 };
             }
             _ => {}
         }
         let Some((setting, spelling)) = table::by_flag(name) else {
-            return Err(InvalidConfig::command_line(format!("unrecognised option '{shown}'")));
+            return Err(InvalidConfig::command_line(format!("unrecognised option '{flag_text}'")));
         };
         if setting.kind == SettingKind::Parameters {
-            let pair = self.argument(argument, shown, false)?;
+            let pair = self.argument(argument, flag_text, false)?;
             let Some((name, value)) = pair.split_once('=') else {
                 return Err(InvalidConfig::command_line(format!(
                     "Illegal option assignment: \"{pair}\": expected name=value"
@@ -109,8 +111,8 @@ impl Reader {
             };
             return self.line.layer.set_parameter(name, value);
         }
-        self.once(setting.key, shown)?;
-        self.apply(setting, spelling, argument, shown)
+        self.once(setting.key, flag_text)?;
+        self.apply(setting, spelling, argument, flag_text)
     }
 
     fn apply(
@@ -118,39 +120,41 @@ impl Reader {
         setting: &'static Setting,
         spelling: &FlagSpelling,
         argument: Option<String>,
-        shown: &str,
+        flag_text: &str,
     ) -> Result<(), InvalidConfig> {
-        let text = match spelling.gives {
-            Gives::Value => self.argument(argument, shown, setting.kind == SettingKind::Secret)?,
-            Gives::Mapped(words) => {
-                let given = self.argument(argument, shown, false)?;
-                match words.iter().find(|(word, _)| *word == given) {
+        let text = match spelling.value_source {
+            FlagValue::Value => {
+                self.argument(argument, flag_text, setting.kind == SettingKind::Secret)?
+            }
+            FlagValue::Mapped(args) => {
+                let supplied = self.argument(argument, flag_text, false)?;
+                match args.iter().find(|(word, _)| *word == supplied) {
                     Some((_, value)) => (*value).to_owned(),
                     None => {
-                        let known: Vec<&str> = words.iter().map(|(word, _)| *word).collect();
+                        let known: Vec<&str> = args.iter().map(|(word, _)| *word).collect();
                         return Err(InvalidConfig::new(format!(
-                            "Bad value for {shown}: '{given}': expected one of {}",
+                            "Bad value for {flag_text}: '{supplied}': expected one of {}",
                             known.join(", ")
                         )));
                     }
                 }
             }
-            Gives::Constant(value) => {
-                no_argument(argument, shown)?;
+            FlagValue::Constant(value) => {
+                no_argument(argument, flag_text)?;
                 value.to_owned()
             }
-            Gives::Optional(value) => match argument {
+            FlagValue::Optional(value) => match argument {
                 Some(text) => text,
                 None => self.optional_argument(setting).unwrap_or_else(|| value.to_owned()),
             },
         };
-        self.line.layer.set(setting, shown, &text)?;
+        self.line.layer.set(setting, flag_text, &text)?;
         // `--logpath` implies `systemLog.destination: file`.
         if setting.key == "systemLog.path"
             && let Some(destination) = table::by_key("systemLog.destination")
             && !self.line.layer.contains(destination.key)
         {
-            self.line.layer.set(destination, shown, "file")?;
+            self.line.layer.set(destination, flag_text, "file")?;
         }
         Ok(())
     }
@@ -159,16 +163,16 @@ impl Reader {
     fn argument(
         &mut self,
         attached: Option<String>,
-        shown: &str,
+        flag_text: &str,
         secret: bool,
     ) -> Result<String, InvalidConfig> {
         if let Some(text) = attached {
             return Ok(text);
         }
-        let next = self.words.next_if(|word| !looks_like_flag(word));
+        let next = self.args.next_if(|word| !looks_like_flag(word));
         let Some(text) = next else {
             return Err(InvalidConfig::command_line(format!(
-                "the required argument for option '{shown}' is missing"
+                "the required argument for option '{flag_text}' is missing"
             )));
         };
         self.line.argv.push(if secret { "<password>".to_owned() } else { text.clone() });
@@ -178,20 +182,20 @@ impl Reader {
     /// Consumes the next argument if it is a valid value for this flag.
     fn optional_argument(&mut self, setting: &Setting) -> Option<String> {
         let next =
-            self.words.next_if(|word| !looks_like_flag(word) && setting.kind.read(word).is_ok())?;
+            self.args.next_if(|word| !looks_like_flag(word) && setting.kind.read(word).is_ok())?;
         self.line.argv.push(next.clone());
         Some(next)
     }
 
-    fn once(&mut self, key: &'static str, shown: &str) -> Result<(), InvalidConfig> {
+    fn once(&mut self, key: &'static str, flag_text: &str) -> Result<(), InvalidConfig> {
         if let Some((_, first)) = self.seen.iter().find(|(seen, _)| *seen == key) {
-            return Err(InvalidConfig::command_line(if first == shown {
-                format!("option '{shown}' cannot be specified more than once")
+            return Err(InvalidConfig::command_line(if first == flag_text {
+                format!("option '{flag_text}' cannot be specified more than once")
             } else {
-                format!("'{shown}' conflicts with '{first}'")
+                format!("'{flag_text}' conflicts with '{first}'")
             }));
         }
-        self.seen.push((key, shown.to_owned()));
+        self.seen.push((key, flag_text.to_owned()));
         Ok(())
     }
 }
@@ -211,11 +215,11 @@ fn looks_like_flag(word: &str) -> bool {
     word.len() > 1 && word.starts_with('-') && word.parse::<f64>().is_err()
 }
 
-fn no_argument(argument: Option<String>, shown: &str) -> Result<(), InvalidConfig> {
+fn no_argument(argument: Option<String>, flag_text: &str) -> Result<(), InvalidConfig> {
     match argument {
         None => Ok(()),
         Some(_) => Err(InvalidConfig::command_line(format!(
-            "option '{shown}' does not take any arguments"
+            "option '{flag_text}' does not take any arguments"
         ))),
     }
 }

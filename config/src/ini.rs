@@ -1,10 +1,10 @@
 //! The legacy INI configuration file, which mongod still reads and mongo-orchestration still
 //! writes: one `port = 27017` per line, `#` for comments.
 
+use crate::error::InvalidConfig;
 use crate::flags;
 use crate::layer::Layer;
-use crate::refusal::InvalidConfig;
-use crate::setting::Gives;
+use crate::setting::FlagValue;
 use crate::table;
 
 /// Returns whether the text is in INI format, judged by whether its first significant line assigns
@@ -18,7 +18,7 @@ pub(crate) fn is_ini(text: &str) -> bool {
 
 /// Parses an INI configuration file.
 pub(crate) fn read(text: &str) -> Result<Layer, InvalidConfig> {
-    let mut words = Vec::new();
+    let mut args = Vec::new();
     for (number, line) in lines(text) {
         let Some((name, value)) = line.split_once('=') else {
             return Err(InvalidConfig::new(format!(
@@ -27,22 +27,23 @@ pub(crate) fn read(text: &str) -> Result<Layer, InvalidConfig> {
         };
         let (name, value) = (name.trim(), value.trim());
         let is_switch = is_verbosity(name)
-            || table::by_flag(name)
-                .is_some_and(|(_, spelling)| matches!(spelling.gives, Gives::Constant(_)));
+            || table::by_flag(name).is_some_and(|(_, spelling)| {
+                matches!(spelling.value_source, FlagValue::Constant(_))
+            });
         match (is_switch, value) {
-            (true, "true") if is_verbosity(name) => words.push(format!("-{name}")),
-            (true, "true") => words.push(format!("--{name}")),
+            (true, "true") if is_verbosity(name) => args.push(format!("-{name}")),
+            (true, "true") => args.push(format!("--{name}")),
             (true, "false") => {}
             (true, _) => {
                 return Err(InvalidConfig::new(format!(
                     "Bad value for {name}: '{value}': expected true or false"
                 )));
             }
-            (false, _) => words.push(format!("--{name}={value}")),
+            (false, _) => args.push(format!("--{name}={value}")),
         }
     }
-    let line = flags::read(String::new(), words).map_err(|refusal| {
-        InvalidConfig::new(refusal.message.replacen("command line", "INI config file", 1))
+    let line = flags::read(String::new(), args).map_err(|error| {
+        InvalidConfig::new(error.message.replacen("command line", "INI config file", 1))
     })?;
     if line.help || line.version || line.config_file.is_some() {
         return Err(InvalidConfig::new(

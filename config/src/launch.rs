@@ -7,8 +7,8 @@ use std::path::Path;
 
 use config::Config;
 
+use crate::error::InvalidConfig;
 use crate::layer::Layer;
-use crate::refusal::InvalidConfig;
 use crate::settings::Settings;
 use crate::tools::Tool;
 use crate::{Tree, environment, file, first_start, flags, ini, support, tools};
@@ -34,7 +34,7 @@ pub struct ProcessInputs<'a> {
 impl ProcessInputs<'static> {
     /// Returns the inputs of the current process.
     #[must_use]
-    pub fn of_this_process() -> Self {
+    pub fn from_current_process() -> Self {
         Self {
             argv: std::env::args_os().collect(),
             environment: std::env::vars_os().collect(),
@@ -49,19 +49,19 @@ impl ProcessInputs<'static> {
 ///
 /// Fails on the first invalid or unsupported setting.
 pub fn load(source: ProcessInputs<'_>) -> Result<Launch, InvalidConfig> {
-    let mut words = Vec::with_capacity(source.argv.len());
+    let mut args = Vec::with_capacity(source.argv.len());
     for word in source.argv {
-        words.push(word.into_string().map_err(|word| {
+        args.push(word.into_string().map_err(|word| {
             InvalidConfig::command_line(format!("'{}' is not valid UTF-8", word.to_string_lossy()))
         })?);
     }
-    let mut words = words.into_iter();
-    let program = words.next().unwrap_or_else(|| "quired".to_owned());
-    let words: Vec<String> = words.collect();
-    if let Some(launch) = tools::read(&words)? {
+    let mut args = args.into_iter();
+    let program = args.next().unwrap_or_else(|| "quired".to_owned());
+    let args: Vec<String> = args.collect();
+    if let Some(launch) = tools::read(&args)? {
         return Ok(launch);
     }
-    let line = flags::read(program, words)?;
+    let line = flags::read(program, args)?;
     if line.help {
         return Ok(Launch::Help);
     }
@@ -82,14 +82,14 @@ pub fn load(source: ProcessInputs<'_>) -> Result<Launch, InvalidConfig> {
         }
     };
 
-    let given = stack([file, environment.layer, line.layer])?;
+    let explicit = stack([file, environment.layer, line.layer])?;
     let all = Config::builder()
         .add_source(Layer::defaults()?)
-        .add_source(given.clone())
+        .add_source(explicit.clone())
         .build()
         .map_err(|error| InvalidConfig::new(error.to_string()))?;
-    let warnings = support::check(&given)?;
-    let parsed = parsed(given, config_file)?;
+    let warnings = support::check(&explicit)?;
+    let parsed = parsed(explicit, config_file)?;
     Ok(Launch::Run(Box::new(Settings::read(&all, parsed, first_start, line.argv, warnings)?)))
 }
 
@@ -123,9 +123,9 @@ fn variables(all: Vec<(OsString, OsString)>) -> Result<BTreeMap<String, String>,
     Ok(variables)
 }
 
-fn parsed(given: Config, config_file: Option<String>) -> Result<Tree, InvalidConfig> {
+fn parsed(explicit: Config, config_file: Option<String>) -> Result<Tree, InvalidConfig> {
     let mut tree: Tree =
-        given.try_deserialize().map_err(|error| InvalidConfig::new(error.to_string()))?;
+        explicit.try_deserialize().map_err(|error| InvalidConfig::new(error.to_string()))?;
     if let (Some(path), Some(root)) = (config_file, tree.as_object_mut()) {
         root.insert("config".to_owned(), Tree::from(path));
     }

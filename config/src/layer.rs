@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use config::{ConfigError, Map, Source, Value, ValueKind};
 
-use crate::refusal::InvalidConfig;
+use crate::error::InvalidConfig;
 use crate::setting::{Setting, SettingKind};
 use crate::table::{self, LOG_COMPONENTS, PARAMETERS};
 
@@ -38,8 +38,8 @@ impl Layer {
         text: &str,
     ) -> Result<(), InvalidConfig> {
         let value = setting.kind.read(text).map_err(|expected| {
-            let shown = if setting.kind == SettingKind::Secret { "<password>" } else { text };
-            InvalidConfig::new(format!("Bad value for {spelled}: '{shown}': {expected}"))
+            let displayed = if setting.kind == SettingKind::Secret { "<password>" } else { text };
+            InvalidConfig::new(format!("Bad value for {spelled}: '{displayed}': {expected}"))
         })?;
         self.values.insert(setting.key.to_owned(), value);
         Ok(())

@@ -10,6 +10,7 @@
 mod audit;
 mod cluster_auth;
 mod environment;
+mod error;
 pub mod exit;
 mod fields;
 mod file;
@@ -18,7 +19,6 @@ mod flags;
 mod ini;
 mod launch;
 mod layer;
-mod refusal;
 mod replica_set;
 mod secret;
 mod setting;
@@ -32,12 +32,12 @@ mod tools;
 
 pub use audit::{AuditDestination, AuditSettings};
 pub use cluster_auth::ClusterAuth;
+pub use error::InvalidConfig;
 pub use first_start::{FirstStart, FirstUser};
 pub use launch::{Launch, ProcessInputs, load, reads_variable};
-pub use refusal::InvalidConfig;
-pub use replica_set::{LoneSetting, ReplicaSetSetting, SeedAddress};
+pub use replica_set::{ReplicaSetSetting, SeedAddress, SingleNodeMode};
 pub use secret::SecretText;
-pub use setting::{Alias, FlagSpelling, Gives, Setting, SettingKind, Support};
+pub use setting::{Alias, FlagSpelling, FlagValue, Setting, SettingKind, Support};
 pub use settings::{
     AccessMode, CompressorName, LogDestination, LogRotation, Net, Oplog, Process, ProfileMode,
     ProfilingSettings, RecordingSetting, Security, Settings, Storage, StorageEngine, SystemLog,
@@ -48,7 +48,7 @@ pub use table::{LOG_COMPONENTS, SETTINGS};
 pub use test_server::TestServer;
 pub use text::{help, markdown_table, version};
 pub use tls::{PemFile, TlsMode, TlsProtocol, TlsSettings};
-pub use tools::{MatrixSetting, ReplayedAgainst, Tool};
+pub use tools::{MatrixSetting, ReplayTarget, Tool};
 
 /// A JSON value, as reported by `getCmdLineOpts`.
 pub use serde_json::Value as Tree;

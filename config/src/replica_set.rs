@@ -28,11 +28,11 @@ pub struct SeedAddress {
 
 /// How a server started without `--replSet` presents itself to clients.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum LoneSetting {
+pub enum SingleNodeMode {
     /// As a MongoDB standalone, which rejects replica-set-only features.
     Standalone,
     /// Not configured: the server chooses by how clients can reach it.
-    Unsaid,
+    Auto,
     /// As a standalone that still supports replica set features. Clients keep using the address
     /// they connected to.
     Unadvertised,
@@ -40,7 +40,7 @@ pub enum LoneSetting {
     Advertised { set: Option<String>, address: SeedAddress },
 }
 
-impl LoneSetting {
+impl SingleNodeMode {
     /// Parses `none`, `host:port` or `name/host:port`.
     pub(crate) fn parse(text: &str) -> Result<Self, String> {
         if text == "none" {
@@ -98,9 +98,8 @@ impl SeedAddress {
     pub fn parse(text: &str) -> Result<Self, String> {
         let (host, port) = match text.strip_prefix('[') {
             Some(bracketed) => {
-                let (host, rest) = bracketed
-                    .split_once(']')
-                    .ok_or_else(|| format!("missing ']' in '{text}'"))?;
+                let (host, rest) =
+                    bracketed.split_once(']').ok_or_else(|| format!("missing ']' in '{text}'"))?;
                 let address = host.parse::<Ipv6Addr>();
                 let address =
                     address.map_err(|_| format!("'{host}' is not an IPv6 address"))?.to_string();
@@ -179,9 +178,9 @@ mod tests {
         ];
         for (text, name, seeds) in cases {
             let setting = ReplicaSetSetting::parse(text).expect(text);
-            let shown: Vec<String> = setting.seeds.iter().map(ToString::to_string).collect();
+            let formatted: Vec<String> = setting.seeds.iter().map(ToString::to_string).collect();
             assert_eq!(
-                (setting.name.as_str(), shown),
+                (setting.name.as_str(), formatted),
                 (name, seeds.iter().map(|s| (*s).to_owned()).collect())
             );
         }
@@ -189,28 +188,28 @@ mod tests {
 
     #[test]
     fn parses_advertise_values() {
-        let at = |set: Option<&str>, host: &str, port| LoneSetting::Advertised {
+        let at = |set: Option<&str>, host: &str, port| SingleNodeMode::Advertised {
             set: set.map(str::to_owned),
             address: SeedAddress { host: host.to_owned(), port },
         };
         for (text, expected) in [
-            ("none", LoneSetting::Unadvertised),
+            ("none", SingleNodeMode::Unadvertised),
             ("db", at(None, "db", 27017)),
             ("none:27017", at(None, "none", 27017)),
             ("rs0/localhost:32768", at(Some("rs0"), "localhost", 32768)),
             ("[::1]:5", at(None, "::1", 5)),
         ] {
-            assert_eq!(LoneSetting::parse(text), Ok(expected), "{text}");
+            assert_eq!(SingleNodeMode::parse(text), Ok(expected), "{text}");
         }
-        for (text, says) in [
+        for (text, fragment) in [
             ("", "expected a host"),
             ("a,b", "not the name of a host"),
             ("rs0/", "expected a host"),
             ("/a", "expected the name"),
             ("rs0/a,b", "not the name of a host"),
         ] {
-            let refusal = LoneSetting::parse(text).expect_err(text);
-            assert!(refusal.contains(says), "{text:?}: {refusal}");
+            let error = SingleNodeMode::parse(text).expect_err(text);
+            assert!(error.contains(fragment), "{text:?}: {error}");
         }
     }
 
@@ -242,8 +241,8 @@ mod tests {
             ("rs0/[::1],[0:0::1]:27017", "[::1]:27017 is given twice"),
         ];
         for (text, expected) in cases {
-            let refusal = ReplicaSetSetting::parse(text).expect_err(text);
-            assert!(refusal.contains(expected), "{text:?}: {refusal}");
+            let error = ReplicaSetSetting::parse(text).expect_err(text);
+            assert!(error.contains(expected), "{text:?}: {error}");
         }
     }
 }

@@ -20,19 +20,19 @@ pub struct Setting {
     pub default: Option<&'static str>,
     pub support: Support,
     /// A one-sentence description for `--help` and the settings reference.
-    pub meaning: &'static str,
+    pub description: &'static str,
 }
 
 /// A command line flag: its name without dashes, and the value it sets.
 #[derive(Debug, Clone, Copy)]
 pub struct FlagSpelling {
     pub name: &'static str,
-    pub gives: Gives,
+    pub value_source: FlagValue,
 }
 
 /// How a flag determines its setting's value.
 #[derive(Debug, Clone, Copy)]
-pub enum Gives {
+pub enum FlagValue {
     /// The flag's argument is the value.
     Value,
     /// The flag's argument is translated by these (argument, value) pairs.
@@ -86,13 +86,17 @@ pub enum Support {
     Ignored(&'static str),
     /// Startup fails unless the value is one of `harmless`. Used where ignoring the setting would
     /// be unsafe, above all for security settings.
-    Refused { harmless: &'static [&'static str], because: &'static str },
+    Rejected { harmless: &'static [&'static str], reason: &'static str },
 }
 
 impl Setting {
-    pub(crate) const fn new(key: &'static str, kind: SettingKind, meaning: &'static str) -> Self {
+    pub(crate) const fn new(
+        key: &'static str,
+        kind: SettingKind,
+        description: &'static str,
+    ) -> Self {
         let support = Support::Effective;
-        Self { key, flags: &[], aliases: &[], kind, default: None, support, meaning }
+        Self { key, flags: &[], aliases: &[], kind, default: None, support, description }
     }
 
     pub(crate) const fn flags(mut self, flags: &'static [FlagSpelling]) -> Self {
@@ -110,17 +114,17 @@ impl Setting {
         self
     }
 
-    pub(crate) const fn ignored(mut self, why: &'static str) -> Self {
-        self.support = Support::Ignored(why);
+    pub(crate) const fn ignored(mut self, reason: &'static str) -> Self {
+        self.support = Support::Ignored(reason);
         self
     }
 
-    pub(crate) const fn refused(
+    pub(crate) const fn rejected(
         mut self,
         harmless: &'static [&'static str],
-        because: &'static str,
+        reason: &'static str,
     ) -> Self {
-        self.support = Support::Refused { harmless, because };
+        self.support = Support::Rejected { harmless, reason };
         self
     }
 
@@ -146,11 +150,11 @@ impl Setting {
 }
 
 pub(crate) const fn takes(name: &'static str) -> FlagSpelling {
-    FlagSpelling { name, gives: Gives::Value }
+    FlagSpelling { name, value_source: FlagValue::Value }
 }
 
 pub(crate) const fn means(name: &'static str, value: &'static str) -> FlagSpelling {
-    FlagSpelling { name, gives: Gives::Constant(value) }
+    FlagSpelling { name, value_source: FlagValue::Constant(value) }
 }
 
 pub(crate) const fn alias(key: &'static str) -> Alias {
@@ -215,6 +219,8 @@ fn read_verbosity(text: &str) -> Result<Value, String> {
     let level = if letters { i64::try_from(text.len()).ok() } else { text.parse().ok() };
     match level {
         Some(level) if (0..=VERBOSITY_MAX).contains(&level) => Ok(Value::from(level)),
-        _ => Err(format!("expected a number from 0 to {VERBOSITY_MAX}, or 'v' repeated that many times")),
+        _ => Err(format!(
+            "expected a number from 0 to {VERBOSITY_MAX}, or 'v' repeated that many times"
+        )),
     }
 }

@@ -9,10 +9,10 @@ use config::{Config, Map, Value, ValueKind};
 use crate::Tree;
 use crate::audit::AuditSettings;
 use crate::cluster_auth::ClusterAuth;
+use crate::error::InvalidConfig;
 use crate::fields::SettingFields;
 use crate::first_start::FirstStart;
-use crate::refusal::InvalidConfig;
-use crate::replica_set::{LoneSetting, ReplicaSetSetting};
+use crate::replica_set::{ReplicaSetSetting, SingleNodeMode};
 use crate::secret::SecretText;
 use crate::support::Warning;
 use crate::table::{
@@ -38,7 +38,7 @@ pub struct Settings {
     /// The replica set to join.
     pub replica_set: Option<ReplicaSetSetting>,
     /// How the server presents itself when it has no replica set.
-    pub lone: LoneSetting,
+    pub single_node: SingleNodeMode,
     pub oplog: Oplog,
     /// Memory limit for all requests combined; chosen automatically if `None`.
     pub request_memory_bytes: Option<u64>,
@@ -211,7 +211,7 @@ pub struct Security {
     /// Whether server-side JavaScript is enabled.
     pub javascript: bool,
     /// Whether client data is redacted from the log.
-    pub hides_client_data: bool,
+    pub redacts_client_data: bool,
 }
 
 /// Whether clients must authenticate.
@@ -263,9 +263,7 @@ impl Settings {
             return Err(InvalidConfig::new("--fork has to be used with --logpath"));
         }
         if process.fork && process.ends_with_input {
-            return Err(InvalidConfig::new(
-                "--fork cannot be used with --endWithInput",
-            ));
+            return Err(InvalidConfig::new("--fork cannot be used with --endWithInput"));
         }
         let replica_set = replica_set(&all)?;
         Ok(Self {
@@ -282,7 +280,7 @@ impl Settings {
             audit: AuditSettings::read(&all)?,
             emulate_version: all.text("compatibility.emulateVersion")?,
             recording: recording(&all)?,
-            lone: lone(&all, replica_set.is_some())?,
+            single_node: single_node(&all, replica_set.is_some())?,
             replica_set,
             parameters: all.parameters()?,
             warnings,
@@ -297,26 +295,25 @@ fn security(all: &SettingFields<'_>, has_first_user: bool) -> Result<Security, I
     let key_file = all.path(KEY_FILE)?;
     let key = all.optional_text(KEY)?.map(SecretText::new);
     if key_file.is_some() && key.is_some() {
-        return Err(InvalidConfig::new(format!(
-            "{KEY_FILE} and {KEY} are mutually exclusive"
-        )));
+        return Err(InvalidConfig::new(format!("{KEY_FILE} and {KEY} are mutually exclusive")));
     }
     let has_key = key_file.is_some() || key.is_some();
     let cluster_auth = ClusterAuth::read(all, has_key)?;
-    let knows_members = has_key || cluster_auth.needs_certificates();
+    let has_member_auth = has_key || cluster_auth.needs_certificates();
     let authorization = all.optional_text(AUTHORIZATION)?;
-    let is_asked = authorization.map_or(knows_members || has_first_user, |word| word == "enabled");
+    let requires_auth =
+        authorization.map_or(has_member_auth || has_first_user, |word| word == "enabled");
     let is_member = all.optional_text(SET_NAME)?.is_some();
     let in_transition = all.optional(TRANSITION, all.0.get_bool(TRANSITION))?.unwrap_or(false);
-    if in_transition && !knows_members {
+    if in_transition && !has_member_auth {
         return Err(InvalidConfig::new("--transitionToAuth must be used with keyFile"));
     }
-    if is_asked && is_member && !knows_members {
+    if requires_auth && is_member && !has_member_auth {
         return Err(InvalidConfig::new(
             "security.keyFile is required when authorization is enabled with replica sets",
         ));
     }
-    let access = match (in_transition, is_asked) {
+    let access = match (in_transition, requires_auth) {
         (true, _) => AccessMode::Transition,
         (false, true) => AccessMode::Enforced,
         (false, false) => AccessMode::Open,
@@ -327,7 +324,7 @@ fn security(all: &SettingFields<'_>, has_first_user: bool) -> Result<Security, I
         key,
         cluster_auth,
         javascript: all.flag(JAVASCRIPT)?,
-        hides_client_data: all.flag("security.redactClientLogData")?,
+        redacts_client_data: all.flag("security.redactClientLogData")?,
     })
 }
 
@@ -485,25 +482,25 @@ fn replica_set(all: &SettingFields<'_>) -> Result<Option<ReplicaSetSetting>, Inv
 
 /// Reads how a server without a replica set presents itself. Rejects these options on a member,
 /// whose address comes from the replica set configuration.
-fn lone(all: &SettingFields<'_>, is_member: bool) -> Result<LoneSetting, InvalidConfig> {
+fn single_node(all: &SettingFields<'_>, is_member: bool) -> Result<SingleNodeMode, InvalidConfig> {
     let key = "replication.advertise";
     let is_standalone = all.flag("replication.standalone")?;
     let advertised = all.optional_text(key)?;
-    let refuse = |why: &str| Err(InvalidConfig::new(why));
+    let reject = |why: &str| Err(InvalidConfig::new(why));
     match advertised {
-        Some(_) if is_member => refuse(
+        Some(_) if is_member => reject(
             "replication.advertise (--advertise) cannot be used with --replSet: members use the \
              host names in the replica set configuration",
         ),
         _ if is_standalone && is_member => {
-            refuse("replication.standalone (--standalone) contradicts --replSet")
+            reject("replication.standalone (--standalone) contradicts --replSet")
         }
         Some(_) if is_standalone => {
-            refuse("replication.standalone (--standalone) contradicts --advertise")
+            reject("replication.standalone (--standalone) contradicts --advertise")
         }
-        None if is_standalone => Ok(LoneSetting::Standalone),
-        None => Ok(LoneSetting::Unsaid),
-        Some(text) => LoneSetting::parse(&text).map_err(|why| {
+        None if is_standalone => Ok(SingleNodeMode::Standalone),
+        None => Ok(SingleNodeMode::Auto),
+        Some(text) => SingleNodeMode::parse(&text).map_err(|why| {
             InvalidConfig::new(format!("Bad value for {key} (--advertise): '{text}': {why}"))
         }),
     }

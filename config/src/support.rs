@@ -2,8 +2,8 @@
 
 use config::Config;
 
-use crate::refusal::InvalidConfig;
-use crate::setting::{FlagSpelling, Gives, Setting, SettingKind, Support};
+use crate::error::InvalidConfig;
+use crate::setting::{FlagSpelling, FlagValue, Setting, SettingKind, Support};
 use crate::table::{self, TLS, TLS_MODE};
 
 /// A log warning about a setting that has no effect.
@@ -13,15 +13,15 @@ pub struct Warning {
 }
 
 /// Checks the explicitly set options and returns a warning for each that has no effect.
-pub(crate) fn check(given: &Config) -> Result<Vec<Warning>, InvalidConfig> {
-    let tls_mode = given.get_string(TLS_MODE).ok();
+pub(crate) fn check(explicit: &Config) -> Result<Vec<Warning>, InvalidConfig> {
+    let tls_mode = explicit.get_string(TLS_MODE).ok();
     let tls_is_off = tls_mode.as_deref() == Some("disabled");
     let encrypts = tls_mode.is_some() && !tls_is_off;
     let mut warnings = Vec::new();
     for setting in table::SETTINGS {
-        let Ok(value) = given.get_string(setting.key) else { continue };
+        let Ok(value) = explicit.get_string(setting.key) else { continue };
         let name = name(setting, &value);
-        if is_of_encryption(setting) && !encrypts && value != "false" {
+        if is_tls_option(setting) && !encrypts && value != "false" {
             // TLS options are harmless if TLS was explicitly disabled.
             if tls_is_off {
                 warnings.push(no_effect(&name, "TLS is disabled"));
@@ -34,9 +34,9 @@ pub(crate) fn check(given: &Config) -> Result<Vec<Warning>, InvalidConfig> {
         match setting.support {
             Support::Effective => {}
             Support::Ignored(why) => warnings.push(no_effect(&name, why)),
-            Support::Refused { harmless, .. } if harmless.contains(&value.as_str()) => {}
-            Support::Refused { because, .. } => {
-                return Err(InvalidConfig::new(format!("Cannot start with {name}: {because}")));
+            Support::Rejected { harmless, .. } if harmless.contains(&value.as_str()) => {}
+            Support::Rejected { reason, .. } => {
+                return Err(InvalidConfig::new(format!("Cannot start with {name}: {reason}")));
             }
         }
     }
@@ -44,7 +44,7 @@ pub(crate) fn check(given: &Config) -> Result<Vec<Warning>, InvalidConfig> {
 }
 
 /// Returns whether this is a TLS setting other than the mode.
-fn is_of_encryption(setting: &Setting) -> bool {
+fn is_tls_option(setting: &Setting) -> bool {
     setting.key.starts_with(TLS) && setting.key != TLS_MODE
 }
 
@@ -55,16 +55,18 @@ fn no_effect(name: &str, why: &str) -> Warning {
 /// Formats a setting for messages as its key and flag, including the value if it is one of several
 /// choices.
 fn name(setting: &Setting, value: &str) -> String {
-    let stands_for =
-        |flag: &&FlagSpelling| matches!(flag.gives, Gives::Constant(own) if own == value);
+    let stands_for = |flag: &&FlagSpelling| matches!(flag.value_source, FlagValue::Constant(own) if own == value);
     let first = setting.flags.first();
-    let flag = match first.map(|flag| flag.gives) {
-        Some(Gives::Constant(_)) => setting.flags.iter().find(stands_for).or(first),
+    let flag = match first.map(|flag| flag.value_source) {
+        Some(FlagValue::Constant(_)) => setting.flags.iter().find(stands_for).or(first),
         _ => first,
     };
     match flag {
         Some(flag)
-            if matches!((flag.gives, setting.kind), (Gives::Value, SettingKind::Choice(_))) =>
+            if matches!(
+                (flag.value_source, setting.kind),
+                (FlagValue::Value, SettingKind::Choice(_))
+            ) =>
         {
             format!("{} (--{} {value})", setting.key, flag.name)
         }

@@ -5,7 +5,7 @@
 use crate::setting::SettingKind::{
     Bool, Choice, Components, Float, Int, List, Parameters, Path, Secret, Text, Verbosity,
 };
-use crate::setting::{Alias, FlagSpelling, Gives, Setting, alias, means, takes};
+use crate::setting::{Alias, FlagSpelling, FlagValue, Setting, alias, means, takes};
 
 /// The configuration section for server parameters.
 pub(crate) const PARAMETERS: &str = "setParameter";
@@ -28,21 +28,20 @@ const COUNT: crate::SettingKind = Int { min: 0, max: i32::MAX as i64 };
 const ANY_INT: crate::SettingKind = Int { min: i32::MIN as i64, max: i32::MAX as i64 };
 const POSITIVE: crate::SettingKind = Int { min: 1, max: i32::MAX as i64 };
 
-const NO_CHOICE_OF_CIPHERS: &str =
+const FIXED_CIPHER_SUITES: &str =
     "cipher suites are not configurable; only secure TLS 1.2 and 1.3 suites are offered";
-const NO_CERTIFIED_CIPHERS: &str = "Quire's cryptography is not FIPS 140 certified";
-const NO_CERTIFICATE_STORE: &str =
-    "the system certificate store is not supported; use net.tls.certificateKeyFile and \
+const NO_FIPS: &str = "Quire's cryptography is not FIPS 140 certified";
+const NO_CERTIFICATE_STORE: &str = "the system certificate store is not supported; use net.tls.certificateKeyFile and \
      net.tls.clusterFile";
-const NO_CHOICE_OF_MEMBERS: &str =
+const FIXED_MEMBER_ATTRIBUTES: &str =
     "members are always identified by matching the O, OU and DC of this server's certificate";
 const NO_SOURCE_CHECK: &str = "filtering members by source address is not supported";
 const NO_SHARDING: &str = "sharding is not supported";
 const NO_ROLE: &str = "sharding is not supported";
-const OWN_STORAGE: &str = "WiredTiger tuning options do not apply to Quire's storage engine";
+const NOT_WIREDTIGER: &str = "WiredTiger tuning options do not apply to Quire's storage engine";
 const ALWAYS_DURABLE: &str = "every acknowledged write is already durable";
 
-const OFF_WORDS: &[&str] = &["false"];
+const DISABLED_VALUES: &[&str] = &["false"];
 const TLS_MODES: &[&str] = &["disabled", "allowTLS", "preferTLS", "requireTLS"];
 const SSL_MODES: &[(&str, &str)] = &[
     ("disabled", "disabled"),
@@ -53,8 +52,8 @@ const SSL_MODES: &[(&str, &str)] = &[
 const PROFILE_LEVELS: &[(&str, &str)] = &[("0", "off"), ("1", "slowOp"), ("2", "all")];
 
 /// Defines a WiredTiger tuning option, which is accepted and ignored.
-const fn tuning(key: &'static str, kind: crate::SettingKind, meaning: &'static str) -> Setting {
-    Setting::new(key, kind, meaning).ignored(OWN_STORAGE)
+const fn tuning(key: &'static str, kind: crate::SettingKind, description: &'static str) -> Setting {
+    Setting::new(key, kind, description).ignored(NOT_WIREDTIGER)
 }
 
 /// Every setting, grouped as in the configuration file.
@@ -67,9 +66,7 @@ pub const SETTINGS: &[Setting] = &[
         .flags(&[takes("bind_ip"), means("bind_ip_all", "*")])
         .aliases(&[Alias { key: "net.bindIpAll", values: &[("true", "*"), ("false", "")] }])
         .default("localhost"),
-    Setting::new("net.ipv6", Bool, "Enable IPv6.")
-        .flags(&[means("ipv6", "true")])
-        .default("false"),
+    Setting::new("net.ipv6", Bool, "Enable IPv6.").flags(&[means("ipv6", "true")]).default("false"),
     Setting::new("net.listenBacklog", POSITIVE, "Size of the TCP listen backlog.")
         .flags(&[takes("listenBacklog")]),
     Setting::new(
@@ -90,18 +87,26 @@ pub const SETTINGS: &[Setting] = &[
     Setting::new("net.serviceExecutor", Text, "Threading model for client connections.")
         .flags(&[takes("serviceExecutor")])
         .ignored("connections always run as tasks on one asynchronous runtime"),
-    Setting::new("net.compression.compressors", List, "Comma-separated wire compressors to offer, or disabled.")
-        .flags(&[takes("networkMessageCompressors")])
-        .default("snappy,zstd,zlib"),
+    Setting::new(
+        "net.compression.compressors",
+        List,
+        "Comma-separated wire compressors to offer, or disabled.",
+    )
+    .flags(&[takes("networkMessageCompressors")])
+    .default("snappy,zstd,zlib"),
     Setting::new("net.unixDomainSocket.enabled", Bool, "Listen on a Unix domain socket.")
         .flags(&[means("nounixsocket", "false")])
         .default("true"),
     Setting::new("net.unixDomainSocket.pathPrefix", Path, "Directory for the Unix domain socket.")
         .flags(&[takes("unixSocketPrefix")])
         .default("/tmp"),
-    Setting::new("net.unixDomainSocket.filePermissions", Text, "File permissions of the Unix domain socket, in octal.")
-        .flags(&[takes("filePermissions")])
-        .default("0700"),
+    Setting::new(
+        "net.unixDomainSocket.filePermissions",
+        Text,
+        "File permissions of the Unix domain socket, in octal.",
+    )
+    .flags(&[takes("filePermissions")])
+    .default("0700"),
     Setting::new(
         "net.http.port",
         PORT,
@@ -129,7 +134,7 @@ pub const SETTINGS: &[Setting] = &[
     )
     .flags(&[
         takes("tlsMode"),
-        FlagSpelling { name: "sslMode", gives: Gives::Mapped(SSL_MODES) },
+        FlagSpelling { name: "sslMode", value_source: FlagValue::Mapped(SSL_MODES) },
         means("tlsOnNormalPorts", "requireTLS"),
         means("sslOnNormalPorts", "requireTLS"),
     ])
@@ -141,9 +146,13 @@ pub const SETTINGS: &[Setting] = &[
     )
     .flags(&[takes("tlsCertificateKeyFile"), takes("sslPEMKeyFile")])
     .aliases(&[alias("net.ssl.PEMKeyFile")]),
-    Setting::new("net.tls.certificateKeyFilePassword", Secret, "Password for the private key in certificateKeyFile.")
-        .flags(&[takes("tlsCertificateKeyFilePassword"), takes("sslPEMKeyPassword")])
-        .aliases(&[alias("net.ssl.PEMKeyPassword")]),
+    Setting::new(
+        "net.tls.certificateKeyFilePassword",
+        Secret,
+        "Password for the private key in certificateKeyFile.",
+    )
+    .flags(&[takes("tlsCertificateKeyFilePassword"), takes("sslPEMKeyPassword")])
+    .aliases(&[alias("net.ssl.PEMKeyPassword")]),
     Setting::new(
         "net.tls.clusterFile",
         Path,
@@ -212,10 +221,7 @@ pub const SETTINGS: &[Setting] = &[
         Bool,
         "Skip host name verification of other members' certificates.",
     )
-    .flags(&[
-        means("tlsAllowInvalidHostnames", "true"),
-        means("sslAllowInvalidHostnames", "true"),
-    ])
+    .flags(&[means("tlsAllowInvalidHostnames", "true"), means("sslAllowInvalidHostnames", "true")])
     .aliases(&[alias("net.ssl.allowInvalidHostnames")])
     .default("false"),
     Setting::new(
@@ -232,15 +238,19 @@ pub const SETTINGS: &[Setting] = &[
     Setting::new("net.tls.FIPSMode", Bool, "Use only FIPS 140 certified cryptography.")
         .flags(&[means("tlsFIPSMode", "true"), means("sslFIPSMode", "true")])
         .aliases(&[alias("net.ssl.FIPSMode")])
-        .refused(OFF_WORDS, NO_CERTIFIED_CIPHERS),
+        .rejected(DISABLED_VALUES, NO_FIPS),
     Setting::new("net.tls.tlsCipherConfig", Text, "Cipher suites, in OpenSSL syntax.")
         .flags(&[takes("tlsCipherConfig"), takes("sslCipherConfig")])
         .aliases(&[alias("net.ssl.sslCipherConfig")])
-        .refused(&[], NO_CHOICE_OF_CIPHERS),
-    Setting::new("net.tls.certificateSelector", Text, "Select the server certificate from the system certificate store.")
-        .flags(&[takes("tlsCertificateSelector"), takes("sslCertificateSelector")])
-        .aliases(&[alias("net.ssl.certificateSelector")])
-        .refused(&[], NO_CERTIFICATE_STORE),
+        .rejected(&[], FIXED_CIPHER_SUITES),
+    Setting::new(
+        "net.tls.certificateSelector",
+        Text,
+        "Select the server certificate from the system certificate store.",
+    )
+    .flags(&[takes("tlsCertificateSelector"), takes("sslCertificateSelector")])
+    .aliases(&[alias("net.ssl.certificateSelector")])
+    .rejected(&[], NO_CERTIFICATE_STORE),
     Setting::new(
         "net.tls.clusterCertificateSelector",
         Text,
@@ -248,21 +258,21 @@ pub const SETTINGS: &[Setting] = &[
     )
     .flags(&[takes("tlsClusterCertificateSelector"), takes("sslClusterCertificateSelector")])
     .aliases(&[alias("net.ssl.clusterCertificateSelector")])
-    .refused(&[], NO_CERTIFICATE_STORE),
+    .rejected(&[], NO_CERTIFICATE_STORE),
     Setting::new(
         "net.tls.clusterAuthX509.attributes",
         Text,
         "Subject attributes that identify a member's certificate.",
     )
     .flags(&[takes("tlsClusterAuthX509Attributes")])
-    .refused(&[], NO_CHOICE_OF_MEMBERS),
+    .rejected(&[], FIXED_MEMBER_ATTRIBUTES),
     Setting::new(
         "net.tls.clusterAuthX509.extensionValue",
         Text,
         "Extension value that identifies a member's certificate.",
     )
     .flags(&[takes("tlsClusterAuthX509ExtensionValue")])
-    .refused(&[], NO_CHOICE_OF_MEMBERS),
+    .rejected(&[], FIXED_MEMBER_ATTRIBUTES),
     // ---- storage
     Setting::new("storage.dbPath", Path, "Data directory.")
         .flags(&[takes("dbpath")])
@@ -284,9 +294,13 @@ pub const SETTINGS: &[Setting] = &[
     Setting::new("storage.directoryPerDB", Bool, "Store each database in its own directory.")
         .flags(&[means("directoryperdb", "true")])
         .ignored("all databases share one store"),
-    Setting::new("storage.syncPeriodSecs", Float { min: 0.0, max: 1e9 }, "Interval between data file syncs, in seconds.")
-        .flags(&[takes("syncdelay")])
-        .ignored(ALWAYS_DURABLE),
+    Setting::new(
+        "storage.syncPeriodSecs",
+        Float { min: 0.0, max: 1e9 },
+        "Interval between data file syncs, in seconds.",
+    )
+    .flags(&[takes("syncdelay")])
+    .ignored(ALWAYS_DURABLE),
     Setting::new("storage.journal.enabled", Bool, "Enable journaling.")
         .flags(&[means("journal", "true"), means("nojournal", "false")])
         .ignored(ALWAYS_DURABLE),
@@ -310,9 +324,13 @@ pub const SETTINGS: &[Setting] = &[
         "Directory of mongosh-style *.js scripts that a new server runs before accepting clients.",
     )
     .flags(&[takes("initScripts")]),
-    Setting::new("storage.repair", Bool, "Recover and validate all data, report corruption, and exit.")
-        .flags(&[means("repair", "true")])
-        .default("false"),
+    Setting::new(
+        "storage.repair",
+        Bool,
+        "Recover and validate all data, report corruption, and exit.",
+    )
+    .flags(&[means("repair", "true")])
+    .default("false"),
     Setting::new(
         "storage.discardLogFrom",
         Int { min: 1, max: i64::MAX },
@@ -322,10 +340,10 @@ pub const SETTINGS: &[Setting] = &[
     .flags(&[takes("discardLogFrom")]),
     Setting::new("storage.restore", Bool, "Finish a selective restore.")
         .flags(&[means("restore", "true")])
-        .refused(OFF_WORDS, "selective restore is not supported"),
+        .rejected(DISABLED_VALUES, "selective restore is not supported"),
     Setting::new("storage.queryableBackupMode", Bool, "Serve a backup in read-only mode.")
         .flags(&[means("queryableBackupMode", "true")])
-        .refused(OFF_WORDS, "read-only mode is not supported"),
+        .rejected(DISABLED_VALUES, "read-only mode is not supported"),
     Setting::new("storage.upgrade", Bool, "Upgrade the data files.")
         .flags(&[means("upgrade", "true")])
         .ignored("data files need no separate upgrade"),
@@ -359,16 +377,24 @@ pub const SETTINGS: &[Setting] = &[
         "Interval between statistics log entries, in seconds.",
     )
     .flags(&[takes("wiredTigerStatisticsLogDelaySecs")]),
-    tuning("storage.wiredTiger.engineConfig.configString", Text, "WiredTiger engine configuration string.")
-        .flags(&[takes("wiredTigerEngineConfigString")]),
+    tuning(
+        "storage.wiredTiger.engineConfig.configString",
+        Text,
+        "WiredTiger engine configuration string.",
+    )
+    .flags(&[takes("wiredTigerEngineConfigString")]),
     tuning(
         "storage.wiredTiger.collectionConfig.blockCompressor",
         Choice(&["none", "snappy", "zlib", "zstd"]),
         "Block compressor for collections.",
     )
     .flags(&[takes("wiredTigerCollectionBlockCompressor")]),
-    tuning("storage.wiredTiger.collectionConfig.configString", Text, "WiredTiger configuration string for collections.")
-        .flags(&[takes("wiredTigerCollectionConfigString")]),
+    tuning(
+        "storage.wiredTiger.collectionConfig.configString",
+        Text,
+        "WiredTiger configuration string for collections.",
+    )
+    .flags(&[takes("wiredTigerCollectionConfigString")]),
     Setting::new(
         "storage.wiredTiger.indexConfig.prefixCompression",
         Bool,
@@ -376,11 +402,15 @@ pub const SETTINGS: &[Setting] = &[
     )
     .flags(&[FlagSpelling {
         name: "wiredTigerIndexPrefixCompression",
-        gives: Gives::Optional("true"),
+        value_source: FlagValue::Optional("true"),
     }])
-    .ignored(OWN_STORAGE),
-    tuning("storage.wiredTiger.indexConfig.configString", Text, "WiredTiger configuration string for indexes.")
-        .flags(&[takes("wiredTigerIndexConfigString")]),
+    .ignored(NOT_WIREDTIGER),
+    tuning(
+        "storage.wiredTiger.indexConfig.configString",
+        Text,
+        "WiredTiger configuration string for indexes.",
+    )
+    .flags(&[takes("wiredTigerIndexConfigString")]),
     Setting::new(
         "storage.inMemory.engineConfig.inMemorySizeGB",
         Float { min: 0.01, max: 10_000.0 },
@@ -431,7 +461,7 @@ pub const SETTINGS: &[Setting] = &[
         .default("1024"),
     // ---- systemLog
     Setting::new("systemLog.verbosity", Verbosity, "Log verbosity; -v to -vvvvv.")
-        .flags(&[FlagSpelling { name: "verbose", gives: Gives::Optional("v") }])
+        .flags(&[FlagSpelling { name: "verbose", value_source: FlagValue::Optional("v") }])
         .default("0"),
     Setting::new(COMPONENTS, Components, "Log verbosity of an individual component."),
     Setting::new("systemLog.quiet", Bool, "Do not log connection events.")
@@ -442,7 +472,7 @@ pub const SETTINGS: &[Setting] = &[
         .ignored("Quire does not use exceptions"),
     Setting::new("systemLog.destination", Choice(&["file", "syslog"]), "Log destination.")
         .flags(&[means("syslog", "syslog")])
-        .refused(&["file"], "only standard output and files are supported"),
+        .rejected(&["file"], "only standard output and files are supported"),
     Setting::new("systemLog.syslogFacility", Text, "Syslog facility.")
         .flags(&[takes("syslogFacility")])
         .ignored("syslog is not supported"),
@@ -492,8 +522,12 @@ pub const SETTINGS: &[Setting] = &[
     .flags(&[means("endWithInput", "true")])
     .default("false"),
     // ---- security
-    Setting::new(AUTHORIZATION, Choice(&["disabled", "enabled"]), "Require clients to authenticate.")
-        .flags(&[means("auth", "enabled"), means("noauth", "disabled")]),
+    Setting::new(
+        AUTHORIZATION,
+        Choice(&["disabled", "enabled"]),
+        "Require clients to authenticate.",
+    )
+    .flags(&[means("auth", "enabled"), means("noauth", "disabled")]),
     Setting::new(
         KEY_FILE,
         Path,
@@ -512,13 +546,21 @@ pub const SETTINGS: &[Setting] = &[
         "Authentication method between members.",
     )
     .flags(&[takes("clusterAuthMode")]),
-    Setting::new(TRANSITION, Bool, "Accept both authenticated and unauthenticated clients, for a rolling upgrade to access \
-         control.")
-        .flags(&[means("transitionToAuth", "true")]),
-    Setting::new("security.clusterIpSourceAllowlist", List, "Addresses from which members may connect.")
-        .flags(&[takes("clusterIpSourceAllowlist"), takes("clusterIpSourceWhitelist")])
-        .aliases(&[alias("security.clusterIpSourceWhitelist")])
-        .refused(&[], NO_SOURCE_CHECK),
+    Setting::new(
+        TRANSITION,
+        Bool,
+        "Accept both authenticated and unauthenticated clients, for a rolling upgrade to access \
+         control.",
+    )
+    .flags(&[means("transitionToAuth", "true")]),
+    Setting::new(
+        "security.clusterIpSourceAllowlist",
+        List,
+        "Addresses from which members may connect.",
+    )
+    .flags(&[takes("clusterIpSourceAllowlist"), takes("clusterIpSourceWhitelist")])
+    .aliases(&[alias("security.clusterIpSourceWhitelist")])
+    .rejected(&[], NO_SOURCE_CHECK),
     Setting::new(JAVASCRIPT, Bool, "Enable server-side JavaScript in queries and mapReduce.")
         .flags(&[means("noscripting", "false")])
         .default("true"),
@@ -533,25 +575,33 @@ pub const SETTINGS: &[Setting] = &[
          the destination.",
     )
     .flags(&[takes("auditDestination")])
-    .refused(&["file", "console"], "only a file or standard output is supported"),
+    .rejected(&["file", "console"], "only a file or standard output is supported"),
     Setting::new("auditLog.path", Path, "Audit log file.").flags(&[takes("auditPath")]),
     Setting::new("auditLog.format", Choice(&["JSON", "BSON"]), "Format of the audit log file.")
         .flags(&[takes("auditFormat")]),
-    Setting::new("auditLog.filter", Text, "Filter that selects audit events, such as { atype: \"dropUser\" }.")
-        .flags(&[takes("auditFilter")]),
+    Setting::new(
+        "auditLog.filter",
+        Text,
+        "Filter that selects audit events, such as { atype: \"dropUser\" }.",
+    )
+    .flags(&[takes("auditFilter")]),
     Setting::new("auditLog.schema", Choice(&["mongo", "OCSF"]), "Schema of audit events.")
         .flags(&[takes("auditSchema")])
-        .refused(&["mongo"], "only MongoDB's own schema is supported"),
-    Setting::new("auditLog.runtimeConfiguration", Bool, "Allow changing the audit filter at run time.")
-        .flags(&[means("auditRuntimeConfiguration", "true")])
-        .refused(OFF_WORDS, "the audit filter can only be set at startup"),
+        .rejected(&["mongo"], "only MongoDB's own schema is supported"),
+    Setting::new(
+        "auditLog.runtimeConfiguration",
+        Bool,
+        "Allow changing the audit filter at run time.",
+    )
+    .flags(&[means("auditRuntimeConfiguration", "true")])
+    .rejected(DISABLED_VALUES, "the audit filter can only be set at startup"),
     // ---- operationProfiling
     Setting::new(
         "operationProfiling.mode",
         Choice(&["off", "slowOp", "all"]),
         "Profiling level; the flag takes 0, 1 or 2.",
     )
-    .flags(&[FlagSpelling { name: "profile", gives: Gives::Mapped(PROFILE_LEVELS) }])
+    .flags(&[FlagSpelling { name: "profile", value_source: FlagValue::Mapped(PROFILE_LEVELS) }])
     .default("off"),
     Setting::new(
         "operationProfiling.slowOpThresholdMs",
@@ -567,9 +617,13 @@ pub const SETTINGS: &[Setting] = &[
     )
     .flags(&[takes("slowOpSampleRate")])
     .default("1.0"),
-    Setting::new("operationProfiling.filter", Text, "Filter that selects the operations to profile.")
-        .flags(&[takes("profileFilter")])
-        .ignored("at startup only slowOpThresholdMs and slowOpSampleRate apply"),
+    Setting::new(
+        "operationProfiling.filter",
+        Text,
+        "Filter that selects the operations to profile.",
+    )
+    .flags(&[takes("profileFilter")])
+    .ignored("at startup only slowOpThresholdMs and slowOpSampleRate apply"),
     // ---- replication and sharding
     Setting::new(
         SET_NAME,
@@ -612,12 +666,16 @@ pub const SETTINGS: &[Setting] = &[
     Setting::new("replication.enableMajorityReadConcern", Bool, "Enable majority read concern.")
         .flags(&[FlagSpelling {
             name: "enableMajorityReadConcern",
-            gives: Gives::Optional("true"),
+            value_source: FlagValue::Optional("true"),
         }])
         .ignored("majority read concern is always enabled"),
-    Setting::new("sharding.clusterRole", Choice(&["shardsvr", "configsvr"]), "Role in a sharded cluster.")
-        .flags(&[means("shardsvr", "shardsvr"), means("configsvr", "configsvr")])
-        .ignored(NO_ROLE),
+    Setting::new(
+        "sharding.clusterRole",
+        Choice(&["shardsvr", "configsvr"]),
+        "Role in a sharded cluster.",
+    )
+    .flags(&[means("shardsvr", "shardsvr"), means("configsvr", "configsvr")])
+    .ignored(NO_ROLE),
     Setting::new("sharding.archiveMovedChunks", Bool, "Archive chunks after migration.")
         .flags(&[means("moveParanoia", "true"), means("noMoveParanoia", "false")])
         .ignored(NO_SHARDING),

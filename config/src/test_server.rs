@@ -72,8 +72,8 @@ mod tests {
         assert_eq!((started.net.port, started.storage.engine), (5, StorageEngine::InMemory));
         assert!(started.process.ends_with_input && started.net.unix_sockets.is_none());
         let variables = server.variables().into_iter().map(|(name, value)| (name.into(), value));
-        let told = settings(Vec::new(), variables.collect());
-        for settings in [started, told] {
+        let from_environment = settings(Vec::new(), variables.collect());
+        for settings in [started, from_environment] {
             assert_eq!(settings.emulate_version, "9.0");
             assert_eq!(settings.parameters["enableTestCommands"], "1");
             assert_eq!(settings.recording.expect("one").directory, PathBuf::from("kept here"));

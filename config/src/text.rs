@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use crate::setting::{FlagSpelling, Gives, Setting, Support};
+use crate::setting::{FlagSpelling, FlagValue, Setting, Support};
 use crate::table::SETTINGS;
 use crate::tools;
 
@@ -25,16 +25,16 @@ pub fn help() -> String {
             let _ = write!(text, "\n{section}:\n");
         }
         for flag in setting.flags {
-            let argument = match flag.gives {
-                Gives::Value | Gives::Mapped(_) => " arg",
-                Gives::Optional(_) => " [=arg]",
-                Gives::Constant(_) => "",
+            let argument = match flag.value_source {
+                FlagValue::Value | FlagValue::Mapped(_) => " arg",
+                FlagValue::Optional(_) => " [=arg]",
+                FlagValue::Constant(_) => "",
             };
             let _ = writeln!(
                 text,
                 "  {:<37} {}",
                 format!("--{}{argument}", flag.name),
-                tell(setting, flag)
+                flag_description(setting, flag)
             );
         }
     }
@@ -79,8 +79,8 @@ pub fn version(server_version: &str, git_version: &str) -> String {
 /// Returns a setting's description for the Markdown reference.
 fn meaning(setting: &Setting) -> String {
     match remark(setting) {
-        Some(remark) => format!("{} *{remark}.*", setting.meaning),
-        None => setting.meaning.to_owned(),
+        Some(remark) => format!("{} *{remark}.*", setting.description),
+        None => setting.description.to_owned(),
     }
 }
 
@@ -89,26 +89,26 @@ fn remark(setting: &Setting) -> Option<String> {
     match setting.support {
         Support::Effective => None,
         Support::Ignored(why) => Some(format!("Accepted, no effect: {why}")),
-        Support::Refused { harmless: [], because } => Some(format!("Refused: {because}")),
-        Support::Refused { harmless, because } => {
-            Some(format!("Rejected unless {}: {because}", harmless.join(", ")))
+        Support::Rejected { harmless: [], reason } => Some(format!("Rejected: {reason}")),
+        Support::Rejected { harmless, reason } => {
+            Some(format!("Rejected unless {}: {reason}", harmless.join(", ")))
         }
     }
 }
 
 /// Returns the `--help` description of a flag, adapted to the value that the flag sets.
-fn tell(setting: &Setting, flag: &FlagSpelling) -> String {
-    let meaning = setting.meaning;
-    let (meaning, remark) = match flag.gives {
-        Gives::Constant(value) => {
+fn flag_description(setting: &Setting, flag: &FlagSpelling) -> String {
+    let meaning = setting.description;
+    let (meaning, remark) = match flag.value_source {
+        FlagValue::Constant(value) => {
             let remark = match setting.support {
-                Support::Refused { harmless, .. } if harmless.contains(&value) => None,
-                Support::Refused { because, .. } => Some(format!("Refused: {because}")),
+                Support::Rejected { harmless, .. } if harmless.contains(&value) => None,
+                Support::Rejected { reason, .. } => Some(format!("Rejected: {reason}")),
                 _ => remark(setting),
             };
             let meaning = match value {
                 "true" | "enabled" => meaning.to_owned(),
-                "false" | "disabled" => format!("Do not {}", in_a_sentence(meaning)),
+                "false" | "disabled" => format!("Do not {}", as_clause(meaning)),
                 _ => format!("Same as {}: {value}.", setting.key),
             };
             (meaning, remark)
@@ -123,7 +123,7 @@ fn tell(setting: &Setting, flag: &FlagSpelling) -> String {
 
 /// Adapts a description to follow "Do not": lower-cases its first letter and drops any text after a
 /// semicolon.
-fn in_a_sentence(meaning: &str) -> String {
+fn as_clause(meaning: &str) -> String {
     let first = meaning.split(';').next().unwrap_or_default().trim_end_matches('.');
     let mut letters = first.chars();
     let begin = letters.next().map(|letter| letter.to_ascii_lowercase());

@@ -2,8 +2,8 @@
 
 use std::path::PathBuf;
 
+use crate::error::InvalidConfig;
 use crate::fields::SettingFields;
-use crate::refusal::InvalidConfig;
 use crate::secret::SecretText;
 use crate::table::TLS_MODE;
 
@@ -15,19 +15,19 @@ pub struct TlsSettings {
     /// The certificate for outgoing connections to other members, if different.
     pub member_certificate: Option<PemFile>,
     /// Trusted CA certificates for outgoing and incoming connections.
-    pub authorities: Option<PathBuf>,
+    pub ca_file: Option<PathBuf>,
     /// Trusted CA certificates for incoming connections, overriding the general CA file.
-    pub client_authorities: Option<PathBuf>,
-    pub revocations: Option<PathBuf>,
+    pub client_ca_file: Option<PathBuf>,
+    pub crl_file: Option<PathBuf>,
     /// The enabled TLS versions; never empty.
     pub protocols: Vec<TlsProtocol>,
     /// The TLS versions whose connections are logged.
     pub logged: Vec<TlsProtocol>,
     pub needs_client_certificates: bool,
     /// Skip host name verification of other members' certificates.
-    pub takes_any_host: bool,
+    pub allow_invalid_hostnames: bool,
     /// Accept connections whose certificate fails validation.
-    pub takes_any_certificate: bool,
+    pub allow_invalid_certificates: bool,
 }
 
 /// Which connections use TLS, in the order of a rolling upgrade.
@@ -87,8 +87,8 @@ impl TlsSettings {
                 mode.name()
             )));
         };
-        let (authorities, revocations) = (path(all, "CAFile")?, path(all, "CRLFile")?);
-        if revocations.is_some() && authorities.is_none() {
+        let (ca_file, crl_file) = (path(all, "CAFile")?, path(all, "CRLFile")?);
+        if crl_file.is_some() && ca_file.is_none() {
             return Err(InvalidConfig::new(
                 "Cannot start with net.tls.CRLFile (--tlsCRLFile): requires net.tls.CAFile \
                  (--tlsCAFile)",
@@ -98,14 +98,14 @@ impl TlsSettings {
             mode,
             certificate,
             member_certificate: pem_file(all, "clusterFile", "clusterPassword")?,
-            authorities,
-            client_authorities: path(all, "clusterCAFile")?,
-            revocations,
+            ca_file,
+            client_ca_file: path(all, "clusterCAFile")?,
+            crl_file,
             protocols: offered(all)?,
             logged: protocols(all, "net.tls.logVersions")?,
             needs_client_certificates: !all.flag("net.tls.allowConnectionsWithoutCertificates")?,
-            takes_any_host: all.flag("net.tls.allowInvalidHostnames")?,
-            takes_any_certificate: all.flag("net.tls.allowInvalidCertificates")?,
+            allow_invalid_hostnames: all.flag("net.tls.allowInvalidHostnames")?,
+            allow_invalid_certificates: all.flag("net.tls.allowInvalidCertificates")?,
         }))
     }
 }
@@ -130,7 +130,9 @@ fn offered(all: &SettingFields<'_>) -> Result<Vec<TlsProtocol>, InvalidConfig> {
     let mut offered = vec![TlsProtocol::V1_2, TlsProtocol::V1_3];
     offered.retain(|protocol| !disabled.contains(protocol));
     if offered.is_empty() {
-        return Err(InvalidConfig::new(format!("Bad value for {key}: all supported TLS versions are disabled")));
+        return Err(InvalidConfig::new(format!(
+            "Bad value for {key}: all supported TLS versions are disabled"
+        )));
     }
     Ok(offered)
 }

@@ -29,7 +29,7 @@ fn no_import_cycle_joins_more_than_three_top_level_modules() {
 fn top_level_graph(source: &Crate) -> Graph {
     let top_level = |path: &[String]| path.first().map_or("(root)", String::as_str).to_owned();
     let mut graph = Graph::new();
-    for (module, dependencies) in source.taken() {
+    for (module, dependencies) in source.dependencies() {
         let edges = graph.entry(top_level(&module)).or_default();
         for (dependency, names) in dependencies {
             if top_level(&dependency) != top_level(&module) {

@@ -6,7 +6,7 @@
 use crate::sources::files;
 use std::collections::BTreeMap;
 
-const GUARDED: &[&str] = &[
+const CHECKED_PATHS: &[&str] = &[
     "storage/",
     "server/consensus/src/",
     "server/execution/src/concurrency",
@@ -72,12 +72,12 @@ const REVIEWED: &[(&str, usize, &str)] = &[
 
 #[test]
 fn defaults_and_ignored_results_are_reviewed() {
-    let is_guarded = |path: &str| {
-        GUARDED.iter().any(|prefix| path.starts_with(prefix))
+    let is_checked = |path: &str| {
+        CHECKED_PATHS.iter().any(|prefix| path.starts_with(prefix))
             && !EXEMPT.iter().any(|part| path.contains(part))
     };
     let mut counts = BTreeMap::new();
-    for (path, text) in files("rs").into_iter().filter(|(path, _)| is_guarded(path)) {
+    for (path, text) in files("rs").into_iter().filter(|(path, _)| is_checked(path)) {
         let code = text.lines().take_while(|line| *line != "mod tests {");
         let found = code.filter(|line| PATTERNS.iter().any(|pattern| line.contains(pattern)));
         counts.insert(path, (found.count(), 0));

@@ -32,7 +32,7 @@ fn settings_table_is_up_to_date() {
 #[test]
 fn every_fail_point_has_documented_example() {
     let page = fs::read_to_string(root().join("docs/src/testing/fail-points.md")).expect("a page");
-    for known in quire_failpoints::known() {
+    for known in quire_failpoints::registered() {
         let example = format!("point(\"{}\",", known.name);
         assert!(page.contains(&example), "{} has no example", known.name);
     }
@@ -46,8 +46,8 @@ fn architecture_document_lists_every_crate() {
         let is_shipped = ["config", "server", "storage", "wire"]
             .iter()
             .any(|layer| directory.starts_with(layer));
-        let has_words = page.contains(&format!("`{directory}`"));
-        assert!(!is_shipped || has_words, "ARCHITECTURE.md does not mention {directory}");
+        let is_mentioned = page.contains(&format!("`{directory}`"));
+        assert!(!is_shipped || is_mentioned, "ARCHITECTURE.md does not mention {directory}");
     }
 }
 
@@ -66,7 +66,7 @@ fn sample_configuration_loads_without_warnings() {
 
 #[test]
 fn top_level_has_only_allowed_entries() {
-    const AGREED: &[&str] = &[
+    const ALLOWED: &[&str] = &[
         "ARCHITECTURE.md",
         "CHANGELOG.md",
         "CONTRIBUTING.md",
@@ -90,16 +90,16 @@ fn top_level_has_only_allowed_entries() {
         "wire",
     ];
     // Build output and data directories are ignored.
-    const LEFT_BEHIND: &[&str] = &["data", "rs0", "target"];
-    let strangers: Vec<OsString> = fs::read_dir(root())
+    const IGNORED: &[&str] = &["data", "rs0", "target"];
+    let unexpected: Vec<OsString> = fs::read_dir(root())
         .expect("readable")
         .map(|entry| entry.expect("readable").file_name())
         .filter(|name| {
             let name = name.to_string_lossy();
-            !name.starts_with('.') && !AGREED.contains(&&*name) && !LEFT_BEHIND.contains(&&*name)
+            !name.starts_with('.') && !ALLOWED.contains(&&*name) && !IGNORED.contains(&&*name)
         })
         .collect();
-    assert!(strangers.is_empty(), "{strangers:?}");
+    assert!(unexpected.is_empty(), "{unexpected:?}");
 }
 
 #[test]

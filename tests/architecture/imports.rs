@@ -338,7 +338,7 @@ const LAYERS: &[(&str, &[&str])] = &[
 ];
 
 /// Heavy external dependencies and the only crates that may use them. Tests may use the daemon's.
-const QUARANTINE: &[(&str, &[&str])] = &[
+const HEAVY_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("rocksdb", &["quire-engine"]),
     ("librocksdb-sys", &["quire-engine"]),
     ("bson", &["quire-bson"]),
@@ -479,7 +479,8 @@ fn heavy_dependencies_stay_in_allowed_crates() {
     let mut escaped = Vec::new();
     for package in packages() {
         for (import, for_tests) in &package.imports {
-            let Some((_, homes)) = QUARANTINE.iter().find(|(name, _)| name == import) else {
+            let Some((_, homes)) = HEAVY_DEPENDENCIES.iter().find(|(name, _)| name == import)
+            else {
                 continue;
             };
             let in_tests = package.layer == "tests" || *for_tests;

@@ -12,7 +12,7 @@ use std::vec::IntoIter;
 pub(crate) type ModulePath = Vec<String>;
 
 /// The names that a module uses, grouped by the module that defines them.
-pub(crate) type TakenNames = BTreeMap<ModulePath, BTreeSet<String>>;
+pub(crate) type ModuleDependencies = BTreeMap<ModulePath, BTreeSet<String>>;
 
 #[derive(Default)]
 struct Module {
@@ -20,7 +20,7 @@ struct Module {
     /// The qualified paths in the module's code, such as `super::table::find`.
     paths: Vec<Vec<String>>,
     /// The identifiers in the module's code.
-    words: BTreeSet<String>,
+    identifiers: BTreeSet<String>,
 }
 
 /// One name imported by a `use` declaration.
@@ -61,29 +61,34 @@ impl Crate {
 
     /// Returns each module's dependencies. A name is attributed to its defining module, through
     /// re-exports; a re-export alone is not a dependency.
-    pub(crate) fn taken(&self) -> BTreeMap<ModulePath, TakenNames> {
+    pub(crate) fn dependencies(&self) -> BTreeMap<ModulePath, ModuleDependencies> {
         self.modules
             .iter()
-            .map(|(path, module)| (path.clone(), self.taken_by(path, module)))
+            .map(|(path, module)| (path.clone(), self.dependencies_of(path, module)))
             .collect()
     }
 
-    fn taken_by(&self, own: &ModulePath, module: &Module) -> TakenNames {
-        let is_used = |import: &&Import| !import.is_exported || module.words.contains(&import.name);
+    fn dependencies_of(&self, own: &ModulePath, module: &Module) -> ModuleDependencies {
+        let is_used =
+            |import: &&Import| !import.is_exported || module.identifiers.contains(&import.name);
         let imported = module.imports.iter().filter(is_used);
         let imported = imported.filter_map(|import| self.imported(own, &import.path));
-        let written = module.paths.iter().filter_map(|path| self.named(own, path));
-        let mut taken = TakenNames::new();
+        let written = module.paths.iter().filter_map(|path| self.resolve_path(own, path));
+        let mut dependencies = ModuleDependencies::new();
         for (from, name) in imported.chain(written) {
             // Importing only a module is not a dependency; paths through it are counted instead.
             let Some(name) = name.filter(|_| from != *own) else { continue };
-            taken.entry(from).or_default().insert(name);
+            dependencies.entry(from).or_default().insert(name);
         }
-        taken
+        dependencies
     }
 
     /// Resolves a path in code that starts with a name in scope.
-    fn named(&self, own: &ModulePath, path: &[String]) -> Option<(ModulePath, Option<String>)> {
+    fn resolve_path(
+        &self,
+        own: &ModulePath,
+        path: &[String],
+    ) -> Option<(ModulePath, Option<String>)> {
         match path.first()?.as_str() {
             "crate" | "self" | "super" => self.imported(own, path),
             _ => Some(self.follow(own.clone(), path)),
@@ -133,7 +138,7 @@ fn within(module: &ModulePath, child: &str) -> ModulePath {
 fn read_module(text: &str) -> (Module, Vec<String>) {
     let mut module = Module::default();
     let mut children = Vec::new();
-    let mut tokens = without_tests(words_and_signs(text)).into_iter().peekable();
+    let mut tokens = without_tests(tokenize(text)).into_iter().peekable();
     let mut before = "";
     while let Some(token) = tokens.next() {
         match token {
@@ -148,7 +153,7 @@ fn read_module(text: &str) -> (Module, Vec<String>) {
                 while tokens.next_if_eq(&"::").is_some() {
                     path.extend(tokens.next_if(|next| is_word(next)).map(str::to_owned));
                 }
-                module.words.insert(word.to_owned());
+                module.identifiers.insert(word.to_owned());
                 if path.len() > 1 {
                     module.paths.push(path);
                 }
@@ -193,12 +198,12 @@ fn without_tests(tokens: Vec<&str>) -> Vec<&str> {
     const MARK: [&str; 7] = ["#", "[", "cfg", "(", "test", ")", "]"];
     let mut left = Vec::new();
     let mut rest = tokens.as_slice();
-    while let Some((first, behind)) = rest.split_first() {
+    while let Some((first, after)) = rest.split_first() {
         rest = match rest.strip_prefix(&MARK) {
             Some(item) => &item[item_length(item)..],
             None => {
                 left.push(*first);
-                behind
+                after
             }
         };
     }
@@ -227,7 +232,7 @@ fn is_word(token: &str) -> bool {
 }
 
 /// Splits source text into tokens, dropping comments, literals and whitespace.
-fn words_and_signs(text: &str) -> Vec<&str> {
+fn tokenize(text: &str) -> Vec<&str> {
     let mut found = Vec::new();
     let mut rest = text;
     while let Some(first) = rest.chars().next() {
@@ -246,9 +251,9 @@ fn words_and_signs(text: &str) -> Vec<&str> {
             }
             blank => (blank.len_utf8(), !blank.is_whitespace()),
         };
-        let (token, behind) = rest.split_at(length);
+        let (token, after) = rest.split_at(length);
         found.extend(is_token.then_some(token));
-        rest = behind;
+        rest = after;
     }
     found
 }
@@ -268,9 +273,9 @@ fn string_length(text: &str) -> usize {
 
 /// Returns the length of a raw string literal at the start of `text`, if there is one.
 fn raw_length(text: &str) -> Option<usize> {
-    let behind = text.strip_prefix('b').unwrap_or(text).strip_prefix('r')?;
-    let opened = behind.trim_start_matches('#').strip_prefix('"')?;
-    let hashes = behind.len() - opened.len() - 1;
+    let after = text.strip_prefix('b').unwrap_or(text).strip_prefix('r')?;
+    let opened = after.trim_start_matches('#').strip_prefix('"')?;
+    let hashes = after.len() - opened.len() - 1;
     let end = format!("\"{}", "#".repeat(hashes));
     let length = opened.find(&end)? + end.len();
     Some(text.len() - opened.len() + length)
@@ -288,12 +293,12 @@ fn quote_length(text: &str) -> usize {
 
 #[cfg(test)]
 mod tests {
-    use super::{Crate, TakenNames};
+    use super::{Crate, ModuleDependencies};
     use std::collections::BTreeMap;
 
     /// Returns the dependencies of a module `a` with this source, in a crate where `b` re-exports a
     /// type from `b::c`.
-    fn taken(text: &str) -> Vec<String> {
+    fn dependencies(text: &str) -> Vec<String> {
         let files = [
             ("x/lib.rs", "mod a; mod b;"),
             ("x/a.rs", text),
@@ -302,10 +307,10 @@ mod tests {
         ];
         let files: BTreeMap<String, String> =
             files.map(|(path, text)| (path.to_owned(), text.to_owned())).into();
-        let taken: TakenNames =
-            Crate::read("x/lib.rs", &files).taken().remove(&vec!["a".into()]).unwrap();
+        let dependencies: ModuleDependencies =
+            Crate::read("x/lib.rs", &files).dependencies().remove(&vec!["a".into()]).unwrap();
         let name = |(from, names): (Vec<String>, _)| format!("{}: {names:?}", from.join("::"));
-        taken.into_iter().map(name).collect()
+        dependencies.into_iter().map(name).collect()
     }
 
     #[test]
@@ -317,7 +322,7 @@ mod tests {
             "use crate::b; fn f(_: b::Here) -> impl Fn() + use<> { b::c::Deep }",
             "fn f<'a>(_: &'a crate::b::Here, _: char) { f('\\'', super::b::Deep) }",
         ] {
-            assert_eq!(taken(text), both, "{text}");
+            assert_eq!(dependencies(text), both, "{text}");
         }
     }
 
@@ -330,8 +335,11 @@ mod tests {
             "#[cfg(test)] mod tests { use crate::b::Here; } #[cfg(test)] use crate::b::Deep;",
             "use std::fmt; fn f() { fmt::Here }",
         ] {
-            assert_eq!(taken(text), [""; 0], "{text}");
+            assert_eq!(dependencies(text), [""; 0], "{text}");
         }
-        assert_eq!(taken("pub use crate::b::Deep; fn f() -> Deep {}"), [r#"b::c: {"Deep"}"#]);
+        assert_eq!(
+            dependencies("pub use crate::b::Deep; fn f() -> Deep {}"),
+            [r#"b::c: {"Deep"}"#]
+        );
     }
 }

@@ -11,15 +11,15 @@ const KINDS: [&str; 5] = ["struct", "enum", "trait", "type", "union"];
 
 #[test]
 fn public_type_names_are_unique() {
-    let mut places: BTreeMap<String, Vec<String>> = BTreeMap::new();
+    let mut definitions: BTreeMap<String, Vec<String>> = BTreeMap::new();
     // Published helper packages have their own namespaces.
     let ours = files("rs").into_iter().filter(|(path, _)| !path.starts_with("deploy/packages/"));
     for (path, text) in ours {
         for name in text.lines().filter_map(shared_type) {
-            places.entry(name.to_owned()).or_default().push(path.clone());
+            definitions.entry(name.to_owned()).or_default().push(path.clone());
         }
     }
-    let shared: Vec<String> = places
+    let shared: Vec<String> = definitions
         .iter()
         .filter(|(_, paths)| paths.len() > 1)
         .map(|(name, paths)| format!("{name}: {}", paths.join(", ")))

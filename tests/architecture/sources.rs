@@ -87,14 +87,14 @@ fn no_placeholders_or_ignored_tests() {
 
 #[test]
 fn no_machine_specific_paths() {
-    let places: Vec<String> = [["/wo", "rk/"], ["/tmp/", "wt-"], ["/ho", "me/"], ["/ro", "ot/"]]
+    let prefixes: Vec<String> = [["/wo", "rk/"], ["/tmp/", "wt-"], ["/ho", "me/"], ["/ro", "ot/"]]
         .map(|halves| halves.concat())
         .into();
     let mut found = Vec::new();
     for extension in ["rs", "toml", "md", "py", "js", "conf", "service", "json"] {
         for (path, text) in files(extension) {
             for (number, line) in text.lines().enumerate() {
-                if places.iter().any(|place| line.contains(place.as_str())) {
+                if prefixes.iter().any(|prefix| line.contains(prefix.as_str())) {
                     found.push(format!("{path}:{}: {}", number + 1, line.trim()));
                 }
             }
@@ -115,7 +115,7 @@ fn module_names_are_not_generic() {
 /// The deterministic simulator runs the production concurrency control on one thread from a seed.
 #[test]
 fn concurrency_control_is_deterministic() {
-    const FOREIGN: &[&str] = &[
+    const FORBIDDEN: &[&str] = &[
         "parking_lot",
         "Mutex",
         "sync::atomic",
@@ -135,7 +135,7 @@ fn concurrency_control_is_deterministic() {
     for (path, text) in own {
         for (number, line) in text.lines().enumerate() {
             let code = line.split("//").next().unwrap_or_default();
-            if FOREIGN.iter().any(|word| code.contains(word)) {
+            if FORBIDDEN.iter().any(|word| code.contains(word)) {
                 found.push(format!("{path}:{}: {}", number + 1, line.trim()));
             }
         }

@@ -1,7 +1,7 @@
 //! Short chaos rounds for `cargo test`: each kind of fault is injected once.
 
 use quire_chaos::{Chaos, block_on};
-use quire_tests::{binary, figure};
+use quire_tests::{binary, env_number};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use std::time::Duration;
 const TIME: Duration = Duration::from_secs(40);
 
 /// The duration of the run with log truncation, which has fewer workloads.
-const FORGETFUL_TIME: Duration = Duration::from_secs(20);
+const TRUNCATING_TIME: Duration = Duration::from_secs(20);
 
 /// A fixed fault schedule keeps the test reproducible. `make chaos` uses fresh seeds.
 const SEED: u64 = 1;
@@ -18,19 +18,20 @@ const SEED: u64 = 1;
 const OPERATIONS: u64 = 500;
 
 /// Serialises the tests: running two replica sets at once would only slow both down.
-static TURN: Mutex<()> = Mutex::new(());
+static SERIAL: Mutex<()> = Mutex::new(());
 
-fn run(time: Duration, log_forgets: bool, secured: bool) {
-    let _turn = TURN.lock().unwrap_or_else(PoisonError::into_inner);
+fn run(time: Duration, truncates_log: bool, secured: bool) {
+    let _guard = SERIAL.lock().unwrap_or_else(PoisonError::into_inner);
     let chaos = Chaos {
         quired: binary(),
         directory: std::env::temp_dir(),
         time,
-        seed: figure("CHAOS_SEED", SEED),
-        log_forgets,
+        seed: env_number("CHAOS_SEED", SEED),
+        truncates_log,
         secured,
     };
-    let report = block_on(chaos.run()).unwrap_or_else(|failure| panic!("the chaos run could not complete: {failure}"));
+    let report = block_on(chaos.run())
+        .unwrap_or_else(|failure| panic!("the chaos run could not complete: {failure}"));
     assert!(report.findings.is_empty(), "{report}");
     assert_eq!(report.shortfall(1, OPERATIONS), None, "{report}");
 }
@@ -47,5 +48,5 @@ fn secured_replica_set_stays_consistent_under_faults() {
 
 #[test]
 fn change_streams_catch_up_after_log_truncation() {
-    run(FORGETFUL_TIME, true, false);
+    run(TRUNCATING_TIME, true, false);
 }

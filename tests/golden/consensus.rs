@@ -7,7 +7,7 @@ use crate::script;
 use quire_bson::DocBuf;
 use quire_consensus::{
     Candidacy, Consensus, ConsensusKind, ELECTION_TICKS, Member, Membership, Message,
-    ReplicaOptions, Retention, Role, Start, Ticket, Transport,
+    ReplicaOptions, Retention, Role, StartMode, Ticket, Transport,
 };
 use quire_documents::{Documents, Effect, Effects};
 use quire_engine::MemoryEngine;
@@ -23,7 +23,7 @@ use std::sync::{Arc, Mutex};
 #[test]
 fn consensus_messages_match_golden_files() {
     script::check_all("consensus", || {
-        let mut set = Set::new();
+        let mut set = Cluster::new();
         move |command| set.run(command)
     });
 }
@@ -58,7 +58,8 @@ impl Node {
         let log = Arc::new(log);
         let retention = Retention::Entries(1);
         let options = ReplicaOptions { node, seed: node, retention, ..ReplicaOptions::default() };
-        let member = Member::open(log.clone(), documents.clone(), options, Start::InSet);
+        let member =
+            Member::open(log.clone(), documents.clone(), options, StartMode::ReplicaSetMember);
         let mut member = member.unwrap();
         member.set_candidacy(Candidacy { stands: false, delay_ticks: 0 });
         Node { member, log, documents }
@@ -77,21 +78,21 @@ impl Transport for Sender<'_> {
     }
 }
 
-struct Set {
+struct Cluster {
     nodes: BTreeMap<u64, Node>,
     /// Partitioned nodes. Messages to and from them are dropped.
-    cut_off: BTreeSet<u64>,
+    partitioned: BTreeSet<u64>,
     /// Unacknowledged writes and their log indexes.
     waiting: Vec<(LogIndex, Ticket)>,
     time: u64,
-    told: String,
+    transcript: String,
 }
 
-impl Set {
-    fn new() -> Set {
+impl Cluster {
+    fn new() -> Cluster {
         let nodes = (1..=3).map(|id| (id, Node::new(id))).collect();
-        let (cut_off, waiting, told) = (BTreeSet::new(), Vec::new(), String::new());
-        Set { nodes, cut_off, waiting, time: 100, told }
+        let (partitioned, waiting, transcript) = (BTreeSet::new(), Vec::new(), String::new());
+        Cluster { nodes, partitioned, waiting, time: 100, transcript }
     }
 
     fn run(&mut self, command: &str) -> String {
@@ -101,11 +102,11 @@ impl Set {
             "elect" => self.elect(id),
             "led-by" => {
                 self.elect(id);
-                self.told.clear();
+                self.transcript.clear();
             }
             "write" => self.write(id),
-            "cut-off" => drop(self.cut_off.insert(id)),
-            "reconnect" => drop(self.cut_off.remove(&id)),
+            "cut-off" => drop(self.partitioned.insert(id)),
+            "reconnect" => drop(self.partitioned.remove(&id)),
             "compact" => {
                 self.nodes[&id].documents.flush().unwrap();
                 self.node(id).member.compact();
@@ -116,7 +117,7 @@ impl Set {
             _ => panic!("unknown script command: {command}"),
         }
         self.deliver();
-        std::mem::take(&mut self.told)
+        std::mem::take(&mut self.transcript)
     }
 
     fn node(&mut self, id: u64) -> &mut Node {
@@ -133,7 +134,7 @@ impl Set {
             }
         }
         self.node(id).member.set_candidacy(Candidacy { stands: false, delay_ticks: 0 });
-        self.leave_out_heartbeats();
+        self.omit_heartbeats();
     }
 
     fn write(&mut self, id: u64) {
@@ -158,13 +159,13 @@ impl Set {
             }
             self.tick(1);
         }
-        self.leave_out_heartbeats();
+        self.omit_heartbeats();
     }
 
     /// Removes heartbeats from the transcript, since they are numerous and uninformative.
-    fn leave_out_heartbeats(&mut self) {
-        let kept = self.told.lines().filter(|line| !line.contains(" Heartbeat"));
-        self.told = kept.flat_map(|line| [line, "\n"]).collect();
+    fn omit_heartbeats(&mut self) {
+        let kept = self.transcript.lines().filter(|line| !line.contains(" Heartbeat"));
+        self.transcript = kept.flat_map(|line| [line, "\n"]).collect();
     }
 
     fn tick(&mut self, ticks: usize) {
@@ -179,15 +180,16 @@ impl Set {
         let wire = Wire::default();
         loop {
             for (id, node) in &mut self.nodes {
-                node.member.settle(&Sender(*id, &wire)).answer();
-                node.member.tell_commit();
-                node.member.settle(&Sender(*id, &wire)).answer();
+                node.member.process_ready(&Sender(*id, &wire)).answer();
+                node.member.broadcast_commit();
+                node.member.process_ready(&Sender(*id, &wire)).answer();
             }
-            self.hear_answers();
+            self.record_outcomes();
             let Some((from, to, message)) = wire.0.lock().unwrap().pop_front() else { break };
-            let lost = self.cut_off.contains(&from) || self.cut_off.contains(&to);
+            let lost = self.partitioned.contains(&from) || self.partitioned.contains(&to);
             let end = if lost { ", which is lost" } else { "" };
-            writeln!(self.told, "n{from} -> n{to} {}{end}", shown(&message)).unwrap();
+            writeln!(self.transcript, "n{from} -> n{to} {}{end}", format_message(&message))
+                .unwrap();
             if !lost {
                 self.node(to).member.receive(from, message);
             }
@@ -195,8 +197,8 @@ impl Set {
     }
 
     /// Appends the outcome of each completed write to the transcript.
-    fn hear_answers(&mut self) {
-        let told = &mut self.told;
+    fn record_outcomes(&mut self) {
+        let transcript = &mut self.transcript;
         self.waiting.retain_mut(|(index, ticket)| {
             let answer = match ticket.outcome() {
                 None => return true,
@@ -205,7 +207,7 @@ impl Set {
                     format!("what becomes of entry {index} is unknown: {:?}", lost.cause)
                 }
             };
-            writeln!(told, "the client hears: {answer}").unwrap();
+            writeln!(transcript, "the client hears: {answer}").unwrap();
             false
         });
     }
@@ -219,25 +221,27 @@ impl Set {
                 false => format!("log empty behind {last}"),
             };
             let (committed, applied) = (member.committed(), documents.applied().index);
-            let place = format!("{log}, committed {committed}, applied {applied}");
-            writeln!(self.told, "n{id} {role:?} of term {term}, {place}").unwrap();
+            let position = format!("{log}, committed {committed}, applied {applied}");
+            writeln!(self.transcript, "n{id} {role:?} of term {term}, {position}").unwrap();
         }
     }
 }
 
-fn shown(message: &Message) -> String {
+fn format_message(message: &Message) -> String {
     match message {
-        Message::Consensus(consensus) => shown_consensus(consensus),
+        Message::Consensus(consensus) => format_consensus(consensus),
         Message::Progress { applied } => format!("Progress: applied {applied}"),
-        Message::CopyFetch { sequence, .. } => format!("CopyFetch of chunk {sequence}"),
-        Message::CopyChunk { sequence, last: true, .. } => format!("CopyChunk {sequence}, the end"),
-        Message::CopyChunk { sequence, .. } => format!("CopyChunk {sequence}"),
-        Message::CopyDone { .. } => "CopyDone".to_owned(),
+        Message::SnapshotFetch { sequence, .. } => format!("CopyFetch of chunk {sequence}"),
+        Message::SnapshotChunk { sequence, last: true, .. } => {
+            format!("CopyChunk {sequence}, the end")
+        }
+        Message::SnapshotChunk { sequence, .. } => format!("CopyChunk {sequence}"),
+        Message::SnapshotDone { .. } => "CopyDone".to_owned(),
         other => format!("{other:?}"),
     }
 }
 
-fn shown_consensus(message: &Consensus) -> String {
+fn format_consensus(message: &Consensus) -> String {
     let Consensus { kind, term, index, log_term, commit, reject, .. } = message;
     let what = match kind {
         ConsensusKind::PreVote | ConsensusKind::Vote => {
@@ -262,7 +266,9 @@ fn shown_consensus(message: &Consensus) -> String {
         }
         ConsensusKind::AppendResponse => format!("synced up to {index}"),
         ConsensusKind::Heartbeat => format!("committed {commit}"),
-        ConsensusKind::CopyOffer => format!("the log begins later; there is a copy up to {index}"),
+        ConsensusKind::SnapshotOffer => {
+            format!("the log begins later; there is a copy up to {index}")
+        }
         ConsensusKind::HeartbeatResponse | ConsensusKind::TimeoutNow => String::new(),
     };
     let colon = if what.is_empty() { "" } else { ": " };

@@ -3,19 +3,19 @@
 //!
 //! One command is one log entry; ` & ` separates several effects within it.
 
-mod shown;
+mod key_format;
 
 use crate::script;
+use key_format::KeyValueNames;
 use quire_bson::{Bson, DocBuf, difference};
 use quire_documents::{
     Collection, Direction, Documents, Effect, Effects, IndexId, Layout, Namespace, Range,
-    SessionKey, StatementResult, Statements, TransactionPart, UpdatedRow, id_alone,
+    SessionKey, StatementResult, Statements, TransactionPart, UpdatedRow, id_document,
 };
 use quire_engine::{Engine, KeyRange, MemoryEngine, Space};
 use quire_keys::KeySpace;
 use quire_log::{Entry, EntryKind, LogIndex, StateMachine, Term, Timestamp};
 use serde_json::Value;
-use shown::ShownValues;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -36,7 +36,7 @@ struct Store {
     documents: Documents,
     /// The store's contents after the previous command.
     contents: Contents,
-    values: ShownValues,
+    values: KeyValueNames,
     entries: u64,
     /// The leader's clock, incremented for each effect.
     time: u64,
@@ -47,7 +47,7 @@ impl Store {
         let engine = Arc::new(MemoryEngine::new(KeySpace::ALL.len()));
         let documents = Documents::open(engine.clone()).unwrap();
         let contents = contents(&engine);
-        Store { engine, documents, contents, values: ShownValues::new(), entries: 0, time: 0 }
+        Store { engine, documents, contents, values: KeyValueNames::new(), entries: 0, time: 0 }
     }
 
     /// Applies one entry and returns a listing of the changed keys.
@@ -61,22 +61,23 @@ impl Store {
         }
         let now = contents(&self.engine);
         let after = self.documents.view();
-        let names = shown::ShownNames { before: &before, after: &after, values: &self.values };
-        let mut told = String::new();
+        let names =
+            key_format::KeyFormatter { before: &before, after: &after, values: &self.values };
+        let mut output = String::new();
         let all: BTreeMap<_, _> = self.contents.iter().chain(&now).collect();
         for ((space, key), _) in all {
-            let place = (*space, key.clone());
-            let (was, is) = (self.contents.get(&place), now.get(&place));
+            let qualified_key = (*space, key.clone());
+            let (was, is) = (self.contents.get(&qualified_key), now.get(&qualified_key));
             let (name, value) = names.key(KeySpace::ALL[usize::from(*space)], key);
             match (was, is) {
-                (None, Some(_)) => told += &format!("+ {name}{value}\n"),
-                (Some(_), None) => told += &format!("- {name}\n"),
-                (was, is) if was != is => told += &format!("~ {name}{value}\n"),
+                (None, Some(_)) => output += &format!("+ {name}{value}\n"),
+                (Some(_), None) => output += &format!("- {name}\n"),
+                (was, is) if was != is => output += &format!("~ {name}{value}\n"),
                 _ => {}
             }
         }
         self.contents = now;
-        told
+        output
     }
 
     fn apply(&mut self, effects: Vec<Effect>) {
@@ -101,7 +102,7 @@ impl Store {
         match verb {
             "create" => return self.create(name, rest),
             "record" => return record(name, rest, revision),
-            "forget" => return Effect::ForgetSession { session: session(name), revision },
+            "forget" => return Effect::RemoveSession { session: session(name), revision },
             "stage" => return stage(name, rest),
             "publish" => return Effect::PublishParts { parts: name.parse().unwrap() },
             _ => {}
@@ -123,11 +124,11 @@ impl Store {
             "drop-index" => Effect::DropIndex { collection, index: index(rest) },
             "note-arrivals" => {
                 let since = Timestamp(self.time - 1);
-                Effect::NoteArrivals {
+                Effect::IndexInsertionOrder {
                     collection,
                     since,
                     earlier: self.rows(&target),
-                    unnoted: None,
+                    unindexed: None,
                 }
             }
             "insert" => Effect::InsertRow {
@@ -163,13 +164,13 @@ impl Store {
         let doc = self.document(json);
         let row_key = target.row_key(doc.as_raw(), revision);
         let mut made = None;
-        let mut see = |row: quire_documents::Row<'_>| {
+        let mut visit = |row: quire_documents::Row<'_>| {
             made = Some((row.revision, difference::between(row.doc, doc.as_raw())));
         };
-        self.documents.view().get_row(target.id, &row_key, &mut see).unwrap();
+        self.documents.view().get_row(target.id, &row_key, &mut visit).unwrap();
         let (seen, difference) = made.unwrap_or_else(|| panic!("row not found: {json}"));
-        let (bytes, id) = (doc.as_bytes().len(), id_alone(doc.as_raw()).unwrap());
-        let row = UpdatedRow::Patched { seen, bytes, id, made: None };
+        let (bytes, id) = (doc.as_bytes().len(), id_document(doc.as_raw()).unwrap());
+        let row = UpdatedRow::Patched { seen, bytes, id, result: None };
         let (collection, partial) = (target.id, Vec::new());
         Effect::UpdateRow { collection, row_key, revision, difference, partial, row }
     }
@@ -197,12 +198,12 @@ impl Store {
     /// Returns the key and revision of every row.
     fn rows(&self, collection: &Collection) -> Vec<(Vec<u8>, Timestamp)> {
         let mut rows = Vec::new();
-        let mut see = |key: &[u8], row: quire_documents::Row<'_>| {
+        let mut visit = |key: &[u8], row: quire_documents::Row<'_>| {
             rows.push((key.to_vec(), row.revision));
             ControlFlow::Continue(())
         };
         let view = self.documents.view();
-        view.scan_rows(collection.id, &Range::ALL, Direction::Forward, &mut see).unwrap();
+        view.scan_rows(collection.id, &Range::ALL, Direction::Forward, &mut visit).unwrap();
         rows
     }
 }
@@ -211,11 +212,11 @@ fn contents(engine: &MemoryEngine) -> Contents {
     let mut found = Contents::new();
     let snapshot = engine.snapshot();
     for space in KeySpace::ALL.map(KeySpace::number) {
-        let mut see = |key: &[u8], value: &[u8]| {
+        let mut visit = |key: &[u8], value: &[u8]| {
             found.insert((space, key.to_vec()), value.to_vec());
             ControlFlow::Continue(())
         };
-        snapshot.scan(Space(space), KeyRange::ALL, Direction::Forward, &mut see).unwrap();
+        snapshot.scan(Space(space), KeyRange::ALL, Direction::Forward, &mut visit).unwrap();
     }
     found
 }
@@ -230,8 +231,8 @@ fn record(name: &str, rest: &str, revision: Timestamp) -> Effect {
     let (number, first) = rest.split_once(' ').unwrap();
     let result = StatementResult::Inserted;
     let statements = vec![Statements { first: first.parse().unwrap(), count: 1, result }];
-    let number = number.parse().unwrap();
-    Effect::RecordStatements { session: session(name), number, revision, statements }
+    let txn_number = number.parse().unwrap();
+    Effect::RecordStatements { session: session(name), txn_number, revision, statements }
 }
 
 /// `stage SESSION EFFECTS`: marks the preceding effects as a transaction part that follows
@@ -240,7 +241,7 @@ fn stage(name: &str, before: &str) -> Effect {
     let before = before.parse().unwrap();
     Effect::StagePart(TransactionPart {
         session: session(name),
-        number: 1,
+        txn_number: 1,
         commit: Timestamp::ZERO,
         effects_before: before,
         operations_before: before,

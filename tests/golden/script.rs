@@ -7,7 +7,7 @@ use std::path::Path;
 const INDENT: &str = "    ";
 
 /// Runs every script in `folder`, each with a fresh interpreter.
-pub fn check_all<R: FnMut(&str) -> String>(folder: &str, begin: impl Fn() -> R) {
+pub fn check_all<R: FnMut(&str) -> String>(folder: &str, new_interpreter: impl Fn() -> R) {
     // Read at run time, because the binary may have been compiled in another checkout.
     let tests = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs the tests");
     let folder = Path::new(&tests).join("golden").join(folder);
@@ -18,7 +18,7 @@ pub fn check_all<R: FnMut(&str) -> String>(folder: &str, begin: impl Fn() -> R) 
     assert!(!scripts.is_empty(), "{} has no scripts", folder.display());
     for path in scripts {
         let before = fs::read_to_string(&path).expect("UTF-8");
-        let now = written(&before, begin());
+        let now = regenerated(&before, new_interpreter());
         if std::env::var_os("QUIRE_UPDATE").is_some() {
             fs::write(&path, now).expect("written");
             continue;
@@ -38,21 +38,21 @@ pub fn check_all<R: FnMut(&str) -> String>(folder: &str, begin: impl Fn() -> R) 
 
 /// Returns the script with regenerated output. Lines starting with `> ` are commands, indented
 /// lines are output, and all others are comments.
-fn written(script: &str, mut run: impl FnMut(&str) -> String) -> String {
-    let mut written = String::new();
-    let mut add = |indent: &str, line: &str| written.extend([indent, line, "\n"]);
+fn regenerated(script: &str, mut run: impl FnMut(&str) -> String) -> String {
+    let mut regenerated = String::new();
+    let mut add = |indent: &str, line: &str| regenerated.extend([indent, line, "\n"]);
     for line in script.lines().filter(|line| !line.starts_with(INDENT)) {
         add("", line);
         if let Some(command) = line.strip_prefix("> ") {
             run(command).lines().for_each(|line| add(INDENT, line));
         }
     }
-    written
+    regenerated
 }
 
 #[test]
 fn regeneration_replaces_only_output_lines() {
     let script = "# Words\n\n> a\n    old\n    older\n> b\n";
-    let now = written(script, |command| format!("{command}1\n{command}2\n"));
+    let now = regenerated(script, |command| format!("{command}1\n{command}2\n"));
     assert_eq!(now, "# Words\n\n> a\n    a1\n    a2\n> b\n    b1\n    b2\n");
 }

@@ -1,6 +1,6 @@
 //! Temporary TLS certificate files for test servers and clients.
 
-use quire_x509::authority::{TestAuthority, TestOwner};
+use quire_x509::authority::{TestAuthority, TestSubject};
 use rustls::crypto::ring::default_provider;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
@@ -22,14 +22,14 @@ impl Default for TestCertificates {
             directory: TempDir::with_prefix("quire-certificates-").expect("a directory"),
         };
         made.write("ca.pem", &made.authority.pem);
-        made.renew(&TestOwner::default());
+        made.renew(&TestSubject::default());
         made
     }
 }
 
 impl TestCertificates {
     /// Returns the server's command-line arguments for TLS with these certificates.
-    pub fn words(&self, mode: &str) -> Vec<String> {
+    pub fn server_args(&self, mode: &str) -> Vec<String> {
         let path = |name: &str| self.path().join(name).to_string_lossy().into_owned();
         [
             "--tlsMode",
@@ -48,7 +48,7 @@ impl TestCertificates {
     }
 
     /// Replaces the server certificate file.
-    pub fn renew(&self, owner: &TestOwner<'_>) {
+    pub fn renew(&self, owner: &TestSubject<'_>) {
         self.write("server.pem", &self.authority.certify(owner));
     }
 
@@ -60,7 +60,7 @@ impl TestCertificates {
 
     /// Returns a client TLS configuration, with a client certificate if `name` is given.
     pub fn client(&self, name: Option<&str>) -> Arc<ClientConfig> {
-        let organisation = TestOwner::default().organisation;
+        let organisation = TestSubject::default().organisation;
         self.client_of(organisation, name)
     }
 
@@ -75,7 +75,7 @@ impl TestCertificates {
             .expect("versions")
             .with_root_certificates(roots);
         let Some(name) = name else { return Arc::new(builder.with_no_client_auth()) };
-        let owner = TestOwner { name, organisation, hosts: &[], serial: 3, until: 2100 };
+        let owner = TestSubject { name, organisation, hosts: &[], serial: 3, expiry_year: 2100 };
         let pem = self.authority.certify(&owner);
         let certificate = CertificateDer::from_pem_slice(pem.as_bytes()).expect("a certificate");
         let key = PrivateKeyDer::from_pem_slice(pem.as_bytes()).expect("a key");

@@ -50,7 +50,7 @@ impl Connection {
     }
 
     /// Shuts down the write half. Replies can still be received.
-    pub fn end_sending(&self) -> io::Result<()> {
+    pub fn shutdown_write(&self) -> io::Result<()> {
         self.stream.socket().shutdown(Shutdown::Write)
     }
 
@@ -123,7 +123,10 @@ impl Connection {
         self.stream.read_exact(&mut message)?;
         let length = message.first_chunk().map_or(0, |bytes| i32::from_le_bytes(*bytes));
         let length = usize::try_from(length).unwrap_or(0);
-        assert!((HEADER_BYTES..=MESSAGE_BYTES_MAX).contains(&length), "invalid reply length {length}");
+        assert!(
+            (HEADER_BYTES..=MESSAGE_BYTES_MAX).contains(&length),
+            "invalid reply length {length}"
+        );
         message.resize(length, 0);
         let (_, rest) = message.split_at_mut(HEADER_BYTES);
         self.stream.read_exact(rest)?;
@@ -223,7 +226,7 @@ pub fn failure(reply: &Document) -> Option<(i32, String)> {
         let code = error.get_i32("code").unwrap_or_default();
         (code, error.get_str("errmsg").unwrap_or_default().to_owned())
     };
-    if !says_ok(reply) {
+    if !has_ok_status(reply) {
         return Some(of(reply));
     }
     if let Ok(errors) = reply.get_array("writeErrors") {
@@ -237,7 +240,7 @@ fn is_ok(reply: &Document) -> bool {
 }
 
 /// The server always encodes `ok` as a double.
-fn says_ok(reply: &Document) -> bool {
+fn has_ok_status(reply: &Document) -> bool {
     reply.get_f64("ok").is_ok_and(|ok| ok == 1.0)
 }
 

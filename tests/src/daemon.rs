@@ -2,7 +2,7 @@
 //!
 //! Dropping a [`Daemon`] kills its process.
 
-use crate::PATIENCE;
+use crate::HANG_TIMEOUT;
 use crate::connection::Connection;
 use crate::log::Log;
 use rustix::process::{Pid, Signal, kill_process};
@@ -31,7 +31,7 @@ pub fn binary() -> PathBuf {
 /// Builder for a server's command line and environment.
 #[derive(Clone, Debug)]
 pub struct DaemonLaunch {
-    words: Vec<OsString>,
+    args: Vec<OsString>,
     variables: Vec<(OsString, OsString)>,
 }
 
@@ -45,8 +45,8 @@ pub struct FinishedProcess {
 
 impl DaemonLaunch {
     /// Uses exactly these arguments.
-    pub fn bare<W: AsRef<OsStr>>(words: &[W]) -> DaemonLaunch {
-        DaemonLaunch { words: words.iter().map(Into::into).collect(), variables: Vec::new() }
+    pub fn bare<W: AsRef<OsStr>>(args: &[W]) -> DaemonLaunch {
+        DaemonLaunch { args: args.iter().map(Into::into).collect(), variables: Vec::new() }
     }
 
     /// Uses test defaults: the given data directory, any free port and no Unix socket.
@@ -56,8 +56,8 @@ impl DaemonLaunch {
     }
 
     #[must_use]
-    pub fn with<W: AsRef<OsStr>>(mut self, words: &[W]) -> DaemonLaunch {
-        self.words.extend(words.iter().map(Into::into));
+    pub fn with<W: AsRef<OsStr>>(mut self, args: &[W]) -> DaemonLaunch {
+        self.args.extend(args.iter().map(Into::into));
         self
     }
 
@@ -70,7 +70,7 @@ impl DaemonLaunch {
     fn command(&self) -> Command {
         let mut command = Command::new(binary());
         command
-            .args(&self.words)
+            .args(&self.args)
             .envs(self.variables.iter().map(|(name, value)| (name, value)))
             .stdin(Stdio::null())
             .stdout(Stdio::piped())
@@ -92,7 +92,8 @@ impl DaemonLaunch {
     ///
     /// Panics if the server exits instead.
     pub fn start(&self) -> Daemon {
-        self.try_start().unwrap_or_else(|finished| panic!("the server failed to start: {finished:#?}"))
+        self.try_start()
+            .unwrap_or_else(|finished| panic!("the server failed to start: {finished:#?}"))
     }
 
     /// Starts a server. Returns `Err` if it exits before accepting connections.
@@ -101,7 +102,8 @@ impl DaemonLaunch {
         match daemon.log.wait_for(WAITING_FOR_CONNECTIONS, 0) {
             Some(line) => {
                 let port = line.pointer("/attr/port").and_then(Value::as_u64);
-                daemon.port = port.and_then(|port| port.try_into().ok()).expect("the log line has a port");
+                daemon.port =
+                    port.and_then(|port| port.try_into().ok()).expect("the log line has a port");
                 daemon.started_in = daemon.begun.elapsed();
                 Ok(daemon)
             }
@@ -151,7 +153,9 @@ impl Daemon {
     /// Panics if no such line is logged.
     pub fn logged_since(&self, id: i64, from: usize) -> Value {
         let found = self.log.wait_for(id, from);
-        found.unwrap_or_else(|| panic!("the server exited without logging id {id}:\n{}", self.log.tail()))
+        found.unwrap_or_else(|| {
+            panic!("the server exited without logging id {id}:\n{}", self.log.tail())
+        })
     }
 
     /// Waits for the first log line with this id.
@@ -168,13 +172,13 @@ impl Daemon {
     pub fn pause(&self) {
         self.signal(Signal::STOP);
         let tasks = format!("/proc/{}/task", self.child.id());
-        let stands_still = |task: std::fs::DirEntry| {
+        let is_stopped = |task: std::fs::DirEntry| {
             let stat = std::fs::read_to_string(task.path().join("stat")).unwrap_or_default();
             stat.rsplit(") ").next().is_some_and(|state| state.starts_with('T'))
         };
-        let patience = Instant::now() + PATIENCE;
-        while !std::fs::read_dir(&tasks).expect("the process exists").flatten().all(stands_still) {
-            assert!(Instant::now() < patience, "the process did not stop");
+        let deadline = Instant::now() + HANG_TIMEOUT;
+        while !std::fs::read_dir(&tasks).expect("the process exists").flatten().all(is_stopped) {
+            assert!(Instant::now() < deadline, "the process did not stop");
             std::thread::sleep(Duration::from_millis(1));
         }
     }
@@ -207,8 +211,8 @@ impl Daemon {
         // `Child::wait` has no timeout, so a watchdog thread enforces one.
         let (done, ended) = mpsc::channel::<()>();
         let process = Pid::from_child(&self.child);
-        let timekeeper = std::thread::spawn(move || {
-            let late = ended.recv_timeout(PATIENCE) == Err(mpsc::RecvTimeoutError::Timeout);
+        let watchdog = std::thread::spawn(move || {
+            let late = ended.recv_timeout(HANG_TIMEOUT) == Err(mpsc::RecvTimeoutError::Timeout);
             if late {
                 let _ = kill_process(process, Signal::KILL);
             }
@@ -216,7 +220,7 @@ impl Daemon {
         });
         let status = self.child.wait().expect("the child process exists");
         drop(done);
-        let late = timekeeper.join().unwrap_or(true);
+        let late = watchdog.join().unwrap_or(true);
         assert!(!late, "the process did not exit:\n{}", self.log.tail());
         status
     }
@@ -245,11 +249,11 @@ impl Daemon {
     }
 
     /// Asserts that the server is running, responds to `ping` and has not logged a panic.
-    pub fn assert_well(&mut self, after: &str) {
+    pub fn assert_healthy(&mut self, after: &str) {
         assert!(self.is_running(), "the server exited after {after}:\n{}", self.log.tail());
         self.connect().ok("admin", quire_bson::doc! { "ping": 1 });
-        let said = self.log.lines();
-        let panic = said.iter().find(|line| line.contains(PANIC));
+        let lines = self.log.lines();
+        let panic = lines.iter().find(|line| line.contains(PANIC));
         assert!(panic.is_none(), "after {after}: {panic:#?}");
     }
 }

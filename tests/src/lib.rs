@@ -20,7 +20,7 @@ pub use certificates::TestCertificates;
 pub use connection::{Connection, failure, message};
 pub use daemon::{Daemon, DaemonLaunch, FinishedProcess, binary};
 pub use failure::{TestFailure, TestResult};
-pub use http::{HttpAnswer, get};
+pub use http::{TestHttpResponse, get};
 pub use log::Log;
 pub use login::TestLogin;
 pub use random::Random;
@@ -32,18 +32,16 @@ use std::time::Duration;
 
 /// Timeout after which an operation counts as hung. Generous, so that a loaded machine does not
 /// fail tests.
-pub const PATIENCE: Duration = Duration::from_secs(120);
+pub const HANG_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Reads an integer from an environment variable, typically to run a test for longer.
 ///
 /// # Panics
 ///
 /// Panics if the variable is not an integer.
-pub fn figure(variable: &str, default: u64) -> u64 {
+pub fn env_number(variable: &str, default: u64) -> u64 {
     match std::env::var(variable) {
-        Ok(text) => {
-            text.parse().unwrap_or_else(|_| panic!("{variable}={text} is not an integer"))
-        }
+        Ok(text) => text.parse().unwrap_or_else(|_| panic!("{variable}={text} is not an integer")),
         Err(_) => default,
     }
 }

@@ -1,6 +1,6 @@
 //! Captures a process's output and lets tests wait for specific log lines.
 
-use crate::PATIENCE;
+use crate::HANG_TIMEOUT;
 use serde_json::Value;
 use std::io::{BufRead, BufReader, Read};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -72,7 +72,7 @@ impl Log {
 
     /// Waits for the end of the stream. Panics on timeout.
     pub fn wait_for_end(&self) {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + HANG_TIMEOUT;
         let mut state = self.state();
         while !state.ended {
             let left = deadline.saturating_duration_since(Instant::now());
@@ -85,7 +85,7 @@ impl Log {
     /// Waits for the first JSON line with this id, starting at line `from`. Returns `None` if the
     /// stream ends first, and panics on timeout.
     pub fn wait_for(&self, id: i64, from: usize) -> Option<Value> {
-        let deadline = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + HANG_TIMEOUT;
         let mark = format!("\"id\":{id},");
         let mut state = self.state();
         let mut next = from;

@@ -1,7 +1,7 @@
 //! SCRAM authentication for test connections.
 
 use crate::connection::{Connection, failure};
-use quire_auth::{ScramAsking, ScramMechanism};
+use quire_auth::{ScramClientFirst, ScramMechanism};
 use quire_bson::{Binary, BinarySubtype, Document, doc};
 use std::io;
 
@@ -29,7 +29,7 @@ impl TestLogin {
 }
 
 /// Error code and message of a rejected login.
-type Refusal = (i32, String);
+type LoginRejection = (i32, String);
 
 impl Connection {
     /// Authenticates with SCRAM-SHA-256, returning the server's error on rejection.
@@ -37,7 +37,7 @@ impl Connection {
     /// # Panics
     ///
     /// Panics if the connection breaks or the server's signature is invalid.
-    pub fn log_in(&mut self, login: TestLogin) -> Result<(), Refusal> {
+    pub fn log_in(&mut self, login: TestLogin) -> Result<(), LoginRejection> {
         self.try_log_in(login).expect("the connection stays open")
     }
 
@@ -46,25 +46,26 @@ impl Connection {
     /// # Panics
     ///
     /// Panics if the server's signature is invalid.
-    pub fn try_log_in(&mut self, login: TestLogin) -> io::Result<Result<(), Refusal>> {
+    pub fn try_log_in(&mut self, login: TestLogin) -> io::Result<Result<(), LoginRejection>> {
         let TestLogin { database, user, password } = login;
         let mechanism = ScramMechanism::Sha256;
         let nonce = format!("{:p}{}", self, self.last_id());
         let (asking, first) =
-            ScramAsking::begin(mechanism, (user, password), &nonce).expect("a valid password");
-        let begin = doc! {
+            ScramClientFirst::start(mechanism, (user, password), &nonce).expect("a valid password");
+        let sasl_start = doc! {
             "saslStart": 1,
             "mechanism": mechanism.name(),
             "payload": binary(first),
             "options": { "skipEmptyExchange": true },
         };
-        let answer = match payload(&self.command(database, begin)?) {
+        let answer = match payload(&self.command(database, sasl_start)?) {
             Ok(answer) => answer,
-            Err(refusal) => return Ok(Err(refusal)),
+            Err(rejection) => return Ok(Err(rejection)),
         };
         let (proving, proof) = asking.prove(&answer).expect("a valid server-first message");
-        let go_on = doc! { "saslContinue": 1, "conversationId": 1, "payload": binary(proof) };
-        Ok(payload(&self.command(database, go_on)?).map(|last| {
+        let sasl_continue =
+            doc! { "saslContinue": 1, "conversationId": 1, "payload": binary(proof) };
+        Ok(payload(&self.command(database, sasl_continue)?).map(|last| {
             proving.confirm(&last).expect("a valid server signature");
         }))
     }
@@ -74,7 +75,7 @@ fn binary(bytes: Vec<u8>) -> Binary {
     Binary { subtype: BinarySubtype::Generic, bytes }
 }
 
-fn payload(reply: &Document) -> Result<Vec<u8>, Refusal> {
+fn payload(reply: &Document) -> Result<Vec<u8>, LoginRejection> {
     match failure(reply) {
         Some(failure) => Err(failure),
         None => Ok(reply.get_binary_generic("payload").expect("a payload").clone()),

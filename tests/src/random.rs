@@ -35,8 +35,8 @@ impl Random {
     }
 
     /// Returns true with the given probability in percent.
-    pub fn chance(&mut self, of_hundred: usize) -> bool {
-        self.below(100) < of_hundred
+    pub fn chance(&mut self, percent: usize) -> bool {
+        self.below(100) < percent
     }
 
     pub fn pick<'a, T>(&mut self, list: &'a [T]) -> Option<&'a T> {

@@ -2,9 +2,9 @@
 //!
 //! Members are addressed by zero-based slot. Members that are down or paused are never queried.
 
-mod figures;
+mod metrics;
 
-use crate::PATIENCE;
+use crate::HANG_TIMEOUT;
 use crate::connection::{Connection, failure};
 use crate::daemon::{Daemon, DaemonLaunch, FinishedProcess};
 use crate::login::TestLogin;
@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
 /// Default election timeout for tests.
-const CALM_MILLIS: i32 = 3_000;
+const ELECTION_TIMEOUT_MILLIS: i32 = 3_000;
 
 /// The replica set name used by all tests.
 pub const SET_NAME: &str = "rs0";
@@ -28,19 +28,19 @@ pub const SET_NAME: &str = "rs0";
 const PORTS: std::ops::Range<u16> = 20_000..31_700;
 
 /// One member's process, port and data directory.
-struct Place {
+struct MemberProcess {
     port: u16,
     data: PathBuf,
     launch: DaemonLaunch,
     /// Extra arguments for the next start.
-    more_words: Vec<String>,
+    extra_args: Vec<String>,
     daemon: Option<Daemon>,
     is_paused: bool,
 }
 
 /// A set of server processes that form, or will form, one replica set.
 pub struct TestReplicaSet {
-    places: Vec<Place>,
+    members: Vec<MemberProcess>,
     /// TLS configuration for connections to members.
     tls: Option<Arc<ClientConfig>>,
     /// Credentials for connections to members.
@@ -50,12 +50,12 @@ pub struct TestReplicaSet {
 
 impl TestReplicaSet {
     /// Starts `count` members without initiating the replica set.
-    pub fn uninitiated(count: usize, words: &[&str]) -> TestReplicaSet {
+    pub fn uninitiated(count: usize, args: &[&str]) -> TestReplicaSet {
         let directory = TempDir::with_prefix("quire-set-").expect("a temporary directory");
         let (tls, login) = (None, None);
-        let mut set = TestReplicaSet { places: Vec::new(), tls, login, _directory: directory };
+        let mut set = TestReplicaSet { members: Vec::new(), tls, login, _directory: directory };
         for _ in 0..count {
-            set.add_started(words);
+            set.add_started(args);
         }
         set
     }
@@ -69,10 +69,10 @@ impl TestReplicaSet {
     /// configuration.
     pub fn started_with(
         count: usize,
-        words: &[&str],
+        args: &[&str],
         change: impl FnOnce(&mut Document),
     ) -> TestReplicaSet {
-        let set = TestReplicaSet::uninitiated(count, words);
+        let set = TestReplicaSet::uninitiated(count, args);
         set.initiate(change);
         // Until all votes count, the replica set cannot tolerate losing a member.
         set.wait_for_state(0, "PRIMARY");
@@ -89,22 +89,22 @@ impl TestReplicaSet {
             .collect();
         // A long timeout avoids spurious elections on a loaded machine. A dead process is detected
         // without it.
-        let settings = doc! { "electionTimeoutMillis": CALM_MILLIS };
+        let settings = doc! { "electionTimeoutMillis": ELECTION_TIMEOUT_MILLIS };
         let mut config = doc! { "_id": SET_NAME, "members": members, "settings": settings };
         change(&mut config);
         self.admin(0, doc! { "replSetInitiate": config });
     }
 
     /// Starts another process with `--replSet`, without adding it to the configuration.
-    pub fn add_started(&mut self, words: &[&str]) -> usize {
-        let words: Vec<&str> = [&["--replSet", SET_NAME], words].concat();
-        self.add_launched(free_port(), &words)
+    pub fn add_started(&mut self, args: &[&str]) -> usize {
+        let args: Vec<&str> = [&["--replSet", SET_NAME], args].concat();
+        self.add_launched(free_port(), &args)
     }
 
     /// Starts another process with only the common arguments and the given ones.
-    pub fn add_launched(&mut self, port: u16, words: &[&str]) -> usize {
-        let place = self.places.len();
-        let data = self._directory.path().join(format!("node{place}"));
+    pub fn add_launched(&mut self, port: u16, args: &[&str]) -> usize {
+        let slot = self.members.len();
+        let data = self._directory.path().join(format!("node{slot}"));
         std::fs::create_dir_all(&data).expect("a directory for a member");
         let launch = DaemonLaunch::bare(&[
             "--bind_ip",
@@ -114,44 +114,55 @@ impl TestReplicaSet {
             &port.to_string(),
         ])
         .with(&[Path::new("--dbpath"), &data])
-        .with(words);
+        .with(args);
         let daemon = Some(launch.start());
-        let more_words = Vec::new();
-        self.places.push(Place { port, data, launch, more_words, daemon, is_paused: false });
-        place
+        let extra_args = Vec::new();
+        self.members.push(MemberProcess {
+            port,
+            data,
+            launch,
+            extra_args,
+            daemon,
+            is_paused: false,
+        });
+        slot
     }
 
     pub fn count(&self) -> usize {
-        self.places.len()
+        self.members.len()
     }
 
-    pub fn host(&self, place: usize) -> String {
-        format!("127.0.0.1:{}", self.places[place].port)
+    pub fn host(&self, slot: usize) -> String {
+        format!("127.0.0.1:{}", self.members[slot].port)
     }
 
     pub fn hosts(&self) -> Vec<String> {
-        (0..self.count()).map(|place| self.host(place)).collect()
+        (0..self.count()).map(|slot| self.host(slot)).collect()
     }
 
-    pub fn data(&self, place: usize) -> &Path {
-        &self.places[place].data
+    pub fn data(&self, slot: usize) -> &Path {
+        &self.members[slot].data
     }
 
-    pub fn launch(&self, place: usize) -> DaemonLaunch {
-        self.places[place].launch.clone()
+    pub fn launch(&self, slot: usize) -> DaemonLaunch {
+        self.members[slot].launch.clone()
     }
 
-    pub fn daemon(&self, place: usize) -> &Daemon {
-        self.places[place].daemon.as_ref().expect("the member is running")
+    pub fn daemon(&self, slot: usize) -> &Daemon {
+        self.members[slot].daemon.as_ref().expect("the member is running")
     }
 
-    pub fn connect(&self, place: usize) -> Connection {
-        let patience = Instant::now() + PATIENCE;
-        let opened = Connection::open_with(self.places[place].port, self.tls.as_ref());
+    pub fn connect(&self, slot: usize) -> Connection {
+        let deadline = Instant::now() + HANG_TIMEOUT;
+        let opened = Connection::open_with(self.members[slot].port, self.tls.as_ref());
         let mut connection = opened.expect("the server accepts");
-        while let Some(Err(refusal)) = self.login.map(|login| connection.log_in(login)) {
+        while let Some(Err(rejection)) = self.login.map(|login| connection.log_in(login)) {
             // A new user may not have replicated to this secondary yet.
-            assert!(Instant::now() < patience, "failed to authenticate to {}: {refusal:?}", self.host(place));
+            assert!(
+                Instant::now() < deadline,
+                "failed to authenticate to {}: {rejection:?}",
+                self.host(slot)
+            );
             std::thread::sleep(Duration::from_millis(100));
         }
         connection
@@ -168,67 +179,67 @@ impl TestReplicaSet {
     }
 
     /// Replaces a member's extra arguments, effective from its next start.
-    pub fn change_words(&mut self, place: usize, words: &[String]) {
-        self.places[place].more_words = words.to_vec();
+    pub fn set_extra_args(&mut self, slot: usize, args: &[String]) {
+        self.members[slot].extra_args = args.to_vec();
     }
 
     /// Runs a command on the admin database of a member.
-    pub fn admin(&self, place: usize, command: Document) -> Document {
-        self.connect(place).ok("admin", command)
+    pub fn admin(&self, slot: usize, command: Document) -> Document {
+        self.connect(slot).ok("admin", command)
     }
 
     /// Returns the members that are running and not paused.
     pub fn running(&self) -> Vec<usize> {
-        let is_running = |place: &Place| place.daemon.is_some() && !place.is_paused;
-        (0..self.count()).filter(|place| is_running(&self.places[*place])).collect()
+        let is_running = |slot: &MemberProcess| slot.daemon.is_some() && !slot.is_paused;
+        (0..self.count()).filter(|slot| is_running(&self.members[*slot])).collect()
     }
 
     /// Kills a member with `SIGKILL`.
-    pub fn kill(&mut self, place: usize) {
-        if let Some(daemon) = self.places[place].daemon.take() {
+    pub fn kill(&mut self, slot: usize) {
+        if let Some(daemon) = self.members[slot].daemon.take() {
             daemon.kill();
         }
     }
 
     /// Shuts a member down cleanly.
-    pub fn stop(&mut self, place: usize) -> FinishedProcess {
-        let daemon = self.places[place].daemon.take().expect("the member is running");
+    pub fn stop(&mut self, slot: usize) -> FinishedProcess {
+        let daemon = self.members[slot].daemon.take().expect("the member is running");
         daemon.signal(Signal::TERM);
         daemon.finish()
     }
 
     /// Restarts a stopped member on its existing data.
-    pub fn start(&mut self, place: usize) {
-        let place = &mut self.places[place];
-        assert!(place.daemon.is_none(), "the member is already running");
-        place.daemon = Some(place.launch.clone().with(&place.more_words).start());
+    pub fn start(&mut self, slot: usize) {
+        let slot = &mut self.members[slot];
+        assert!(slot.daemon.is_none(), "the member is already running");
+        slot.daemon = Some(slot.launch.clone().with(&slot.extra_args).start());
     }
 
     /// Deletes all data of a stopped member.
-    pub fn wipe(&mut self, place: usize) {
-        assert!(self.places[place].daemon.is_none(), "the member is still running");
-        std::fs::remove_dir_all(self.data(place)).expect("the data directory is removed");
-        std::fs::create_dir(self.data(place)).expect("an empty directory");
+    pub fn wipe(&mut self, slot: usize) {
+        assert!(self.members[slot].daemon.is_none(), "the member is still running");
+        std::fs::remove_dir_all(self.data(slot)).expect("the data directory is removed");
+        std::fs::create_dir(self.data(slot)).expect("an empty directory");
     }
 
     /// Suspends a member with `SIGSTOP`.
-    pub fn pause(&mut self, place: usize) {
-        self.daemon(place).pause();
-        self.places[place].is_paused = true;
+    pub fn pause(&mut self, slot: usize) {
+        self.daemon(slot).pause();
+        self.members[slot].is_paused = true;
     }
 
-    pub fn resume(&mut self, place: usize) {
-        self.daemon(place).signal(Signal::CONT);
-        self.places[place].is_paused = false;
+    pub fn resume(&mut self, slot: usize) {
+        self.daemon(slot).signal(Signal::CONT);
+        self.members[slot].is_paused = false;
     }
 
-    pub fn hello(&self, place: usize) -> Document {
-        self.admin(place, doc! { "hello": 1 })
+    pub fn hello(&self, slot: usize) -> Document {
+        self.admin(slot, doc! { "hello": 1 })
     }
 
     /// Returns a member's own `stateStr` from `replSetGetStatus`.
-    pub fn state(&self, place: usize) -> String {
-        let reply = self.connect(place).reply("admin", doc! { "replSetGetStatus": 1 });
+    pub fn state(&self, slot: usize) -> String {
+        let reply = self.connect(slot).reply("admin", doc! { "replSetGetStatus": 1 });
         let members = reply.get_array("members").ok();
         let own = members.and_then(|members| {
             let members = members.iter().filter_map(quire_bson::Bson::as_document);
@@ -245,14 +256,17 @@ impl TestReplicaSet {
 
     /// Polls until the closure returns a value. Panics on timeout.
     pub fn wait_for<T>(&self, what: &str, mut ask: impl FnMut(&TestReplicaSet) -> Option<T>) -> T {
-        let patience = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + HANG_TIMEOUT;
         loop {
             if let Some(answer) = ask(self) {
                 return answer;
             }
-            if Instant::now() > patience {
-                let states = self.running().into_iter().map(|place| self.state(place));
-                panic!("timed out waiting for: {what}; member states {:?}", states.collect::<Vec<_>>());
+            if Instant::now() > deadline {
+                let states = self.running().into_iter().map(|slot| self.state(slot));
+                panic!(
+                    "timed out waiting for: {what}; member states {:?}",
+                    states.collect::<Vec<_>>()
+                );
             }
             std::thread::sleep(Duration::from_millis(20));
         }
@@ -263,32 +277,30 @@ impl TestReplicaSet {
         self.wait_for(what, |set| holds(set).then_some(()));
     }
 
-    pub fn wait_for_state(&self, place: usize, state: &str) {
-        self.wait_until(&format!("{} is {state}", self.host(place)), |set| {
-            set.state(place) == state
-        });
+    pub fn wait_for_state(&self, slot: usize, state: &str) {
+        self.wait_until(&format!("{} is {state}", self.host(slot)), |set| set.state(slot) == state);
     }
 
     /// Waits for a writable primary and returns its slot.
     pub fn primary(&self) -> usize {
-        let leads = |set: &TestReplicaSet, place: usize| {
-            set.hello(place).get_bool("isWritablePrimary").unwrap_or(false)
+        let leads = |set: &TestReplicaSet, slot: usize| {
+            set.hello(slot).get_bool("isWritablePrimary").unwrap_or(false)
         };
-        self.wait_for("a primary", |set| set.running().into_iter().find(|place| leads(set, *place)))
+        self.wait_for("a primary", |set| set.running().into_iter().find(|slot| leads(set, *slot)))
     }
 
     /// Returns the running members other than the primary.
     pub fn secondaries(&self) -> Vec<usize> {
         let primary = self.primary();
-        self.running().into_iter().filter(|place| *place != primary).collect()
+        self.running().into_iter().filter(|slot| *slot != primary).collect()
     }
 
     /// Waits until there is a primary and all other running members are voting secondaries.
-    pub fn wait_until_whole(&self) -> usize {
+    pub fn wait_until_healthy(&self) -> usize {
         let primary = self.primary();
         self.wait_until("all others are secondaries", |set| {
-            set.running().into_iter().all(|place| {
-                place == primary || set.hello(place).get_bool("secondary").unwrap_or(false)
+            set.running().into_iter().all(|slot| {
+                slot == primary || set.hello(slot).get_bool("secondary").unwrap_or(false)
             })
         });
         self.wait_until_all_vote();
@@ -298,60 +310,61 @@ impl TestReplicaSet {
     /// Waits until every running member counts all configured voters, so that they agree on what a
     /// majority is.
     pub fn wait_until_all_vote(&self) {
-        let ask = |set: &TestReplicaSet, place: usize, command: &str| {
+        let ask = |set: &TestReplicaSet, slot: usize, command: &str| {
             let command = doc! { command: 1 };
-            set.connect(place).reply("admin", command)
+            set.connect(slot).reply("admin", command)
         };
-        let shall_vote = |reply: &Document| {
+        let configured_voters = |reply: &Document| {
             let members = reply.get_document("config").ok()?.get_array("members").ok()?;
             let members = members.iter().filter_map(quire_bson::Bson::as_document);
             Some(members.filter(|member| member.get_i32("votes").ok() == Some(1)).count())
         };
         self.wait_until("all members count all configured voters", |set| {
-            set.running().into_iter().all(|place| {
-                let status = ask(set, place, "replSetGetStatus");
+            set.running().into_iter().all(|slot| {
+                let status = ask(set, slot, "replSetGetStatus");
                 let voters = status.get_document("quire").and_then(|own| own.get_array("voters"));
                 let counted = voters.map(Vec::len).ok();
-                counted.is_some() && counted == shall_vote(&ask(set, place, "replSetGetConfig"))
+                counted.is_some()
+                    && counted == configured_voters(&ask(set, slot, "replSetGetConfig"))
             })
         });
     }
 
-    pub fn config(&self, place: usize) -> Document {
-        let reply = self.admin(place, doc! { "replSetGetConfig": 1 });
+    pub fn config(&self, slot: usize) -> Document {
+        let reply = self.admin(slot, doc! { "replSetGetConfig": 1 });
         reply.get_document("config").expect("a configuration").clone()
     }
 
     /// Runs `replSetReconfig` with the next version and returns the reply.
-    pub fn reconfigure(&self, place: usize, change: impl FnOnce(&mut Document)) -> Document {
-        let mut config = self.config(place);
+    pub fn reconfigure(&self, slot: usize, change: impl FnOnce(&mut Document)) -> Document {
+        let mut config = self.config(slot);
         let version = config.get_i32("version").expect("a version");
         config.insert("version", version + 1);
         change(&mut config);
-        self.connect(place).reply("admin", doc! { "replSetReconfig": config })
+        self.connect(slot).reply("admin", doc! { "replSetReconfig": config })
     }
 
     /// Inserts documents with these ids, using write concern `w`.
-    pub fn insert(&self, place: usize, ids: std::ops::Range<i32>, w: i32) {
+    pub fn insert(&self, slot: usize, ids: std::ops::Range<i32>, w: i32) {
         let documents: Vec<Document> = ids.map(|id| doc! { "_id": id }).collect();
         let concern = doc! { "w": w, "wtimeout": 60_000 };
         let command = doc! { "insert": "kept", "documents": documents, "writeConcern": concern };
-        self.connect(place).ok("test", command);
+        self.connect(slot).ok("test", command);
     }
 
     /// Counts the test documents on one member.
-    pub fn count_on(&self, place: usize) -> i32 {
+    pub fn count_on(&self, slot: usize) -> i32 {
         let command = doc! {
             "count": "kept", "$readPreference": { "mode": "secondaryPreferred" },
         };
-        let reply = self.connect(place).reply("test", command);
+        let reply = self.connect(slot).reply("test", command);
         reply.get_i32("n").unwrap_or(-1)
     }
 
     /// Waits until a member has `count` test documents.
-    pub fn wait_for_count(&self, place: usize, count: i32) {
-        self.wait_until(&format!("{} has {count} documents", self.host(place)), |set| {
-            set.count_on(place) == count
+    pub fn wait_for_count(&self, slot: usize, count: i32) {
+        self.wait_until(&format!("{} has {count} documents", self.host(slot)), |set| {
+            set.count_on(slot) == count
         });
     }
 }
@@ -370,8 +383,8 @@ pub fn free_port() -> u16 {
     // Start at a process-specific offset to avoid other test processes.
     let first = u16::try_from(std::process::id() * 97 % u32::from(span)).unwrap_or(0);
     for _ in 0..span {
-        let place = first.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % span;
-        let port = PORTS.start + place;
+        let slot = first.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % span;
+        let port = PORTS.start + slot;
         if TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok() {
             return port;
         }

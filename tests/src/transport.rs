@@ -1,6 +1,6 @@
 //! Plain TCP or TLS transport for test connections.
 
-use crate::PATIENCE;
+use crate::HANG_TIMEOUT;
 use rustls::pki_types::ServerName;
 use rustls::{ClientConfig, ClientConnection, StreamOwned};
 use std::io::{self, Read, Write};
@@ -17,8 +17,8 @@ impl TestTransport {
     pub(crate) fn open(port: u16, tls: Option<&Arc<ClientConfig>>) -> io::Result<TestTransport> {
         let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
-        stream.set_write_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(HANG_TIMEOUT))?;
+        stream.set_write_timeout(Some(HANG_TIMEOUT))?;
         let Some(config) = tls else { return Ok(TestTransport::Plain(stream)) };
         let name = ServerName::from(Ipv4Addr::LOCALHOST);
         let session = ClientConnection::new(config.clone(), name).map_err(io::Error::other)?;

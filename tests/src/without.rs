@@ -15,7 +15,10 @@ pub fn not_tested_without(what: &str, why: impl Display) {
     let absent = std::env::var("QUIRE_WITHOUT").unwrap_or_default();
     let is_known = absent.split_whitespace().any(|known| known == what);
     let in_ci = std::env::var_os("CI").is_some_and(|value| !value.is_empty());
-    assert!(!in_ci || is_known, "NOT TESTED without {what}: {why}; in CI, install it or list it in QUIRE_WITHOUT");
+    assert!(
+        !in_ci || is_known,
+        "NOT TESTED without {what}: {why}; in CI, install it or list it in QUIRE_WITHOUT"
+    );
     // Write to stderr directly, to bypass the test harness's output capture.
     let _ = writeln!(std::io::stderr().lock(), "NOT TESTED without {what}: {why}");
 }

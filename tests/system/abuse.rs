@@ -3,7 +3,7 @@
 
 mod messages;
 
-use crate::Fresh;
+use crate::FreshServer;
 use messages::{AbuseOutcome, CASES};
 use quire_bson::{Document, doc};
 use quire_protocol::MessageFlags;
@@ -14,7 +14,7 @@ const GROWTH_MAX: u64 = 256 << 20;
 
 #[test]
 fn malformed_messages_have_defined_outcomes() {
-    let mut fresh = Fresh::start();
+    let mut fresh = FreshServer::start();
     let before = fresh.daemon.resident_bytes();
     for case in CASES {
         let mut connection = fresh.daemon.connect();
@@ -32,7 +32,7 @@ fn malformed_messages_have_defined_outcomes() {
                 connection.ok("admin", doc! { "ping": 1 });
             }
         }
-        fresh.daemon.assert_well(case.name);
+        fresh.daemon.assert_healthy(case.name);
     }
     let after = fresh.daemon.resident_bytes();
     assert!(after < before + GROWTH_MAX, "from {before} to {after} bytes");
@@ -40,7 +40,7 @@ fn malformed_messages_have_defined_outcomes() {
 
 #[test]
 fn http_request_gets_explanatory_response() {
-    let fresh = Fresh::start();
+    let fresh = FreshServer::start();
     let mut connection = fresh.daemon.connect();
     connection.send_bytes(b"GET / HTTP/1.1\r\nHost: localhost\r\n\r\n").expect("taken");
     let answer = String::from_utf8(connection.read_to_end()).expect("text");
@@ -55,7 +55,7 @@ fn ping(connection: &mut Connection) -> Vec<u8> {
 
 #[test]
 fn slow_and_broken_clients_do_not_affect_others() {
-    let mut fresh = Fresh::start();
+    let mut fresh = FreshServer::start();
     let before = fresh.daemon.resident_bytes();
     let mut stalled = Vec::new();
     for number in 0..200 {
@@ -68,7 +68,7 @@ fn slow_and_broken_clients_do_not_affect_others() {
         connection.send_bytes(&announced[..cut]).expect("taken");
         stalled.push(connection);
     }
-    fresh.daemon.assert_well("slow clients");
+    fresh.daemon.assert_healthy("slow clients");
     let after = fresh.daemon.resident_bytes();
     assert!(after < before + (64 << 20), "from {before} to {after} bytes");
 
@@ -97,21 +97,21 @@ fn slow_and_broken_clients_do_not_affect_others() {
             0 => connection.reset().expect("ours"),
             1 => drop(connection),
             _ => {
-                connection.end_sending().expect("ours");
+                connection.shutdown_write().expect("ours");
                 assert_eq!(connection.receive(), None);
             }
         }
     }
-    fresh.daemon.assert_well("broken clients");
+    fresh.daemon.assert_healthy("broken clients");
 }
 
 #[test]
 fn half_closed_connection_does_not_hang() {
-    let fresh = Fresh::start();
+    let fresh = FreshServer::start();
     let mut connection = fresh.daemon.connect();
     let bytes = ping(&mut connection);
     connection.send_bytes(&bytes).expect("taken");
-    connection.end_sending().expect("ours");
+    connection.shutdown_write().expect("ours");
     // Drivers never do this. The server may reply or close, but must not hang.
     while connection.receive().is_some() {}
 }
@@ -161,9 +161,9 @@ fn mutate(bytes: &mut Vec<u8>, random: &mut Random) {
 
 #[test]
 fn mutated_messages_get_reply_or_close() {
-    let count = quire_tests::figure("QUIRE_MUTATIONS", 1000);
-    let seed = quire_tests::figure("QUIRE_SEED", 1);
-    let mut fresh = Fresh::with(&["--storageEngine", "ephemeralForTest"]);
+    let count = quire_tests::env_number("QUIRE_MUTATIONS", 1000);
+    let seed = quire_tests::env_number("QUIRE_SEED", 1);
+    let mut fresh = FreshServer::with(&["--storageEngine", "ephemeralForTest"]);
     let mut random = Random::new(seed);
     let seeds = seeds();
     let before = fresh.daemon.resident_bytes();
@@ -193,14 +193,14 @@ fn mutated_messages_get_reply_or_close() {
         }
     }
     eprintln!("{count} mutated messages: {answered} answered, {closed} closed the connection");
-    fresh.daemon.assert_well("mutated messages");
+    fresh.daemon.assert_healthy("mutated messages");
     let after = fresh.daemon.resident_bytes();
     assert!(after < before + GROWTH_MAX, "from {before} to {after} bytes");
 }
 
 #[test]
 fn longest_pipelines_do_not_overflow_stack() {
-    let mut fresh = Fresh::start();
+    let mut fresh = FreshServer::start();
     let mut connection = fresh.daemon.connect();
     connection.ok("deep", doc! { "insert": "one", "documents": [{ "_id": 1 }] });
     let adding = |count: i32| -> Vec<Document> {
@@ -218,6 +218,6 @@ fn longest_pipelines_do_not_overflow_stack() {
     ] {
         let aggregate = doc! { "aggregate": "one", "pipeline": pipeline, "cursor": {} };
         assert_eq!(connection.documents("deep", aggregate).len(), documents, "{name}");
-        fresh.daemon.assert_well(name);
+        fresh.daemon.assert_healthy(name);
     }
 }

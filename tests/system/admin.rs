@@ -1,13 +1,13 @@
 //! Tests of the HTTP admin port for health checks and metrics.
 
-use crate::Fresh;
+use crate::FreshServer;
 use quire_bson::doc;
 use quire_tests::{DaemonLaunch, get};
 use std::net::SocketAddr;
 
 const SERVING_ADMIN: i64 = 7_100_041;
 
-fn address(fresh: &Fresh) -> SocketAddr {
+fn address(fresh: &FreshServer) -> SocketAddr {
     let line = fresh.daemon.logged(SERVING_ADMIN);
     let text = line.pointer("/attr/address").and_then(|a| a.as_str()).expect("an address");
     text.parse().expect("an address")
@@ -15,7 +15,7 @@ fn address(fresh: &Fresh) -> SocketAddr {
 
 #[test]
 fn admin_port_is_disabled_by_default() {
-    let fresh = Fresh::start();
+    let fresh = FreshServer::start();
     fresh.daemon.connect().ok("admin", doc! { "ping": 1 });
     let said = fresh.daemon.log().lines();
     assert!(!said.iter().any(|line| line.contains(&SERVING_ADMIN.to_string())), "{said:#?}");
@@ -23,7 +23,7 @@ fn admin_port_is_disabled_by_default() {
 
 #[test]
 fn health_and_readiness_are_served_on_loopback() {
-    let fresh = Fresh::with(&["--httpPort", "0"]);
+    let fresh = FreshServer::with(&["--httpPort", "0"]);
     let address = address(&fresh);
     assert!(address.ip().is_loopback());
     assert_ne!(address.port(), fresh.daemon.port());
@@ -37,7 +37,7 @@ fn health_and_readiness_are_served_on_loopback() {
 
 #[test]
 fn check_health_flag_probes_server() {
-    let fresh = Fresh::with(&["--httpPort", "0"]);
+    let fresh = FreshServer::with(&["--httpPort", "0"]);
     let port = address(&fresh).port().to_string();
     let check =
         DaemonLaunch::bare(&["--checkHealth", "--httpPort", &port, "--httpBindIp", "0.0.0.0"]);
@@ -52,7 +52,7 @@ fn check_health_flag_probes_server() {
 
 #[test]
 fn rest_flag_serves_on_loopback() {
-    let fresh = Fresh::with(&["--rest"]);
+    let fresh = FreshServer::with(&["--rest"]);
     let address = address(&fresh);
     assert!(address.ip().is_loopback());
     assert_eq!(get(address, "GET", "/healthz").status, 200);
@@ -60,7 +60,7 @@ fn rest_flag_serves_on_loopback() {
 
 #[test]
 fn metrics_count_client_operations() {
-    let fresh = Fresh::with(&["--httpPort", "0"]);
+    let fresh = FreshServer::with(&["--httpPort", "0"]);
     let address = address(&fresh);
     let mut connection = fresh.daemon.connect();
     for id in 0..3 {
@@ -91,7 +91,7 @@ fn metrics_count_client_operations() {
 
 #[test]
 fn admin_port_in_use_fails_startup() {
-    let first = Fresh::with(&["--httpPort", "0"]);
+    let first = FreshServer::with(&["--httpPort", "0"]);
     let port = address(&first).port().to_string();
     let data = crate::directory();
     let finished = quire_tests::DaemonLaunch::on(data.path()).with(&["--httpPort", &port]).finish();

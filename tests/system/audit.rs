@@ -2,13 +2,13 @@
 
 use crate::directory;
 use quire_bson::doc;
-use quire_tests::{Daemon, DaemonLaunch, PATIENCE};
+use quire_tests::{Daemon, DaemonLaunch, HANG_TIMEOUT};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// Returns the `atype` and `param` of each event in an audit log.
-fn told(path: &Path) -> Vec<(String, Value)> {
+fn read_events(path: &Path) -> Vec<(String, Value)> {
     let text = std::fs::read_to_string(path).expect("an audit log");
     let record = |line: &str| {
         let record: Value = serde_json::from_str(line).expect(line);
@@ -36,26 +36,26 @@ fn audit_events_survive_rotation_and_restart() {
     let created =
         |name: &str| ("createCollection".to_owned(), json!({ "ns": format!("test.{name}") }));
     create(&daemon, "a");
-    assert_eq!(told(&file), [created("a")]);
+    assert_eq!(read_events(&file), [created("a")]);
 
     daemon.connect().ok("admin", doc! { "logRotate": "audit" });
     create(&daemon, "b");
-    assert_eq!(told(&file), [created("b")]);
+    assert_eq!(read_events(&file), [created("b")]);
     let names = std::fs::read_dir(data.path()).expect("readable");
     let names =
         names.map(|entry| entry.expect("an entry").file_name().into_string().expect("a name"));
     let old: Vec<String> = names.filter(|name| name.starts_with("audit.json.")).collect();
     assert_eq!(old.len(), 1, "{old:?}");
-    assert_eq!(told(&data.path().join(&old[0])), [created("a")]);
+    assert_eq!(read_events(&data.path().join(&old[0])), [created("a")]);
 
     assert_eq!(daemon.stop(), Some(0));
     let ended = ("shutdown".to_owned(), json!({}));
-    assert_eq!(told(&file), [created("b"), ended.clone()]);
+    assert_eq!(read_events(&file), [created("b"), ended.clone()]);
     // A restart appends to the same file.
     let daemon = launch.start();
     daemon.connect().ok("admin", doc! { "logApplicationMessage": "deployed" });
     let said = ("applicationMessage".to_owned(), json!({ "msg": "deployed" }));
-    assert_eq!(told(&file), [created("b"), ended, said]);
+    assert_eq!(read_events(&file), [created("b"), ended, said]);
 }
 
 #[test]
@@ -63,16 +63,16 @@ fn invalid_audit_settings_fail_startup() {
     let data = directory();
     let path = data.path().join("nonesuch/audit.json");
     let path = path.to_str().expect("a name");
-    for (words, says) in [
+    for (args, says) in [
         (&["--auditDestination", "file", "--auditPath", path][..], "the audit log at"),
         (&["--auditDestination", "console", "--auditFilter", "{ a: }"], "auditLog.filter"),
         (&["--auditDestination", "syslog"], "a file or to standard output"),
         (&["--auditDestination", "file"], "it needs auditLog.path"),
         (&["--auditPath", path], "it needs auditLog.destination"),
     ] {
-        let finished = DaemonLaunch::on(data.path()).with(words).finish();
-        assert_eq!(finished.code, Some(2), "{words:?}: {finished:#?}");
-        assert!(finished.stderr.contains(says), "{words:?}: {finished:#?}");
+        let finished = DaemonLaunch::on(data.path()).with(args).finish();
+        assert_eq!(finished.code, Some(2), "{args:?}: {finished:#?}");
+        assert!(finished.stderr.contains(says), "{args:?}: {finished:#?}");
     }
 }
 
@@ -87,9 +87,9 @@ fn redact_client_log_data_hides_values() {
     connection.ok("admin", doc! { "setParameter": 1, "redactClientLogData": false });
     connection.ok("test", doc! { "insert": "c", "documents": [{ "card": "4222" }] });
     let says = |text: &str| daemon.log().lines().iter().any(|line| line.contains(text));
-    let patience = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + HANG_TIMEOUT;
     while !says(r#""card":"4222""#) {
-        assert!(Instant::now() < patience, "{}", daemon.log().tail());
+        assert!(Instant::now() < deadline, "{}", daemon.log().tail());
         std::thread::sleep(Duration::from_millis(5));
     }
     assert!(says("\"card\":\"###\"") && !says("4111"), "{}", daemon.log().tail());

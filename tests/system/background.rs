@@ -2,7 +2,7 @@
 
 use crate::directory;
 use quire_bson::doc;
-use quire_tests::{Connection, DaemonLaunch, PATIENCE};
+use quire_tests::{Connection, DaemonLaunch, HANG_TIMEOUT};
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open};
 use serde_json::Value;
@@ -11,39 +11,39 @@ use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
 /// A forked server, killed on drop.
-struct Background {
+struct ForkedServer {
     process: Pid,
     port: u16,
     log: PathBuf,
 }
 
 /// Temporary directory for a server's data, log and pid files.
-struct Place {
+struct ServerFiles {
     directory: TempDir,
 }
 
-impl Place {
-    fn new() -> Place {
+impl ServerFiles {
+    fn new() -> ServerFiles {
         let directory = directory();
         fs::create_dir(directory.path().join("db")).expect("made");
-        Place { directory }
+        ServerFiles { directory }
     }
 
     fn path(&self, name: &str) -> PathBuf {
         self.directory.path().join(name)
     }
 
-    fn launch(&self, words: &[&str]) -> DaemonLaunch {
+    fn launch(&self, args: &[&str]) -> DaemonLaunch {
         DaemonLaunch::on(&self.path("db"))
             .with(&["--fork", "--logpath"])
             .with(&[self.path("log")])
             .with(&["--pidfilepath"])
             .with(&[self.path("pid")])
-            .with(words)
+            .with(args)
     }
 
-    fn start(&self, words: &[&str]) -> Background {
-        let finished = self.launch(words).finish();
+    fn start(&self, args: &[&str]) -> ForkedServer {
+        let finished = self.launch(args).finish();
         assert_eq!(finished.code, Some(0), "{finished:#?}");
         let noted = fs::read_to_string(self.path("pid")).expect("the pid file");
         let process = noted.trim().parse().ok().and_then(Pid::from_raw).expect("a process id");
@@ -54,7 +54,7 @@ impl Place {
         let waiting = lines(&log).into_iter().rfind(|line| line["id"] == 23016);
         let port = waiting.and_then(|line| line["attr"]["port"].as_u64()).expect("a port");
         let port = port.try_into().expect("a port");
-        Background { process, port, log }
+        ForkedServer { process, port, log }
     }
 
     /// Returns the sorted names of the log files.
@@ -64,7 +64,7 @@ impl Place {
     }
 }
 
-impl Background {
+impl ForkedServer {
     fn connect(&self) -> Connection {
         Connection::open(self.port)
     }
@@ -73,13 +73,13 @@ impl Background {
     fn end(&self) {
         let Ok(handle) = pidfd_open(self.process, PidfdFlags::empty()) else { return };
         let _ = kill_process(self.process, Signal::TERM);
-        let patience = Timespec::try_from(PATIENCE).expect("short enough");
-        let ready = poll(&mut [PollFd::new(&handle, PollFlags::IN)], Some(&patience));
+        let timeout = Timespec::try_from(HANG_TIMEOUT).expect("short enough");
+        let ready = poll(&mut [PollFd::new(&handle, PollFlags::IN)], Some(&timeout));
         assert_eq!(ready, Ok(1), "the server did not exit");
     }
 }
 
-impl Drop for Background {
+impl Drop for ForkedServer {
     fn drop(&mut self) {
         let _ = kill_process(self.process, Signal::KILL);
     }
@@ -93,8 +93,8 @@ fn lines(path: &Path) -> Vec<Value> {
 
 #[test]
 fn forked_server_outlives_parent() {
-    let place = Place::new();
-    let server = place.start(&[]);
+    let files = ServerFiles::new();
+    let server = files.start(&[]);
     server.connect().ok("admin", doc! { "ping": 1 });
     server.end();
     let last = lines(&server.log).pop().expect("lines");
@@ -103,44 +103,44 @@ fn forked_server_outlives_parent() {
 
 #[test]
 fn fork_parent_reports_child_exit_code() {
-    let place = Place::new();
-    fs::remove_dir(place.path("db")).expect("empty");
-    let finished = place.launch(&[]).finish();
+    let files = ServerFiles::new();
+    fs::remove_dir(files.path("db")).expect("empty");
+    let finished = files.launch(&[]).finish();
     assert_eq!(finished.code, Some(100), "{finished:#?}");
     assert!(finished.stderr.contains("child process failed, exited with 100"), "{finished:#?}");
-    assert!(!place.path("pid").exists());
+    assert!(!files.path("pid").exists());
 }
 
 #[test]
 fn restart_rotates_log_unless_logappend() {
-    let place = Place::new();
-    place.start(&[]).end();
-    let count = lines(&place.path("log")).len();
-    place.start(&["--logappend"]).end();
-    assert_eq!(place.logs(), ["log"]);
-    assert!(lines(&place.path("log")).len() > count);
-    place.start(&[]).end();
-    assert_eq!(place.logs().len(), 2, "{:?}", place.logs());
+    let files = ServerFiles::new();
+    files.start(&[]).end();
+    let count = lines(&files.path("log")).len();
+    files.start(&["--logappend"]).end();
+    assert_eq!(files.logs(), ["log"]);
+    assert!(lines(&files.path("log")).len() > count);
+    files.start(&[]).end();
+    assert_eq!(files.logs().len(), 2, "{:?}", files.logs());
 }
 
 #[test]
 fn sigusr1_rotates_log_without_losing_lines() {
-    let place = Place::new();
-    let server = place.start(&[]);
+    let files = ServerFiles::new();
+    let server = files.start(&[]);
     let before = lines(&server.log).len();
     server.connect().ok("admin", doc! { "ping": 1 });
     kill_process(server.process, Signal::USR1).expect("it runs");
     // Rotation is complete once both the renamed file and the new file exist.
-    let deadline = std::time::Instant::now() + PATIENCE;
-    while place.logs().len() < 2 || !server.log.exists() {
-        assert!(std::time::Instant::now() < deadline, "no rotation: {:?}", place.logs());
+    let deadline = std::time::Instant::now() + HANG_TIMEOUT;
+    while files.logs().len() < 2 || !server.log.exists() {
+        assert!(std::time::Instant::now() < deadline, "no rotation: {:?}", files.logs());
         std::thread::yield_now();
     }
     server.connect().ok("admin", doc! { "ping": 1 });
     server.end();
-    let logs = place.logs();
+    let logs = files.logs();
     assert_eq!(logs.len(), 2, "{logs:?}");
-    let old = lines(&place.path(&logs[1]));
+    let old = lines(&files.path(&logs[1]));
     assert!(old.len() >= before, "{old:#?}");
     let all: Vec<Value> = old.into_iter().chain(lines(&server.log)).collect();
     let accepted: Vec<&Value> = all.iter().filter(|line| line["id"] == 22943).collect();
@@ -149,10 +149,10 @@ fn sigusr1_rotates_log_without_losing_lines() {
 
 #[test]
 fn log_rotate_command_rotates_log() {
-    let place = Place::new();
-    let server = place.start(&[]);
+    let files = ServerFiles::new();
+    let server = files.start(&[]);
     server.connect().ok("admin", doc! { "logRotate": 1 });
-    assert_eq!(place.logs().len(), 2, "{:?}", place.logs());
+    assert_eq!(files.logs().len(), 2, "{:?}", files.logs());
     server.end();
 }
 

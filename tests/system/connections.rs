@@ -1,9 +1,9 @@
 //! Tests of connection limits, idle connections and client disconnects.
 
-use crate::Fresh;
+use crate::FreshServer;
 use quire_bson::{Bson, Document, doc};
 use quire_protocol::{Compressor, MessageFlags};
-use quire_tests::{Connection, Daemon, PATIENCE, figure};
+use quire_tests::{Connection, Daemon, HANG_TIMEOUT, env_number};
 use rustix::process::{Resource, getrlimit, setrlimit};
 use std::time::Instant;
 
@@ -14,10 +14,10 @@ const IDLE_BYTES_MAX: u64 = 6 << 10;
 const OTHER_DESCRIPTORS: u64 = 200;
 
 /// Polls until the closure succeeds. Panics with its last error on timeout.
-pub(crate) fn eventually<T>(what: &str, mut look: impl FnMut() -> Result<T, String>) -> T {
-    let deadline = Instant::now() + PATIENCE;
+pub(crate) fn eventually<T>(what: &str, mut probe: impl FnMut() -> Result<T, String>) -> T {
+    let deadline = Instant::now() + HANG_TIMEOUT;
     loop {
-        match look() {
+        match probe() {
             Ok(value) => return value,
             Err(last) => assert!(Instant::now() < deadline, "timed out waiting for {what}: {last}"),
         }
@@ -28,7 +28,7 @@ pub(crate) fn eventually<T>(what: &str, mut look: impl FnMut() -> Result<T, Stri
 #[test]
 fn connections_over_max_conns_are_closed() {
     const MAX: usize = 5;
-    let fresh = Fresh::with(&["--maxConns", "5"]);
+    let fresh = FreshServer::with(&["--maxConns", "5"]);
     let mut connections: Vec<Connection> = (0..MAX).map(|_| fresh.daemon.connect()).collect();
     for connection in &mut connections {
         connection.ok("admin", doc! { "ping": 1 });
@@ -70,7 +70,7 @@ fn traffic(connection: &mut Connection, path: &[&str]) -> i64 {
 #[test]
 fn compression_statistics_are_per_compressor() {
     const LENGTH: usize = 100_000;
-    let fresh = Fresh::with(&["--networkMessageCompressors", "zlib,snappy"]);
+    let fresh = FreshServer::with(&["--networkMessageCompressors", "zlib,snappy"]);
     let mut watching = fresh.daemon.connect();
     let mut client = fresh.daemon.connect();
     let stored = doc! { "_id": 1, "text": "z".repeat(LENGTH) };
@@ -111,18 +111,16 @@ fn compression_statistics_are_per_compressor() {
 
 #[test]
 fn idle_connections_use_little_memory() {
-    let wanted = figure("QUIRE_IDLE_CONNECTIONS", 1000);
+    let wanted = env_number("QUIRE_IDLE_CONNECTIONS", 1000);
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
     setrlimit(Resource::Nofile, limit).expect("within the hard limit");
     let possible = limit.maximum.map_or(wanted, |n| n.saturating_sub(OTHER_DESCRIPTORS));
     if possible < wanted {
-        eprintln!(
-            "the file descriptor limit allows only {possible} of {wanted} connections"
-        );
+        eprintln!("the file descriptor limit allows only {possible} of {wanted} connections");
     }
     let count = wanted.min(possible);
-    let fresh = Fresh::with(&["--quiet"]);
+    let fresh = FreshServer::with(&["--quiet"]);
     // Warm up, so that one-time allocations are not attributed to connections.
     fresh.daemon.connect().ok("admin", doc! { "hello": 1 });
     let before = fresh.daemon.resident_bytes();
@@ -159,7 +157,7 @@ fn running(daemon: &Daemon, comment: &str) -> Vec<Document> {
 }
 
 /// Fills a collection and returns a `find` on it that takes minutes.
-fn endless(daemon: &Daemon, comment: &str) -> Document {
+fn slow_query(daemon: &Daemon, comment: &str) -> Document {
     let documents: Vec<Document> = (0..20_000).map(|id| doc! { "_id": id }).collect();
     daemon.connect().ok("test", doc! { "insert": "many", "documents": documents });
     let inner = doc! { "$map": { "input": { "$range": [0, 200] }, "as": "b", "in": "$$b" } };
@@ -172,9 +170,9 @@ fn endless(daemon: &Daemon, comment: &str) -> Document {
 #[test]
 fn client_disconnect_interrupts_query() {
     for abruptly in [false, true] {
-        let fresh = Fresh::start();
+        let fresh = FreshServer::start();
         let mut connection = fresh.daemon.connect();
-        let query = endless(&fresh.daemon, "forsaken");
+        let query = slow_query(&fresh.daemon, "forsaken");
         connection.send("test", query, MessageFlags::NONE, None).expect("taken");
         eventually("the query", || {
             let found = running(&fresh.daemon, "forsaken");
@@ -194,9 +192,9 @@ fn client_disconnect_interrupts_query() {
 
 #[test]
 fn max_time_ms_and_kill_op_interrupt_query() {
-    let fresh = Fresh::start();
+    let fresh = FreshServer::start();
     let mut connection = fresh.daemon.connect();
-    let mut query = endless(&fresh.daemon, "limited");
+    let mut query = slow_query(&fresh.daemon, "limited");
     query.insert("maxTimeMS", 50);
     assert_eq!(connection.fails("test", query.clone()).0, 50);
     query.remove("maxTimeMS");
@@ -214,9 +212,9 @@ fn max_time_ms_and_kill_op_interrupt_query() {
 
 #[test]
 fn shutdown_interrupts_long_query() {
-    let fresh = Fresh::start();
+    let fresh = FreshServer::start();
     let mut connection = fresh.daemon.connect();
-    let query = endless(&fresh.daemon, "last");
+    let query = slow_query(&fresh.daemon, "last");
     connection.send("test", query, MessageFlags::NONE, None).expect("taken");
     eventually("the query", || {
         let found = running(&fresh.daemon, "last");

@@ -11,7 +11,7 @@ const DATA_CORRUPTION_DETECTED: i32 = 301;
 const DATABASE: &str = "damaged";
 const DOCUMENTS: i32 = 400;
 /// Number of offsets to corrupt, one per trial.
-const PLACES: usize = 12;
+const TRIALS: usize = 12;
 
 /// Returns a document whose content is derived from its id.
 fn document(id: i32) -> Document {
@@ -56,20 +56,20 @@ fn flip_a_bit(file: &Path, at: usize, bit: usize) {
 
 /// The outcome of reading all data from a damaged directory.
 #[derive(Debug, PartialEq)]
-enum Found {
-    Refused,
-    Told,
+enum ReadOutcome {
+    StartupFailed,
+    Reported,
     /// The damage was in unused bytes, and all data was correct.
-    Whole,
+    Intact,
 }
 
-fn read_all(data: &Path, table: &str) -> Found {
+fn read_all(data: &Path, table: &str) -> ReadOutcome {
     let daemon = match DaemonLaunch::on(data).try_start() {
         Ok(daemon) => daemon,
         Err(finished) => {
             assert_ne!(finished.code, Some(0), "{finished:#?}");
             assert!(finished.stderr.contains(table), "the file is not named: {finished:#?}");
-            return Found::Refused;
+            return ReadOutcome::StartupFailed;
         }
     };
     let mut connection = daemon.connect();
@@ -78,12 +78,12 @@ fn read_all(data: &Path, table: &str) -> Found {
         Err((code, message)) => {
             assert_eq!(code, DATA_CORRUPTION_DETECTED, "{message}");
             assert!(message.contains(table), "the file is not named: {message}");
-            Found::Told
+            ReadOutcome::Reported
         }
         Ok(found) => {
             let whole: Vec<Document> = (0..DOCUMENTS).map(document).collect();
             assert!(found == whole, "wrong data: {} documents", found.len());
-            Found::Whole
+            ReadOutcome::Intact
         }
     };
     // Point reads return correct data or the same corruption error.
@@ -96,7 +96,7 @@ fn read_all(data: &Path, table: &str) -> Found {
     }
     let report = connection.reply(DATABASE, doc! { "validate": "c", "full": true });
     let clean = failure(&report).is_none() && report.get_bool("valid").unwrap_or(false);
-    assert_eq!(clean, found == Found::Whole, "{report}");
+    assert_eq!(clean, found == ReadOutcome::Intact, "{report}");
     found
 }
 
@@ -109,17 +109,17 @@ fn corrupt_sst_is_reported_by_name() {
     let length = fs::read(&table).expect("readable").len();
     let mut random = Random::new(7);
     let mut outcomes = Vec::new();
-    for place in 0..PLACES {
+    for trial in 0..TRIALS {
         let damaged = directory();
         copy(pristine.path(), damaged.path());
         // Cover the whole file: data blocks first, then filters, index and footer.
-        let at = (length / PLACES) * place + random.below(length / PLACES);
+        let at = (length / TRIALS) * trial + random.below(length / TRIALS);
         flip_a_bit(&damaged.path().join("data").join(&name), at, random.below(8));
         outcomes.push(read_all(damaged.path(), &name));
     }
     eprintln!("bits flipped in {name}: {outcomes:?}");
-    let told = outcomes.iter().filter(|found| **found != Found::Whole).count();
-    assert!(told > PLACES / 2, "most of the file is data: {outcomes:?}");
+    let detected = outcomes.iter().filter(|found| **found != ReadOutcome::Intact).count();
+    assert!(detected > TRIALS / 2, "most of the file is data: {outcomes:?}");
 }
 
 #[test]
@@ -130,7 +130,7 @@ fn missing_sst_is_reported_by_name() {
     fs::remove_file(&table).expect("ours");
     let name = table.file_name().expect("a name").to_string_lossy().into_owned();
     let found = read_all(data.path(), &name);
-    assert_ne!(found, Found::Whole);
+    assert_ne!(found, ReadOutcome::Intact);
 }
 
 #[test]
@@ -151,7 +151,7 @@ fn truncated_manifest_never_yields_partial_data() {
 const UNCAUGHT: Option<i32> = Some(100);
 
 /// Returns the active log segment and the end offset of its data.
-fn youngest_segment(data: &Path) -> (PathBuf, usize) {
+fn active_segment(data: &Path) -> (PathBuf, usize) {
     let entries = fs::read_dir(data.join("log")).expect("readable");
     let mut segments: Vec<PathBuf> = entries.map(|entry| entry.expect("readable").path()).collect();
     segments.sort();
@@ -175,19 +175,19 @@ fn bit_flip_in_log_tail_is_reported() {
     drop(connection);
     // Kill the server so that the writes exist only in the log.
     daemon.kill();
-    let (segment, end) = youngest_segment(pristine.path());
+    let (segment, end) = active_segment(pristine.path());
     let name = segment.file_name().expect("a name").to_string_lossy().into_owned();
     let mut random = Random::new(11);
     let mut outcomes = Vec::new();
-    for place in 0..PLACES {
+    for trial in 0..TRIALS {
         let damaged = directory();
         copy(pristine.path(), damaged.path());
         // Two flips in the last append, and the rest progressively closer to it.
-        let from = (end - 1_000) >> (PLACES.saturating_sub(place + 2));
-        let at = if place < 2 { end - 1 - random.below(900) } else { end - 1_000 - from / 2 };
+        let from = (end - 1_000) >> (TRIALS.saturating_sub(trial + 2));
+        let at = if trial < 2 { end - 1 - random.below(900) } else { end - 1_000 - from / 2 };
         flip_a_bit(&damaged.path().join("log").join(&name), at, random.below(8));
         let found = read_all(damaged.path(), &name);
-        if found == Found::Refused {
+        if found == ReadOutcome::StartupFailed {
             let finished = DaemonLaunch::on(damaged.path()).finish();
             assert_eq!(finished.code, UNCAUGHT, "{finished:#?}");
             assert_eq!(finished.stderr.lines().count(), 1, "{finished:#?}");
@@ -196,8 +196,8 @@ fn bit_flip_in_log_tail_is_reported() {
         outcomes.push(found);
     }
     eprintln!("bits flipped in {name}: {outcomes:?}");
-    let refused = outcomes.iter().filter(|found| **found == Found::Refused).count();
-    assert!(refused > PLACES / 2, "most of it is entries: {outcomes:?}");
+    let refused = outcomes.iter().filter(|found| **found == ReadOutcome::StartupFailed).count();
+    assert!(refused > TRIALS / 2, "most of it is entries: {outcomes:?}");
 }
 
 #[test]
@@ -206,11 +206,11 @@ fn torn_append_is_treated_as_log_end() {
     fill(data.path());
     // Simulate a power failure before the sync: some sectors of a frame were written, but not its
     // header.
-    let (segment, end) = youngest_segment(data.path());
+    let (segment, end) = active_segment(data.path());
     let mut bytes = fs::read(&segment).expect("readable");
     let at = end.next_multiple_of(512) + 512;
     bytes[at..at + 512].fill(0xa5);
     fs::write(&segment, bytes).expect("written");
     let name = segment.file_name().expect("a name").to_string_lossy().into_owned();
-    assert_eq!(read_all(data.path(), &name), Found::Whole);
+    assert_eq!(read_all(data.path(), &name), ReadOutcome::Intact);
 }

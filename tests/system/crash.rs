@@ -9,7 +9,7 @@ mod writer;
 use crate::directory;
 use ledger::WriteLedger;
 use quire_bson::{Binary, BinarySubtype, DocBuf, Document, as_exact_i64, doc};
-use quire_tests::{Connection, Daemon, DaemonLaunch, Random, figure};
+use quire_tests::{Connection, Daemon, DaemonLaunch, Random, env_number};
 use std::collections::BTreeSet;
 use std::sync::mpsc;
 use std::time::Duration;
@@ -19,7 +19,7 @@ const DATABASE: &str = "crash";
 const COLLECTION: &str = "ledger";
 /// A permanent unique index, and an index that is repeatedly built and dropped.
 const UNIQUE: &str = "unique_1";
-const SWITCHED: &str = "payload_1";
+const TOGGLED: &str = "payload_1";
 
 const WRITERS: usize = 4;
 /// Maximum number of acknowledged writes before a kill.
@@ -27,13 +27,13 @@ const WRITES_MAX: usize = 1500;
 
 #[test]
 fn acknowledged_writes_survive_repeated_kills() {
-    let rounds = figure("QUIRE_KILL_ROUNDS", 5);
-    let seed = figure("QUIRE_SEED", 1);
+    let rounds = env_number("QUIRE_KILL_ROUNDS", 5);
+    let seed = env_number("QUIRE_SEED", 1);
     let data = directory();
     let launch = DaemonLaunch::on(data.path());
     let mut random = Random::new(seed);
     let mut ledgers: Vec<WriteLedger> = (0..WRITERS).map(WriteLedger::new).collect();
-    let mut switched = Switched::Off;
+    let mut switched = ToggledIndex::Off;
     let (mut writes, mut slowest) = (0, Duration::ZERO);
 
     let first = launch.start();
@@ -68,7 +68,7 @@ fn acknowledged_writes_survive_repeated_kills() {
 
 /// State of the index that is repeatedly built and dropped.
 #[derive(Clone, Copy, Debug, PartialEq)]
-enum Switched {
+enum ToggledIndex {
     On,
     Off,
     /// Unknown, because the server was killed before it replied.
@@ -81,7 +81,7 @@ fn write_and_kill(
     daemon: Daemon,
     wanted: usize,
     ledgers: &mut [WriteLedger],
-    switched: &mut Switched,
+    switched: &mut ToggledIndex,
 ) -> usize {
     let (acknowledge, acknowledged) = mpsc::channel();
     let port = daemon.port();
@@ -89,10 +89,10 @@ fn write_and_kill(
         for ledger in ledgers.iter_mut() {
             let acknowledge = acknowledge.clone();
             scope.spawn(move || {
-                CrashWriter::new(Connection::open(port), ledger).write_until_the_end(&acknowledge);
+                CrashWriter::new(Connection::open(port), ledger).write_until_killed(&acknowledge);
             });
         }
-        scope.spawn(|| switch_until_the_end(Connection::open(port), switched));
+        scope.spawn(|| toggle_index_until_killed(Connection::open(port), switched));
         drop(acknowledge);
         let early = acknowledged.iter().take(wanted).count();
         assert_eq!(early, wanted, "the writers stopped before the kill");
@@ -103,43 +103,49 @@ fn write_and_kill(
 }
 
 /// Repeatedly builds and drops an index until the connection breaks.
-fn switch_until_the_end(mut connection: Connection, switched: &mut Switched) {
+fn toggle_index_until_killed(mut connection: Connection, switched: &mut ToggledIndex) {
     loop {
         let (command, then) = match switched {
-            Switched::On => (doc! { "dropIndexes": COLLECTION, "index": SWITCHED }, Switched::Off),
-            Switched::Off | Switched::Either => (build_switched(), Switched::On),
+            ToggledIndex::On => {
+                (doc! { "dropIndexes": COLLECTION, "index": TOGGLED }, ToggledIndex::Off)
+            }
+            ToggledIndex::Off | ToggledIndex::Either => (create_toggled_index(), ToggledIndex::On),
         };
-        *switched = Switched::Either;
+        *switched = ToggledIndex::Either;
         let Ok(reply) = connection.command(DATABASE, command) else { return };
         assert_eq!(quire_tests::failure(&reply), None, "{reply}");
         *switched = then;
     }
 }
 
-fn build_switched() -> Document {
-    let index = doc! { "key": { "payload": 1 }, "name": SWITCHED };
+fn create_toggled_index() -> Document {
+    let index = doc! { "key": { "payload": 1 }, "name": TOGGLED };
     doc! { "createIndexes": COLLECTION, "indexes": [index] }
 }
 
 /// Verifies the data against the acknowledged writes and resolves writes that were in flight.
-fn check(daemon: &Daemon, ledgers: &mut [WriteLedger], switched: &mut Switched, when: &str) {
+fn check(daemon: &Daemon, ledgers: &mut [WriteLedger], switched: &mut ToggledIndex, when: &str) {
     let mut connection = daemon.connect();
     let all = connection.documents(DATABASE, doc! { "find": COLLECTION, "sort": { "_id": 1 } });
     let mut known = 0;
     for ledger in ledgers.iter_mut() {
-        known += ledger.settle(&all, when);
+        known += ledger.verify(&all, when);
     }
     assert_eq!(all.len(), known, "{when}: found rows that no client wrote");
 
-    if *switched == Switched::Either {
+    if *switched == ToggledIndex::Either {
         // Repeating `createIndexes` completes a build that the kill interrupted.
-        connection.ok(DATABASE, build_switched());
-        *switched = Switched::On;
+        connection.ok(DATABASE, create_toggled_index());
+        *switched = ToggledIndex::On;
     }
     let names = index_names(&mut connection);
-    let is_on = names.contains(SWITCHED);
+    let is_on = names.contains(TOGGLED);
     assert!(names.contains(UNIQUE), "{when}: {names:?}");
-    assert_eq!(is_on, *switched == Switched::On, "{when}: an index was lost or reappeared: {names:?}");
+    assert_eq!(
+        is_on,
+        *switched == ToggledIndex::On,
+        "{when}: an index was lost or reappeared: {names:?}"
+    );
     for index in names {
         let through = doc! { "find": COLLECTION, "hint": index.as_str() };
         let count = connection.documents(DATABASE, through).len();
@@ -196,6 +202,6 @@ fn single_node_replays_update_diffs_after_kill() {
 }
 
 fn log_bytes(client: &mut Connection) -> i64 {
-    let figures = DocBuf::from(&client.ok("local", doc! { "collStats": "oplog.rs" }));
-    figures.as_raw().get("size").and_then(as_exact_i64).expect("a size")
+    let stats = DocBuf::from(&client.ok("local", doc! { "collStats": "oplog.rs" }));
+    stats.as_raw().get("size").and_then(as_exact_i64).expect("a size")
 }

@@ -41,7 +41,7 @@ fn start(disk: &SmallDisk) -> Daemon {
 }
 
 /// Waits until the next log segment is preallocated, so that free space is stable.
-fn wait_until_prepared(disk: &SmallDisk) {
+fn wait_until_preallocated(disk: &SmallDisk) {
     let since = Instant::now();
     let is_whole = |path: PathBuf| path.metadata().is_ok_and(|file| file.len() == SEGMENT_BYTES);
     loop {
@@ -50,7 +50,7 @@ fn wait_until_prepared(disk: &SmallDisk) {
         if whole.count() == 1 {
             return;
         }
-        assert!(since.elapsed() < quire_tests::PATIENCE, "no log segment was preallocated");
+        assert!(since.elapsed() < quire_tests::HANG_TIMEOUT, "no log segment was preallocated");
         std::thread::sleep(Duration::from_millis(10));
     }
 }
@@ -82,7 +82,7 @@ fn writes_resume_after_space_is_freed() {
     let mut connection = daemon.connect();
     insert(&mut connection, bulky(1, &mut random)).expect("there is space");
 
-    wait_until_prepared(&disk);
+    wait_until_preallocated(&disk);
     let ballast = disk.fill_to(LEFT_BYTES).expect("there is space");
     let before = daemon.log().len();
     daemon.logged(FULL);
@@ -121,7 +121,7 @@ fn full_disk_loses_no_acknowledged_writes() {
     eprintln!("{} documents of 64 KiB fit on {MEGABYTES} MB", acknowledged.len());
     assert!(acknowledged.len() > 100, "the disk was full too early: {acknowledged:?}");
     assert_holds(&mut connection, &acknowledged);
-    daemon.assert_well("a full disk");
+    daemon.assert_healthy("a full disk");
 
     // Consume the reserve too, so that unflushed writes stay in the log.
     disk.fill_to(LEFT_BYTES).expect("ours");
@@ -135,8 +135,8 @@ fn full_disk_loses_no_acknowledged_writes() {
     let mut connection = daemon.connect();
     assert_holds(&mut connection, &acknowledged);
     daemon.logged(FULL);
-    let refused = insert(&mut connection, bulky(-1, &mut random));
-    assert_eq!(refused.expect_err("still full").0, OUT_OF_DISK_SPACE);
+    let rejected = insert(&mut connection, bulky(-1, &mut random));
+    assert_eq!(rejected.expect_err("still full").0, OUT_OF_DISK_SPACE);
 
     disk.resize(4 * MEGABYTES).expect("mounted by us");
     daemon.logged(SPACE_AGAIN);
@@ -154,8 +154,8 @@ fn drop_on_full_disk_frees_space() {
     let daemon = start(&disk);
     let mut random = Random::new(3);
     let mut connection = daemon.connect();
-    let refused = (0..).find_map(|id| insert(&mut connection, bulky(id, &mut random)).err());
-    assert_eq!(refused.map(|(code, _)| code), Some(OUT_OF_DISK_SPACE));
+    let rejected = (0..).find_map(|id| insert(&mut connection, bulky(id, &mut random)).err());
+    assert_eq!(rejected.map(|(code, _)| code), Some(OUT_OF_DISK_SPACE));
     let before = daemon.log().len();
     let delete = doc! { "delete": "c", "deletes": [{ "q": { "_id": 0 }, "limit": 1 }] };
     assert_eq!(connection.ok(DATABASE, delete).get_i32("n").ok(), Some(1));
@@ -176,15 +176,15 @@ fn full_data_disk_does_not_cause_step_down() {
     let daemon = DaemonLaunch::on(directory.path()).start();
     let mut random = Random::new(4);
     let mut connection = daemon.connect();
-    let refused = (0..).find_map(|id| insert(&mut connection, bulky(id, &mut random)).err());
-    assert_eq!(refused.map(|(code, _)| code), Some(OUT_OF_DISK_SPACE));
+    let rejected = (0..).find_map(|id| insert(&mut connection, bulky(id, &mut random)).err());
+    assert_eq!(rejected.map(|(code, _)| code), Some(OUT_OF_DISK_SPACE));
     daemon.logged(FULL);
     // Also consume any space that a flush or compaction frees.
-    let refused = (1..100).find_map(|id| {
+    let rejected = (1..100).find_map(|id| {
         disk.fill_to(0).expect("ours");
         insert(&mut connection, bulky(-id, &mut random)).err()
     });
-    let (code, message) = refused.expect("no space");
+    let (code, message) = rejected.expect("no space");
     assert_eq!(code, OUT_OF_DISK_SPACE, "{message}");
     let hello = connection.ok("admin", doc! { "hello": 1 });
     assert_eq!(hello.get_bool("isWritablePrimary").ok(), Some(true), "{hello}");

@@ -1,19 +1,23 @@
 //! TLS tests: modes, client certificates, certificate rotation and X.509 member authentication.
 
-use crate::{Fresh, directory};
+use crate::{FreshServer, directory};
 use quire_bson::doc;
 use quire_tests::{Connection, DaemonLaunch, TestCertificates, TestLogin, TestReplicaSet};
-use quire_x509::authority::TestOwner;
+use quire_x509::authority::TestSubject;
 use rustls::ClientConfig;
 use std::sync::Arc;
 
 /// Log id for a connection whose use of TLS does not match the server's mode.
 const NOT_ENCRYPTED: i64 = 22988;
 
-pub(crate) fn encrypted(certificates: &TestCertificates, mode: &str, more: &[&str]) -> Fresh {
-    let words = certificates.words(mode);
-    let words: Vec<&str> = words.iter().map(String::as_str).chain(more.iter().copied()).collect();
-    Fresh::with(&words)
+pub(crate) fn tls_server(
+    certificates: &TestCertificates,
+    mode: &str,
+    more: &[&str],
+) -> FreshServer {
+    let args = certificates.server_args(mode);
+    let args: Vec<&str> = args.iter().map(String::as_str).chain(more.iter().copied()).collect();
+    FreshServer::with(&args)
 }
 
 /// Returns whether a `ping` succeeds.
@@ -31,14 +35,14 @@ fn tls_mode_is_enforced() {
         ("preferTLS", &["--tlsAllowConnectionsWithoutCertificates"], true, true),
         ("requireTLS", &[], false, false),
     ] {
-        let fresh = encrypted(&certificates, mode, more);
+        let fresh = tls_server(&certificates, mode, more);
         let port = fresh.daemon.port();
         assert!(is_served(port, Some(&known)), "{mode}");
         assert_eq!(is_served(port, None), plain, "{mode}");
         assert_eq!(is_served(port, Some(&nameless)), without_certificate, "{mode}");
     }
     // A server without TLS must reject a handshake, not misread it as a message length and wait.
-    let fresh = Fresh::start();
+    let fresh = FreshServer::start();
     assert!(!is_served(fresh.daemon.port(), Some(&known)));
     let line = fresh.daemon.logged(NOT_ENCRYPTED);
     assert_eq!(line["attr"]["code"], 141, "{line}");
@@ -47,7 +51,7 @@ fn tls_mode_is_enforced() {
 #[test]
 fn large_messages_pass_over_tls() {
     let certificates = TestCertificates::default();
-    let fresh = encrypted(&certificates, "requireTLS", &[]);
+    let fresh = tls_server(&certificates, "requireTLS", &[]);
     let client = certificates.client(Some("client"));
     let mut connection = Connection::open_with(fresh.daemon.port(), Some(&client)).expect("in");
     let documents: Vec<_> = (0..3).map(|id| doc! { "_id": id, "t": "x".repeat(5 << 20) }).collect();
@@ -65,7 +69,7 @@ fn large_messages_pass_over_tls() {
 #[test]
 fn certificate_rotation_keeps_connections_open() {
     let certificates = TestCertificates::default();
-    let fresh = encrypted(&certificates, "requireTLS", &[]);
+    let fresh = tls_server(&certificates, "requireTLS", &[]);
     let client = certificates.client(Some("client"));
     let connect = || Connection::open_with(fresh.daemon.port(), Some(&client)).expect("in");
     let mut before = connect();
@@ -77,7 +81,7 @@ fn certificate_rotation_keeps_connections_open() {
     certificates.write("server.pem", "no certificate");
     assert_eq!(before.fails("admin", doc! { "rotateCertificates": 1 }).0, 140);
     assert_eq!(subject(&mut before), "CN=db,O=Quire");
-    certificates.renew(&TestOwner { name: "next", ..TestOwner::default() });
+    certificates.renew(&TestSubject { name: "next", ..TestSubject::default() });
     before.ok("admin", doc! { "rotateCertificates": 1 });
     assert_eq!(subject(&mut before), "CN=next,O=Quire");
     assert_eq!(subject(&mut connect()), "CN=next,O=Quire");
@@ -87,10 +91,10 @@ fn certificate_rotation_keeps_connections_open() {
 fn expired_certificate_fails_startup() {
     let certificates = TestCertificates::default();
     let data = directory();
-    let ended = TestOwner { until: 2020, ..TestOwner::default() };
+    let ended = TestSubject { expiry_year: 2020, ..TestSubject::default() };
     certificates.renew(&ended);
-    let words = certificates.words("requireTLS");
-    let finished = DaemonLaunch::on(data.path()).with(&words).finish();
+    let args = certificates.server_args("requireTLS");
+    let finished = DaemonLaunch::on(data.path()).with(&args).finish();
     assert_eq!(finished.code, Some(2), "{finished:#?}");
     assert!(finished.stderr.contains("expired or not yet valid"), "{finished:#?}");
     assert_eq!(crate::listing(data.path()), [""; 0]);
@@ -99,17 +103,17 @@ fn expired_certificate_fails_startup() {
 #[test]
 fn x509_cluster_auth_admits_only_members() {
     let certificates = TestCertificates::default();
-    let mut words = certificates.words("requireTLS");
-    words.extend(["--clusterAuthMode", "x509"].map(str::to_owned));
-    let words: Vec<&str> = words.iter().map(String::as_str).collect();
-    let mut set = TestReplicaSet::uninitiated(3, &words);
+    let mut args = certificates.server_args("requireTLS");
+    args.extend(["--clusterAuthMode", "x509"].map(str::to_owned));
+    let args: Vec<&str> = args.iter().map(String::as_str).collect();
+    let mut set = TestReplicaSet::uninitiated(3, &args);
     let application = certificates.client_of("Elsewhere", Some("application"));
     set.encrypt(application.clone());
     set.initiate(|_| ());
     let primary = set.primary();
     set.admin(primary, doc! { "createUser": "root", "pwd": "secret", "roles": ["root"] });
     set.log_in(TestLogin::of_user("root", "secret"));
-    let primary = set.wait_until_whole();
+    let primary = set.wait_until_healthy();
     set.insert(primary, 0..5, 3);
 
     let port = set.daemon(primary).port();

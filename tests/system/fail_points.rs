@@ -1,6 +1,6 @@
 //! Connection-level behaviour of `failCommand` on the release binary.
 
-use crate::Fresh;
+use crate::FreshServer;
 use quire_bson::{Document, doc};
 use quire_protocol::MessageFlags;
 use quire_tests::failure;
@@ -15,7 +15,7 @@ fn blocking() -> Document {
 }
 
 /// Enables `failCommand` for the next request of any of these commands.
-fn once(fresh: &Fresh, commands: &[&str], mut data: Document) {
+fn fail_once(fresh: &FreshServer, commands: &[&str], mut data: Document) {
     data.insert("failCommands", commands.to_vec());
     let mode = doc! { "times": 1 };
     let command = doc! { "configureFailPoint": "failCommand", "mode": mode, "data": data };
@@ -32,17 +32,17 @@ fn handshake(command: &str, application: &str) -> Document {
 
 #[test]
 fn fail_points_require_test_commands() {
-    let fresh = Fresh::start();
+    let fresh = FreshServer::start();
     let command = doc! { "configureFailPoint": "failCommand", "mode": "off" };
-    let refused = fresh.daemon.connect().fails("admin", command);
-    assert_eq!(refused, (59, "no such command: 'configureFailPoint'".to_owned()));
+    let rejected = fresh.daemon.connect().fails("admin", command);
+    assert_eq!(rejected, (59, "no such command: 'configureFailPoint'".to_owned()));
 }
 
 #[test]
 fn close_connection_affects_only_one_client() {
-    let fresh = Fresh::with(TEST_COMMANDS);
+    let fresh = FreshServer::with(TEST_COMMANDS);
     let (mut victim, mut other) = (fresh.daemon.connect(), fresh.daemon.connect());
-    once(&fresh, &["insert"], doc! { "closeConnection": true });
+    fail_once(&fresh, &["insert"], doc! { "closeConnection": true });
     let insert = doc! { "insert": "c", "documents": [{ "_id": 1 }] };
     victim.ok("test", doc! { "ping": 1 });
     victim.send("test", insert.clone(), MessageFlags::NONE, None).expect("taken");
@@ -51,7 +51,7 @@ fn close_connection_affects_only_one_client() {
     assert_eq!(other.documents("test", doc! { "find": "c" }), [], "nothing ran");
 
     // The same applies to a request that expects no reply.
-    once(&fresh, &["insert"], doc! { "closeConnection": true });
+    fail_once(&fresh, &["insert"], doc! { "closeConnection": true });
     let mut silent = fresh.daemon.connect();
     silent.send("test", insert, MessageFlags::MORE_TO_COME, None).expect("taken");
     assert_eq!(silent.read_to_end(), b"");
@@ -59,12 +59,12 @@ fn close_connection_affects_only_one_client() {
 
 #[test]
 fn fail_command_applies_to_handshake_by_app_name() {
-    let fresh = Fresh::with(TEST_COMMANDS);
+    let fresh = FreshServer::with(TEST_COMMANDS);
     for command in ["hello", "isMaster", "ismaster"] {
         let of_app = |more: Document| {
             let mut data = doc! { "appName": "app" };
             data.extend(more);
-            once(&fresh, &["hello", "isMaster"], data);
+            fail_once(&fresh, &["hello", "isMaster"], data);
         };
         let hello = handshake(command, "app");
         of_app(doc! { "closeConnection": true });
@@ -90,8 +90,8 @@ fn fail_command_applies_to_handshake_by_app_name() {
 
 #[test]
 fn block_connection_ends_on_disconnect() {
-    let fresh = Fresh::with(TEST_COMMANDS);
-    once(&fresh, &["find"], blocking());
+    let fresh = FreshServer::with(TEST_COMMANDS);
+    fail_once(&fresh, &["find"], blocking());
     let mut blocked = fresh.daemon.connect();
     let begun = Instant::now();
     blocked.send("test", doc! { "find": "c" }, MessageFlags::NONE, None).expect("taken");
@@ -99,10 +99,10 @@ fn block_connection_ends_on_disconnect() {
     assert!(blocked.receive().is_some() && begun.elapsed() >= BLOCK);
 
     let hour = doc! { "blockConnection": true, "blockTimeMS": 3_600_000 };
-    once(&fresh, &["find"], hour);
+    fail_once(&fresh, &["find"], hour);
     let mut blocked = fresh.daemon.connect();
     blocked.send("test", doc! { "find": "c" }, MessageFlags::NONE, None).expect("taken");
-    let finds = |fresh: &Fresh| {
+    let finds = |fresh: &FreshServer| {
         let current = fresh.daemon.connect().ok("admin", doc! { "currentOp": 1 });
         let running = current.get_array("inprog").expect("a list").clone();
         let commands = running.iter().filter_map(|operation| operation.as_document());
@@ -119,7 +119,7 @@ fn block_connection_ends_on_disconnect() {
 
 #[test]
 fn streaming_hello_can_fail_midstream() {
-    let fresh = Fresh::with(TEST_COMMANDS);
+    let fresh = FreshServer::with(TEST_COMMANDS);
     for (data, code) in
         [(doc! { "errorCode": 91 }, Some(91)), (doc! { "closeConnection": true }, None)]
     {
@@ -131,15 +131,16 @@ fn streaming_hello_can_fail_midstream() {
         for _ in 0..2 {
             assert!(monitor.receive().expect("an answer").more_to_come());
         }
-        once(&fresh, &["hello"], data);
+        fail_once(&fresh, &["hello"], data);
         let last = loop {
             match monitor.receive() {
                 Some(reply) if reply.more_to_come() => {}
                 last => break last,
             }
         };
-        let told = last.map(|reply| failure(&reply.body().to_document()).expect("a failure").0);
-        assert_eq!(told, code);
+        let actual_code =
+            last.map(|reply| failure(&reply.body().to_document()).expect("a failure").0);
+        assert_eq!(actual_code, code);
         if code.is_some() {
             monitor.ok("admin", doc! { "hello": 1 });
         }
@@ -151,8 +152,8 @@ fn fail_point_can_be_set_at_startup() {
     let point = r#"failpoint.failCommand={"mode": {"times": 1},
         "data": {"failCommands": ["ping"], "errorCode": 1234}}"#;
     let stapling = r#"failpoint.disableStapling={"mode": "alwaysOn"}"#;
-    let words = [TEST_COMMANDS, &["--setParameter", point, "--setParameter", stapling]].concat();
-    let fresh = Fresh::with(&words);
+    let args = [TEST_COMMANDS, &["--setParameter", point, "--setParameter", stapling]].concat();
+    let fresh = FreshServer::with(&args);
     let mut connection = fresh.daemon.connect();
     assert_eq!(connection.fails("admin", doc! { "ping": 1 }).0, 1234);
     connection.ok("admin", doc! { "ping": 1 });

@@ -1,39 +1,44 @@
 //! Fail points that inject faults in replication, storage and the network, on real processes.
 
-use crate::Fresh;
+use crate::FreshServer;
 use quire_bson::{Bson, Document, doc};
 use quire_protocol::MessageFlags;
 use quire_tests::{Connection, DaemonLaunch, TestReplicaSet, failure};
 use std::time::{Duration, Instant};
 
-const WORDS: [&str; 4] = ["--httpPort", "0", "--setParameter", "enableTestCommands=1"];
+const ARGS: [&str; 4] = ["--httpPort", "0", "--setParameter", "enableTestCommands=1"];
 
 /// Starts three members with test commands enabled. Returns the replica set and its primary.
 fn started() -> (TestReplicaSet, usize) {
-    let set = TestReplicaSet::started_with(3, &WORDS, |_| ());
-    let primary = set.wait_until_whole();
+    let set = TestReplicaSet::started_with(3, &ARGS, |_| ());
+    let primary = set.wait_until_healthy();
     set.insert(primary, 0..1, 3);
     (set, primary)
 }
 
 /// Enables a fail point on one member.
-fn switch(set: &TestReplicaSet, place: usize, name: &str, data: Document) {
+fn enable_fail_point(set: &TestReplicaSet, slot: usize, name: &str, data: Document) {
     let command = doc! { "configureFailPoint": name, "mode": "alwaysOn", "data": data };
-    set.admin(place, command);
+    set.admin(slot, command);
 }
 
-fn switch_off(set: &TestReplicaSet, place: usize, name: &str) {
-    set.admin(place, doc! { "configureFailPoint": name, "mode": "off" });
+fn disable_fail_point(set: &TestReplicaSet, slot: usize, name: &str) {
+    set.admin(slot, doc! { "configureFailPoint": name, "mode": "off" });
 }
 
 /// Returns the two members other than `primary`.
 fn others(set: &TestReplicaSet, primary: usize) -> [usize; 2] {
-    let others: Vec<usize> = (0..set.count()).filter(|place| *place != primary).collect();
+    let others: Vec<usize> = (0..set.count()).filter(|slot| *slot != primary).collect();
     others.try_into().expect("three members")
 }
 
 /// Configures a fail point over an existing connection.
-fn strike(connection: &mut Connection, name: &str, mode: impl Into<Bson>, data: Document) {
+fn configure_fail_point(
+    connection: &mut Connection,
+    name: &str,
+    mode: impl Into<Bson>,
+    data: Document,
+) {
     connection.ok("admin", doc! { "configureFailPoint": name, "mode": mode.into(), "data": data });
 }
 
@@ -47,20 +52,20 @@ fn hung_step_down_keeps_connections_until_released() {
     let (set, old) = started();
     let mut client = set.connect(old);
     client.ok("test", insert(1));
-    switch(&set, old, POINT, doc! {});
-    let mut ordering = set.connect(old);
+    enable_fail_point(&set, old, POINT, doc! {});
+    let mut admin_client = set.connect(old);
     let order = doc! { "replSetStepDown": 60, "force": true };
-    ordering.send("admin", order, MessageFlags::NONE, None).expect("sent");
+    admin_client.send("admin", order, MessageFlags::NONE, None).expect("sent");
     set.admin(old, doc! { "waitForFailPoint": POINT, "timesEntered": 1, "maxTimeMS": 30_000 });
-    let refused = client.reply("test", insert(2));
-    assert_eq!(failure(&refused).map(|(code, _)| code), Some(10107), "{refused}");
+    let rejected = client.reply("test", insert(2));
+    assert_eq!(failure(&rejected).map(|(code, _)| code), Some(10107), "{rejected}");
     let new = set.primary();
     assert_ne!(new, old);
     set.connect(new).ok("test", insert(2));
     client.ok("admin", doc! { "ping": 1 });
 
-    switch_off(&set, old, POINT);
-    assert!(ordering.receive().is_none(), "the step-down connection is closed too");
+    disable_fail_point(&set, old, POINT);
+    assert!(admin_client.receive().is_none(), "the step-down connection is closed too");
     assert!(client.receive().is_none(), "an idle connection is closed");
     set.wait_for_count(old, 3);
     set.admin(old, doc! { "ping": 1 });
@@ -70,16 +75,15 @@ fn hung_step_down_keeps_connections_until_released() {
 fn partitioned_primary_steps_down_and_rejoins() {
     const POINT: &str = "quirePeerTraffic";
     let (set, old) = started();
-    switch(&set, old, POINT, doc! { "action": "cut" });
+    enable_fail_point(&set, old, POINT, doc! { "action": "cut" });
     let new = set.wait_for("another primary", |set| {
-        let leads =
-            |place: &usize| set.hello(*place).get_bool("isWritablePrimary").unwrap_or(false);
+        let leads = |slot: &usize| set.hello(*slot).get_bool("isWritablePrimary").unwrap_or(false);
         others(set, old).into_iter().find(leads)
     });
     set.wait_for_state(old, "SECONDARY");
     set.insert(new, 1..2, 2);
     assert_eq!(set.count_on(old), 1, "the partitioned member received no entries");
-    switch_off(&set, old, POINT);
+    disable_fail_point(&set, old, POINT);
     set.wait_for_count(old, 2);
     set.insert(set.primary(), 2..3, 3);
 }
@@ -92,20 +96,20 @@ fn dropped_and_delayed_entries_are_delivered_eventually() {
     let lost = doc! {
         "action": "drop", "direction": "out", "peers": [set.host(deaf)], "kinds": ["entries"],
     };
-    switch(&set, primary, POINT, lost);
+    enable_fail_point(&set, primary, POINT, lost);
     set.insert(primary, 1..2, 2);
     set.wait_for_count(other, 2);
     assert_eq!(set.count_on(deaf), 1);
-    switch_off(&set, primary, POINT);
+    disable_fail_point(&set, primary, POINT);
     set.wait_for_count(deaf, 2);
 
     let delay = Duration::from_millis(150);
     let late = doc! { "action": "delay", "delayMS": 150, "kinds": ["entries"] };
-    switch(&set, primary, POINT, late);
+    enable_fail_point(&set, primary, POINT, late);
     let begun = Instant::now();
     set.insert(primary, 2..3, 2);
     assert!(begun.elapsed() >= delay, "{:?}", begun.elapsed());
-    switch_off(&set, primary, POINT);
+    disable_fail_point(&set, primary, POINT);
     set.insert(set.primary(), 3..4, 3);
 }
 
@@ -114,8 +118,8 @@ fn stopped_secondary_blocks_only_w_all() {
     const POINT: &str = "stopReplProducer";
     let (set, primary) = started();
     let [stopped, _] = others(&set, primary);
-    let term = set.figure(primary, "quire_replica_set_term");
-    switch(&set, stopped, POINT, doc! {});
+    let term = set.metric(primary, "quire_replica_set_term");
+    enable_fail_point(&set, stopped, POINT, doc! {});
     let mut waiting = insert(1);
     waiting.insert("writeConcern", doc! { "w": 3, "wtimeout": 2_500 });
     let (code, message) = set.connect(primary).fails("test", waiting);
@@ -123,8 +127,8 @@ fn stopped_secondary_blocks_only_w_all() {
     assert_eq!(set.count_on(stopped), 1);
     // The stopped member kept receiving heartbeats.
     assert_eq!(set.state(stopped), "SECONDARY");
-    assert_eq!(set.figure(primary, "quire_replica_set_term"), term);
-    switch_off(&set, stopped, POINT);
+    assert_eq!(set.metric(primary, "quire_replica_set_term"), term);
+    disable_fail_point(&set, stopped, POINT);
     set.wait_for_count(stopped, 2);
 }
 
@@ -134,7 +138,7 @@ fn timed_out_writes_commit_later() {
     let (set, primary) = started();
     let stopped = others(&set, primary);
     set.insert(primary, 1..4, 3);
-    stopped.iter().for_each(|place| switch(&set, *place, POINT, doc! {}));
+    stopped.iter().for_each(|slot| enable_fail_point(&set, *slot, POINT, doc! {}));
     let update = |id: i32| doc! { "q": { "_id": id }, "u": { "$inc": { "n": 1 } } };
     let modify = doc! { "$inc": { "n": 1 } };
     let commands = [
@@ -154,19 +158,20 @@ fn timed_out_writes_commit_later() {
     let lsid = lsid.expect("a session");
     let concerns = [Bson::Int32(1), Bson::from("majority"), Bson::Int32(2), Bson::Int32(3)];
     let mut last = Document::new();
-    for (number, ((mut command, told), w)) in (1_i64..).zip(commands.into_iter().zip(concerns)) {
+    for (number, ((mut command, expected), w)) in (1_i64..).zip(commands.into_iter().zip(concerns))
+    {
         command.extend(doc! { "lsid": lsid.clone(), "txnNumber": number });
         command.insert("writeConcern", doc! { "w": w, "wtimeout": 200 });
         let reply = client.reply("test", command.clone());
         assert_eq!(reply.get_f64("ok").ok(), Some(1.0), "{reply}");
         assert_eq!(failure(&reply).map(|(code, _)| code), Some(64), "{reply}");
-        for (name, value) in &told {
+        for (name, value) in &expected {
             assert_eq!(reply.get(name), Some(value), "{reply}");
         }
         last = command;
     }
     assert_eq!(set.count_on(primary), 4, "uncommitted writes are invisible");
-    stopped.iter().for_each(|place| switch_off(&set, *place, POINT));
+    stopped.iter().for_each(|slot| disable_fail_point(&set, *slot, POINT));
     last.insert("writeConcern", doc! { "w": 3, "wtimeout": 60_000 });
     let retried = client.ok("test", last);
     assert_eq!(retried.get_i32("retriedStmtId").ok(), Some(0), "{retried}");
@@ -181,19 +186,19 @@ fn step_down_interrupts_write_concern_wait() {
     const POINT: &str = "stopReplProducer";
     let (set, primary) = started();
     let stopped = others(&set, primary);
-    stopped.iter().for_each(|place| switch(&set, *place, POINT, doc! {}));
+    stopped.iter().for_each(|slot| enable_fail_point(&set, *slot, POINT, doc! {}));
     let mut client = set.connect(primary);
     let mut waiting = insert(1);
     waiting.insert("writeConcern", doc! { "w": "majority", "wtimeout": 100_000 });
     client.send("test", waiting, MessageFlags::NONE, None).expect("sent");
     std::thread::sleep(Duration::from_millis(300));
-    let mut ordering = set.connect(primary);
+    let mut admin_client = set.connect(primary);
     let order = doc! { "replSetStepDown": 60, "force": true };
-    ordering.send("admin", order, MessageFlags::NONE, None).expect("sent");
+    admin_client.send("admin", order, MessageFlags::NONE, None).expect("sent");
     let reply = client.receive().expect("an answer").body().to_document();
     let (code, message) = failure(&reply).expect("an error");
     assert!([189, 10107, 11602].contains(&code), "{code}: {message}");
-    stopped.iter().for_each(|place| switch_off(&set, *place, POINT));
+    stopped.iter().for_each(|slot| disable_fail_point(&set, *slot, POINT));
     set.primary();
 }
 
@@ -202,15 +207,15 @@ fn stopped_apply_replicates_but_serves_old_data() {
     const POINT: &str = "rsSyncApplyStop";
     let (set, primary) = started();
     let [stopped, _] = others(&set, primary);
-    let before = set.settled();
-    switch(&set, stopped, POINT, doc! {});
+    let before = set.wait_until_quiescent();
+    enable_fail_point(&set, stopped, POINT, doc! {});
     set.insert(primary, 1..2, 2);
     set.wait_until("the entry is there and committed", |set| {
         let [last, committed, applied] = set.positions(stopped);
         last > before && committed > before && applied == before
     });
     assert_eq!((set.count_on(stopped), set.state(stopped).as_str()), (1, "SECONDARY"));
-    switch_off(&set, stopped, POINT);
+    disable_fail_point(&set, stopped, POINT);
     set.wait_for_count(stopped, 2);
 }
 
@@ -219,14 +224,14 @@ fn election_fail_point_forces_and_forbids_candidacy() {
     const POINT: &str = "quireElection";
     let (set, primary) = started();
     let [one, other] = others(&set, primary);
-    for place in [one, other] {
-        switch(&set, place, POINT, doc! { "action": "forbid" });
+    for slot in [one, other] {
+        enable_fail_point(&set, slot, POINT, doc! { "action": "forbid" });
     }
     let (code, message) = set.connect(one).fails("admin", doc! { "replSetStepUp": 1 });
     assert_eq!(code, 125, "{message}");
-    switch(&set, other, POINT, doc! { "action": "force" });
+    enable_fail_point(&set, other, POINT, doc! { "action": "force" });
     set.wait_for_state(other, "PRIMARY");
-    switch_off(&set, other, POINT);
+    disable_fail_point(&set, other, POINT);
     assert_eq!(set.state(one), "SECONDARY");
     set.insert(set.primary(), 1..2, 3);
 }
@@ -234,32 +239,32 @@ fn election_fail_point_forces_and_forbids_candidacy() {
 #[test]
 fn disk_fail_point_delays_and_fills_log() {
     const POINT: &str = "quireDisk";
-    let fresh = Fresh::with(&WORDS);
+    let fresh = FreshServer::with(&ARGS);
     let mut connection = fresh.daemon.connect();
     connection.ok("test", insert(1));
     let slow = doc! { "target": "log", "action": "delay", "delayMS": 200 };
-    strike(&mut connection, POINT, doc! { "times": 1 }, slow);
+    configure_fail_point(&mut connection, POINT, doc! { "times": 1 }, slow);
     let begun = Instant::now();
     connection.ok("test", insert(2));
     assert!(begun.elapsed() >= Duration::from_millis(200), "{:?}", begun.elapsed());
 
     let full = doc! { "target": "log", "action": "full" };
-    strike(&mut connection, POINT, doc! { "times": 1 }, full.clone());
+    configure_fail_point(&mut connection, POINT, doc! { "times": 1 }, full.clone());
     assert_eq!(connection.fails("test", insert(3)).0, 14031);
 
     // While the log cannot be truncated, the write's outcome is unknown, so the client gets no
     // reply.
-    strike(&mut connection, POINT, "alwaysOn", full);
+    configure_fail_point(&mut connection, POINT, "alwaysOn", full);
     let mut waiting = fresh.daemon.connect();
     waiting.send("test", insert(3), MessageFlags::NONE, None).expect("taken");
     connection.ok("admin", doc! { "waitForFailPoint": POINT, "timesEntered": 4 });
     assert_eq!(connection.documents("test", doc! { "find": "kept" }).len(), 2);
-    strike(&mut connection, POINT, "off", doc! {});
+    configure_fail_point(&mut connection, POINT, "off", doc! {});
     let answer = waiting.receive().expect("an answer").body().to_document();
     assert_eq!(failure(&answer).map(|(code, _)| code), Some(14031), "{answer}");
     let since = Instant::now();
     while let Some((code, message)) = failure(&connection.reply("test", insert(3))) {
-        assert!(code == 14031 && since.elapsed() < quire_tests::PATIENCE, "{code} {message}");
+        assert!(code == 14031 && since.elapsed() < quire_tests::HANG_TIMEOUT, "{code} {message}");
         std::thread::sleep(Duration::from_millis(20));
     }
     assert_eq!(connection.documents("test", doc! { "find": "kept" }).len(), 3);
@@ -275,10 +280,15 @@ fn kept(connection: &mut Connection) -> Vec<i32> {
 #[test]
 fn failed_log_rejects_writes_until_restart() {
     const POINT: &str = "quireDisk";
-    let Fresh { daemon, directory } = Fresh::with(&WORDS);
+    let FreshServer { daemon, directory } = FreshServer::with(&ARGS);
     let mut connection = daemon.connect();
     connection.ok("test", insert(1));
-    strike(&mut connection, POINT, doc! { "times": 1 }, doc! { "target": "log", "action": "fail" });
+    configure_fail_point(
+        &mut connection,
+        POINT,
+        doc! { "times": 1 },
+        doc! { "target": "log", "action": "fail" },
+    );
     for id in [2, 3] {
         let (code, message) = connection.fails("test", insert(id));
         assert!(code == 1 && message.contains("the log failed"), "{code} {message}");
@@ -295,26 +305,31 @@ fn failed_log_rejects_writes_until_restart() {
 #[test]
 fn apply_resumes_after_data_disk_recovers() {
     const POINT: &str = "quireDisk";
-    let fresh = Fresh::with(&WORDS);
+    let fresh = FreshServer::with(&ARGS);
     let mut connection = fresh.daemon.connect();
     connection.ok("test", insert(0));
     let mut wanted = vec![0];
     // The error must not carry `topologyVersion`, which would make drivers look for a new primary.
-    for (action, told) in [("fail", 1), ("full", 14031)] {
-        strike(&mut connection, POINT, "alwaysOn", doc! { "target": "data", "action": action });
+    for (action, expected) in [("fail", 1), ("full", 14031)] {
+        configure_fail_point(
+            &mut connection,
+            POINT,
+            "alwaysOn",
+            doc! { "target": "data", "action": action },
+        );
         let (first, second) = (wanted.len(), wanted.len() + 1);
         for id in [first, second] {
-            let refused = connection.reply("test", insert(i32::try_from(id).expect("a few")));
-            let code = failure(&refused).map(|(code, _)| code);
-            assert_eq!(code, Some(told), "{refused}");
-            assert!(!refused.contains_key("topologyVersion"), "{refused}");
+            let rejected = connection.reply("test", insert(i32::try_from(id).expect("a few")));
+            let code = failure(&rejected).map(|(code, _)| code);
+            assert_eq!(code, Some(expected), "{rejected}");
+            assert!(!rejected.contains_key("topologyVersion"), "{rejected}");
         }
         assert_eq!(kept(&mut connection), wanted, "unapplied writes are invisible");
-        strike(&mut connection, POINT, "off", doc! {});
+        configure_fail_point(&mut connection, POINT, "off", doc! {});
         wanted.extend([first, second].map(|id| i32::try_from(id).expect("a few")));
         let since = Instant::now();
         while kept(&mut connection) != wanted {
-            assert!(since.elapsed() < quire_tests::PATIENCE);
+            assert!(since.elapsed() < quire_tests::HANG_TIMEOUT);
             std::thread::sleep(Duration::from_millis(20));
         }
     }
@@ -325,12 +340,11 @@ fn apply_resumes_after_data_disk_recovers() {
 fn log_failure_on_primary_causes_failover() {
     const POINT: &str = "quireDisk";
     let (mut set, old) = started();
-    switch(&set, old, POINT, doc! { "target": "log", "action": "fail" });
-    let refused = set.connect(old).reply("test", insert(1));
-    assert!(failure(&refused).is_some(), "{refused}");
+    enable_fail_point(&set, old, POINT, doc! { "target": "log", "action": "fail" });
+    let rejected = set.connect(old).reply("test", insert(1));
+    assert!(failure(&rejected).is_some(), "{rejected}");
     let new = set.wait_for("another primary", |set| {
-        let leads =
-            |place: &usize| set.hello(*place).get_bool("isWritablePrimary").unwrap_or(false);
+        let leads = |slot: &usize| set.hello(*slot).get_bool("isWritablePrimary").unwrap_or(false);
         others(set, old).into_iter().find(leads)
     });
     set.insert(new, 2..3, 2);
@@ -342,16 +356,16 @@ fn log_failure_on_primary_causes_failover() {
 #[test]
 fn only_truncated_requests_are_not_executed() {
     const POINT: &str = "quireClientBytes";
-    let fresh = Fresh::with(&WORDS);
-    let mut ordering = fresh.daemon.connect();
+    let fresh = FreshServer::with(&ARGS);
+    let mut admin_client = fresh.daemon.connect();
     for (direction, passed, id) in [("out", 20, 1), ("in", 0, 2)] {
         let data = doc! { "direction": direction, "dropAfterBytes": 20 };
         let mut client = fresh.daemon.connect();
         client.ok("admin", doc! { "ping": 1 });
-        strike(&mut ordering, POINT, doc! { "times": 1 }, data);
+        configure_fail_point(&mut admin_client, POINT, doc! { "times": 1 }, data);
         client.send("test", insert(id), MessageFlags::NONE, None).expect("taken");
         assert_eq!(client.read_to_end().len(), passed, "{direction}");
-        let found = ordering.documents("test", doc! { "find": "kept" });
+        let found = admin_client.documents("test", doc! { "find": "kept" });
         assert_eq!(found.len(), 1, "{direction}");
     }
 
@@ -362,23 +376,28 @@ fn only_truncated_requests_are_not_executed() {
     let mut of_app = fresh.daemon.connect();
     let hello = doc! { "hello": 1, "client": client };
     of_app.ok("admin", hello.clone());
-    strike(&mut ordering, POINT, "alwaysOn", doc! { "delayMS": 150, "appName": "app" });
+    configure_fail_point(
+        &mut admin_client,
+        POINT,
+        "alwaysOn",
+        doc! { "delayMS": 150, "appName": "app" },
+    );
     let begun = Instant::now();
     of_app.ok("admin", doc! { "ping": 1 });
     assert!(begun.elapsed() >= Duration::from_millis(300), "both ways: {:?}", begun.elapsed());
     let begun = Instant::now();
     fresh.daemon.connect().ok("admin", hello);
     assert!(begun.elapsed() >= Duration::from_millis(300), "handshake: {:?}", begun.elapsed());
-    strike(&mut ordering, POINT, "alwaysOn", doc! { "dropAfterBytes": 0 });
-    strike(&mut ordering, POINT, "off", doc! {});
-    ordering.ok("admin", doc! { "ping": 1 });
+    configure_fail_point(&mut admin_client, POINT, "alwaysOn", doc! { "dropAfterBytes": 0 });
+    configure_fail_point(&mut admin_client, POINT, "off", doc! {});
+    admin_client.ok("admin", doc! { "ping": 1 });
 }
 
 #[test]
 fn proxy_test_splits_and_delays_reply() {
     let actions = [doc! { "sendBytes": 20 }, doc! { "delayMs": 200 }, doc! { "sendAll": true }];
     let ping = doc! { "ping": 1, "proxyTest": { "actions": actions } };
-    let fresh = Fresh::with(&WORDS);
+    let fresh = FreshServer::with(&ARGS);
     let mut connection = fresh.daemon.connect();
     let begun = Instant::now();
     connection.ok("admin", ping.clone());
@@ -386,6 +405,6 @@ fn proxy_test_splits_and_delays_reply() {
     connection.ok("admin", doc! { "ping": 1 });
 
     // `proxyTest` requires test commands.
-    let refused = Fresh::start().daemon.connect().fails("admin", ping);
-    assert_eq!(refused.0, 40_415, "{refused:?}");
+    let rejected = FreshServer::start().daemon.connect().fails("admin", ping);
+    assert_eq!(rejected.0, 40_415, "{rejected:?}");
 }

@@ -1,6 +1,6 @@
 //! Startup tests: command-line handling, exit codes and one-line error messages.
 
-use crate::{Fresh, directory, listing};
+use crate::{FreshServer, directory, listing};
 use quire_tests::{DaemonLaunch, FinishedProcess, SmallDisk, not_tested_without};
 use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::fs::PermissionsExt;
@@ -12,7 +12,7 @@ const NET_ERROR: Option<i32> = Some(48);
 const UNCAUGHT: Option<i32> = Some(100);
 
 /// Asserts that the server exits with `code` and one line on stderr that contains `says`.
-fn assert_declines(launch: &DaemonLaunch, code: Option<i32>, says: &str) -> FinishedProcess {
+fn assert_startup_fails(launch: &DaemonLaunch, code: Option<i32>, says: &str) -> FinishedProcess {
     let finished = launch.finish();
     assert_eq!(finished.code, code, "{launch:?}: {finished:#?}");
     assert!(finished.stderr.contains(says), "{launch:?}: {finished:#?}");
@@ -64,11 +64,11 @@ fn invalid_options_fail_with_one_line() {
         (&["leftover"], "leftover"),
     ];
     let data = directory();
-    for (words, says) in cases {
+    for (args, says) in cases {
         // Append the common arguments last, so that each case's own come first.
         let launch =
-            DaemonLaunch::bare(words).with(&["--nounixsocket", "--dbpath"]).with(&[data.path()]);
-        assert_declines(&launch, BAD_OPTIONS, says);
+            DaemonLaunch::bare(args).with(&["--nounixsocket", "--dbpath"]).with(&[data.path()]);
+        assert_startup_fails(&launch, BAD_OPTIONS, says);
     }
     assert_eq!(listing(data.path()), [""; 0]);
 }
@@ -86,14 +86,14 @@ fn invalid_config_file_is_rejected() {
         let file = directory.path().join("quire.conf");
         std::fs::write(&file, text).expect("written");
         let launch = DaemonLaunch::bare(&["--config"]).with(&[&file]);
-        assert_declines(&launch, BAD_OPTIONS, says);
+        assert_startup_fails(&launch, BAD_OPTIONS, says);
     }
 }
 
 #[test]
 fn unknown_environment_variable_is_rejected() {
     let launch = DaemonLaunch::bare(&["--port", "0"]).variable("QUIRE_NET_PROT", "1");
-    assert_declines(&launch, BAD_OPTIONS, "QUIRE_NET_PROT");
+    assert_startup_fails(&launch, BAD_OPTIONS, "QUIRE_NET_PROT");
 }
 
 #[test]
@@ -104,7 +104,7 @@ fn port_in_use_fails_without_touching_data() {
     let launch = DaemonLaunch::bare(&["--bind_ip", "127.0.0.1", "--nounixsocket", "--port", &port])
         .with(&["--dbpath"])
         .with(&[data.path()]);
-    let finished = assert_declines(&launch, NET_ERROR, "Address already in use");
+    let finished = assert_startup_fails(&launch, NET_ERROR, "Address already in use");
     assert!(finished.stdout.contains("\"id\":22856,"), "{finished:#?}");
     assert_eq!(listing(data.path()), [""; 0]);
 }
@@ -113,7 +113,7 @@ fn port_in_use_fails_without_touching_data() {
 fn missing_dbpath_fails_and_is_not_created() {
     let parent = directory();
     let missing = parent.path().join("not here");
-    let finished = assert_declines(&DaemonLaunch::on(&missing), UNCAUGHT, "NonExistentPath");
+    let finished = assert_startup_fails(&DaemonLaunch::on(&missing), UNCAUGHT, "NonExistentPath");
     assert!(finished.stderr.contains("exception in initAndListen"), "{finished:#?}");
     assert!(finished.stderr.ends_with("terminating"), "{finished:#?}");
     assert!(finished.stdout.contains("\"id\":20557,"), "{finished:#?}");
@@ -125,15 +125,15 @@ fn file_as_dbpath_fails_and_is_preserved() {
     let parent = directory();
     let file = parent.path().join("file");
     std::fs::write(&file, "precious").expect("written");
-    assert_declines(&DaemonLaunch::on(&file), UNCAUGHT, "NonExistentPath");
+    assert_startup_fails(&DaemonLaunch::on(&file), UNCAUGHT, "NonExistentPath");
     assert_eq!(std::fs::read_to_string(&file).expect("still there"), "precious");
 }
 
 #[test]
 fn dbpath_in_use_fails_second_server() {
-    let mut first = Fresh::start();
-    assert_declines(&DaemonLaunch::on(first.path()), UNCAUGHT, "DBPathInUse");
-    first.daemon.assert_well("a second server on its data");
+    let mut first = FreshServer::start();
+    assert_startup_fails(&DaemonLaunch::on(first.path()), UNCAUGHT, "DBPathInUse");
+    first.daemon.assert_healthy("a second server on its data");
     let lock = first.path().join("mongod.lock");
     let noted = std::fs::read_to_string(lock).expect("the lock file");
     assert_eq!(noted.trim(), first.daemon.process_id().to_string());
@@ -160,7 +160,7 @@ fn read_only_dbpath_fails_startup() {
 }
 
 fn assert_unwritable(data: &Path) {
-    assert_declines(&DaemonLaunch::on(data), UNCAUGHT, "read-only directory");
+    assert_startup_fails(&DaemonLaunch::on(data), UNCAUGHT, "read-only directory");
     assert_eq!(listing(data), [""; 0]);
 }
 
@@ -170,21 +170,21 @@ fn foreign_files_in_dbpath_are_preserved() {
     let inner = data.path().join("data");
     std::fs::create_dir(&inner).expect("made");
     std::fs::write(inner.join("CURRENT"), "not a manifest\n").expect("written");
-    assert_declines(&DaemonLaunch::on(data.path()), UNCAUGHT, "exception in initAndListen");
+    assert_startup_fails(&DaemonLaunch::on(data.path()), UNCAUGHT, "exception in initAndListen");
     let kept = std::fs::read_to_string(inner.join("CURRENT")).expect("still there");
     assert_eq!(kept, "not a manifest\n");
 }
 
 #[test]
 fn shutdown_flag_stops_server_by_dbpath() {
-    let mut fresh = Fresh::start();
+    let mut fresh = FreshServer::start();
     let shutdown = DaemonLaunch::bare(&["--shutdown", "--dbpath"]).with(&[fresh.path()]);
     let finished = shutdown.finish();
     assert_eq!(finished.code, Some(0), "{finished:#?}");
     let process = fresh.daemon.process_id();
     assert_eq!(finished.stdout, format!("killing process with pid: {process}"));
     assert!(!fresh.daemon.is_running(), "--shutdown waits for the server to exit");
-    let finished = assert_declines(&shutdown, Some(1), "doesn't seem to be a server running");
+    let finished = assert_startup_fails(&shutdown, Some(1), "doesn't seem to be a server running");
     assert_eq!(finished.stdout, "");
 }
 
@@ -194,10 +194,10 @@ fn pid_file_is_written_and_world_readable() {
     let pid_file = data.path().join("pid");
     let daemon = DaemonLaunch::on(data.path()).with(&["--pidfilepath"]).with(&[&pid_file]).start();
     // The pid file is written after the server starts accepting connections.
-    let patience = Instant::now() + quire_tests::PATIENCE;
+    let deadline = Instant::now() + quire_tests::HANG_TIMEOUT;
     let expected = format!("{}\n", daemon.process_id());
     while std::fs::read_to_string(&pid_file).ok().as_ref() != Some(&expected) {
-        assert!(Instant::now() < patience, "no file with {expected}");
+        assert!(Instant::now() < deadline, "no file with {expected}");
         std::thread::sleep(Duration::from_millis(1));
     }
     let mode = std::fs::metadata(&pid_file).expect("written").permissions().mode();
@@ -206,7 +206,7 @@ fn pid_file_is_written_and_world_readable() {
 
 #[test]
 fn port_zero_picks_distinct_ports() {
-    let (one, other) = (Fresh::start(), Fresh::start());
+    let (one, other) = (FreshServer::start(), FreshServer::start());
     assert_ne!(one.daemon.port(), other.daemon.port());
     assert_ne!(one.daemon.port(), 0);
 }

@@ -1,6 +1,6 @@
 //! Tests of the structured log lines that supervisors and test harnesses rely on, and of `getLog`.
 
-use crate::Fresh;
+use crate::FreshServer;
 use quire_bson::{Bson, doc};
 use quire_tests::Daemon;
 use serde_json::Value;
@@ -21,7 +21,7 @@ fn line(lines: &[Value], id: i64) -> &Value {
 
 #[test]
 fn log_lines_are_json_with_ordered_fields() {
-    let fresh = Fresh::start();
+    let fresh = FreshServer::start();
     fresh.daemon.connect().ok("admin", doc! { "ping": 1 });
     fresh.daemon.logged(22944);
     fresh.daemon.signal(rustix::process::Signal::TERM);
@@ -39,7 +39,7 @@ fn log_lines_are_json_with_ordered_fields() {
 
 #[test]
 fn startup_and_connection_lines_match_mongod() {
-    let fresh = Fresh::start();
+    let fresh = FreshServer::start();
     let port = fresh.daemon.port();
     let process = fresh.daemon.process_id();
     let metadata = doc! {
@@ -73,7 +73,7 @@ fn startup_and_connection_lines_match_mongod() {
 
 #[test]
 fn quiet_omits_connection_lines() {
-    let fresh = Fresh::with(&["--quiet"]);
+    let fresh = FreshServer::with(&["--quiet"]);
     fresh.daemon.connect().ok("admin", doc! { "ping": 1 });
     let lines = every_line(fresh.daemon);
     assert!(!lines.iter().any(|line| line["id"] == 22943 || line["id"] == 22944), "{lines:#?}");
@@ -81,7 +81,7 @@ fn quiet_omits_connection_lines() {
 
 #[test]
 fn get_log_returns_recent_lines() {
-    let fresh = Fresh::start();
+    let fresh = FreshServer::start();
     let mut connection = fresh.daemon.connect();
     let reply = connection.ok("admin", doc! { "getLog": "*" });
     let names: Vec<&str> =
@@ -103,7 +103,7 @@ fn get_log_returns_recent_lines() {
 
 #[test]
 fn slow_command_is_logged() {
-    let fresh = Fresh::with(&["--slowms", "0"]);
+    let fresh = FreshServer::with(&["--slowms", "0"]);
     let mut connection = fresh.daemon.connect();
     connection.ok("test", doc! { "insert": "slow", "documents": [{ "_id": 1 }] });
     let slow = fresh.daemon.logged(51803);

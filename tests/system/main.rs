@@ -11,57 +11,57 @@ mod abuse;
 mod admin;
 mod audit;
 mod background;
-mod computing;
 mod connections;
 mod corruption;
+mod cpu_bound;
 mod crash;
 mod disk_full;
 mod encryption;
 mod fail_points;
 mod faults;
-mod figures;
+mod format_versions;
 mod launch;
 mod logging;
-mod lone;
 mod maintenance;
 mod memory;
-mod newer;
+mod oidc;
 mod operators;
 mod overload;
-mod protection;
 mod recordings;
 mod repair;
 mod replica_set;
 mod rolling;
 mod scripts;
+mod security;
 mod settings;
-mod single_sign_on;
+mod shutdown;
+mod single_node;
 mod spilling;
-mod stopping;
-mod streams;
+mod statistics;
 mod time;
 mod unappliable;
 mod versions;
+mod wire_protocol;
 
 use quire_tests::{Daemon, DaemonLaunch};
 use std::path::Path;
 use tempfile::TempDir;
 
 /// A server on a new, empty data directory.
-struct Fresh {
+struct FreshServer {
     daemon: Daemon,
     directory: TempDir,
 }
 
-impl Fresh {
-    fn start() -> Fresh {
-        Fresh::with(&[])
+impl FreshServer {
+    fn start() -> FreshServer {
+        FreshServer::with(&[])
     }
 
-    fn with(words: &[&str]) -> Fresh {
+    fn with(args: &[&str]) -> FreshServer {
         let directory = directory();
-        let daemon = DaemonLaunch::on(directory.path()).with(words).start();
-        Fresh { daemon, directory }
+        let daemon = DaemonLaunch::on(directory.path()).with(args).start();
+        FreshServer { daemon, directory }
     }
 
     fn path(&self) -> &Path {

@@ -40,7 +40,7 @@ fn member_data_is_read_only_without_repl_set() {
 
     // The member rejoins its replica set unaffected.
     set.start(member);
-    set.insert(set.wait_until_whole(), 5..7, 3);
+    set.insert(set.wait_until_healthy(), 5..7, 3);
     assert_eq!(set.count_on(member), 7);
 }
 

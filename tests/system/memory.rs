@@ -1,6 +1,6 @@
 //! Tests of the server-wide request memory limit under many concurrent clients.
 
-use crate::Fresh;
+use crate::FreshServer;
 use quire_bson::{Binary, BinarySubtype, Bson, DocBuf, Document, RawDoc, doc};
 use quire_protocol::{MessageFlags, MsgRequest};
 use quire_tests::{Connection, failure};
@@ -13,17 +13,17 @@ const SMALL: &[&str] = &["--wiredTigerCacheSizeGB", "0.25", "--requestMemoryGB",
 const GROWTH_MAX: u64 = 768 << 20;
 
 /// Error code of a request rejected for lack of memory.
-const REFUSED: i32 = 462;
+const MEMORY_REJECTED: i32 = 462;
 
-fn small_server() -> Fresh {
-    Fresh::with(SMALL)
+fn small_server() -> FreshServer {
+    FreshServer::with(SMALL)
 }
 
 /// Inserts documents with shuffled numbers, each padded with `bytes` bytes.
 fn fill(connection: &mut Connection, documents: i32, bytes: usize) {
-    let beside = Binary { subtype: BinarySubtype::Generic, bytes: vec![7; bytes] };
+    let padding = Binary { subtype: BinarySubtype::Generic, bytes: vec![7; bytes] };
     for n in 0..documents {
-        let document = doc! { "_id": n, "n": n * 7919 % documents, "beside": beside.clone() };
+        let document = doc! { "_id": n, "n": n * 7919 % documents, "beside": padding.clone() };
         connection.ok("db", doc! { "insert": "c", "documents": [document] });
     }
 }
@@ -40,9 +40,9 @@ fn sorted() -> Document {
 /// Returns whether a request was rejected for lack of memory, and asserts its retryable error
 /// labels.
 #[track_caller]
-fn was_refused(reply: &Document) -> bool {
+fn was_rejected(reply: &Document) -> bool {
     let Some((code, message)) = failure(reply) else { return false };
-    assert_eq!(code, REFUSED, "{message}");
+    assert_eq!(code, MEMORY_REJECTED, "{message}");
     let labels = reply.get_array("errorLabels").expect("labels");
     for label in ["SystemOverloadedError", "RetryableError"] {
         assert!(labels.contains(&Bson::from(label)), "{reply}");
@@ -51,11 +51,11 @@ fn was_refused(reply: &Document) -> bool {
 }
 
 #[track_caller]
-fn assert_grew_little(fresh: &mut Fresh, before: u64, after: &str) {
+fn assert_bounded_growth(fresh: &mut FreshServer, before: u64, after: &str) {
     let peak = fresh.daemon.resident_bytes_max();
     eprintln!("after {after}: peak memory grew by {} MiB", peak.saturating_sub(before) >> 20);
     assert!(peak < before + GROWTH_MAX, "after {after}: from {before} to {peak} bytes");
-    fresh.daemon.assert_well(after);
+    fresh.daemon.assert_healthy(after);
 }
 
 #[test]
@@ -82,7 +82,7 @@ fn ten_thousand_idle_sort_cursors_stay_bounded() {
     let open = status.get_document("metrics").and_then(|metrics| metrics.get_document("cursor"));
     let open = open.and_then(|cursor| cursor.get_document("open")).expect("figures");
     assert_eq!(open.get_i64("total").expect("a count"), CURSORS as i64);
-    assert_grew_little(&mut fresh, before, "ten thousand cursors");
+    assert_bounded_growth(&mut fresh, before, "ten thousand cursors");
     for first in [&opened[0], &opened[CURSORS / 2], &opened[CURSORS - 1]] {
         let all = connection.drain("db", first.clone()).expect("they are all there");
         assert_eq!(numbers(&all), (0..DOCUMENTS).collect::<Vec<i32>>());
@@ -101,7 +101,7 @@ fn concurrent_large_sorts_complete_or_are_rejected() {
         std::thread::spawn(move || {
             let mut connection = Connection::open(port);
             let first = connection.reply("db", sorted());
-            if was_refused(&first) {
+            if was_rejected(&first) {
                 return None;
             }
             // Check the sequence without keeping the documents.
@@ -122,7 +122,7 @@ fn concurrent_large_sorts_complete_or_are_rejected() {
                 }
                 let next = doc! { "getMore": id, "collection": "c", "batchSize": 100 };
                 let next = connection.reply("db", next);
-                if was_refused(&next) {
+                if was_rejected(&next) {
                     return None;
                 }
                 reply = next;
@@ -130,10 +130,13 @@ fn concurrent_large_sorts_complete_or_are_rejected() {
         })
     };
     let clients: Vec<_> = (0..40).map(sort).collect();
-    let ends: Vec<_> = clients.into_iter().map(|client| client.join().expect("the client thread finishes")).collect();
+    let ends: Vec<_> = clients
+        .into_iter()
+        .map(|client| client.join().expect("the client thread finishes"))
+        .collect();
     assert!(ends.iter().flatten().all(|found| *found == DOCUMENTS), "{ends:?}");
     assert!(ends.iter().flatten().count() > 0, "all requests were rejected");
-    assert_grew_little(&mut fresh, before, "forty sorts");
+    assert_bounded_growth(&mut fresh, before, "forty sorts");
 }
 
 /// Builds a 45 MB message with an unknown command.
@@ -162,7 +165,7 @@ fn concurrent_large_messages_stay_bounded() {
             connection.send_bytes(&message).expect("the message is read or discarded");
             let reply = connection.receive().expect("an answer").body().to_document();
             let carried_out = failure(&reply).is_some_and(|(code, _)| code == 59);
-            assert!(carried_out || was_refused(&reply), "{reply}");
+            assert!(carried_out || was_rejected(&reply), "{reply}");
             // The connection stays usable in both cases.
             connection.ok("admin", doc! { "ping": 1 });
             carried_out
@@ -173,7 +176,7 @@ fn concurrent_large_messages_stay_bounded() {
     let carried_out = ends.filter(|carried_out| *carried_out).count();
     assert!(carried_out > 0, "all requests were rejected");
     eprintln!("{carried_out} of 60 large messages were executed");
-    assert_grew_little(&mut fresh, before, "sixty long messages");
+    assert_bounded_growth(&mut fresh, before, "sixty long messages");
 }
 
 #[test]
@@ -196,7 +199,7 @@ fn unread_replies_do_not_starve_other_clients() {
     let mut answered = 0;
     for mut connection in silent {
         let reply = connection.receive().expect("an answer").body().to_document();
-        if was_refused(&reply) {
+        if was_rejected(&reply) {
             continue;
         }
         let batch = reply.get_document("cursor").and_then(|cursor| cursor.get_array("firstBatch"));
@@ -205,7 +208,7 @@ fn unread_replies_do_not_starve_other_clients() {
     }
     eprintln!("{answered} of {CLIENTS} slow readers got results");
     assert!(answered > 0);
-    assert_grew_little(&mut fresh, before, "a hundred unread replies");
+    assert_bounded_growth(&mut fresh, before, "a hundred unread replies");
     let status = other.ok("admin", doc! { "serverStatus": 1 });
     let memory = status.get_document("requestMemory").expect("a section");
     let replies = memory.get_document("replies").expect("figures");

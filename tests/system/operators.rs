@@ -1,16 +1,16 @@
 //! Replica set operations, tested with real processes on one machine.
 
-mod concerns;
-mod copying;
-mod damaged;
-mod forcing;
-mod forged;
-mod guide;
-mod joining;
-pub(crate) mod keys;
-mod kinds;
-mod losing;
-mod reconfiguring;
-mod silent;
-mod stepping;
-pub(crate) mod writing;
+mod forced_reconfig;
+mod forged_messages;
+mod initial_sync;
+mod initiation;
+pub(crate) mod key_file_auth;
+mod log_damage;
+mod majority_loss;
+mod member_types;
+mod membership;
+mod non_electable;
+mod reconfig;
+mod step_down;
+mod write_concerns;
+pub(crate) mod write_load;

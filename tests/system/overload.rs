@@ -1,11 +1,11 @@
 //! Overload protection: connection and request rate limits, and their exemptions.
 
-use crate::Fresh;
-use crate::encryption::encrypted;
+use crate::FreshServer;
+use crate::encryption::tls_server;
 use quire_bson::{Document, RawDoc, doc};
 use quire_protocol::{ClientReply, DecodeLimits, MessageFlags};
 use quire_tests::{
-    Connection, DaemonLaunch, PATIENCE, TestCertificates, TestReplicaSet, get, message,
+    Connection, DaemonLaunch, HANG_TIMEOUT, TestCertificates, TestReplicaSet, get, message,
 };
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpStream};
@@ -33,7 +33,7 @@ fn is_served(port: u16) -> bool {
 
 #[test]
 fn connections_over_rate_limit_are_closed() {
-    let fresh = Fresh::with(&["--httpPort", "0"]);
+    let fresh = FreshServer::with(&["--httpPort", "0"]);
     let mut early = fresh.daemon.connect();
     early.ok("admin", limited(20, 1));
     let port = fresh.daemon.port();
@@ -43,16 +43,16 @@ fn connections_over_rate_limit_are_closed() {
     assert!(served >= 20, "{served} of 100 were served");
     // A slow machine admits more connections, so check only loose bounds.
     let status = early.ok("admin", doc! { "serverStatus": 1 });
-    let figures = status.get_document("connections").expect("a section");
-    let limit = figures.get_document("establishmentRateLimit").expect("figures");
+    let stats = status.get_document("connections").expect("a section");
+    let limit = stats.get_document("establishmentRateLimit").expect("figures");
     let rejected = limit.get_i64("rejected").expect("a count");
-    assert_eq!(rejected, 100 - i64::try_from(served).expect("few"), "{figures}");
+    assert_eq!(rejected, 100 - i64::try_from(served).expect("few"), "{stats}");
     assert!(rejected >= 10, "{rejected} of 100 were rejected");
     let line = fresh.daemon.logged(7_100_041);
     let address = line.pointer("/attr/address").and_then(|a| a.as_str()).expect("an address");
     let metrics = get(address.parse().expect("an address"), "GET", "/metrics").body;
-    let told = format!("quire_connections_rate_refused_total {rejected}");
-    assert!(metrics.lines().any(|line| line == told), "{metrics}");
+    let expected_line = format!("quire_connections_rate_refused_total {rejected}");
+    assert!(metrics.lines().any(|line| line == expected_line), "{metrics}");
 
     let off = doc! { "setParameter": 1, "ingressConnectionEstablishmentRateLimiterEnabled": false };
     early.ok("admin", off);
@@ -63,16 +63,16 @@ fn connections_over_rate_limit_are_closed() {
 #[test]
 fn silent_client_does_not_block_connection_queue() {
     let certificates = TestCertificates::default();
-    let fresh = encrypted(&certificates, "allowTLS", &[]);
+    let fresh = tls_server(&certificates, "allowTLS", &[]);
     let mut operator = fresh.daemon.connect();
     operator.ok("admin", limited(1, 1));
     let port = fresh.daemon.port();
     let mut waiting = || {
         let status = operator.ok("admin", doc! { "serverStatus": 1 });
-        let figures = status.get_document("connections").expect("a section");
-        figures.get_i64("queuedForEstablishment").expect("a count")
+        let stats = status.get_document("connections").expect("a section");
+        stats.get_i64("queuedForEstablishment").expect("a count")
     };
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + HANG_TIMEOUT;
     let mut silent = Vec::new();
     while waiting() == 0 {
         assert!(Instant::now() < deadline, "no connection was queued");
@@ -87,7 +87,7 @@ fn silent_client_does_not_block_connection_queue() {
 
 #[test]
 fn rate_limited_requests_have_retry_labels() {
-    let fresh = Fresh::start();
+    let fresh = FreshServer::start();
     let mut connection = fresh.daemon.connect();
     let exempt = doc! { "ranges": ["127.0.0.2"] };
     connection.ok(
@@ -103,10 +103,10 @@ fn rate_limited_requests_have_retry_labels() {
     let replies: Vec<Document> = (0..100)
         .map(|_| connection.reply("db", doc! { "insert": "c", "documents": [{}] }))
         .collect();
-    let (refused, taken): (Vec<_>, Vec<_>) =
+    let (rejected, taken): (Vec<_>, Vec<_>) =
         replies.iter().partition(|reply| reply.contains_key("code"));
-    assert!(!refused.is_empty() && taken.len() >= 5, "{} were admitted", taken.len());
-    for reply in refused {
+    assert!(!rejected.is_empty() && taken.len() >= 5, "{} were admitted", taken.len());
+    for reply in rejected {
         let labels = reply.get_array("errorLabels").expect("labels");
         assert_eq!(reply.get_i32("code").ok(), Some(462), "{reply}");
         assert_eq!(labels, &["SystemOverloadedError".into(), "RetryableError".into()], "{reply}");
@@ -120,7 +120,7 @@ fn rate_limited_requests_have_retry_labels() {
 /// Runs one command over a Unix domain socket.
 fn over_unix_socket(path: &Path, command: Document) -> std::io::Result<Document> {
     let mut stream = UnixStream::connect(path)?;
-    stream.set_read_timeout(Some(PATIENCE))?;
+    stream.set_read_timeout(Some(HANG_TIMEOUT))?;
     let mut command = command;
     command.insert("$db", "admin");
     let body = quire_bson::DocBuf::from(&command);
@@ -166,11 +166,11 @@ fn unix_socket_bypasses_connection_limits() {
 #[test]
 fn peers_bypass_connection_limits() {
     let mut set = TestReplicaSet::started_with(3, &["--maxConns", "8"], |_| ());
-    let primary = set.wait_until_whole();
+    let primary = set.wait_until_healthy();
     let away = set.secondaries()[0];
-    let mut operators: Vec<Connection> = (0..3).map(|place| set.connect(place)).collect();
-    for (place, operator) in operators.iter_mut().enumerate() {
-        if place != away {
+    let mut operators: Vec<Connection> = (0..3).map(|slot| set.connect(slot)).collect();
+    for (slot, operator) in operators.iter_mut().enumerate() {
+        if slot != away {
             operator.ok("admin", limited(1, 0));
         }
     }

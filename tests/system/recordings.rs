@@ -1,6 +1,6 @@
 //! Tests of `--record` and of `quired replay`, `quired lint` and `quired matrix`.
 
-use crate::{Fresh, directory};
+use crate::{FreshServer, directory};
 use quire_bson::{Document, ObjectId, doc};
 use quire_protocol::MessageFlags;
 use quire_tests::{Connection, DaemonLaunch, FinishedProcess, TestLogin};
@@ -17,7 +17,7 @@ fn newer() -> Document {
 
 /// Runs a driver-like workload: sessions, client and server ObjectIds, cursors, retryable and
 /// unacknowledged writes.
-fn shop(client: &mut Connection) {
+fn run_shop_workload(client: &mut Connection) {
     let session = client.ok("admin", doc! { "startSession": 1 });
     let lsid = doc! { "id": session.get_document("id").expect("one").get("id").expect("a UUID") };
     let documents: Vec<Document> =
@@ -49,17 +49,17 @@ fn recordings(directory: &Path) -> Vec<PathBuf> {
 fn record(commands: &[Document]) -> TempDir {
     let kept = directory();
     let path = kept.path().to_str().expect("UTF-8");
-    let fresh = Fresh::with(&[&TEST_COMMANDS[..], &["--record", path]].concat());
+    let fresh = FreshServer::with(&[&TEST_COMMANDS[..], &["--record", path]].concat());
     let mut client = fresh.daemon.connect();
-    shop(&mut client);
+    run_shop_workload(&mut client);
     for command in commands {
         client.reply("shop", command.clone());
     }
     kept
 }
 
-fn tool(words: &[&str], recordings: &Path) -> FinishedProcess {
-    DaemonLaunch::bare(words).with(&[recordings]).finish()
+fn tool(args: &[&str], recordings: &Path) -> FinishedProcess {
+    DaemonLaunch::bare(args).with(&[recordings]).finish()
 }
 
 #[test]
@@ -71,7 +71,7 @@ fn replay_matches_recording_every_time() {
         assert!(finished.stdout.contains("answers all"), "{finished:#?}");
     }
     // Replay twice on one server, which assigns different session ids each time.
-    let fresh = Fresh::with(&TEST_COMMANDS);
+    let fresh = FreshServer::with(&TEST_COMMANDS);
     let address = format!("127.0.0.1:{}", fresh.daemon.port());
     for _ in 0..2 {
         let finished = tool(&["replay", "--against", &address], kept.path());
@@ -90,14 +90,14 @@ fn lint_reports_version_differences() {
     assert_eq!(finished.code, Some(2), "8.1 cannot be emulated: {finished:#?}");
     let finished = tool(&["lint", "--versions", "6.0,7.0,8.2,9.0"], kept.path());
     assert_eq!(finished.code, Some(1), "{finished:#?}");
-    let told = &finished.stdout;
-    assert!(told.contains("6.0 answers 1 of"), "{told}");
-    assert!(told.contains("shop.nothing drop {}"), "{told}");
-    assert!(told.contains("7.0 answers all"), "{told}");
-    assert!(told.contains("8.2 answers 1 of") && told.contains("$sigmoid"), "{told}");
-    assert!(told.contains("9.0 answers 2 of"), "{told}");
-    assert!(told.contains("shop.orders find { filter: { lines.code: null } }"), "{told}");
-    assert!(told.contains("cursor.firstBatch: 5 items from 8.0, 6 items from 9.0"), "{told}");
+    let output = &finished.stdout;
+    assert!(output.contains("6.0 answers 1 of"), "{output}");
+    assert!(output.contains("shop.nothing drop {}"), "{output}");
+    assert!(output.contains("7.0 answers all"), "{output}");
+    assert!(output.contains("8.2 answers 1 of") && output.contains("$sigmoid"), "{output}");
+    assert!(output.contains("9.0 answers 2 of"), "{output}");
+    assert!(output.contains("shop.orders find { filter: { lines.code: null } }"), "{output}");
+    assert!(output.contains("cursor.firstBatch: 5 items from 8.0, 6 items from 9.0"), "{output}");
     let finished = tool(&["replay", "--emulateVersion", "8.2"], kept.path());
     assert_eq!(finished.code, Some(1), "{finished:#?}");
     assert!(finished.stdout.contains("$sigmoid"), "{finished:#?}");
@@ -107,15 +107,15 @@ fn lint_reports_version_differences() {
 fn credentials_are_never_recorded() {
     let kept = directory();
     let path = kept.path().to_str().expect("UTF-8");
-    let fresh = Fresh::with(&[&TEST_COMMANDS[..], &["--record", path]].concat());
+    let fresh = FreshServer::with(&[&TEST_COMMANDS[..], &["--record", path]].concat());
     let mut client = fresh.daemon.connect();
     let user = doc! { "createUser": "clerk", "pwd": "paper and ink", "roles": ["root"] };
     client.ok("admin", user);
     client.ok("admin", doc! { "usersInfo": "clerk", "showCredentials": true });
     assert_eq!(client.documents("admin", doc! { "find": "system.users" }).len(), 1);
     let credentials = doc! { "$match": { "credentials.SCRAM-SHA-256.storedKey": "x" } };
-    let asked = doc! { "aggregate": "system.users", "pipeline": [credentials], "cursor": {} };
-    assert!(client.documents("admin", asked).is_empty());
+    let aggregate = doc! { "aggregate": "system.users", "pipeline": [credentials], "cursor": {} };
+    assert!(client.documents("admin", aggregate).is_empty());
     let login = TestLogin::of_user("clerk", "paper and ink");
     fresh.daemon.connect().log_in(login).expect("the right password");
     client.ok("shop", doc! { "insert": "c", "documents": [{ "text": "recorded" }] });
@@ -139,8 +139,8 @@ fn recording_requires_test_commands_and_is_bounded() {
     assert!(finished.stderr.contains("enableTestCommands"), "{finished:#?}");
 
     let path = kept.path().to_str().expect("UTF-8");
-    let words = [&TEST_COMMANDS[..], &["--record", path, "--recordSizeMB", "1"]].concat();
-    let fresh = Fresh::with(&words);
+    let args = [&TEST_COMMANDS[..], &["--record", path, "--recordSizeMB", "1"]].concat();
+    let fresh = FreshServer::with(&args);
     let mut client = fresh.daemon.connect();
     for id in 0..3 {
         let text = "x".repeat(400_000);
@@ -162,16 +162,16 @@ fn matrix_runs_suite_against_each_version() {
     let script = r#"address=${MONGODB_URI#mongodb://}; "$0" replay --against "${address%/}" "$1""#;
     for at_once in [false, true] {
         let kept = kept.join(at_once.to_string());
-        let mut words = vec!["matrix", "--versions", "8.0,8.2"];
-        words.extend(at_once.then_some("--atOnce"));
-        let launch = DaemonLaunch::bare(&words).with(&["--record"]).with(&[&kept]);
+        let mut args = vec!["matrix", "--versions", "8.0,8.2"];
+        args.extend(at_once.then_some("--atOnce"));
+        let launch = DaemonLaunch::bare(&args).with(&["--record"]).with(&[&kept]);
         let launch = launch.with(&["--", "sh", "-c", script]).with(&[&program]);
         let finished = launch.with(&[recorded.path()]).finish();
         assert_eq!(finished.code, Some(1), "{finished:#?}");
         assert!(finished.stderr.contains("the suite fails with 8.2"), "{finished:#?}");
-        let told = &finished.stdout;
-        assert!(told.contains("8.0: passed") && told.contains("8.2: failed"), "{told}");
-        assert!(told.contains("8.2 answers 1 of") && told.contains("$sigmoid"), "{told}");
+        let output = &finished.stdout;
+        assert!(output.contains("8.0: passed") && output.contains("8.2: failed"), "{output}");
+        assert!(output.contains("8.2 answers 1 of") && output.contains("$sigmoid"), "{output}");
         assert_eq!(recordings(&kept).len(), 2);
     }
 }

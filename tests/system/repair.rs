@@ -8,7 +8,7 @@ use std::fs;
 use std::path::Path;
 
 const DATABASE: &str = "repaired";
-const WHOLE: &str = "\"id\":7100036,";
+const COLLECTION_VALID: &str = "\"id\":7100036,";
 
 fn fill(data: &Path, kill: bool) {
     let daemon = DaemonLaunch::on(data).start();
@@ -32,7 +32,8 @@ fn repair_recovers_and_validates_without_serving() {
     let finished = DaemonLaunch::on(data.path()).with(&["--repair"]).finish();
     assert_eq!((finished.code, finished.stderr.as_str()), (Some(0), ""), "{finished:#?}");
     assert!(!finished.stdout.contains("\"id\":23016,"), "{finished:#?}");
-    let line = finished.stdout.lines().find(|line| line.contains(WHOLE)).expect("a line");
+    let line =
+        finished.stdout.lines().find(|line| line.contains(COLLECTION_VALID)).expect("a line");
     assert!(line.contains("\"repaired.c\"") && line.contains("\"documents\":200"), "{line}");
     let daemon = DaemonLaunch::on(data.path()).start();
     let reply = daemon.connect().ok(DATABASE, doc! { "count": "c" });

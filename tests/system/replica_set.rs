@@ -1,17 +1,17 @@
 //! Three-member replica set tests: initiation, large writes, sessions, retryable writes,
 //! transactions and change streams.
 
+mod admin_pages;
+mod apply_failure;
+mod auto_initiate;
 mod bulk;
-mod exploding;
-mod initiating;
+mod change_streams;
+mod local_database;
+mod named_snapshots;
 mod oplog;
-mod own_database;
+mod out_and_merge;
 mod query_settings;
-mod retrying;
+mod retryable_writes;
 mod sessions;
-mod showing;
-mod sinks;
-mod snapshots;
-mod states;
+mod snapshot_reads;
 mod transactions;
-mod watching;

@@ -1,19 +1,19 @@
 //! Server-side JavaScript that never finishes must not block other clients, and stops when its
 //! client disconnects.
 
-use crate::Fresh;
+use crate::FreshServer;
 use quire_bson::{Document, doc};
 use quire_protocol::MessageFlags;
-use quire_tests::{Connection, Daemon, PATIENCE};
+use quire_tests::{Connection, Daemon, HANG_TIMEOUT};
 use std::fs;
 use std::time::Instant;
 
 /// More than the number of connection threads.
 const SPINNING: usize = 8;
 
-fn eventually(what: &str, mut look: impl FnMut() -> bool) {
-    let deadline = Instant::now() + PATIENCE;
-    while !look() {
+fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
+    let deadline = Instant::now() + HANG_TIMEOUT;
+    while !condition() {
         assert!(Instant::now() < deadline, "timed out waiting for {what}");
         std::thread::yield_now();
     }
@@ -33,8 +33,8 @@ fn threads(daemon: &Daemon) -> usize {
     names.filter(|name| name.trim() == "script").count()
 }
 
-fn scripted() -> Fresh {
-    let fresh = Fresh::start();
+fn scripted() -> FreshServer {
+    let fresh = FreshServer::start();
     let documents: Vec<Document> = (0..3).map(|n| doc! {"_id": n, "a": n}).collect();
     fresh.daemon.connect().ok("db", doc! {"insert": "c", "documents": documents});
     fresh
@@ -67,7 +67,8 @@ fn endless_scripts_yield_and_stop_on_disconnect() {
 
 #[test]
 fn shutdown_interrupts_scripts() {
-    let fresh = Fresh::with(&["--setParameter", "shutdownTimeoutMillisForSignaledShutdown=1"]);
+    let fresh =
+        FreshServer::with(&["--setParameter", "shutdownTimeoutMillisForSignaledShutdown=1"]);
     let mut other = fresh.daemon.connect();
     other.ok("db", doc! {"insert": "c", "documents": [{"_id": 1}]});
     let mut spinning = fresh.daemon.connect();
@@ -80,13 +81,13 @@ fn shutdown_interrupts_scripts() {
 #[test]
 fn scripting_can_be_disabled() {
     let scripted = doc! {"find": "c", "filter": {"$where": "true"}};
-    Fresh::start().daemon.connect().ok("db", scripted.clone());
+    FreshServer::start().daemon.connect().ok("db", scripted.clone());
     let directory = crate::directory();
     let file = directory.path().join("quired.conf");
     fs::write(&file, "security:\n  javascriptEnabled: false\n").expect("a file");
     let file = ["--config", file.to_str().expect("UTF-8")];
     for off in [&["--noscripting"][..], &file] {
-        let (code, words) = Fresh::with(off).daemon.connect().fails("db", scripted.clone());
-        assert_eq!(code, 6_108_304, "{words}");
+        let (code, message) = FreshServer::with(off).daemon.connect().fails("db", scripted.clone());
+        assert_eq!(code, 6_108_304, "{message}");
     }
 }

@@ -67,19 +67,19 @@ fn flag_overrides_environment_overrides_file() {
 
 #[test]
 fn get_cmd_line_opts_returns_argv() {
-    let fresh = crate::Fresh::with(&["--quiet"]);
+    let fresh = crate::FreshServer::with(&["--quiet"]);
     let reply = options(&fresh.daemon);
     let argv = reply.get_array("argv").expect("an array");
-    let words: Vec<&str> = argv.iter().filter_map(|word| word.as_str()).collect();
+    let args: Vec<&str> = argv.iter().filter_map(|word| word.as_str()).collect();
     let data = fresh.path().to_string_lossy();
     let expected = ["--port", "0", "--bind_ip", "127.0.0.1", "--nounixsocket", "--dbpath", &data];
-    assert_eq!(&words[1..words.len() - 1], expected);
-    assert_eq!(words.last(), Some(&"--quiet"));
+    assert_eq!(&args[1..args.len() - 1], expected);
+    assert_eq!(args.last(), Some(&"--quiet"));
 }
 
 #[test]
 fn set_parameter_flag_takes_effect() {
-    let fresh = crate::Fresh::with(&["--setParameter", "cursorTimeoutMillis=12345"]);
+    let fresh = crate::FreshServer::with(&["--setParameter", "cursorTimeoutMillis=12345"]);
     let reply =
         fresh.daemon.connect().ok("admin", doc! { "getParameter": 1, "cursorTimeoutMillis": 1 });
     let value = reply.get("cursorTimeoutMillis").expect("the parameter");

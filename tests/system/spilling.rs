@@ -1,6 +1,6 @@
 //! Queries that exceed the memory limit spill to disk without affecting other clients.
 
-use crate::{Fresh, directory, listing};
+use crate::{FreshServer, directory, listing};
 use quire_bson::{Bson, Document, doc};
 use quire_tests::{Connection, DaemonLaunch};
 
@@ -57,7 +57,7 @@ fn spills(connection: &mut Connection) -> [i64; 2] {
 
 #[test]
 fn large_queries_spill_while_others_are_served() {
-    let mut fresh = Fresh::with(SMALL);
+    let mut fresh = FreshServer::with(SMALL);
     let before = fresh.daemon.resident_bytes();
     let mut other = fresh.daemon.connect();
     assert_eq!(spills(&mut other), [0, 0]);
@@ -91,13 +91,17 @@ fn large_queries_spill_while_others_are_served() {
     let peak = fresh.daemon.resident_bytes_max();
     eprintln!("peak memory grew by {} MiB", peak.saturating_sub(before) >> 20);
     assert!(peak < before + GROWTH_MAX, "from {before} to {peak} bytes");
-    assert_eq!(listing(&fresh.path().join("_tmp")), [""; 0], "spill files are deleted with their queries");
-    fresh.daemon.assert_well("queries that used the disk");
+    assert_eq!(
+        listing(&fresh.path().join("_tmp")),
+        [""; 0],
+        "spill files are deleted with their queries"
+    );
+    fresh.daemon.assert_healthy("queries that used the disk");
 }
 
 #[test]
 fn spilling_requires_allow_disk_use() {
-    let fresh = Fresh::with(SMALL);
+    let fresh = FreshServer::with(SMALL);
     let mut connection = fresh.daemon.connect();
     for mut command in [groups(), sorted()] {
         command.insert("allowDiskUse", false);

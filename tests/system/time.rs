@@ -1,7 +1,7 @@
 //! Controlling the clock and randomness of the release binary: `quireClock` affects the whole
 //! process, and `quireSeed` decides elections.
 
-use crate::Fresh;
+use crate::FreshServer;
 use quire_bson::{Bson, DateTime, Document, doc};
 use quire_tests::TestReplicaSet;
 
@@ -16,7 +16,7 @@ fn in_transaction(mut command: Document) -> Document {
 
 #[test]
 fn test_clock_drives_ttl_transactions_and_timestamps() {
-    let fresh = Fresh::with(&["--setParameter", "enableTestCommands=1"]);
+    let fresh = FreshServer::with(&["--setParameter", "enableTestCommands=1"]);
     let mut connection = fresh.daemon.connect();
     let index = doc! { "key": { "at": 1 }, "name": "at", "expireAfterSeconds": 3600 };
     connection.ok("test", doc! { "createIndexes": "c", "indexes": [index] });
@@ -25,15 +25,15 @@ fn test_clock_drives_ttl_transactions_and_timestamps() {
     let write = doc! { "insert": "other", "documents": [{ "_id": 1 }], "startTransaction": true };
     connection.ok("test", in_transaction(write));
 
-    let told = connection.ok("admin", doc! { "quireClock": 1, "advanceMS": 500 * DAY });
+    let clock = connection.ok("admin", doc! { "quireClock": 1, "advanceMS": 500 * DAY });
     // Advancing the clock must run the TTL monitor, which otherwise runs once a minute.
     assert_eq!(connection.documents("test", doc! { "find": "c" }), []);
     let commit = in_transaction(doc! { "commitTransaction": 1 });
     assert_eq!(connection.fails("admin", commit).0, 251, "the transaction has expired");
     let written = connection.ok("test", doc! { "insert": "c", "documents": [{ "_id": 2 }] });
-    let seconds = told.get_datetime("now").expect("a time").timestamp_millis() / 1000;
+    let seconds = clock.get_datetime("now").expect("a time").timestamp_millis() / 1000;
     let time = written.get_timestamp("operationTime").expect("an operationTime").time;
-    assert!(i64::from(time) >= seconds, "{told} {written}");
+    assert!(i64::from(time) >= seconds, "{clock} {written}");
 
     // After the reset, drivers still gossip the advanced cluster time.
     connection.ok("admin", doc! { "quireClock": 1, "reset": true });
@@ -43,18 +43,18 @@ fn test_clock_drives_ttl_transactions_and_timestamps() {
 
 #[test]
 fn seed_determines_election_winner() {
-    let words = ["--httpPort", "0", "--setParameter", "enableTestCommands=1"];
-    let mut set = TestReplicaSet::started_with(3, &words, |config| {
+    let args = ["--httpPort", "0", "--setParameter", "enableTestCommands=1"];
+    let mut set = TestReplicaSet::started_with(3, &args, |config| {
         // Candidates start a few twentieths of the timeout apart, so use a long one to keep their
         // order on a loaded machine.
         config.insert("settings", doc! { "electionTimeoutMillis": 10_000 });
     });
     // Elect each member once, to rule out coincidence.
     for (seed, chosen) in [(2, 2), (0, 0), (1, 1)] {
-        let primary = set.wait_until_whole();
+        let primary = set.wait_until_healthy();
         assert_ne!(primary, chosen);
-        for place in set.running() {
-            set.admin(place, doc! { "quireSeed": seed });
+        for slot in set.running() {
+            set.admin(slot, doc! { "quireSeed": seed });
         }
         set.insert(primary, seed..seed + 1, 3);
         set.kill(primary);

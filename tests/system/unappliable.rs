@@ -1,8 +1,8 @@
 //! Log entries that do not match a server's data: resynchronisation, and the runbook's procedure
 //! "A log entry cannot be applied". The entries are forged in the logs of stopped servers.
 
-use crate::Fresh;
-use crate::operators::keys::key_file;
+use crate::FreshServer;
+use crate::operators::key_file_auth::key_file;
 use quire_bson::{Document, RawValue, doc};
 use quire_documents::{CollectionId, Effect, Effects, id_row_key};
 use quire_log::{
@@ -66,7 +66,7 @@ fn discard(data: &Path, first: LogIndex) -> quire_tests::FinishedProcess {
 #[test]
 fn diverged_member_resynchronises() {
     let mut set = TestReplicaSet::started(3);
-    let primary = set.wait_until_whole();
+    let primary = set.wait_until_healthy();
     set.wait_until_all_vote();
     let mut insert = insert_large();
     insert.insert("writeConcern", doc! { "w": 3 });
@@ -98,7 +98,7 @@ fn runbook_recovers_set_from_unappliable_entry() {
     let mut set = TestReplicaSet::uninitiated(3, &["--keyFile", key.to_str().expect("UTF-8")]);
     set.log_in(TestLogin::of_member(KEY));
     set.initiate(|_| ());
-    let primary = set.wait_until_whole();
+    let primary = set.wait_until_healthy();
     set.wait_until_all_vote();
     set.insert(primary, 0..10, 3);
     let others = set.secondaries();
@@ -148,7 +148,7 @@ fn runbook_recovers_set_from_unappliable_entry() {
 
 #[test]
 fn standalone_starts_only_after_entry_is_discarded() {
-    let Fresh { daemon, directory } = Fresh::start();
+    let FreshServer { daemon, directory } = FreshServer::start();
     let data = directory.path();
     daemon.connect().ok("test", insert_large());
     daemon.kill();
@@ -179,7 +179,7 @@ fn standalone_starts_only_after_entry_is_discarded() {
 #[test]
 fn single_member_exits_on_unappliable_entry() {
     let mut set = TestReplicaSet::started(1);
-    set.insert(set.wait_until_whole(), 0..1, 1);
+    set.insert(set.wait_until_healthy(), 0..1, 1);
     set.stop(0);
     let log = open_log(set.data(0));
     let poisoned = forge(&log, poison());

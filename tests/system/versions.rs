@@ -1,17 +1,17 @@
 //! Wire protocol and connection behaviour of emulated MongoDB versions.
 
-use crate::Fresh;
+use crate::FreshServer;
 use quire_bson::{DocBuf, Document, doc};
 use quire_protocol::{HEADER_BYTES, Header, MessageFlags, MsgRequest, OpCode};
 use quire_tests::{Connection, TestReplicaSet, failure};
 use std::time::Duration;
 
-fn showing(version: &str) -> Fresh {
-    Fresh::with(&["--emulateVersion", version, "--setParameter", "enableTestCommands=1"])
+fn emulating(version: &str) -> FreshServer {
+    FreshServer::with(&["--emulateVersion", version, "--setParameter", "enableTestCommands=1"])
 }
 
 /// Sends a `ping` with an invalid checksum.
-fn send_wrong(connection: &mut Connection) {
+fn send_bad_checksum(connection: &mut Connection) {
     let body = DocBuf::from(&doc! { "ping": 1, "$db": "admin" });
     let request_id = connection.next_id();
     let flags = MessageFlags::CHECKSUM_PRESENT;
@@ -25,27 +25,27 @@ fn send_wrong(connection: &mut Connection) {
 
 #[test]
 fn checksums_are_verified_since_4_2() {
-    let older = showing("4.0");
+    let older = emulating("4.0");
     let mut connection = older.daemon.connect();
-    send_wrong(&mut connection);
+    send_bad_checksum(&mut connection);
     let reply = connection.receive().expect("an answer");
     assert_eq!(reply.flags() & MessageFlags::CHECKSUM_PRESENT.bits(), 0);
     assert_eq!(failure(&reply.body().to_document()), None);
-    let newer = showing("4.2");
+    let newer = emulating("4.2");
     let mut connection = newer.daemon.connect();
     connection
         .send("admin", doc! { "ping": 1 }, MessageFlags::CHECKSUM_PRESENT, None)
         .expect("taken");
     let reply = connection.receive().expect("an answer");
     assert_ne!(reply.flags() & MessageFlags::CHECKSUM_PRESENT.bits(), 0);
-    send_wrong(&mut connection);
+    send_bad_checksum(&mut connection);
     assert_eq!(connection.read_to_end(), b"");
 }
 
 #[test]
 fn op_query_commands_work_until_5_1() {
     for (version, code) in [("5.0", None), ("6.0", Some(352))] {
-        let fresh = showing(version);
+        let fresh = emulating(version);
         let mut connection = fresh.daemon.connect();
         let insert = doc! { "insert": "c", "documents": [{ "_id": 1 }] };
         connection.send_query("test", &insert).expect("taken");
@@ -57,7 +57,7 @@ fn op_query_commands_work_until_5_1() {
 }
 
 /// Builds a message with a legacy opcode.
-fn old_message(op_code: OpCode, body: &[&[u8]]) -> Vec<u8> {
+fn legacy_message(op_code: OpCode, body: &[&[u8]]) -> Vec<u8> {
     let body = body.concat();
     let mut bytes = Vec::new();
     let message_bytes = HEADER_BYTES + body.len();
@@ -67,15 +67,15 @@ fn old_message(op_code: OpCode, body: &[&[u8]]) -> Vec<u8> {
     bytes
 }
 
-fn old_query(flags: i32, to_return: i32, query: &Document) -> Vec<u8> {
+fn legacy_query(flags: i32, to_return: i32, query: &Document) -> Vec<u8> {
     let (flags, to_return) = (flags.to_le_bytes(), to_return.to_le_bytes());
     let query = DocBuf::from(query);
     let name = b"test.c\0";
-    old_message(OpCode::Query, &[&flags, name, &[0; 4], &to_return, query.as_bytes()])
+    legacy_message(OpCode::Query, &[&flags, name, &[0; 4], &to_return, query.as_bytes()])
 }
 
 /// Returns the flags of an `OP_REPLY` and the `_id` of its first document.
-fn old_reply(connection: &mut Connection) -> (u32, Option<i32>) {
+fn legacy_reply(connection: &mut Connection) -> (u32, Option<i32>) {
     let reply = connection.receive().expect("an answer");
     let id = reply.body().to_document().get_i32("_id").ok();
     (reply.flags(), id)
@@ -84,7 +84,7 @@ fn old_reply(connection: &mut Connection) -> (u32, Option<i32>) {
 #[test]
 fn legacy_opcodes_work_until_5_1() {
     const EXHAUST: i32 = 1 << 6;
-    let fresh = showing("4.0");
+    let fresh = emulating("4.0");
     let mut connection = fresh.daemon.connect();
     let documents: Vec<DocBuf> = (1..=5).map(|id| DocBuf::from(&doc! { "_id": id })).collect();
     let mut insert: Vec<&[u8]> = vec![&[0; 4], b"test.c\0"];
@@ -96,7 +96,7 @@ fn legacy_opcodes_work_until_5_1() {
     for (op_code, body) in
         [(OpCode::Insert, insert.as_slice()), (OpCode::Update, update), (OpCode::Delete, delete)]
     {
-        connection.send_bytes(&old_message(op_code, body)).expect("taken");
+        connection.send_bytes(&legacy_message(op_code, body)).expect("taken");
     }
     let stored = connection.documents("test", doc! { "find": "c" });
     assert_eq!(stored.len(), 4, "{stored:?}");
@@ -104,40 +104,40 @@ fn legacy_opcodes_work_until_5_1() {
 
     // An exhaust query streams all batches and leaves the connection usable.
     let everything = doc! { "$query": {}, "$orderby": { "_id": -1 } };
-    connection.send_bytes(&old_query(EXHAUST, 3, &everything)).expect("taken");
-    assert_eq!(old_reply(&mut connection), (8, Some(4)));
-    assert_eq!(old_reply(&mut connection), (8, Some(1)));
+    connection.send_bytes(&legacy_query(EXHAUST, 3, &everything)).expect("taken");
+    assert_eq!(legacy_reply(&mut connection), (8, Some(4)));
+    assert_eq!(legacy_reply(&mut connection), (8, Some(1)));
     connection.ok("admin", doc! { "ping": 1 });
     // Without the flag, the client fetches more or kills the cursor.
     let opened = connection.ok("test", doc! { "find": "c", "batchSize": 2 });
     let id = opened.get_document("cursor").and_then(|cursor| cursor.get_i64("id")).expect("an id");
     let id = id.to_le_bytes();
-    let more = old_message(OpCode::GetMore, &[&[0; 4], b"test.c\0", &1_i32.to_le_bytes(), &id]);
+    let more = legacy_message(OpCode::GetMore, &[&[0; 4], b"test.c\0", &1_i32.to_le_bytes(), &id]);
     connection.send_bytes(&more).expect("taken");
-    assert_eq!(old_reply(&mut connection), (8, Some(3)));
-    let kill = old_message(OpCode::KillCursors, &[&[0; 4], &1_i32.to_le_bytes(), &id]);
+    assert_eq!(legacy_reply(&mut connection), (8, Some(3)));
+    let kill = legacy_message(OpCode::KillCursors, &[&[0; 4], &1_i32.to_le_bytes(), &id]);
     connection.send_bytes(&kill).expect("taken");
     let status = connection.ok("admin", doc! { "serverStatus": 1 });
     let open = status.get_document("metrics").and_then(|metrics| metrics.get_document("cursor"));
     let open = open.and_then(|cursor| cursor.get_document("open")).expect("a section");
     assert_eq!(open.get_i64("total").ok(), Some(0), "{open}");
     let wrong = doc! { "$query": { "a": { "$no": 1 } } };
-    connection.send_bytes(&old_query(0, 0, &wrong)).expect("taken");
+    connection.send_bytes(&legacy_query(0, 0, &wrong)).expect("taken");
     let reply = connection.receive().expect("an answer");
     assert_eq!((reply.flags(), reply.body().to_document().get_i32("code").ok()), (10, Some(2)));
 
-    let newer = showing("6.0");
+    let newer = emulating("6.0");
     let mut connection = newer.daemon.connect();
-    connection.send_bytes(&old_query(0, 0, &doc! {})).expect("taken");
-    let refused = connection.receive().expect("an answer").body().to_document();
-    assert_eq!(refused.get_i32("code").ok(), Some(5_739_101), "{refused}");
-    connection.send_bytes(&old_message(OpCode::Insert, &insert)).expect("taken");
+    connection.send_bytes(&legacy_query(0, 0, &doc! {})).expect("taken");
+    let rejected = connection.receive().expect("an answer").body().to_document();
+    assert_eq!(rejected.get_i32("code").ok(), Some(5_739_101), "{rejected}");
+    connection.send_bytes(&legacy_message(OpCode::Insert, &insert)).expect("taken");
     assert_eq!(connection.read_to_end(), b"");
 }
 
 #[test]
 fn disconnect_does_not_interrupt_before_4_2() {
-    let fresh = showing("4.0");
+    let fresh = emulating("4.0");
     let mut watching = fresh.daemon.connect();
     let mut sleeps = || {
         let current = watching.ok("admin", doc! { "currentOp": 1 });
@@ -163,10 +163,10 @@ fn disconnect_does_not_interrupt_before_4_2() {
 #[test]
 fn step_down_closes_connections_before_4_2() {
     for version in ["4.0", "4.2"] {
-        let words = ["--setParameter", "enableTestCommands=1", "--emulateVersion", version];
-        let set = TestReplicaSet::started_with(3, &words, |_| ());
+        let args = ["--setParameter", "enableTestCommands=1", "--emulateVersion", version];
+        let set = TestReplicaSet::started_with(3, &args, |_| ());
         // These versions have no `hello` command.
-        let leads = |set: &TestReplicaSet| (0..3).find(|place| set.state(*place) == "PRIMARY");
+        let leads = |set: &TestReplicaSet| (0..3).find(|slot| set.state(*slot) == "PRIMARY");
         let old = set.wait_for("a primary", leads);
         let mut client = set.connect(old);
         let other = (old + 1) % 3;

@@ -1,6 +1,6 @@
 //! End-to-end tests of configuration loading: precedence, flags and errors.
 
-mod protection;
+mod security;
 
 use std::ffi::OsString;
 use std::io;
@@ -9,15 +9,15 @@ use std::path::{Path, PathBuf};
 use serde_json::json;
 
 use super::{Launch, ProcessInputs, load};
-use crate::setting::{Gives, Setting, SettingKind, Support};
+use crate::setting::{FlagValue, Setting, SettingKind, Support};
 use crate::table::{self, SETTINGS};
 use crate::{
-    CompressorName, InvalidConfig, LogDestination, LogRotation, LoneSetting, Oplog, ProfileMode,
-    SeedAddress, Settings, StorageEngine, Warning,
+    CompressorName, InvalidConfig, LogDestination, LogRotation, Oplog, ProfileMode, SeedAddress,
+    Settings, SingleNodeMode, StorageEngine, Warning,
 };
 
 /// Loads the settings from the given file (as `/etc/mongod.conf`), variables and arguments.
-fn launch(file: &str, variables: &[(&str, &str)], words: &[&str]) -> Result<Launch, InvalidConfig> {
+fn launch(file: &str, variables: &[(&str, &str)], args: &[&str]) -> Result<Launch, InvalidConfig> {
     let read_file = |path: &Path| {
         if path == Path::new("/etc/mongod.conf") {
             Ok(file.to_owned())
@@ -29,30 +29,30 @@ fn launch(file: &str, variables: &[(&str, &str)], words: &[&str]) -> Result<Laun
     if !file.is_empty() {
         argv.extend(["-f", "/etc/mongod.conf"].map(OsString::from));
     }
-    argv.extend(words.iter().map(OsString::from));
+    argv.extend(args.iter().map(OsString::from));
     let environment = variables.iter().map(|(name, value)| (name.into(), value.into())).collect();
     load(ProcessInputs { argv, environment, read_file: &read_file })
 }
 
-fn settings(file: &str, variables: &[(&str, &str)], words: &[&str]) -> Settings {
-    match launch(file, variables, words) {
+fn settings(file: &str, variables: &[(&str, &str)], args: &[&str]) -> Settings {
+    match launch(file, variables, args) {
         Ok(Launch::Run(settings)) => *settings,
-        other => panic!("{file:?} {variables:?} {words:?}: {other:?}"),
+        other => panic!("{file:?} {variables:?} {args:?}: {other:?}"),
     }
 }
 
-fn flags(words: &[&str]) -> Settings {
-    settings("", &[], words)
+fn flags(args: &[&str]) -> Settings {
+    settings("", &[], args)
 }
 
-fn refusal(file: &str, variables: &[(&str, &str)], words: &[&str]) -> String {
-    match launch(file, variables, words) {
-        Err(refusal) => {
-            assert_eq!(refusal.exit_code, 2, "{refusal}");
-            assert!(!refusal.message.contains('\n'), "{refusal}");
-            refusal.message
+fn load_error(file: &str, variables: &[(&str, &str)], args: &[&str]) -> String {
+    match launch(file, variables, args) {
+        Err(load_error) => {
+            assert_eq!(load_error.exit_code, 2, "{load_error}");
+            assert!(!load_error.message.contains('\n'), "{load_error}");
+            load_error.message
         }
-        Ok(launch) => panic!("{file:?} {variables:?} {words:?} was accepted: {launch:?}"),
+        Ok(launch) => panic!("{file:?} {variables:?} {args:?} was accepted: {launch:?}"),
     }
 }
 
@@ -70,8 +70,8 @@ fn flags_override_environment_file_and_defaults() {
         (file, &[], &["--port", "1003"], 1003),
         (file, &variable, &["--port", "1003"], 1003),
     ];
-    for (file, variables, words, port) in cases {
-        assert_eq!(settings(file, variables, words).net.port, port);
+    for (file, variables, args, port) in cases {
+        assert_eq!(settings(file, variables, args).net.port, port);
     }
 }
 
@@ -133,8 +133,8 @@ fn bind_addresses_are_expanded() {
         (&["--bind_ip", "*"], &["0.0.0.0"]),
         (&["--bind_ip", "::1", "--ipv6"], &["::1"]),
     ];
-    for (words, addresses) in cases {
-        assert_eq!(flags(words).net.addresses, addresses, "{words:?}");
+    for (args, addresses) in cases {
+        assert_eq!(flags(args).net.addresses, addresses, "{args:?}");
     }
     let all = settings("net: { bindIpAll: true }", &[], &[]);
     assert_eq!(all.net.addresses, ["0.0.0.0"]);
@@ -239,8 +239,8 @@ fn verbosity_accepts_all_spellings() {
         (&["--verbose=vv"], 2),
         (&["--verbose", "vvv"], 3),
     ];
-    for (words, level) in cases {
-        assert_eq!(flags(words).log.verbosity, level, "{words:?}");
+    for (args, level) in cases {
+        assert_eq!(flags(args).log.verbosity, level, "{args:?}");
     }
 }
 
@@ -260,7 +260,7 @@ fn log_components_have_own_verbosity() {
 
 /// Returns a valid value for the setting.
 fn sample(setting: &Setting) -> &'static str {
-    if let Support::Refused { harmless: [first, ..], .. } = setting.support {
+    if let Support::Rejected { harmless: [first, ..], .. } = setting.support {
         return first;
     }
     match setting.kind {
@@ -268,7 +268,7 @@ fn sample(setting: &Setting) -> &'static str {
         SettingKind::Float { .. } => "1",
         SettingKind::Int { .. } | SettingKind::Verbosity => "5",
         SettingKind::Choice(_) if setting.key == "net.tls.mode" => "allowTLS",
-        SettingKind::Choice(words) => words[0],
+        SettingKind::Choice(args) => args[0],
         SettingKind::List if setting.key.starts_with("net.tls.") => "TLS1_2",
         SettingKind::List if setting.key == "net.compression.compressors" => "snappy",
         SettingKind::Text if setting.key.ends_with("filePermissions") => "0700",
@@ -279,7 +279,7 @@ fn sample(setting: &Setting) -> &'static str {
 }
 
 /// Returns the other flags that the setting requires.
-fn company(setting: &Setting) -> &'static [&'static str] {
+fn required_flags(setting: &Setting) -> &'static [&'static str] {
     match setting.key {
         "processManagement.fork" | "systemLog.destination" | "systemLog.logRotate" => {
             &["--logpath", "/l"]
@@ -314,29 +314,29 @@ fn every_flag_behaves_as_declared() {
     for setting in SETTINGS {
         for flag in setting.flags {
             let name = format!("--{}", flag.name);
-            let (words, value) = match flag.gives {
-                Gives::Value | Gives::Optional(_) => {
+            let (args, value) = match flag.value_source {
+                FlagValue::Value | FlagValue::Optional(_) => {
                     let value = sample(setting);
                     (vec![format!("{name}={value}")], value)
                 }
-                Gives::Mapped(pairs) => {
+                FlagValue::Mapped(pairs) => {
                     // Use the last value: the first ones disable the feature, making the other
                     // flags ineffective.
                     let (word, value) = pairs[pairs.len() - 1];
                     (vec![name.clone(), word.to_owned()], value)
                 }
-                Gives::Constant(value) => (vec![name.clone()], value),
+                FlagValue::Constant(value) => (vec![name.clone()], value),
             };
-            let mut words: Vec<&str> = words.iter().map(String::as_str).collect();
-            words.extend(company(setting));
-            let launched = launch("", &[], &words);
+            let mut args: Vec<&str> = args.iter().map(String::as_str).collect();
+            args.extend(required_flags(setting));
+            let launched = launch("", &[], &args);
             match setting.support {
-                Support::Refused { harmless, because } if !harmless.contains(&value) => {
-                    let refusal = launched.expect_err(&name);
-                    assert!(refusal.message.ends_with(because), "{name}: {refusal}");
-                    assert!(refusal.message.contains(setting.key), "{name}: {refusal}");
+                Support::Rejected { harmless, reason } if !harmless.contains(&value) => {
+                    let load_error = launched.expect_err(&name);
+                    assert!(load_error.message.ends_with(reason), "{name}: {load_error}");
+                    assert!(load_error.message.contains(setting.key), "{name}: {load_error}");
                 }
-                Support::Effective | Support::Refused { .. } => {
+                Support::Effective | Support::Rejected { .. } => {
                     assert_eq!(warnings_of(launched, &name), []);
                 }
                 Support::Ignored(why) => {
@@ -356,18 +356,18 @@ fn every_key_loads_from_file_and_environment() {
             continue;
         }
         let value = sample(setting);
-        let words = company(setting);
-        let refused = matches!(setting.support, Support::Refused { harmless: [], .. });
+        let args = required_flags(setting);
+        let rejected = matches!(setting.support, Support::Rejected { harmless: [], .. });
         let mut files = vec![format!("{}: {value}", setting.key)];
         files.extend(setting.aliases.iter().map(|alias| {
             let word = alias.values.iter().find(|(_, means)| *means == value);
             format!("{}: {}", alias.key, word.map_or(value, |(word, _)| word))
         }));
         for file in files.iter().filter(|file| !file.starts_with("net.bindIpAll")) {
-            assert_eq!(launch(file, &[], words).is_err(), refused, "{file}");
+            assert_eq!(launch(file, &[], args).is_err(), rejected, "{file}");
         }
         let name = setting.environment_name();
-        assert_eq!(launch("", &[(&name, value)], words).is_err(), refused, "{name}");
+        assert_eq!(launch("", &[(&name, value)], args).is_err(), rejected, "{name}");
     }
 }
 
@@ -437,11 +437,11 @@ fn parsed_contains_only_explicit_settings() {
 
 #[test]
 fn passwords_are_redacted() {
-    for words in [
+    for args in [
         &["--tlsMode=disabled", "--sslPEMKeyPassword", "hunter2"][..],
         &["--tlsMode=disabled", "--tlsCertificateKeyFilePassword=hunter2"][..],
     ] {
-        let settings = flags(words);
+        let settings = flags(args);
         assert!(!format!("{settings:?}").contains("hunter2"), "{settings:?}");
         assert!(format!("{settings:?}").contains("<password>"), "{settings:?}");
     }
@@ -465,13 +465,13 @@ fn initdb_variables_define_root_user() {
     assert_eq!((nobody.user, &*nobody.database), (None, "test"));
     let of_file = settings("net: {}\n", &[NAME, FILE], &[]).first_start.user;
     assert_eq!(of_file.expect("named").password.reveal(), "net: {}");
-    for (variables, says) in [
+    for (variables, fragment) in [
         (&[NAME][..], "both must be specified"),
         (&[PASSWORD], "both must be specified"),
         (&[NAME, PASSWORD, FILE], "are exclusive"),
         (&[NAME, (FILE.0, "/missing")], "Error reading /missing"),
     ] {
-        assert!(refusal("", variables, &[]).contains(says), "{variables:?}");
+        assert!(load_error("", variables, &[]).contains(fragment), "{variables:?}");
     }
 }
 
@@ -482,7 +482,7 @@ fn cluster_key_from_environment_is_redacted() {
     assert_eq!(settings.security.key.as_ref().map(crate::SecretText::reveal), Some("hunter2"));
     assert_eq!(settings.security.access, crate::AccessMode::Enforced);
     assert!(!format!("{settings:?}").contains("hunter2"), "{settings:?}");
-    assert!(refusal("", &key, &["--keyFile", "/k"]).contains("two ways"));
+    assert!(load_error("", &key, &["--keyFile", "/k"]).contains("two ways"));
 }
 
 #[test]
@@ -504,12 +504,12 @@ fn unsatisfiable_security_settings_fail_startup() {
         (&["--clusterAuthMode", "x509"], "(--clusterAuthMode x509): members have to encrypt"),
         (&["--clusterIpSourceAllowlist", "10.0.0.0/8"], "accepted from every address"),
     ];
-    for (words, says) in cases {
-        let message = refusal("", &[], words);
-        assert!(message.starts_with("Cannot start with "), "{words:?}: {message}");
-        assert!(message.contains(says), "{words:?}: {message}");
+    for (args, fragment) in cases {
+        let message = load_error("", &[], args);
+        assert!(message.starts_with("Cannot start with "), "{args:?}: {message}");
+        assert!(message.contains(fragment), "{args:?}: {message}");
     }
-    assert!(refusal("net: { ssl: { mode: requireSSL } }", &[], &[]).contains("--tlsMode"));
+    assert!(load_error("net: { ssl: { mode: requireSSL } }", &[], &[]).contains("--tlsMode"));
 }
 
 #[test]
@@ -524,7 +524,7 @@ fn disabling_security_does_not_warn() {
 fn access_mode_follows_auth_flags() {
     use crate::AccessMode::{Enforced, Open, Transition};
     let member = ["--replSet", "rs0", "--keyFile", "/k"];
-    for (words, access) in [
+    for (args, access) in [
         (&[][..], Open),
         (&["--auth"], Enforced),
         (&["--noauth"], Open),
@@ -535,17 +535,17 @@ fn access_mode_follows_auth_flags() {
         (&["--keyFile", "/k", "--transitionToAuth", "--auth"], Transition),
         (&member, Enforced),
     ] {
-        let settings = flags(words);
-        assert_eq!(settings.security.access, access, "{words:?}");
-        assert_eq!(settings.warnings, [], "{words:?}");
+        let settings = flags(args);
+        assert_eq!(settings.security.access, access, "{args:?}");
+        assert_eq!(settings.warnings, [], "{args:?}");
     }
-    let asked = launch("security: { authorization: enabled }", &[], &[]);
-    assert!(matches!(asked, Ok(Launch::Run(asked)) if asked.security.access == Enforced));
-    for (words, says) in [
+    let launched = launch("security: { authorization: enabled }", &[], &[]);
+    assert!(matches!(launched, Ok(Launch::Run(launched)) if launched.security.access == Enforced));
+    for (args, fragment) in [
         (&["--auth", "--replSet", "rs0"][..], "security.keyFile is required"),
         (&["--transitionToAuth"], "must be used with keyFile"),
     ] {
-        assert!(refusal("", &[], words).contains(says), "{words:?}");
+        assert!(load_error("", &[], args).contains(fragment), "{args:?}");
     }
 }
 
@@ -564,12 +564,12 @@ fn repl_set_parses_name_and_seeds() {
     assert_eq!(flags(&["--replSet", "rs0"]).warnings, []);
     assert_eq!(named.initiate, []);
     let variable = [("QUIRE_REPLICATION_INITIATE", "a,b:1, [::1]:2")];
-    for given in [
+    for sources in [
         flags(&["--replSet", "rs0", "--replSetInitiate", "a,b:1, [::1]:2"]),
         settings("replication: { replSetName: rs0, initiate: 'a,b:1, [::1]:2' }", &[], &[]),
         settings("replication: { replSetName: rs0 }", &variable, &[]),
     ] {
-        let members: Vec<String> = set(given).initiate.iter().map(ToString::to_string).collect();
+        let members: Vec<String> = set(sources).initiate.iter().map(ToString::to_string).collect();
         assert_eq!(members, ["a:27017", "b:1", "[::1]:2"]);
     }
 }
@@ -577,32 +577,32 @@ fn repl_set_parses_name_and_seeds() {
 #[test]
 fn parses_standalone_and_advertise_options() {
     let address = SeedAddress { host: "db".to_owned(), port: 27017 };
-    let advertised = |set: Option<&str>| LoneSetting::Advertised {
+    let advertised = |set: Option<&str>| SingleNodeMode::Advertised {
         set: set.map(str::to_owned),
         address: address.clone(),
     };
-    let cases: [(&[&str], LoneSetting); 6] = [
-        (&[], LoneSetting::Unsaid),
-        (&["--replSet", "rs0"], LoneSetting::Unsaid),
-        (&["--standalone"], LoneSetting::Standalone),
-        (&["--advertise", "none"], LoneSetting::Unadvertised),
+    let cases: [(&[&str], SingleNodeMode); 6] = [
+        (&[], SingleNodeMode::Auto),
+        (&["--replSet", "rs0"], SingleNodeMode::Auto),
+        (&["--standalone"], SingleNodeMode::Standalone),
+        (&["--advertise", "none"], SingleNodeMode::Unadvertised),
         (&["--advertise", "db:27017"], advertised(None)),
         (&["--advertise", "rs0/db"], advertised(Some("rs0"))),
     ];
-    for (words, expected) in cases {
-        assert_eq!(flags(words).lone, expected, "{words:?}");
+    for (args, expected) in cases {
+        assert_eq!(flags(args).single_node, expected, "{args:?}");
     }
     let file = "replication: { standalone: true }";
-    assert_eq!(settings(file, &[], &[]).lone, LoneSetting::Standalone);
+    assert_eq!(settings(file, &[], &[]).single_node, SingleNodeMode::Standalone);
     let cases: [(&[&str], &str); 4] = [
         (&["--advertise", "a b"], "Bad value for replication.advertise (--advertise): 'a b': "),
         (&["--advertise", "db", "--replSet", "rs0"], "is for a server without --replSet"),
         (&["--standalone", "--replSet", "rs0"], "contradicts --replSet"),
         (&["--standalone", "--advertise", "db"], "contradicts --advertise"),
     ];
-    for (words, says) in cases {
-        let message = refusal("", &[], words);
-        assert!(message.contains(says), "{words:?}: {message}");
+    for (args, fragment) in cases {
+        let message = load_error("", &[], args);
+        assert!(message.contains(fragment), "{args:?}: {message}");
     }
 }
 
@@ -614,16 +614,16 @@ fn sharding_and_majority_flags_only_warn() {
         (&["--enableMajorityReadConcern"], "always allowed"),
         (&["--enableMajorityReadConcern", "false"], "always allowed"),
     ];
-    for (words, says) in cases {
-        let warnings = flags(words).warnings;
-        assert_eq!(warnings.len(), 1, "{words:?}");
-        assert!(warnings[0].text.contains(says), "{words:?}: {warnings:?}");
+    for (args, fragment) in cases {
+        let warnings = flags(args).warnings;
+        assert_eq!(warnings.len(), 1, "{args:?}");
+        assert!(warnings[0].text.contains(fragment), "{args:?}: {warnings:?}");
     }
 }
 
 #[test]
 fn oplog_settings_load_from_flags_and_file() {
-    let given = [
+    let sources = [
         flags(&["--oplogSize", "40", "--oplogMinRetentionHours", "0.5"]),
         settings(
             "replication: { oplogSizeMB: 40 }\nstorage: { oplogMinRetentionHours: 0.5 }",
@@ -631,7 +631,7 @@ fn oplog_settings_load_from_flags_and_file() {
             &[],
         ),
     ];
-    for settings in given {
+    for settings in sources {
         let expected = Oplog { size_mb: Some(40), min_retention_seconds: Some(1800) };
         assert_eq!(settings.oplog, expected);
         assert!(settings.warnings.is_empty(), "{:?}", settings.warnings);
@@ -649,9 +649,9 @@ fn rest_port_defaults_to_port_plus_1000() {
         (&["--rest", "--port", "65000", "--httpPort", "9216"], Some("127.0.0.1:9216")),
         (&["--rest", "--httpBindIp", "0.0.0.0"], Some("0.0.0.0:28017")),
     ];
-    for (words, address) in cases {
+    for (args, address) in cases {
         let expected = address.map(|address| address.parse().expect("an address"));
-        assert_eq!(flags(words).net.admin, expected, "{words:?}");
+        assert_eq!(flags(args).net.admin, expected, "{args:?}");
     }
 }
 
@@ -702,17 +702,19 @@ fn bad_command_line_gives_one_line_error() {
         (&["--bind_ip", ","], "no address to listen on"),
         (&["--networkMessageCompressors", "lz4"], "invalid network message compressor 'lz4'"),
     ];
-    for (words, expected) in cases {
-        let message = refusal("", &[], words);
-        assert!(message.contains(expected), "{words:?}: {message}");
+    for (args, expected) in cases {
+        let message = load_error("", &[], args);
+        assert!(message.contains(expected), "{args:?}: {message}");
     }
-    assert!(refusal("", &[], &["--fork"]).contains("--logpath"));
-    assert!(refusal("", &[], &["--logpath", "/l", "--logRotate", "reopen"]).contains("logAppend"));
-    assert!(refusal("", &[], &["--filePermissions", "9"]).contains("octal"));
-    assert!(refusal("", &[], &["--httpBindIp", "nowhere"]).contains("expected an address"));
-    assert!(refusal("", &[], &["-f", "/none"]).contains("Error opening config file '/none'"));
-    assert!(refusal("", &[], &["--configExpand", "exec"]).contains("configExpand"));
-    assert!(refusal("", &[], &["--port", "1\n2"]).contains("'1 2'"));
+    assert!(load_error("", &[], &["--fork"]).contains("--logpath"));
+    assert!(
+        load_error("", &[], &["--logpath", "/l", "--logRotate", "reopen"]).contains("logAppend")
+    );
+    assert!(load_error("", &[], &["--filePermissions", "9"]).contains("octal"));
+    assert!(load_error("", &[], &["--httpBindIp", "nowhere"]).contains("expected an address"));
+    assert!(load_error("", &[], &["-f", "/none"]).contains("Error opening config file '/none'"));
+    assert!(load_error("", &[], &["--configExpand", "exec"]).contains("configExpand"));
+    assert!(load_error("", &[], &["--port", "1\n2"]).contains("'1 2'"));
 }
 
 #[test]
@@ -742,7 +744,7 @@ fn bad_file_gives_one_line_error() {
         ("replication: { replSetName: rs0/a:b }", "expected a port from 1 to 65535 in 'a:b'"),
     ];
     for (file, expected) in cases {
-        let message = refusal(file, &[], &[]);
+        let message = load_error(file, &[], &[]);
         assert!(message.contains(expected), "{file:?}: {message}");
     }
 }
@@ -757,7 +759,7 @@ fn bad_variable_gives_one_line_error() {
         ("QUIRE_SET_PARAMETER_", "1", "no name"),
     ];
     for (name, value, expected) in cases {
-        let message = refusal("", &[(name, value)], &[]);
+        let message = load_error("", &[(name, value)], &[]);
         assert!(message.contains(expected), "{name}: {message}");
     }
 }
@@ -782,7 +784,7 @@ fn ini_files_are_parsed() {
         ("nonsense = 1", "Error parsing YAML config file: "),
     ];
     for (file, expected) in cases {
-        let message = refusal(file, &[], &[]);
+        let message = load_error(file, &[], &[]);
         assert!(message.contains(expected), "{file:?}: {message}");
     }
 }
@@ -820,10 +822,10 @@ fn help_and_readme_list_every_flag() {
 #[test]
 fn help_describes_flags_in_plain_text() {
     let help = crate::help();
-    for markdown in ["*Accepted", "*Refused", "`"] {
+    for markdown in ["*Accepted", "*Rejected", "`"] {
         assert!(!help.contains(markdown), "{markdown}: {help}");
     }
-    for (flag, says) in [
+    for (flag, fragment) in [
         ("--quiet", "Do not log connection events."),
         ("--nounixsocket", "Do not listen on a Unix socket."),
         ("--noscripting", "Do not run the scripts that queries and mapReduce bring."),
@@ -832,7 +834,7 @@ fn help_describes_flags_in_plain_text() {
         ("--bind_ip_all", "Same as net.bindIp: *."),
     ] {
         let line = help.lines().find(|line| line.trim_start().starts_with(&format!("{flag} ")));
-        assert!(line.is_some_and(|line| line.contains(says)), "{flag}: {line:?}");
+        assert!(line.is_some_and(|line| line.contains(fragment)), "{flag}: {line:?}");
     }
 }
 

@@ -214,7 +214,7 @@ impl ActionSet {
     }
 
     /// Returns the union of both sets.
-    pub fn and(self, other: ActionSet) -> ActionSet {
+    pub fn union(self, other: ActionSet) -> ActionSet {
         self.zip(other, |a, b| a | b)
     }
 

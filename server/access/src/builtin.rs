@@ -8,7 +8,7 @@ use crate::pattern::ResourcePattern;
 use crate::privileges::Privileges;
 
 /// The resource of a built-in privilege, relative to the role's database.
-enum Reach {
+enum ResourceScope {
     Cluster,
     Anything,
     AnyNormal,
@@ -30,7 +30,7 @@ struct BuiltinRole {
     in_admin: bool,
     /// Roles whose privileges are included, each in the role's own database or a named one.
     roles: &'static [(&'static str, Option<&'static str>)],
-    grants: &'static [(Reach, Actions)],
+    grants: &'static [(ResourceScope, Actions)],
 }
 
 /// Returns the built-in roles of a database.
@@ -50,30 +50,30 @@ fn find(name: &RoleName) -> Option<&'static BuiltinRole> {
 
 /// Returns a built-in role's privileges, or `None` if the role is not built in. Included roles are
 /// flattened, since built-in roles report no inherited roles.
-pub fn look(name: &RoleName) -> Option<Privileges> {
+pub fn builtin_privileges(name: &RoleName) -> Option<Privileges> {
     let known = find(name)?;
     let own = &*name.database;
     let mut privileges =
         if known.name == SYSTEM { Privileges::all() } else { Privileges::default() };
-    for (reach, actions) in known.grants {
-        let resource = match reach {
-            Reach::Cluster => ResourcePattern::Cluster,
-            Reach::Anything => ResourcePattern::Anything,
-            Reach::AnyNormal => ResourcePattern::AnyNormal,
-            Reach::AnyBuckets => ResourcePattern::Buckets { database: None, series: None },
-            Reach::Own => ResourcePattern::Database(own.to_owned()),
-            Reach::OwnCollection(collection) => collection_of(own, collection),
-            Reach::Database(database) => ResourcePattern::Database((*database).to_owned()),
-            Reach::EveryCollection(collection) => {
+    for (scope, actions) in known.grants {
+        let resource = match scope {
+            ResourceScope::Cluster => ResourcePattern::Cluster,
+            ResourceScope::Anything => ResourcePattern::Anything,
+            ResourceScope::AnyNormal => ResourcePattern::AnyNormal,
+            ResourceScope::AnyBuckets => ResourcePattern::Buckets { database: None, series: None },
+            ResourceScope::Own => ResourcePattern::Database(own.to_owned()),
+            ResourceScope::OwnCollection(collection) => collection_of(own, collection),
+            ResourceScope::Database(database) => ResourcePattern::Database((*database).to_owned()),
+            ResourceScope::EveryCollection(collection) => {
                 ResourcePattern::EveryCollection((*collection).to_owned())
             }
-            Reach::Collection(database, collection) => collection_of(database, collection),
+            ResourceScope::Collection(database, collection) => collection_of(database, collection),
         };
         let actions: ActionSet = actions.iter().flat_map(|group| group.iter().copied()).collect();
         privileges.grant(resource, actions);
     }
     for (role, database) in known.roles {
-        privileges.grant_all(&look(&RoleName::new(*role, database.unwrap_or(own)))?);
+        privileges.grant_all(&builtin_privileges(&RoleName::new(*role, database.unwrap_or(own)))?);
     }
     Some(privileges)
 }
@@ -207,7 +207,7 @@ const FIND: &[Action] = &[Action::Find];
 const fn of_database(
     name: &'static str,
     roles: &'static [(&'static str, Option<&'static str>)],
-    grants: &'static [(Reach, Actions)],
+    grants: &'static [(ResourceScope, Actions)],
 ) -> BuiltinRole {
     BuiltinRole { name, in_admin: false, roles, grants }
 }
@@ -215,7 +215,7 @@ const fn of_database(
 const fn of_admin(
     name: &'static str,
     roles: &'static [(&'static str, Option<&'static str>)],
-    grants: &'static [(Reach, Actions)],
+    grants: &'static [(ResourceScope, Actions)],
 ) -> BuiltinRole {
     BuiltinRole { name, in_admin: true, roles, grants }
 }
@@ -234,40 +234,46 @@ const ROLES: &[BuiltinRole] = &[
     of_database(
         "dbAdmin",
         &[],
-        &[(Reach::Own, &[DB_ADMIN]), (Reach::OwnCollection("system.profile"), &[READ, PROFILE])],
+        &[
+            (ResourceScope::Own, &[DB_ADMIN]),
+            (ResourceScope::OwnCollection("system.profile"), &[READ, PROFILE]),
+        ],
     ),
     of_admin("dbAdminAnyDatabase", &[], DB_ADMIN_ANYWHERE),
     of_database("dbOwner", &[("readWrite", None), ("dbAdmin", None), ("userAdmin", None)], &[]),
     of_admin(
         "directShardOperations",
         &[],
-        &[(Reach::Cluster, &[&[Action::IssueDirectShardOperations]])],
+        &[(ResourceScope::Cluster, &[&[Action::IssueDirectShardOperations]])],
     ),
-    of_database("enableSharding", &[], &[(Reach::AnyNormal, &[ENABLE_SHARDING])]),
+    of_database("enableSharding", &[], &[(ResourceScope::AnyNormal, &[ENABLE_SHARDING])]),
     of_admin("hostManager", &[], HOST_MANAGER),
     of_database(
         "read",
         &[],
-        &[(Reach::Own, &[READ]), (Reach::OwnCollection("system.js"), &[READ])],
+        &[(ResourceScope::Own, &[READ]), (ResourceScope::OwnCollection("system.js"), &[READ])],
     ),
     of_admin("readAnyDatabase", &[], READ_ANYWHERE),
     of_database(
         "readWrite",
         &[],
-        &[(Reach::Own, &[READ, WRITE]), (Reach::OwnCollection("system.js"), &[READ, WRITE])],
+        &[
+            (ResourceScope::Own, &[READ, WRITE]),
+            (ResourceScope::OwnCollection("system.js"), &[READ, WRITE]),
+        ],
     ),
     of_admin(
         "readWriteAnyDatabase",
         &[("readAnyDatabase", None)],
         &[
-            (Reach::AnyNormal, &[READ, WRITE]),
-            (Reach::AnyBuckets, &[READ, WRITE]),
-            (Reach::EveryCollection("system.js"), &[READ, WRITE]),
+            (ResourceScope::AnyNormal, &[READ, WRITE]),
+            (ResourceScope::AnyBuckets, &[READ, WRITE]),
+            (ResourceScope::EveryCollection("system.js"), &[READ, WRITE]),
         ],
     ),
     of_admin("restore", &[], RESTORE_ANYWHERE),
     of_admin("root", ROOT_ROLES, ROOT),
-    of_database("userAdmin", &[], &[(Reach::Own, &[USER_ADMIN])]),
+    of_database("userAdmin", &[], &[(ResourceScope::Own, &[USER_ADMIN])]),
     of_admin("userAdminAnyDatabase", &[], USER_ADMIN_ANYWHERE),
 ];
 
@@ -279,19 +285,19 @@ const ENABLE_SHARDING: &[Action] = &[
     Action::ReshardCollection,
 ];
 
-const READ_ANYWHERE: &[(Reach, Actions)] = &[
-    (Reach::AnyNormal, &[READ]),
-    (Reach::AnyBuckets, &[READ]),
-    (Reach::Cluster, &[&[Action::ListDatabases]]),
-    (Reach::EveryCollection("system.js"), &[READ]),
+const READ_ANYWHERE: &[(ResourceScope, Actions)] = &[
+    (ResourceScope::AnyNormal, &[READ]),
+    (ResourceScope::AnyBuckets, &[READ]),
+    (ResourceScope::Cluster, &[&[Action::ListDatabases]]),
+    (ResourceScope::EveryCollection("system.js"), &[READ]),
 ];
 
-const USER_ADMIN_ANYWHERE: &[(Reach, Actions)] = &[
-    (Reach::AnyNormal, &[USER_ADMIN, &[Action::ListCachedAndActiveUsers]]),
-    (Reach::Database("local"), &[USER_ADMIN]),
-    (Reach::Database("config"), &[USER_ADMIN]),
+const USER_ADMIN_ANYWHERE: &[(ResourceScope, Actions)] = &[
+    (ResourceScope::AnyNormal, &[USER_ADMIN, &[Action::ListCachedAndActiveUsers]]),
+    (ResourceScope::Database("local"), &[USER_ADMIN]),
+    (ResourceScope::Database("config"), &[USER_ADMIN]),
     (
-        Reach::Cluster,
+        ResourceScope::Cluster,
         &[&[
             Action::AuthSchemaUpgrade,
             Action::InvalidateUserCache,
@@ -299,23 +305,23 @@ const USER_ADMIN_ANYWHERE: &[(Reach, Actions)] = &[
             Action::ViewUser,
         ]],
     ),
-    (Reach::Collection("admin", "system.users"), &[READ, INDEX]),
-    (Reach::Collection("admin", "system.roles"), &[READ, INDEX]),
-    (Reach::EveryCollection("system.users"), &[READ]),
-    (Reach::Collection("admin", "system.version"), &[READ]),
-    (Reach::Collection("admin", "system.backup_users"), &[READ]),
+    (ResourceScope::Collection("admin", "system.users"), &[READ, INDEX]),
+    (ResourceScope::Collection("admin", "system.roles"), &[READ, INDEX]),
+    (ResourceScope::EveryCollection("system.users"), &[READ]),
+    (ResourceScope::Collection("admin", "system.version"), &[READ]),
+    (ResourceScope::Collection("admin", "system.backup_users"), &[READ]),
 ];
 
-const DB_ADMIN_ANYWHERE: &[(Reach, Actions)] = &[
-    (Reach::Cluster, &[&[Action::ApplyOps, Action::ListDatabases]]),
-    (Reach::AnyNormal, &[DB_ADMIN]),
-    (Reach::AnyBuckets, &[DB_ADMIN]),
-    (Reach::EveryCollection("system.profile"), &[READ, PROFILE]),
+const DB_ADMIN_ANYWHERE: &[(ResourceScope, Actions)] = &[
+    (ResourceScope::Cluster, &[&[Action::ApplyOps, Action::ListDatabases]]),
+    (ResourceScope::AnyNormal, &[DB_ADMIN]),
+    (ResourceScope::AnyBuckets, &[DB_ADMIN]),
+    (ResourceScope::EveryCollection("system.profile"), &[READ, PROFILE]),
 ];
 
-const CLUSTER_MONITOR: &[(Reach, Actions)] = &[
+const CLUSTER_MONITOR: &[(ResourceScope, Actions)] = &[
     (
-        Reach::Cluster,
+        ResourceScope::Cluster,
         &[&[
             Action::AllCollectionStats,
             Action::ConnPoolStats,
@@ -343,17 +349,17 @@ const CLUSTER_MONITOR: &[(Reach, Actions)] = &[
             Action::UseUUID,
         ]],
     ),
-    (Reach::AnyNormal, &[MONITOR_DATA]),
-    (Reach::Database("config"), &[MONITOR_DATA]),
-    (Reach::Collection("config", "system.sessions"), &[MONITOR_DATA]),
-    (Reach::Database("local"), &[MONITOR_DATA]),
-    (Reach::Collection("local", "system.replset"), &[FIND]),
-    (Reach::EveryCollection("system.profile"), &[FIND]),
+    (ResourceScope::AnyNormal, &[MONITOR_DATA]),
+    (ResourceScope::Database("config"), &[MONITOR_DATA]),
+    (ResourceScope::Collection("config", "system.sessions"), &[MONITOR_DATA]),
+    (ResourceScope::Database("local"), &[MONITOR_DATA]),
+    (ResourceScope::Collection("local", "system.replset"), &[FIND]),
+    (ResourceScope::EveryCollection("system.profile"), &[FIND]),
 ];
 
-const HOST_MANAGER: &[(Reach, Actions)] = &[
+const HOST_MANAGER: &[(ResourceScope, Actions)] = &[
     (
-        Reach::Cluster,
+        ResourceScope::Cluster,
         &[&[
             Action::ApplicationMessage,
             Action::AuditConfigure,
@@ -380,12 +386,12 @@ const HOST_MANAGER: &[(Reach, Actions)] = &[
             Action::Unlock,
         ]],
     ),
-    (Reach::AnyNormal, &[&[Action::KillCursors]]),
+    (ResourceScope::AnyNormal, &[&[Action::KillCursors]]),
 ];
 
-const CLUSTER_MANAGER: &[(Reach, Actions)] = &[
+const CLUSTER_MANAGER: &[(ResourceScope, Actions)] = &[
     (
-        Reach::Cluster,
+        ResourceScope::Cluster,
         &[&[
             Action::AddShard,
             Action::AppendOplogNote,
@@ -414,26 +420,26 @@ const CLUSTER_MANAGER: &[(Reach, Actions)] = &[
             Action::TransitionToDedicatedConfigServer,
         ]],
     ),
-    (Reach::AnyNormal, &[MANAGE_DATA]),
-    (Reach::AnyBuckets, &[MANAGE_DATA]),
-    (Reach::Database("config"), &[MANAGE_DATA, CHANGE]),
-    (Reach::Database("local"), &[MANAGE_DATA, CHANGE]),
-    (Reach::Collection("local", "system.replset"), &[READ]),
-    (Reach::Anything, &[&[Action::DbCheck]]),
-    (Reach::Collection("local", "system.healthlog"), &[READ]),
+    (ResourceScope::AnyNormal, &[MANAGE_DATA]),
+    (ResourceScope::AnyBuckets, &[MANAGE_DATA]),
+    (ResourceScope::Database("config"), &[MANAGE_DATA, CHANGE]),
+    (ResourceScope::Database("local"), &[MANAGE_DATA, CHANGE]),
+    (ResourceScope::Collection("local", "system.replset"), &[READ]),
+    (ResourceScope::Anything, &[&[Action::DbCheck]]),
+    (ResourceScope::Collection("local", "system.healthlog"), &[READ]),
 ];
 
 const CLUSTER_ADMIN_ROLES: &[(&str, Option<&str>)] =
     &[("clusterMonitor", None), ("hostManager", None), ("clusterManager", None)];
 
-const CLUSTER_ADMIN: &[(Reach, Actions)] = &[
-    (Reach::AnyNormal, &[&[Action::DropDatabase]]),
-    (Reach::Anything, &[&[Action::ImportCollection, Action::ExportCollection]]),
+const CLUSTER_ADMIN: &[(ResourceScope, Actions)] = &[
+    (ResourceScope::AnyNormal, &[&[Action::DropDatabase]]),
+    (ResourceScope::Anything, &[&[Action::ImportCollection, Action::ExportCollection]]),
 ];
 
-const QUERYABLE_BACKUP: &[(Reach, Actions)] = &[
+const QUERYABLE_BACKUP: &[(ResourceScope, Actions)] = &[
     (
-        Reach::Anything,
+        ResourceScope::Anything,
         &[&[
             Action::CollStats,
             Action::ListCollections,
@@ -441,31 +447,31 @@ const QUERYABLE_BACKUP: &[(Reach, Actions)] = &[
             Action::ListSearchIndexes,
         ]],
     ),
-    (Reach::AnyNormal, &[FIND]),
-    (Reach::AnyBuckets, &[FIND]),
-    (Reach::Cluster, &[&[Action::GetParameter, Action::ListDatabases, Action::UseUUID]]),
-    (Reach::Database("config"), &[FIND]),
-    (Reach::Database("local"), &[FIND]),
-    (Reach::EveryCollection("system.js"), &[FIND]),
-    (Reach::EveryCollection("system.users"), &[FIND]),
-    (Reach::EveryCollection("system.profile"), &[FIND]),
-    (Reach::Collection("admin", "system.backup_users"), &[FIND]),
-    (Reach::Collection("admin", "system.roles"), &[FIND]),
-    (Reach::Collection("admin", "system.version"), &[FIND]),
-    (Reach::Collection("config", "settings"), &[FIND]),
+    (ResourceScope::AnyNormal, &[FIND]),
+    (ResourceScope::AnyBuckets, &[FIND]),
+    (ResourceScope::Cluster, &[&[Action::GetParameter, Action::ListDatabases, Action::UseUUID]]),
+    (ResourceScope::Database("config"), &[FIND]),
+    (ResourceScope::Database("local"), &[FIND]),
+    (ResourceScope::EveryCollection("system.js"), &[FIND]),
+    (ResourceScope::EveryCollection("system.users"), &[FIND]),
+    (ResourceScope::EveryCollection("system.profile"), &[FIND]),
+    (ResourceScope::Collection("admin", "system.backup_users"), &[FIND]),
+    (ResourceScope::Collection("admin", "system.roles"), &[FIND]),
+    (ResourceScope::Collection("admin", "system.version"), &[FIND]),
+    (ResourceScope::Collection("config", "settings"), &[FIND]),
 ];
 
-const BACKUP: &[(Reach, Actions)] = &[
+const BACKUP: &[(ResourceScope, Actions)] = &[
     (
-        Reach::Cluster,
+        ResourceScope::Cluster,
         &[&[Action::AppendOplogNote, Action::ServerStatus, Action::SetUserWriteBlockMode]],
     ),
-    (Reach::Collection("config", "settings"), &[&[Action::Insert, Action::Update]]),
+    (ResourceScope::Collection("config", "settings"), &[&[Action::Insert, Action::Update]]),
 ];
 
-const RESTORE_ANYWHERE: &[(Reach, Actions)] = &[
+const RESTORE_ANYWHERE: &[(ResourceScope, Actions)] = &[
     (
-        Reach::Cluster,
+        ResourceScope::Cluster,
         &[&[
             Action::ApplyOps,
             Action::BypassWriteBlockingMode,
@@ -475,19 +481,19 @@ const RESTORE_ANYWHERE: &[(Reach, Actions)] = &[
             Action::UseUUID,
         ]],
     ),
-    (Reach::Database("local"), &[RESTORE]),
-    (Reach::Database("config"), &[RESTORE]),
-    (Reach::Collection("local", "system.replset"), &[RESTORE]),
-    (Reach::Anything, &[&[Action::ListCollections]]),
-    (Reach::AnyNormal, &[RESTORE, USER_ADMIN]),
-    (Reach::AnyBuckets, &[RESTORE]),
-    (Reach::EveryCollection("system.js"), &[RESTORE]),
-    (Reach::Collection("admin", "tempusers"), &[FIND]),
-    (Reach::Collection("admin", "temproles"), &[FIND]),
-    (Reach::Collection("admin", "system.backup_users"), &[RESTORE]),
-    (Reach::Collection("admin", "system.version"), &[RESTORE, FIND]),
-    (Reach::EveryCollection("system.users"), &[RESTORE, FIND, CHANGE]),
-    (Reach::Collection("admin", "system.roles"), &[&[Action::CreateIndex]]),
+    (ResourceScope::Database("local"), &[RESTORE]),
+    (ResourceScope::Database("config"), &[RESTORE]),
+    (ResourceScope::Collection("local", "system.replset"), &[RESTORE]),
+    (ResourceScope::Anything, &[&[Action::ListCollections]]),
+    (ResourceScope::AnyNormal, &[RESTORE, USER_ADMIN]),
+    (ResourceScope::AnyBuckets, &[RESTORE]),
+    (ResourceScope::EveryCollection("system.js"), &[RESTORE]),
+    (ResourceScope::Collection("admin", "tempusers"), &[FIND]),
+    (ResourceScope::Collection("admin", "temproles"), &[FIND]),
+    (ResourceScope::Collection("admin", "system.backup_users"), &[RESTORE]),
+    (ResourceScope::Collection("admin", "system.version"), &[RESTORE, FIND]),
+    (ResourceScope::EveryCollection("system.users"), &[RESTORE, FIND, CHANGE]),
+    (ResourceScope::Collection("admin", "system.roles"), &[&[Action::CreateIndex]]),
 ];
 
 const ROOT_ROLES: &[(&str, Option<&str>)] = &[
@@ -500,8 +506,8 @@ const ROOT_ROLES: &[(&str, Option<&str>)] = &[
     ("directShardOperations", None),
 ];
 
-const ROOT: &[(Reach, Actions)] = &[
-    (Reach::Anything, &[&[Action::Validate]]),
-    (Reach::Cluster, &[&[Action::UseTenant]]),
-    (Reach::Collection("config", "system.preimages"), &[&[Action::Find, Action::Remove]]),
+const ROOT: &[(ResourceScope, Actions)] = &[
+    (ResourceScope::Anything, &[&[Action::Validate]]),
+    (ResourceScope::Cluster, &[&[Action::UseTenant]]),
+    (ResourceScope::Collection("config", "system.preimages"), &[&[Action::Find, Action::Remove]]),
 ];

@@ -40,7 +40,7 @@ pub fn resolve(
                 "a user cannot have more than {ROLES_MAX} roles, including inherited roles"
             )));
         }
-        let (privileges, others) = match builtin::look(&name) {
+        let (privileges, others) = match builtin::builtin_privileges(&name) {
             Some(privileges) => (privileges, Vec::new()),
             None => match look_up(&name)? {
                 Some(record) => {

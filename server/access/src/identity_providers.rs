@@ -12,9 +12,9 @@ use quire_errors::{CommandError, Result};
 use regex_automata::meta::Regex;
 
 /// Default lifetime of cached signing keys, in seconds (`JWKSPollSecs`).
-const KEYS_KEPT: i64 = 300;
+const KEY_CACHE_SECONDS_DEFAULT: i64 = 300;
 
-const KNOWN: &[&str] = &[
+const KNOWN_FIELDS: &[&str] = &[
     "JWKSPollSecs",
     "audience",
     "authNamePrefix",
@@ -51,7 +51,7 @@ pub struct IdentityProvider {
     roles: Option<String>,
     /// The claims written to the log and the audit log on login.
     pub logged_claims: Vec<String>,
-    pub keys_kept_seconds: i64,
+    pub key_cache_seconds: i64,
 }
 
 /// All identity providers, in matching order.
@@ -66,7 +66,9 @@ impl IdentityProviders {
         for element in list {
             let provider = element.value().as_document();
             providers.push(IdentityProvider::read(provider.ok_or_else(|| {
-                CommandError::type_mismatch("each entry of oidcIdentityProviders must be a document")
+                CommandError::type_mismatch(
+                    "each entry of oidcIdentityProviders must be a document",
+                )
             })?)?);
         }
         let interactive = || providers.iter().filter(|provider| provider.client.is_some());
@@ -113,16 +115,18 @@ impl IdentityProviders {
 impl IdentityProvider {
     fn read(doc: RawDoc<'_>) -> Result<IdentityProvider> {
         let mut fields = FieldReader::new("oidcIdentityProviders", doc)?;
-        fields.only(KNOWN)?;
+        fields.only(KNOWN_FIELDS)?;
         let is_on = |name: &str| doc.get(name).and_then(RawValue::as_bool).unwrap_or(true);
         let pattern = fields.optional_str("matchPattern")?.map(|pattern| {
             Regex::new(pattern).map_err(|error| {
-                CommandError::bad_value(format!("matchPattern '{pattern}' is not a valid regular expression: {error}"))
+                CommandError::bad_value(format!(
+                    "matchPattern '{pattern}' is not a valid regular expression: {error}"
+                ))
             })
         });
-        let kept = doc.get("JWKSPollSecs").and_then(quire_bson::as_exact_i64);
+        let poll_seconds = doc.get("JWKSPollSecs").and_then(quire_bson::as_exact_i64);
         let issuer = fields.str("issuer")?.to_owned();
-        if !issuer.starts_with("https://") && !is_here(&issuer) {
+        if !issuer.starts_with("https://") && !is_local_http(&issuer) {
             return Err(CommandError::bad_value(format!(
                 "issuer '{issuer}' must be an https:// URL"
             )));
@@ -152,14 +156,16 @@ impl IdentityProvider {
             },
             logged_claims: texts(&mut fields, "logClaims")?
                 .unwrap_or_else(|| LOGGED_CLAIMS.map(str::to_owned).to_vec()),
-            keys_kept_seconds: kept.filter(|seconds| *seconds > 0).unwrap_or(KEYS_KEPT),
+            key_cache_seconds: poll_seconds
+                .filter(|seconds| *seconds > 0)
+                .unwrap_or(KEY_CACHE_SECONDS_DEFAULT),
         })
     }
 
     /// Returns whether signing keys are fetched over TLS. Plain HTTP is allowed only on localhost,
     /// for tests.
     pub fn is_encrypted(&self) -> bool {
-        !is_here(&self.issuer)
+        !is_local_http(&self.issuer)
     }
 
     /// Returns the validation rules for this provider's tokens.
@@ -182,7 +188,7 @@ impl IdentityProvider {
     }
 
     /// Appends the `issuer`, `clientId` and `requestScopes` that a driver needs to request a token.
-    pub fn append_how_to_ask(&self, b: &mut DocBuilder) {
+    pub fn append_idp_info(&self, b: &mut DocBuilder) {
         b.append_str("issuer", &self.issuer);
         if let Some(client) = &self.client {
             b.append_str("clientId", client);
@@ -203,15 +209,15 @@ fn texts(fields: &mut FieldReader<'_>, name: &str) -> Result<Option<Vec<String>>
     let texts = list.iter().map(|element| match element.value() {
         RawValue::String(text) => Ok(text.to_owned()),
         other => {
-            let place = format!("{name}.{}", element.key());
-            Err(fields.wrong_type(&place, other, "string"))
+            let path = format!("{name}.{}", element.key());
+            Err(fields.wrong_type(&path, other, "string"))
         }
     });
     texts.collect::<Result<Vec<String>>>().map(Some)
 }
 
 /// Returns whether an address is a plain HTTP URL on localhost.
-fn is_here(address: &str) -> bool {
+fn is_local_http(address: &str) -> bool {
     let rest = address.strip_prefix("http://").unwrap_or_default();
     let authority = rest.split('/').next().unwrap_or_default();
     let (host, port) = authority.split_once(':').unwrap_or((authority, "80"));
@@ -248,10 +254,10 @@ mod tests {
         let two = with(provider("two"), doc! { "matchPattern": "@" });
         let machines = with(provider("three"), doc! { "supportsHumanFlows": false });
         let all = read(&[machines, one, two]).unwrap();
-        let asked = |name| all.for_principal(name).map(|provider| &*provider.issuer);
-        assert_eq!(asked(Some("ada@one.example")), Some("https://one.example"));
-        assert_eq!(asked(Some("ada@elsewhere")), Some("https://two.example"));
-        assert_eq!((asked(Some("ada")), asked(None)), (None, None));
+        let issuer_for = |name| all.for_principal(name).map(|provider| &*provider.issuer);
+        assert_eq!(issuer_for(Some("ada@one.example")), Some("https://one.example"));
+        assert_eq!(issuer_for(Some("ada@elsewhere")), Some("https://two.example"));
+        assert_eq!((issuer_for(Some("ada")), issuer_for(None)), (None, None));
         let only = read(&[provider("one")]).unwrap();
         assert!(only.for_principal(None).is_some());
     }

@@ -11,7 +11,7 @@
 
 mod action;
 mod builtin;
-mod demands;
+mod cidr;
 mod granted;
 mod identity_providers;
 mod login;
@@ -19,7 +19,7 @@ mod members;
 mod names;
 mod pattern;
 mod privileges;
-mod ranges;
+mod required_privileges;
 mod restrictions;
 mod rights;
 mod role_record;
@@ -29,7 +29,7 @@ mod user_record;
 
 pub use action::{ActionSet, PrivilegeAction};
 pub use builtin::{builtin_roles, is_builtin};
-pub use demands::Demands;
+pub use cidr::CidrRanges;
 pub use granted::{GrantedRoles, ROLES_MAX, resolve};
 pub use identity_providers::{IdentityProvider, IdentityProviders};
 pub use login::{LoggedIn, LoginState, PresentedCertificate, SaslConversation, SaslStep};
@@ -37,7 +37,7 @@ pub use members::MemberKeys;
 pub use names::{RoleName, UserName, append_role_names, digest_of, role_names};
 pub use pattern::{AccessTarget, ResourcePattern};
 pub use privileges::{Privilege, Privileges, append_privileges};
-pub use ranges::Ranges;
+pub use required_privileges::RequiredPrivileges;
 pub use restrictions::{PeerAddresses, Restrictions};
 pub use rights::AccessRights;
 pub use role_record::RoleRecord;

@@ -2,7 +2,7 @@
 
 use crate::{AccessRights, MemberKeys, RoleName, UserName, digest_of};
 use parking_lot::Mutex;
-use quire_auth::ScramAnswered;
+use quire_auth::ScramServerChallenge;
 use std::fmt;
 use std::sync::Arc;
 
@@ -50,7 +50,7 @@ impl LoggedIn {
     }
 
     /// Sets the login's expiry time, in milliseconds since the Unix epoch.
-    pub fn until(self, expires: i64) -> LoggedIn {
+    pub fn with_expiry(self, expires: i64) -> LoggedIn {
         LoggedIn { expires: Some(expires), ..self }
     }
 
@@ -84,7 +84,7 @@ pub struct SaslConversation {
 
 pub enum SaslStep {
     /// Waiting for the client's SCRAM proof.
-    Proof(ScramAnswered),
+    Proof(ScramServerChallenge),
     /// The proof was verified; waiting for the final empty message.
     Last(Arc<LoggedIn>),
     /// Waiting for the client's OIDC token.
@@ -109,18 +109,18 @@ impl LoginState {
         self.current.lock().as_ref().map(|user| user.digest)
     }
 
-    pub fn enter(&self, user: Arc<LoggedIn>) {
+    pub fn log_in(&self, user: Arc<LoggedIn>) {
         *self.current.lock() = Some(user);
     }
 
     /// Authenticates as the server itself, with all privileges.
-    pub fn enter_as_server(&self) {
+    pub fn log_in_as_server(&self) {
         let rights = (u64::MAX, MemberKeys::rights());
-        self.enter(Arc::new(LoggedIn::new(MemberKeys::name(), "", None, rights)));
+        self.log_in(Arc::new(LoggedIn::new(MemberKeys::name(), "", None, rights)));
     }
 
     /// Logs out, and returns the previous user.
-    pub fn leave(&self) -> Option<Arc<LoggedIn>> {
+    pub fn log_out(&self) -> Option<Arc<LoggedIn>> {
         *self.conversation.lock() = None;
         self.current.lock().take()
     }

@@ -60,19 +60,19 @@ impl MemberKeys {
         mechanism: ScramMechanism,
         salt: &[u8],
     ) -> Result<Vec<ScramCredentials>> {
-        let place = match mechanism {
+        let slot = match mechanism {
             ScramMechanism::Sha1 => 0,
             ScramMechanism::Sha256 => 1,
         };
-        let Some(kept) = self.credentials.get(place) else { return Ok(Vec::new()) };
-        if let Some(known) = kept.get() {
+        let Some(cached) = self.credentials.get(slot) else { return Ok(Vec::new()) };
+        if let Some(known) = cached.get() {
             return Ok(known.clone());
         }
         let of_key = |key: &Zeroizing<String>| {
-            ScramCredentials::of_password(mechanism, (NAME, key), salt, ITERATIONS)
+            ScramCredentials::from_password(mechanism, (NAME, key), salt, ITERATIONS)
         };
         let made: std::result::Result<Vec<_>, _> = self.keys.iter().map(of_key).collect();
         let made = made.map_err(|fault| CommandError::internal(fault.to_string()))?;
-        Ok(kept.get_or_init(|| made).clone())
+        Ok(cached.get_or_init(|| made).clone())
     }
 }

@@ -81,13 +81,13 @@ impl ResourcePattern {
             }
             (
                 ResourcePattern::Collection(database, collection),
-                AccessTarget::Collection(asked, named),
-            ) => database == asked && collection == named,
+                AccessTarget::Collection(target_database, named),
+            ) => database == target_database && collection == named,
             (
                 ResourcePattern::Buckets { database, series },
-                AccessTarget::Collection(asked, named),
+                AccessTarget::Collection(target_database, named),
             ) => named.strip_prefix(BUCKETS_PREFIX).is_some_and(|of| {
-                database.as_ref().is_none_or(|own| own == asked)
+                database.as_ref().is_none_or(|own| own == target_database)
                     && series.as_ref().is_none_or(|own| own == of)
             }),
             _ => false,
@@ -95,7 +95,7 @@ impl ResourcePattern {
     }
 
     /// Returns whether the pattern matches anything in `database`.
-    pub fn reaches_into(&self, database: &str) -> bool {
+    pub fn matches_database(&self, database: &str) -> bool {
         match self {
             ResourcePattern::Anything | ResourcePattern::EveryCollection(_) => true,
             ResourcePattern::AnyNormal => is_normal_database(database),

@@ -19,7 +19,7 @@ pub struct Privilege {
 pub struct Privileges {
     list: Vec<Privilege>,
     /// The position of each resource in `list`.
-    places: HashMap<ResourcePattern, usize>,
+    positions: HashMap<ResourcePattern, usize>,
 }
 
 impl Privileges {
@@ -31,11 +31,11 @@ impl Privileges {
     }
 
     pub fn grant(&mut self, resource: ResourcePattern, actions: ActionSet) {
-        let place = self.places.get(&resource).copied();
-        match place.and_then(|place| self.list.get_mut(place)) {
-            Some(known) => known.actions = known.actions.and(actions),
+        let position = self.positions.get(&resource).copied();
+        match position.and_then(|position| self.list.get_mut(position)) {
+            Some(known) => known.actions = known.actions.union(actions),
             None => {
-                self.places.insert(resource.clone(), self.list.len());
+                self.positions.insert(resource.clone(), self.list.len());
                 self.list.push(Privilege { resource, actions });
             }
         }
@@ -44,7 +44,8 @@ impl Privileges {
     pub fn revoke_all(&mut self, others: &Privileges) {
         let mut left = Privileges::default();
         for Privilege { resource, actions } in std::mem::take(&mut self.list) {
-            let taken = others.places.get(&resource).and_then(|place| others.list.get(*place));
+            let taken =
+                others.positions.get(&resource).and_then(|position| others.list.get(*position));
             let actions = taken.map_or(actions, |taken| actions.without(taken.actions));
             if !actions.is_empty() {
                 left.grant(resource, actions);
@@ -74,13 +75,13 @@ impl Privileges {
     }
 
     /// Returns whether any privilege applies to `target`.
-    pub fn reach(&self, target: &AccessTarget) -> bool {
+    pub fn covers(&self, target: &AccessTarget) -> bool {
         self.list.iter().any(|known| known.resource.covers(target))
     }
 
     /// Returns whether any privilege applies to something in `database`.
-    pub fn reach_into(&self, database: &str) -> bool {
-        self.list.iter().any(|known| known.resource.reaches_into(database))
+    pub fn covers_any_in(&self, database: &str) -> bool {
+        self.list.iter().any(|known| known.resource.matches_database(database))
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &Privilege> {

@@ -1,7 +1,7 @@
 //! The `authenticationRestrictions` of users and roles, which limit logins by client and server
 //! address.
 
-use crate::ranges::Ranges;
+use crate::cidr::CidrRanges;
 use quire_bson::{DocBuf, FieldReader, RawDoc, RawValue, fields};
 use quire_errors::{Code, CommandError, Result};
 use std::net::IpAddr;
@@ -19,13 +19,13 @@ pub struct PeerAddresses {
 pub struct Restrictions {
     alternatives: Vec<Alternative>,
     /// The original BSON array.
-    given: DocBuf,
+    original: DocBuf,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Alternative {
-    from: Option<Ranges>,
-    to: Option<Ranges>,
+    from: Option<CidrRanges>,
+    to: Option<CidrRanges>,
 }
 
 impl Restrictions {
@@ -49,12 +49,12 @@ impl Restrictions {
             }
             alternatives.push(one);
         }
-        Ok(Restrictions { alternatives, given: array.into() })
+        Ok(Restrictions { alternatives, original: array.into() })
     }
 
     /// Returns the original BSON array.
     pub fn to_raw(&self) -> RawValue<'_> {
-        RawValue::Array(self.given.as_raw())
+        RawValue::Array(self.original.as_raw())
     }
 
     pub fn is_empty(&self) -> bool {
@@ -63,20 +63,20 @@ impl Restrictions {
 
     /// Returns whether a connection with these addresses may log in. A missing address never
     /// satisfies a range.
-    pub fn allow(&self, ends: PeerAddresses) -> bool {
-        let fits = |ranges: &Option<Ranges>, address: Option<IpAddr>| {
-            ranges.as_ref().is_none_or(|ranges| address.is_some_and(|one| ranges.contain(one)))
+    pub fn allow(&self, addresses: PeerAddresses) -> bool {
+        let fits = |ranges: &Option<CidrRanges>, address: Option<IpAddr>| {
+            ranges.as_ref().is_none_or(|ranges| address.is_some_and(|one| ranges.contains(one)))
         };
         self.alternatives.is_empty()
             || self
                 .alternatives
                 .iter()
-                .any(|one| fits(&one.from, ends.client) && fits(&one.to, ends.server))
+                .any(|one| fits(&one.from, addresses.client) && fits(&one.to, addresses.server))
     }
 }
 
-fn ranges(array: RawDoc<'_>) -> Result<Ranges> {
+fn ranges(array: RawDoc<'_>) -> Result<CidrRanges> {
     let texts: Option<Vec<&str>> = array.iter().map(|element| element.value().as_str()).collect();
     let texts = texts.ok_or_else(|| CommandError::type_mismatch("an address must be a string"))?;
-    Ranges::of(&texts).map_err(CommandError::bad_value)
+    CidrRanges::of(&texts).map_err(CommandError::bad_value)
 }

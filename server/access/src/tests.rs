@@ -1,9 +1,9 @@
 //! Tests of privileges, roles, authentication restrictions and stored credentials.
 
 use crate::{
-    AccessTarget, ActionSet, Demands, GrantedRoles, PeerAddresses, PrivilegeAction, Privileges,
-    ResourcePattern, Restrictions, RoleName, RoleRecord, UserRecord, append_credentials,
-    builtin_roles, is_builtin, resolve, role_names,
+    AccessTarget, ActionSet, GrantedRoles, PeerAddresses, PrivilegeAction, Privileges,
+    RequiredPrivileges, ResourcePattern, Restrictions, RoleName, RoleRecord, UserRecord,
+    append_credentials, builtin_roles, is_builtin, resolve, role_names,
 };
 use quire_auth::{ScramCredentials, ScramMechanism};
 use quire_bson::{Bson, DocBuf, DocBuilder, Document, RawDoc, RawValue, doc};
@@ -100,20 +100,20 @@ fn privileges_combine_across_resources() {
 
 #[test]
 fn repeated_requirements_are_merged() {
-    let asked = |times: usize| {
-        let mut demands = Demands::default();
+    let requested = |times: usize| {
+        let mut demands = RequiredPrivileges::default();
         for _ in 0..times {
             demands.add(collection("db", "c"), &[PrivilegeAction::Insert]);
         }
         demands
     };
-    assert_eq!(asked(1000), asked(1));
-    let mut more = asked(1);
+    assert_eq!(requested(1000), requested(1));
+    let mut more = requested(1);
     more.add(collection("db", "c"), &[PrivilegeAction::Remove]);
     let mut privileges = Privileges::default();
     let own = ResourcePattern::Collection("db".to_owned(), "c".to_owned());
     privileges.grant(own, ActionSet::of(&[PrivilegeAction::Insert]));
-    assert!(asked(1).are_met_by(&privileges) && !more.are_met_by(&privileges));
+    assert!(requested(1).are_met_by(&privileges) && !more.are_met_by(&privileges));
 }
 
 #[test]
@@ -181,8 +181,8 @@ fn role_inheritance_handles_cycles() {
         let found = known.iter().find(|known| known.get_str("role").unwrap() == name.role);
         found.map(|found| RoleRecord::read(DocBuf::from(found).as_raw())).transpose()
     };
-    let asked = [RoleName::new("a", "admin"), RoleName::new("nonesuch", "admin")];
-    let granted = resolve(&asked, &mut look_up).unwrap();
+    let requested = [RoleName::new("a", "admin"), RoleName::new("nonesuch", "admin")];
+    let granted = resolve(&requested, &mut look_up).unwrap();
     assert_eq!(granted.roles.len(), 2);
     assert_eq!(granted.missing, [RoleName::new("nonesuch", "admin")]);
     let find = ActionSet::of(&[PrivilegeAction::Find]);
@@ -238,7 +238,7 @@ fn large_role_definitions_parse_in_linear_time() {
 
 #[test]
 fn malformed_privileges_are_rejected() {
-    let refused = |privilege: Document| {
+    let error_code = |privilege: Document| {
         let holder = DocBuf::from(&doc! {"a": [privilege]});
         Privileges::read(array(&holder)).unwrap_err().code().number()
     };
@@ -257,7 +257,7 @@ fn malformed_privileges_are_rejected() {
         (of(doc! {"anyResource": "yes"}), 14),
         (of(doc! {"db": "db", "collection": "c", "view": "v"}), 40415),
     ] {
-        assert_eq!(refused(privilege.clone()), code, "{privilege}");
+        assert_eq!(error_code(privilege.clone()), code, "{privilege}");
     }
     let mut twice = DocBuilder::new();
     twice.append_array("a", |list| {
@@ -274,8 +274,10 @@ fn malformed_privileges_are_rejected() {
 
 #[test]
 fn restrictions_check_client_and_server_address() {
-    let read = |given: Vec<Document>| Restrictions::read(array(&DocBuf::from(&doc! {"a": given})));
-    let ends = |client: &str, server: &str| PeerAddresses {
+    let read = |restrictions: Vec<Document>| {
+        Restrictions::read(array(&DocBuf::from(&doc! {"a": restrictions})))
+    };
+    let addresses = |client: &str, server: &str| PeerAddresses {
         client: client.parse::<IpAddr>().ok(),
         server: server.parse::<IpAddr>().ok(),
     };
@@ -284,9 +286,9 @@ fn restrictions_check_client_and_server_address() {
         doc! {"clientSource": ["::1"]},
     ])
     .unwrap();
-    assert!(either.allow(ends("10.1.2.3", "192.0.2.1")));
-    assert!(!either.allow(ends("10.1.2.3", "192.0.2.2")));
-    assert!(either.allow(ends("::1", "192.0.2.2")));
+    assert!(either.allow(addresses("10.1.2.3", "192.0.2.1")));
+    assert!(!either.allow(addresses("10.1.2.3", "192.0.2.2")));
+    assert!(either.allow(addresses("::1", "192.0.2.2")));
     assert!(!either.allow(PeerAddresses::default()), "a Unix socket has no address");
     assert!(Restrictions::default().allow(PeerAddresses::default()));
     for wrong in [
@@ -304,15 +306,15 @@ fn restrictions_check_client_and_server_address() {
 fn stored_user() -> Document {
     let credentials = ScramMechanism::ALL.map(|mechanism| {
         let salt = vec![5; mechanism.salt_bytes()];
-        ScramCredentials::of_password(mechanism, ("user", "pencil"), &salt, 4096).unwrap()
+        ScramCredentials::from_password(mechanism, ("user", "pencil"), &salt, 4096).unwrap()
     });
-    let mut shown = DocBuilder::new();
-    append_credentials(&mut shown, &credentials);
+    let mut encoded = DocBuilder::new();
+    append_credentials(&mut encoded, &credentials);
     doc! {
         "_id": "db.user",
         "user": "user",
         "db": "db",
-        "credentials": shown.finish().as_raw().to_document(),
+        "credentials": encoded.finish().as_raw().to_document(),
         "roles": [{"role": "readWrite", "db": "db"}],
     }
 }

@@ -51,7 +51,7 @@ fn read_credentials(all: RawDoc<'_>) -> Vec<ScramCredentials> {
         let bytes = |name: &str| STANDARD.decode(stored.get(name)?.as_str()?).ok();
         let iterations = as_exact_i64(stored.get("iterationCount")?)?;
         let keys = (bytes("storedKey")?, bytes("serverKey")?);
-        ScramCredentials::stored(mechanism, iterations.try_into().ok()?, bytes("salt")?, keys)
+        ScramCredentials::from_stored(mechanism, iterations.try_into().ok()?, bytes("salt")?, keys)
     };
     ScramMechanism::ALL.into_iter().filter_map(read).collect()
 }
@@ -78,7 +78,10 @@ impl UserRecord {
             true => Ok(record),
             false => Err(CommandError::new(
                 Code::UnsupportedFormat,
-                format!("the _id of the document for user {} does not match its database and name", record.name),
+                format!(
+                    "the _id of the document for user {} does not match its database and name",
+                    record.name
+                ),
             )),
         }
     }

@@ -6,7 +6,6 @@
 mod authenticate;
 mod create_role;
 mod create_user;
-mod demands;
 mod drop_roles;
 mod drop_users;
 mod invalidate_user_cache;
@@ -14,6 +13,7 @@ mod logout;
 mod merge_collections;
 mod new_password;
 mod oidc_keys;
+mod required_privileges;
 mod role_grants;
 mod roles_info;
 mod sasl;

@@ -6,7 +6,7 @@ mod fsync;
 mod kill_op;
 mod log_application_message;
 mod log_rotate;
-mod not_done;
+mod no_ops;
 mod profile;
 mod rotate_certificates;
 mod search_commands;
@@ -17,7 +17,7 @@ mod tests;
 mod user_write_block;
 
 pub use cluster_parameters::{default_read_limit, image_lifetime};
-pub(crate) use fsync::Hold;
+pub(crate) use fsync::FsyncLockGuard;
 pub use search_commands::COMMANDS as SEARCH_COMMANDS;
 
 use quire_context::Command;
@@ -31,9 +31,9 @@ pub const COMMANDS: &[&Command] = &[
     &kill_op::COMMAND,
     &log_application_message::COMMAND,
     &log_rotate::COMMAND,
-    &not_done::AUTO_COMPACT,
-    &not_done::CONN_POOL_SYNC,
-    &not_done::DROP_CONNECTIONS,
+    &no_ops::AUTO_COMPACT,
+    &no_ops::CONN_POOL_SYNC,
+    &no_ops::DROP_CONNECTIONS,
     &profile::COMMAND,
     &rotate_certificates::COMMAND,
     &set_parameter::COMMAND,

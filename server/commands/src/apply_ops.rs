@@ -4,8 +4,8 @@
 //! become new writes of this server, with new timestamps.
 
 mod commands;
-mod demands;
 mod operation;
+mod required_privileges;
 mod rows;
 #[cfg(test)]
 mod tests;
@@ -21,14 +21,14 @@ use quire_request::reply::Reply;
 pub const COMMAND: Command = Command::new(
     "applyOps",
     "Applies oplog operations",
-    Authorization::OfParts(demands::demand),
+    Authorization::OfNested(required_privileges::add_required),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 );
 
 /// The options of `applyOps`.
 #[derive(Clone, Copy)]
-struct Manner {
+struct ApplyOpsOptions {
     /// `alwaysUpsert`: an update of a missing document inserts it. In an oplog replay, a later
     /// operation deletes it again.
     upserts: bool,
@@ -40,7 +40,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let RawValue::Array(operations) = context.target() else {
         return Err(arguments.wrong_type("applyOps", context.target(), "array"));
     };
-    let manner = Manner {
+    let options = ApplyOpsOptions {
         upserts: arguments.optional_flag("alwaysUpsert")?.unwrap_or(true),
         bypass_validation: arguments.flag("bypassDocumentValidation")?,
     };
@@ -51,39 +51,39 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let mut applied = 0;
     for operation in &operations {
         context.operation.check()?;
-        if let Err(error) = carry_out(context, operation, manner).await {
-            return Err(told_with(error, applied));
+        if let Err(error) = apply(context, operation, options).await {
+            return Err(with_results(error, applied));
         }
         applied += 1;
     }
     Ok(Reply::with(|reply| append_results(reply, applied, None)))
 }
 
-async fn carry_out(
+async fn apply(
     context: &Context<'_>,
     operation: &AppliedOperation<'_>,
-    manner: Manner,
+    options: ApplyOpsOptions,
 ) -> Result<()> {
     let database = match operation {
         AppliedOperation::Row(row) => row.namespace.database(),
         AppliedOperation::Command(command) => command.database,
         AppliedOperation::View(view) => view.namespace.database(),
     };
-    if context.server.groups().keeps_for_itself(database) {
+    if context.server.groups().is_unreplicated(database) {
         // A replicated `local` database would hide every member's own.
         return Err(unsupported(format!(
             "applyOps cannot write to the unreplicated '{database}' database"
         )));
     }
     match operation {
-        AppliedOperation::Row(row) => rows::carry_out(context, row, manner).await,
-        AppliedOperation::Command(command) => commands::carry_out(context, command).await,
-        AppliedOperation::View(view) => view.carry_out(context).await,
+        AppliedOperation::Row(row) => rows::apply(context, row, options).await,
+        AppliedOperation::Command(command) => commands::apply(context, command).await,
+        AppliedOperation::View(view) => view.apply(context).await,
     }
 }
 
 /// Adds the results of the operations applied so far to an error.
-fn told_with(error: CommandError, applied: usize) -> CommandError {
+fn with_results(error: CommandError, applied: usize) -> CommandError {
     let mut extra = DocBuilder::new();
     for element in RawDoc::from_validated(error.extra()) {
         extra.append_element(element);

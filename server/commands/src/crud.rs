@@ -13,26 +13,26 @@ mod find;
 mod find_and_modify;
 mod foreign;
 mod get_more;
+mod idle_spill;
 mod insert;
 mod kill_cursors;
 mod map_reduce;
-mod parking;
 mod plan_cache;
+mod preparation;
 mod query_settings;
-mod reading;
 pub(crate) mod restored_buckets;
 mod statements;
 #[cfg(test)]
 mod tests;
 mod update;
 mod write_batch;
-mod write_demands;
+mod write_privileges;
 mod write_reply;
 
 pub(crate) use aggregate::PipelineDocuments;
 pub use aggregate::{check_in_view, demand_stages};
 pub use collation::{of_collection as order_of_collection, read as read_collation};
-pub use find::each_found;
+pub use find::for_each_found;
 
 use quire_context::Command;
 

@@ -10,11 +10,11 @@ use quire_errors::{CommandError, Result};
 use quire_request::arguments::integer;
 use quire_request::client::Client;
 use quire_request::lsid::lsid_of;
-use quire_request::operations::{BODY_BYTES_KEPT, Operation};
+use quire_request::operations::{Operation, RETAINED_BODY_BYTES};
 use quire_request::redaction;
-use quire_request::transaction_facts::TransactionFacts;
-use quire_security::access::is_own;
-use quire_telemetry::reported::operation_kind;
+use quire_request::transaction_info::TransactionInfo;
+use quire_security::access::is_owner;
+use quire_telemetry::operation_report::operation_kind;
 use quire_transactions::checkouts::SessionTransaction;
 use std::collections::HashSet;
 use std::sync::atomic::Ordering;
@@ -43,7 +43,7 @@ impl CurrentOpFilter {
                 spec.type_name()
             )));
         };
-        let mut shown = CurrentOpFilter::default();
+        let mut options = CurrentOpFilter::default();
         for element in spec {
             let name = element.key();
             let known = ["localOps", "backtrace", "targetAllNodes"];
@@ -53,9 +53,9 @@ impl CurrentOpFilter {
                         "$currentOp supports targetAllNodes parameter only for sharded clusters";
                     return Err(CommandError::failed_to_parse(message));
                 }
-                (name, RawValue::Boolean(flag)) if HEEDED.contains(&name) => flag,
+                (name, RawValue::Boolean(flag)) if EFFECTIVE_OPTIONS.contains(&name) => flag,
                 (name, RawValue::Boolean(flag)) if known.contains(&name) => flag,
-                (name, wrong) if known.contains(&name) || HEEDED.contains(&name) => {
+                (name, wrong) if known.contains(&name) || EFFECTIVE_OPTIONS.contains(&name) => {
                     return Err(CommandError::failed_to_parse(format!(
                         "The '{name}' parameter of the $currentOp stage must be a boolean value, \
                          but found: {}",
@@ -69,51 +69,51 @@ impl CurrentOpFilter {
                 }
             };
             match name {
-                "idleConnections" => shown.idle_connections = flag,
-                "idleCursors" => shown.idle_cursors = flag,
-                "truncateOps" => shown.truncate = flag,
-                "allUsers" => shown.all_users = flag,
-                "idleSessions" => shown.without_idle_sessions = !flag,
+                "idleConnections" => options.idle_connections = flag,
+                "idleCursors" => options.idle_cursors = flag,
+                "truncateOps" => options.truncate = flag,
+                "allUsers" => options.all_users = flag,
+                "idleSessions" => options.without_idle_sessions = !flag,
                 _ => {}
             }
         }
-        Ok(shown)
+        Ok(options)
     }
 }
 
 /// The `$currentOp` options that affect the output.
-const HEEDED: [&str; 5] =
+const EFFECTIVE_OPTIONS: [&str; 5] =
     ["allUsers", "idleConnections", "idleCursors", "idleSessions", "truncateOps"];
 
 /// Returns a document for each running operation and, as requested, each idle connection, cursor
 /// and transaction.
-pub fn documents(context: &Context<'_>, shown: CurrentOpFilter) -> Result<Vec<DocBuf>> {
-    if shown.all_users {
+pub fn documents(context: &Context<'_>, options: CurrentOpFilter) -> Result<Vec<DocBuf>> {
+    if options.all_users {
         context.require(AccessTarget::Cluster, &[PrivilegeAction::Inprog])?;
     }
-    let bytes_max = if shown.truncate { SHORT_BYTES_MAX } else { BODY_BYTES_KEPT };
+    let bytes_max = if options.truncate { SHORT_BYTES_MAX } else { RETAINED_BODY_BYTES };
     let is_shown = |owner: Option<[u8; 32]>| {
-        shown.all_users || is_own(context.server.security(), context.client, owner)
+        options.all_users || is_owner(context.server.security(), context.client, owner)
     };
     let mut operations = context.server.operations().list();
     operations.retain(|operation| is_shown(operation.client.login.digest()));
     let mut documents: Vec<DocBuf> =
         operations.iter().map(|operation| describe(context, operation, bytes_max)).collect();
-    if shown.idle_connections {
+    if options.idle_connections {
         let active: HashSet<i64> = operations.iter().map(|operation| operation.client.id).collect();
         let clients = context.server.host().clients().into_iter();
         let idle = clients
             .filter(|client| !active.contains(&client.id) && is_shown(client.login.digest()));
         documents.extend(idle.map(|client| describe_idle_connection(context, &client)));
     }
-    if shown.idle_cursors {
+    if options.idle_cursors {
         context.server.cursors().for_each_idle(|cursor| {
             if is_shown(cursor.owner) {
                 documents.push(describe_idle(context, cursor, bytes_max));
             }
         });
     }
-    if !shown.without_idle_sessions {
+    if !options.without_idle_sessions {
         context.server.transactions().checkouts().for_each_transaction(|session, transaction| {
             if is_shown(Some(session.user)) {
                 documents.push(describe_transaction(context, session, transaction));
@@ -145,8 +145,8 @@ fn describe(context: &Context<'_>, operation: &Operation, bytes_max: usize) -> D
     }
     if let Some(number) = operation.body.as_raw().get("txnNumber").and_then(integer) {
         let is_retryable = operation.body.as_raw().get("autocommit").is_none();
-        b.append_with("transaction", |b| match operation.figures.transaction.get() {
-            Some(facts) => append_transaction(b, number, facts, running),
+        b.append_with("transaction", |b| match operation.stats.transaction.get() {
+            Some(info) => append_transaction(b, number, info, running),
             // A retryable write, or a transaction that is not checked out yet: only the parameters
             // are known.
             None => append_parameters(b, number, is_retryable, None),
@@ -158,18 +158,18 @@ fn describe(context: &Context<'_>, operation: &Operation, bytes_max: usize) -> D
     b.append_str("ns", &operation.namespace);
     b.append_bool("redacted", false);
     append_command(&mut b, "command", operation.body.as_raw(), bytes_max);
-    if let Some(plan) = operation.figures.plan.lock().as_deref() {
+    if let Some(plan) = operation.stats.plan.lock().as_deref() {
         b.append_str("planSummary", plan);
     }
     b.append_i32("numYields", 0);
     if operation.is_stopped() {
         b.append_bool("killPending", true);
     }
-    let cursor = operation.figures.cursor.load(Ordering::Relaxed);
+    let cursor = operation.stats.cursor.load(Ordering::Relaxed);
     if cursor != 0 {
         b.append_with("cursor", |b| {
             b.append_i64("cursorId", cursor);
-            if let Some(command) = operation.figures.originating.get() {
+            if let Some(command) = operation.stats.originating.get() {
                 append_command(b, "originatingCommand", command.as_raw(), bytes_max);
             }
         });
@@ -228,7 +228,7 @@ fn describe_transaction(
     b.append_bool("active", false);
     b.append_bson("lsid", &lsid_of(session));
     b.append_with("transaction", |b| {
-        append_transaction(b, transaction.number, &transaction.facts, Duration::ZERO);
+        append_transaction(b, transaction.number, &transaction.info, Duration::ZERO);
     });
     append_no_locks(&mut b);
     b.finish()
@@ -247,24 +247,19 @@ fn append_client(b: &mut DocBuilder, client: &Client) {
 
 /// Appends a transaction's parameters and timing. `running` is the elapsed time of its current
 /// command.
-fn append_transaction(
-    b: &mut DocBuilder,
-    number: i64,
-    facts: &TransactionFacts,
-    running: Duration,
-) {
-    let read_concern = facts.read_concern.as_ref().map(DocBuf::as_raw);
+fn append_transaction(b: &mut DocBuilder, number: i64, info: &TransactionInfo, running: Duration) {
+    let read_concern = info.read_concern.as_ref().map(DocBuf::as_raw);
     append_parameters(b, number, false, read_concern);
-    let Timestamp { time, increment } = facts.read_at;
-    let open = micros(facts.open());
+    let Timestamp { time, increment } = info.read_at;
+    let open = micros(info.open());
     // The command may have waited before it started the transaction.
-    let active = micros(facts.active().saturating_add(running)).min(open);
+    let active = micros(info.active().saturating_add(running)).min(open);
     b.append("readTimestamp", RawValue::Timestamp { time, increment });
-    b.append_str("startWallClockTime", &time_text(facts.began_millis));
+    b.append_str("startWallClockTime", &time_text(info.started_millis));
     b.append_i64("timeOpenMicros", open);
     b.append_i64("timeActiveMicros", active);
     b.append_i64("timeInactiveMicros", open.saturating_sub(active));
-    b.append_str("expiryTime", &time_text(facts.ends_millis));
+    b.append_str("expiryTime", &time_text(info.ends_millis));
 }
 
 fn append_parameters(

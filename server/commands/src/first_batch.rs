@@ -1,6 +1,6 @@
 //! Cursor replies for commands whose results are already in memory.
 
-use quire_access::Demands;
+use quire_access::RequiredPrivileges;
 use quire_bson::{DocBuf, FieldReader};
 use quire_context::Context;
 use quire_cursors::{Cursor, CursorUse};
@@ -26,24 +26,24 @@ pub fn batch_size(arguments: &mut FieldReader<'_>, path: &'static str) -> Result
 }
 
 /// Replies with the first batch and opens a cursor for the remaining documents.
-pub fn answer(
+pub fn cursor_reply(
     context: &Context<'_>,
     namespace: String,
     mut documents: Vec<DocBuf>,
     batch_size: Option<u64>,
 ) -> Result<Reply> {
-    let most = batch_size.and_then(|size| usize::try_from(size).ok()).unwrap_or(usize::MAX);
+    let limit = batch_size.and_then(|size| usize::try_from(size).ok()).unwrap_or(usize::MAX);
     let mut bytes = 0usize;
     let fits = |document: &&DocBuf| {
         bytes = bytes.saturating_add(document.as_bytes().len());
         bytes <= BATCH_BYTES_MAX
     };
-    let first = documents.iter().take(most).take_while(fits).count();
+    let first = documents.iter().take(limit).take_while(fits).count();
     let rest = documents.split_off(first);
     let mut memory = ReplyMemory::default();
     let budget = &context.server.workspace().memory;
     if !memory.allows(bytes.min(BATCH_BYTES_MAX), budget) {
-        return Err(ReplyMemory::refusal(budget).into());
+        return Err(ReplyMemory::limit_error(budget).into());
     }
     let id = match rest.is_empty() {
         true => 0,
@@ -56,7 +56,7 @@ pub fn answer(
                 owner: owner(context.server.security(), context.client),
                 // All results were computed while the user was authorised, so `getMore` needs no
                 // privileges.
-                demands: Demands::default(),
+                required_privileges: RequiredPrivileges::default(),
                 transaction: context.transaction.map(TransactionStatement::cursor_owner),
                 snapshot: None,
                 api: context.generic.api,

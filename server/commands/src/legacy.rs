@@ -5,7 +5,7 @@ mod nonce;
 #[cfg(test)]
 mod tests;
 
-pub use last_error::note;
+pub use last_error::record_outcome;
 
 use quire_context::Command;
 

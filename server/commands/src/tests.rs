@@ -9,7 +9,7 @@ use quire_request::command::{
 };
 
 /// Actions that are granted on the cluster resource, as named in the manual ("Privilege Actions").
-const OF_CLUSTER: &[&str] = &[
+const CLUSTER_ACTIONS: &[&str] = &[
     "appendOplogNote",
     "applicationMessage",
     "compact",
@@ -51,7 +51,7 @@ const OF_CLUSTER: &[&str] = &[
 ];
 
 /// Actions that are granted on databases or collections.
-const OF_DATA: &[&str] = &[
+const DATA_ACTIONS: &[&str] = &[
     "changeCustomData",
     "changePassword",
     "cleanupStructuredEncryptionData",
@@ -95,7 +95,7 @@ const OF_DATA: &[&str] = &[
 ];
 
 /// Commands that need no authentication. Any addition widens the attack surface.
-const FOR_ANYONE: &[&str] = &[
+const UNAUTHENTICATED_COMMANDS: &[&str] = &[
     "_isSelf",
     "authenticate",
     "buildInfo",
@@ -114,7 +114,7 @@ const FOR_ANYONE: &[&str] = &[
 ];
 
 /// Commands that any authenticated user may run, regardless of roles.
-const FOR_ANY_USER: &[&str] =
+const ANY_USER_COMMANDS: &[&str] =
     &["endSessions", "features", "getMore", "refreshSessions", "startSession", "whatsmyuri"];
 
 fn commands() -> impl Iterator<Item = &'static CommandProperties> {
@@ -127,7 +127,7 @@ fn actions(command: &CommandProperties) -> Vec<(Resource, PrivilegeAction)> {
         actions.iter().map(|action| (resource, *action)).collect::<Vec<_>>()
     };
     match command.authorization {
-        Authorization::Anyone | Authorization::AnyUser | Authorization::OfParts(_) => Vec::new(),
+        Authorization::Anyone | Authorization::AnyUser | Authorization::OfNested(_) => Vec::new(),
         Authorization::On(resource, actions) | Authorization::ByRequest(resource, actions, _) => {
             on(resource, actions)
         }
@@ -138,8 +138,8 @@ fn actions(command: &CommandProperties) -> Vec<(Resource, PrivilegeAction)> {
 }
 
 /// Returns the sorted names of the commands that satisfy the predicate.
-fn named(says: impl Fn(&CommandProperties) -> bool) -> Vec<&'static str> {
-    let mut names: Vec<_> = commands().filter(|one| says(one)).map(|one| one.name).collect();
+fn named(predicate: impl Fn(&CommandProperties) -> bool) -> Vec<&'static str> {
+    let mut names: Vec<_> = commands().filter(|one| predicate(one)).map(|one| one.name).collect();
     names.sort_unstable();
     names
 }
@@ -148,7 +148,8 @@ fn named(says: impl Fn(&CommandProperties) -> bool) -> Vec<&'static str> {
 fn actions_are_declared_on_valid_resources() {
     for command in commands() {
         for (resource, action) in actions(command) {
-            let granted = if resource == Resource::Cluster { OF_CLUSTER } else { OF_DATA };
+            let granted =
+                if resource == Resource::Cluster { CLUSTER_ACTIONS } else { DATA_ACTIONS };
             let name = action.name();
             assert!(granted.contains(&name), "{command:?}: {name} on {resource:?}");
         }
@@ -158,11 +159,11 @@ fn actions_are_declared_on_valid_resources() {
 #[test]
 fn unprivileged_commands_match_allowlist() {
     let for_anyone = |one: &CommandProperties| matches!(one.authorization, Authorization::Anyone);
-    assert_eq!(named(for_anyone), FOR_ANYONE);
+    assert_eq!(named(for_anyone), UNAUTHENTICATED_COMMANDS);
     let for_any_user = |one: &CommandProperties| {
         matches!(one.authorization, Authorization::AnyUser) && one.audience == Audience::Everybody
     };
-    assert_eq!(named(for_any_user), FOR_ANY_USER);
+    assert_eq!(named(for_any_user), ANY_USER_COMMANDS);
 }
 
 #[test]
@@ -173,10 +174,10 @@ fn data_access_requires_privilege() {
         let takes_one_of =
             |wanted: &[PrivilegeAction]| taken.iter().any(|(_, action)| wanted.contains(action));
         let is_covered = match command.data_use {
-            DataUse::None | DataUse::ReadsOn => true,
+            DataUse::None | DataUse::ContinuesCursor => true,
             DataUse::Reads(_) | DataUse::ReadsOrWrites(..) => takes_one_of(&[Find]),
             DataUse::Writes if !taken.is_empty() => takes_one_of(&[Insert, Remove, Update]),
-            _ => !taken.is_empty() || matches!(command.authorization, Authorization::OfParts(_)),
+            _ => !taken.is_empty() || matches!(command.authorization, Authorization::OfNested(_)),
         };
         assert!(is_covered, "{command:?}");
     }

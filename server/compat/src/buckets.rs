@@ -7,11 +7,11 @@
 //! have that property: a log entry does not know a row's neighbours.
 
 mod column;
-mod numbers;
-mod objects;
+mod delta_stream;
+mod interleaved;
 mod presentation;
-mod track;
-mod unpacking;
+mod simple8b;
+mod unpack;
 
 pub use presentation::{SingleBucket, view_definition};
-pub use unpacking::unpacked;
+pub use unpack::unpack_bucket;

@@ -2,8 +2,8 @@
 //! Extended JSON and the bucket format of time series collections.
 
 pub mod buckets;
-pub mod facts;
+pub mod emulated_version;
 pub mod json;
 pub mod parameters;
-pub mod persona;
+pub mod server_info;
 pub mod stable_api;

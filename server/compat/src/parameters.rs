@@ -5,22 +5,22 @@
 //! that no setting is silently ignored.
 
 mod access;
-mod encryption;
 mod fail_points;
-mod foreign;
+mod ignored;
 mod ingress;
-mod start;
+mod startup_value;
 mod table;
 #[cfg(test)]
 mod tests;
+mod tls;
 mod verbosity;
 
-pub use encryption::tls_mode;
 pub use ingress::TokenRate;
-pub use table::{Settable, SettingRefused};
+pub use table::{InvalidParameterValue, Settable};
+pub use tls::tls_mode;
 pub use verbosity::Levels;
 
-use crate::persona::Persona;
+use crate::emulated_version::EmulatedVersion;
 use parking_lot::RwLock;
 use quire_bson::{Bson, RawValue};
 use quire_errors::{Code, CommandError, Result};
@@ -36,18 +36,18 @@ use table::Parameter;
 #[derive(Debug)]
 pub struct Parameters {
     /// The emulated version, which determines the available parameters.
-    persona: Persona,
+    emulated_version: EmulatedVersion,
     values: RwLock<BTreeMap<String, Bson>>,
     warnings: Vec<String>,
     failpoints: Arc<FailPoints>,
-    asked_always: AskedAlways,
+    hot: HotParameters,
     /// Notified after each `setParameter`.
     changed: Signal,
 }
 
 /// Atomic copies of the parameters read on every request, which avoid taking the lock.
 #[derive(Debug, Default)]
-struct AskedAlways {
+struct HotParameters {
     test_commands: AtomicBool,
     requires_api_version: AtomicBool,
     disk_use_by_default: AtomicBool,
@@ -61,7 +61,7 @@ struct AskedAlways {
     queries_recorded: AtomicU32,
 }
 
-impl AskedAlways {
+impl HotParameters {
     /// Updates the atomic copy of a parameter, if it has one.
     fn note(&self, name: &str, value: &Bson) {
         let flags = [
@@ -89,14 +89,15 @@ impl AskedAlways {
             (&table::SCRIPT_TIMEOUT, &self.script_timeout_millis),
         ];
         if let Some((_, count)) = counts.iter().find(|(known, _)| known.name == name) {
-            let whole = table::whole_number(value).and_then(|whole| u64::try_from(whole).ok());
-            count.store(whole.unwrap_or(0), Ordering::Relaxed);
+            let integer =
+                table::whole_number(value).and_then(|integer| u64::try_from(integer).ok());
+            count.store(integer.unwrap_or(0), Ordering::Relaxed);
         }
     }
 }
 
 /// A parameter as `getParameter` reports it.
-pub struct ShownParameter {
+pub struct ParameterReport {
     pub name: String,
     pub value: Bson,
     pub settable: Settable,
@@ -104,25 +105,25 @@ pub struct ShownParameter {
 
 impl Default for Parameters {
     fn default() -> Parameters {
-        Parameters::of(Persona::default())
+        Parameters::of(EmulatedVersion::default())
     }
 }
 
 impl Parameters {
     /// Returns the default parameters of an emulated version.
-    pub fn of(persona: Persona) -> Parameters {
+    pub fn of(emulated_version: EmulatedVersion) -> Parameters {
         let default = |known: &Parameter| (known.name.to_owned(), known.default_value());
-        let mut values: BTreeMap<_, _> = table::all(persona).map(default).collect();
+        let mut values: BTreeMap<_, _> = table::all(emulated_version).map(default).collect();
         let version = table::FEATURE_VERSION.name.to_owned();
-        values.insert(version, table::feature_version(persona));
-        let asked_always = AskedAlways::default();
-        values.iter().for_each(|(name, value)| asked_always.note(name, value));
+        values.insert(version, table::feature_version(emulated_version));
+        let hot = HotParameters::default();
+        values.iter().for_each(|(name, value)| hot.note(name, value));
         Parameters {
-            persona,
+            emulated_version,
             values: RwLock::new(values),
             warnings: Vec::new(),
             failpoints: Arc::default(),
-            asked_always,
+            hot,
             changed: Signal::default(),
         }
     }
@@ -130,19 +131,23 @@ impl Parameters {
 
 impl Parameters {
     /// Returns the defaults with the values from the command line and configuration file applied.
-    pub fn new(persona: Persona, given: &BTreeMap<String, String>) -> Result<Parameters> {
-        let mut parameters = Parameters::of(persona);
+    pub fn new(
+        emulated_version: EmulatedVersion,
+        settings: &BTreeMap<String, String>,
+    ) -> Result<Parameters> {
+        let mut parameters = Parameters::of(emulated_version);
         // Apply `enableTestCommands` first: it determines which other parameters exist.
-        let first = given.get_key_value(table::ENABLE_TEST_COMMANDS.name);
+        let first = settings.get_key_value(table::ENABLE_TEST_COMMANDS.name);
         if let Some((name, text)) = first {
-            parameters.start_with(name, text)?;
+            parameters.apply_at_startup(name, text)?;
         }
-        let rest = given.iter().filter(|(name, _)| first.is_none_or(|(first, _)| first != *name));
+        let rest =
+            settings.iter().filter(|(name, _)| first.is_none_or(|(first, _)| first != *name));
         for (name, text) in rest {
-            parameters.start_with(name, text)?;
+            parameters.apply_at_startup(name, text)?;
         }
         parameters.check_identity_providers()?;
-        if parameters.umask().is_none() && given.contains_key(table::PROCESS_UMASK.name) {
+        if parameters.umask().is_none() && settings.contains_key(table::PROCESS_UMASK.name) {
             return Err(CommandError::bad_value(
                 "honorSystemUmask and processUmask may not be specified together",
             ));
@@ -150,16 +155,16 @@ impl Parameters {
         Ok(parameters)
     }
 
-    fn start_with(&mut self, name: &str, text: &str) -> Result<()> {
-        let value = start::read(text);
-        if self.test_commands_enabled() && fail_points::is_one(name) {
-            return fail_points::start_with(&self.failpoints, self.persona, name, &value);
+    fn apply_at_startup(&mut self, name: &str, text: &str) -> Result<()> {
+        let value = startup_value::read(text);
+        if self.test_commands_enabled() && fail_points::is_fail_point(name) {
+            return fail_points::configure(&self.failpoints, self.emulated_version, name, &value);
         }
         let Some(known) = self.find(name) else {
-            if !foreign::is_known(name) {
+            if !ignored::is_known(name) {
                 return Err(CommandError::bad_value(format!("Unknown --setParameter '{name}'")));
             }
-            self.warnings.push(foreign::warning(name));
+            self.warnings.push(ignored::warning(name));
             self.values.write().insert(name.to_owned(), value);
             return Ok(());
         };
@@ -167,11 +172,11 @@ impl Parameters {
             let message = format!("Cannot use --setParameter to set '{name}' at startup");
             return Err(CommandError::bad_value(message));
         }
-        let value = known.accept(&value).map_err(SettingRefused::into_error)?;
+        let value = known.accept(&value).map_err(InvalidParameterValue::into_error)?;
         if let Some(warning) = known.warning {
             self.warnings.push(warning.to_owned());
         }
-        self.asked_always.note(name, &value);
+        self.hot.note(name, &value);
         self.values.write().insert(name.to_owned(), value);
         Ok(())
     }
@@ -182,13 +187,13 @@ impl Parameters {
     }
 
     /// The emulated MongoDB version.
-    pub fn persona(&self) -> Persona {
-        self.persona
+    pub fn emulated_version(&self) -> EmulatedVersion {
+        self.emulated_version
     }
 
     /// Looks up a supported parameter of the emulated version.
     fn find(&self, name: &str) -> Option<&'static Parameter> {
-        table::find(self.persona, name)
+        table::find(self.emulated_version, name)
     }
 
     pub fn get(&self, name: &str) -> Option<Bson> {
@@ -196,10 +201,10 @@ impl Parameters {
     }
 
     /// Returns a fail point as a parameter, if test commands are enabled.
-    fn show_fail_point(&self, name: &str) -> Option<ShownParameter> {
-        let value = fail_points::show(&self.failpoints, name)?;
+    fn report_fail_point(&self, name: &str) -> Option<ParameterReport> {
+        let value = fail_points::report(&self.failpoints, name)?;
         let settable = Settable::AtStart;
-        self.test_commands_enabled().then(|| ShownParameter {
+        self.test_commands_enabled().then(|| ParameterReport {
             name: name.to_owned(),
             value,
             settable,
@@ -207,27 +212,27 @@ impl Parameters {
     }
 
     /// Returns a parameter by name.
-    pub fn show(&self, name: &str) -> Option<ShownParameter> {
-        let Some(value) = self.get(name) else { return self.show_fail_point(name) };
+    pub fn report(&self, name: &str) -> Option<ParameterReport> {
+        let Some(value) = self.get(name) else { return self.report_fail_point(name) };
         let settable = self.find(name).map_or(Settable::Anytime, |known| known.settable);
-        Some(ShownParameter { name: name.to_owned(), value, settable })
+        Some(ParameterReport { name: name.to_owned(), value, settable })
     }
 
     /// Returns all parameters, sorted by name.
-    pub fn show_all(&self) -> Vec<ShownParameter> {
+    pub fn report_all(&self) -> Vec<ParameterReport> {
         let mut names: Vec<String> = self.values.read().keys().cloned().collect();
         names.extend(fail_points::names());
         names.sort_unstable();
-        names.iter().filter_map(|name| self.show(name)).collect()
+        names.iter().filter_map(|name| self.report(name)).collect()
     }
 
     /// Validates a `setParameter` value without applying it.
     pub fn accept(&self, name: &str, value: RawValue<'_>) -> Result<Bson> {
         let Some(known) = self.find(name) else {
-            if foreign::is_known(name) {
+            if ignored::is_known(name) {
                 return Ok(value.to_bson());
             }
-            return Err(match self.show_fail_point(name) {
+            return Err(match self.report_fail_point(name) {
                 Some(_) => only_at_start(name),
                 None => unrecognized(name),
             });
@@ -235,7 +240,7 @@ impl Parameters {
         if !known.settable.at_run_time() {
             return Err(only_at_start(name));
         }
-        let accepted = known.accept(&value.to_bson()).map_err(SettingRefused::into_error)?;
+        let accepted = known.accept(&value.to_bson()).map_err(InvalidParameterValue::into_error)?;
         Ok(match name {
             verbosity::COMPONENTS => verbosity::merged(self.get(name), accepted),
             _ => accepted,
@@ -245,15 +250,15 @@ impl Parameters {
     /// Sets a validated value. Returns the previous value and any warning to log.
     pub fn set(&self, name: &str, value: Bson) -> (Option<Bson>, Option<String>) {
         let mut values = self.values.write();
-        verbosity::keep_in_step(&mut values, name, &value);
-        encryption::keep_in_step(&mut values, name, &value);
-        self.asked_always.note(name, &value);
+        verbosity::sync_aliases(&mut values, name, &value);
+        tls::sync_aliases(&mut values, name, &value);
+        self.hot.note(name, &value);
         let was = values.insert(name.to_owned(), value);
         drop(values);
         self.changed.notify();
         let warning = match self.find(name) {
             Some(known) => known.warning.map(str::to_owned),
-            None => Some(foreign::warning(name)),
+            None => Some(ignored::warning(name)),
         };
         (was, warning)
     }
@@ -263,13 +268,13 @@ impl Parameters {
         &self.changed
     }
 
-    fn whole(&self, parameter: &Parameter) -> i64 {
+    fn integer(&self, parameter: &Parameter) -> i64 {
         let value = self.values.read().get(parameter.name).and_then(table::whole_number);
         value.or_else(|| table::whole_number(&parameter.default_value())).unwrap_or(0)
     }
 
     fn count(&self, parameter: &Parameter) -> u64 {
-        u64::try_from(self.whole(parameter)).unwrap_or(0)
+        u64::try_from(self.integer(parameter)).unwrap_or(0)
     }
 
     fn flag(&self, parameter: &Parameter) -> bool {
@@ -294,8 +299,8 @@ impl Parameters {
     }
 
     /// Returns whether the idle timeout also applies to cursors in a session.
-    pub fn cursors_of_sessions_time_out(&self) -> bool {
-        self.flag(&table::CURSORS_OF_SESSIONS_TIME_OUT)
+    pub fn session_cursors_time_out(&self) -> bool {
+        self.flag(&table::SESSION_CURSORS_TIME_OUT)
     }
 
     /// Returns the interval between checks for timed-out cursors.
@@ -305,14 +310,14 @@ impl Parameters {
 
     /// Returns how long a transaction may stay open.
     pub fn transaction_lifetime(&self) -> Duration {
-        let seconds = self.asked_always.transaction_lifetime_seconds.load(Ordering::Relaxed);
+        let seconds = self.hot.transaction_lifetime_seconds.load(Ordering::Relaxed);
         Duration::from_secs(seconds)
     }
 
     /// Returns how long a transaction waits for a concurrent catalog change; `None` means
     /// indefinitely.
-    pub fn transaction_lock_patience(&self) -> Option<Duration> {
-        let millis = self.asked_always.transaction_lock_millis.load(Ordering::Relaxed);
+    pub fn transaction_lock_timeout(&self) -> Option<Duration> {
+        let millis = self.hot.transaction_lock_millis.load(Ordering::Relaxed);
         u64::try_from(millis).ok().map(Duration::from_millis)
     }
 
@@ -323,7 +328,7 @@ impl Parameters {
 
     /// Returns the session timeout in minutes, as `hello` reports it.
     pub fn session_timeout_minutes(&self) -> i32 {
-        i32::try_from(self.whole(&table::SESSION_TIMEOUT_MINUTES)).unwrap_or(i32::MAX)
+        i32::try_from(self.integer(&table::SESSION_TIMEOUT_MINUTES)).unwrap_or(i32::MAX)
     }
 
     /// Returns the interval between checks for expired sessions.
@@ -333,18 +338,18 @@ impl Parameters {
 
     /// Returns the maximum number of cached sessions.
     pub fn sessions_max(&self) -> usize {
-        let max = self.asked_always.sessions_max.load(Ordering::Relaxed);
+        let max = self.hot.sessions_max.load(Ordering::Relaxed);
         usize::try_from(max).unwrap_or(usize::MAX)
     }
 
     /// Returns how many queries per second are recorded for `$queryStats`.
     pub fn queries_recorded_per_second(&self) -> u32 {
-        self.asked_always.queries_recorded.load(Ordering::Relaxed)
+        self.hot.queries_recorded.load(Ordering::Relaxed)
     }
 
     /// Returns the time limit for one JavaScript function call.
     pub fn script_timeout(&self) -> Duration {
-        Duration::from_millis(self.asked_always.script_timeout_millis.load(Ordering::Relaxed))
+        Duration::from_millis(self.hot.script_timeout_millis.load(Ordering::Relaxed))
     }
 
     /// Returns how many seconds of history are retained for snapshot reads.
@@ -354,7 +359,7 @@ impl Parameters {
 
     /// Returns the umask for new files, or `None` to keep the system's.
     pub fn umask(&self) -> Option<u32> {
-        let mask = u32::try_from(self.whole(&table::PROCESS_UMASK)).unwrap_or(0o077);
+        let mask = u32::try_from(self.integer(&table::PROCESS_UMASK)).unwrap_or(0o077);
         (!self.flag(&table::HONOR_UMASK)).then_some(mask)
     }
 
@@ -364,8 +369,8 @@ impl Parameters {
     }
 
     /// Returns whether client data must be redacted from the log.
-    pub fn hides_client_data(&self) -> bool {
-        self.flag(&table::HIDE_CLIENT_DATA)
+    pub fn redacts_client_data(&self) -> bool {
+        self.flag(&table::REDACT_CLIENT_DATA)
     }
 
     /// Returns whether connection open and close messages are suppressed.
@@ -397,12 +402,12 @@ impl Parameters {
     }
 
     pub fn test_commands_enabled(&self) -> bool {
-        self.asked_always.test_commands.load(Ordering::Relaxed)
+        self.hot.test_commands.load(Ordering::Relaxed)
     }
 
     /// Returns whether clients must declare a Stable API version.
     pub fn requires_api_version(&self) -> bool {
-        self.asked_always.requires_api_version.load(Ordering::Relaxed)
+        self.hot.requires_api_version.load(Ordering::Relaxed)
     }
 
     /// Returns whether clients may declare Stable API version 2.
@@ -417,12 +422,12 @@ impl Parameters {
 
     /// Returns the default for `allowDiskUse`.
     pub fn disk_use_by_default(&self) -> bool {
-        self.asked_always.disk_use_by_default.load(Ordering::Relaxed)
+        self.hot.disk_use_by_default.load(Ordering::Relaxed)
     }
 
     /// Returns the log verbosity, from 0 to 5.
     pub fn log_verbosity(&self) -> u8 {
-        u8::try_from(self.whole(&table::LOG_LEVEL)).unwrap_or(0)
+        u8::try_from(self.integer(&table::LOG_LEVEL)).unwrap_or(0)
     }
 
     /// Returns `automationServiceDescriptor` for `hello`, if it is set.

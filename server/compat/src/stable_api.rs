@@ -3,8 +3,8 @@
 //! Each command declares the API versions that include it, and each pipeline stage does so in the
 //! stage table.
 
+use crate::emulated_version::EmulatedVersion;
 use crate::parameters::Parameters;
-use crate::persona::Persona;
 use quire_bson::{RawDoc, RawValue, fields};
 use quire_errors::{Code, CommandError, Result};
 use quire_query::{Vocabulary, pipeline};
@@ -40,13 +40,13 @@ impl ApiVersion {
 
 /// The Stable API parameters of a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Declared {
+pub struct ApiParameters {
     version: Option<ApiVersion>,
     strict: Option<bool>,
     deprecation_errors: Option<bool>,
 }
 
-impl Declared {
+impl ApiParameters {
     pub fn version(&self) -> Option<ApiVersion> {
         self.version
     }
@@ -73,35 +73,35 @@ impl Declared {
     }
 
     /// Rejects a `getMore` whose API parameters differ from those of the originating command.
-    pub fn check_same(&self, began: &Declared) -> Result<()> {
-        if self == began {
+    pub fn check_same(&self, original: &ApiParameters) -> Result<()> {
+        if self == original {
             return Ok(());
         }
         Err(CommandError::new(
             Code::APIMismatchError,
             format!(
                 "API parameter mismatch: getMore used params {self}, the cursor-creating command \
-                 used {began}"
+                 used {original}"
             ),
         ))
     }
 }
 
-impl fmt::Display for Declared {
+impl fmt::Display for ApiParameters {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let version = self.version.map(|version| format!("apiVersion: \"{}\"", version.name()));
         let strict = self.strict.map(|flag| format!("apiStrict: {flag}"));
         let errors = self.deprecation_errors.map(|flag| format!("apiDeprecationErrors: {flag}"));
-        let given: Vec<String> = [version, strict, errors].into_iter().flatten().collect();
-        if given.is_empty() {
+        let fields: Vec<String> = [version, strict, errors].into_iter().flatten().collect();
+        if fields.is_empty() {
             return f.write_str("{}");
         }
-        write!(f, "{{ {} }}", given.join(", "))
+        write!(f, "{{ {} }}", fields.join(", "))
     }
 }
 
 /// A check that rejects nested parts of a command that are not in the Stable API.
-type LookWithin = fn(Vocabulary, RawDoc<'_>) -> Result<()>;
+type NestedApiCheck = fn(Vocabulary, RawDoc<'_>) -> Result<()>;
 
 /// A command's membership in Stable API versions.
 #[derive(Clone, Copy)]
@@ -111,13 +111,13 @@ pub struct Api {
     /// Fields that are rejected with `apiStrict`.
     unstable: &'static [&'static str],
     /// Checks nested content under `apiStrict`.
-    within: LookWithin,
+    nested_check: NestedApiCheck,
 }
 
 impl Api {
     /// Not in any API version: allowed only without `apiStrict`.
     pub const NONE: Api =
-        Api { versions: &[], deprecated_in: &[], unstable: &[], within: |_, _| Ok(()) };
+        Api { versions: &[], deprecated_in: &[], unstable: &[], nested_check: |_, _| Ok(()) };
 
     pub const V1: Api = Api { versions: &[ApiVersion::One], ..Api::NONE };
 
@@ -131,8 +131,8 @@ impl Api {
     }
 
     /// Adds a check of nested content under `apiStrict`.
-    pub const fn looking_within(self, within: LookWithin) -> Api {
-        Api { within, ..self }
+    pub const fn with_nested_check(self, nested_check: NestedApiCheck) -> Api {
+        Api { nested_check, ..self }
     }
 
     /// Marks the command as deprecated in these versions.
@@ -152,17 +152,17 @@ impl Api {
                 return Err(not_stable(&format!("{command}.{}", element.key())));
             }
         }
-        (self.within)(vocabulary, body)
+        (self.nested_check)(vocabulary, body)
     }
 }
 
 /// Checks a command against the request's Stable API parameters.
 pub fn check(
-    persona: Persona,
+    emulated_version: EmulatedVersion,
     parameters: &Parameters,
     name: &str,
     api: &Api,
-    declared: &Declared,
+    declared: &ApiParameters,
     body: RawDoc<'_>,
 ) -> Result<()> {
     let Some(version) = declared.version else { return check_undeclared(parameters, declared) };
@@ -179,7 +179,7 @@ pub fn check(
                 ),
             ));
         }
-        api.check_fields(persona.vocabulary(), name, body)?;
+        api.check_fields(emulated_version.vocabulary(), name, body)?;
     }
     let deprecated = api.deprecated_in.contains(&version);
     if deprecated && declared.deprecation_errors == Some(true) {
@@ -194,7 +194,7 @@ pub fn check(
     Ok(())
 }
 
-fn check_undeclared(parameters: &Parameters, declared: &Declared) -> Result<()> {
+fn check_undeclared(parameters: &Parameters, declared: &ApiParameters) -> Result<()> {
     if declared.strict.is_some() || declared.deprecation_errors.is_some() {
         return Err(CommandError::location(
             4_886_600,
@@ -211,13 +211,13 @@ fn check_undeclared(parameters: &Parameters, declared: &Declared) -> Result<()> 
 }
 
 fn check_version(parameters: &Parameters, version: ApiVersion) -> Result<()> {
-    let words = match version {
+    let message = match version {
         ApiVersion::One => return Ok(()),
         ApiVersion::Two if parameters.accepts_api_version_2() => return Ok(()),
         ApiVersion::Two => "Cannot accept API version 2",
         ApiVersion::Unknown => "API version must be \"1\"",
     };
-    Err(CommandError::new(Code::APIVersionError, words))
+    Err(CommandError::new(Code::APIVersionError, message))
 }
 
 /// Rejects pipeline stages that are not in the Stable API, including those in sub-pipelines.
@@ -233,7 +233,7 @@ pub fn check_pipeline(vocabulary: Vocabulary, stages: RawDoc<'_>) -> Result<()> 
                 format!("{name} is not allowed with 'apiStrict: true' in API Version 1"),
             ));
         }
-        let mut inner = pipeline::inner_pipelines(stage);
+        let mut inner = pipeline::sub_pipelines(stage);
         inner.try_for_each(|stages| check_pipeline(vocabulary, stages))?;
     }
     Ok(())

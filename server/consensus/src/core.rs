@@ -6,7 +6,7 @@
 
 mod admission;
 mod convert;
-mod cutting;
+mod message_split;
 mod view;
 
 use crate::Membership;
@@ -21,7 +21,7 @@ use raft::{NO_LIMIT, RawNode, ReadOnlyOption, SnapshotStatus, StateRole};
 use std::sync::Arc;
 use view::LogView;
 
-pub(crate) use admission::Inadmissible;
+pub(crate) use admission::RejectedRaftMessage;
 
 /// The election timeout in ticks. The caller chooses the tick duration.
 pub const ELECTION_TICKS: usize = 20;
@@ -89,7 +89,7 @@ pub(crate) struct Core {
     /// Index and timestamp of the last entry handed to the log.
     newest: (u64, Timestamp),
     /// The commit index last sent to the peers.
-    told: u64,
+    sent_commit: u64,
     agreed: Agreement,
 }
 
@@ -107,7 +107,7 @@ struct Agreement {
 /// The work of one Raft `Ready`, to be executed in field order.
 pub(crate) struct CoreWork {
     /// Set if timestamps could not be assigned to the entries, which must then not be written.
-    pub(crate) unstamped: Option<LogError>,
+    pub(crate) timestamp_error: Option<LogError>,
     pub(crate) send_first: Vec<Consensus>,
     pub(crate) entries: Vec<Entry>,
     /// Must be synced with the entries before `send_when_synced` is sent.
@@ -133,7 +133,7 @@ pub(crate) struct PeerState {
     pub(crate) node: u64,
     pub(crate) matched: LogIndex,
     pub(crate) active: bool,
-    pub(crate) needs_copy: bool,
+    pub(crate) needs_snapshot: bool,
 }
 
 impl Core {
@@ -162,8 +162,9 @@ impl Core {
         };
         let view = LogView::new(log, hard_state, &membership, applied);
         let silent = slog::Logger::root(slog::Discard, slog::o!());
-        let raw = RawNode::new(&config, view, &silent)
-            .map_err(|error| LogError::Corruption(format!("the log is inconsistent with the Raft state: {error}")))?;
+        let raw = RawNode::new(&config, view, &silent).map_err(|error| {
+            LogError::Corruption(format!("the log is inconsistent with the Raft state: {error}"))
+        })?;
         let timed = (StateRole::Follower, 0);
         let mut core = Core {
             raw,
@@ -173,7 +174,7 @@ impl Core {
             timed,
             leader_is_dead: false,
             newest,
-            told: 0,
+            sent_commit: 0,
             agreed: Agreement::default(),
         };
         core.choose_timeout();
@@ -186,13 +187,13 @@ impl Core {
     }
 
     /// Validates and processes a message from a peer.
-    pub(crate) fn step(&mut self, message: Consensus) -> Result<(), Inadmissible> {
-        if admission::is_doubt(&self.raw.raft, &message) {
-            self.say_again(message.from);
+    pub(crate) fn step(&mut self, message: Consensus) -> Result<(), RejectedRaftMessage> {
+        if admission::is_term_confirmation_request(&self.raw.raft, &message) {
+            self.confirm_term(message.from);
             return Ok(());
         }
         admission::check(&self.raw.raft, &message)?;
-        self.look_again(&message);
+        self.reprobe_regressed_peer(&message);
         let agrees = self.agreement(&message);
         // Errors mean that the message was ignored, for example because its sender is unknown.
         let _ = self.raw.step(convert::to_raft(message));
@@ -204,10 +205,10 @@ impl Core {
     /// Handles a follower that reports fewer entries than it acknowledged, by lowering its match
     /// index and probing again. The `raft` crate would discard the rejection as stale; if it really
     /// is stale, some entries are merely resent.
-    fn look_again(&mut self, message: &Consensus) {
+    fn reprobe_regressed_peer(&mut self, message: &Consensus) {
         let raft = &mut self.raw.raft;
-        let refuses = message.kind == ConsensusKind::AppendResponse && message.reject;
-        if !refuses || raft.state != StateRole::Leader || message.term.0 != raft.term {
+        let rejects = message.kind == ConsensusKind::AppendResponse && message.reject;
+        if !rejects || raft.state != StateRole::Leader || message.term.0 != raft.term {
             return;
         }
         let Some(progress) = raft.mut_prs().get_mut(message.from) else { return };
@@ -221,7 +222,7 @@ impl Core {
     }
 
     /// Resends an append to a member that asked the leader to confirm its term.
-    fn say_again(&mut self, to: u64) {
+    fn confirm_term(&mut self, to: u64) {
         let raft = &mut self.raw.raft;
         if let Some(progress) = raft.mut_prs().get_mut(to) {
             // An inactive peer would not be offered a snapshot.
@@ -235,7 +236,7 @@ impl Core {
     fn agreement(&self, message: &Consensus) -> Option<Agreement> {
         let raft = &self.raw.raft;
         let log = &raft.raft_log;
-        let is_taken = message.kind == ConsensusKind::Append
+        let is_accepted = message.kind == ConsensusKind::Append
             && message.term.0 >= raft.term
             && log.match_term(message.index.0, message.log_term.0);
         let end = message.index.0.saturating_add(message.entries.len() as u64);
@@ -245,7 +246,7 @@ impl Core {
         let known = self.agreed_with(message.from, message.term).0;
         let agreed =
             Agreement { leader: message.from, term: message.term, through: through.max(known) };
-        is_taken.then_some(agreed)
+        is_accepted.then_some(agreed)
     }
 
     /// Returns the index up to which the local log is known to match that of `leader` in `term`.
@@ -256,7 +257,7 @@ impl Core {
 
     /// Returns whether this follower has a committed entry of its leader's term, and therefore all
     /// previously committed entries.
-    pub(crate) fn follows_in_full(&self) -> bool {
+    pub(crate) fn is_caught_up_follower(&self) -> bool {
         let raft = &self.raw.raft;
         raft.state == StateRole::Follower
             && raft.leader_id != raft::INVALID_ID
@@ -293,24 +294,24 @@ impl Core {
         message.from = self.raw.raft.id;
         message.entries = entries.into();
         self.raw.raft.step(message).ok()?;
-        self.told = self.raw.raft.raft_log.committed;
+        self.sent_commit = self.raw.raft.raft_log.committed;
         Some(())
     }
 
     /// Returns whether the commit index has advanced since it was last sent to the peers.
-    pub(crate) fn has_commit_to_tell(&self) -> bool {
+    pub(crate) fn has_unsent_commit(&self) -> bool {
         let raft = &self.raw.raft;
-        self.told < raft.raft_log.committed
+        self.sent_commit < raft.raft_log.committed
             && raft.state == StateRole::Leader
             && raft.prs().iter().any(|(id, _)| *id != raft.id)
     }
 
     /// Broadcasts the commit index if it has advanced. Appends carry it too, which saves this
     /// message.
-    pub(crate) fn tell_commit(&mut self) {
-        if self.has_commit_to_tell() {
+    pub(crate) fn broadcast_commit(&mut self) {
+        if self.has_unsent_commit() {
             self.raw.raft.bcast_append();
-            self.told = self.raw.raft.raft_log.committed;
+            self.sent_commit = self.raw.raft.raft_log.committed;
         }
     }
 
@@ -332,7 +333,7 @@ impl Core {
         if nothing_changes {
             // Only the opaque configuration changes. The `raft` crate would treat an empty change
             // as leaving joint consensus.
-            self.append_own(vec![convert::quiet_configuration(timestamp, next.encode())])?;
+            self.append_own(vec![convert::opaque_configuration(timestamp, next.encode())])?;
         } else {
             let context = convert::configuration_context(timestamp, &next.encode());
             self.raw.propose_conf_change(context, change).ok()?;
@@ -420,13 +421,13 @@ impl Core {
         if raft.state != StateRole::Leader && raft.leader_id == node {
             raft.leader_id = raft::INVALID_ID;
             self.leader_is_dead = true;
-            self.hurry();
+            self.expedite_election();
         }
     }
 
     /// Reports that a snapshot transfer has ended or was unnecessary, so that the leader probes the
     /// peer's log again.
-    pub(crate) fn copy_ended(&mut self, node: u64) {
+    pub(crate) fn snapshot_finished(&mut self, node: u64) {
         self.raw.report_snapshot(node, SnapshotStatus::Finish);
     }
 
@@ -450,9 +451,9 @@ impl Core {
             .collect();
         let committed = convert::entries_from_raft(ready.take_committed_entries());
         let mut entries = convert::entries_from_raft(ready.take_entries());
-        let unstamped = self.stamp(&mut entries).err();
+        let timestamp_error = self.assign_timestamps(&mut entries).err();
         Some(CoreWork {
-            unstamped,
+            timestamp_error,
             send_first,
             entries,
             hard_state,
@@ -465,7 +466,7 @@ impl Core {
 
     /// Assigns timestamps to term-start entries. Each follows its predecessor's timestamp, so all
     /// members compute the same value.
-    fn stamp(&mut self, entries: &mut [Entry]) -> Result<(), LogError> {
+    fn assign_timestamps(&mut self, entries: &mut [Entry]) -> Result<(), LogError> {
         for entry in entries {
             if entry.timestamp == Timestamp::ZERO {
                 let before = entry.index.0.saturating_sub(1);
@@ -483,7 +484,7 @@ impl Core {
 
     /// Reports that `work` has been completed, except for applying the committed entries.
     pub(crate) fn synced(&mut self, work: CoreWork) -> Synced {
-        self.raw.mut_store().remember(work.entries);
+        self.raw.mut_store().cache_appended(work.entries);
         let mut light = self.raw.advance_append(work.ready);
         self.after_step();
         Synced {
@@ -544,12 +545,12 @@ impl Core {
 
     /// Returns whether this member is the leader and has applied an entry of its term, and
     /// therefore all previously committed entries.
-    pub(crate) fn leads_in_full(&self) -> bool {
+    pub(crate) fn is_established_leader(&self) -> bool {
         let raft = &self.raw.raft;
         raft.state == StateRole::Leader && self.raw.store().applied().term.0 == raft.term
     }
 
-    pub(crate) fn is_handing_over(&self) -> bool {
+    pub(crate) fn is_transferring_leadership(&self) -> bool {
         self.raw.raft.lead_transferee.is_some()
     }
 
@@ -562,7 +563,7 @@ impl Core {
                 node: *id,
                 matched: LogIndex(progress.matched),
                 active: progress.recent_active,
-                needs_copy: progress.state == raft::ProgressState::Snapshot,
+                needs_snapshot: progress.state == raft::ProgressState::Snapshot,
             })
             .collect();
         peers.sort_by_key(|peer| peer.node);
@@ -591,7 +592,7 @@ impl Core {
         };
         self.raw.raft.set_randomized_election_timeout(ticks);
         if self.leader_is_dead || self.is_only_voter() {
-            self.hurry();
+            self.expedite_election();
         }
     }
 
@@ -602,7 +603,7 @@ impl Core {
     }
 
     /// Shortens the election timer, staggered by voter id to avoid split votes.
-    fn hurry(&mut self) {
+    fn expedite_election(&mut self) {
         if !self.candidacy.stands {
             return;
         }
@@ -624,7 +625,7 @@ impl Core {
 }
 
 fn messages_from_raft(messages: Vec<RaftMessage>) -> Vec<Consensus> {
-    cutting::cut(convert::from_raft_all(messages), APPEND_BYTES_MAX)
+    message_split::split_oversized(convert::from_raft_all(messages), APPEND_BYTES_MAX)
 }
 
 fn newest_time(log: &dyn LogStore, applied: AppliedPosition) -> Result<Timestamp, LogError> {

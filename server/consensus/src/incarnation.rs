@@ -26,14 +26,14 @@ pub(crate) fn first_term(incarnation: u64) -> Term {
 
 /// Returns whether a member at term `own` could plausibly have missed all the elections up to term
 /// `heard`.
-pub(crate) fn is_near(own: Term, heard: Term) -> bool {
+pub(crate) fn is_plausible_term(own: Term, heard: Term) -> bool {
     let missed = heard.0.saturating_sub(own.0);
     missed == 0 || (missed <= ELECTIONS_MISSED_MAX && incarnation_of(own) == incarnation_of(heard))
 }
 
 /// Returns whether a term cannot result from elections and must be forged or corrupt. Adopting it
 /// could overflow the term or spill into an incarnation that has no configuration.
-pub(crate) fn is_absurd(term: Term) -> bool {
+pub(crate) fn is_impossible_term(term: Term) -> bool {
     let elections = term.0 % INCARNATION_TERMS;
     incarnation_of(term) >= INCARNATIONS_MAX
         || elections >= INCARNATION_TERMS - ELECTIONS_MISSED_MAX
@@ -64,8 +64,8 @@ mod tests {
             (Term(7), Term(u64::MAX), false, true),
             (Term(7), Term(1 << 63), false, true),
         ] {
-            assert_eq!(is_near(own, heard), near, "{own} {heard}");
-            assert_eq!(is_absurd(heard), absurd, "{heard}");
+            assert_eq!(is_plausible_term(own, heard), near, "{own} {heard}");
+            assert_eq!(is_impossible_term(heard), absurd, "{heard}");
         }
     }
 }

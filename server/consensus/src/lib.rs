@@ -4,8 +4,8 @@
 //! Payloads are opaque bytes. [`Member`] is the algorithm without threads, clocks or sockets;
 //! [`Replica`] drives a member in the server. A standalone server is a single-node replica set.
 
-mod alarms;
 mod core;
+mod driver;
 mod incarnation;
 mod keepalive;
 mod member;
@@ -17,19 +17,21 @@ mod queue;
 mod recovery;
 mod replica;
 mod retention;
-mod turns;
+mod timers;
 mod work_meter;
 
 pub use core::{Candidacy, ELECTION_TICKS, Role};
-pub use member::{InstallProgress, Keeper, Member, MemberView, PeerProgress, SettledWork};
+pub use driver::Submitted;
+pub use member::{
+    DiscardedEntryArchive, InstallProgress, Member, MemberView, PeerProgress, ReadyOutcome,
+};
 pub use membership::Membership;
 pub use message::{
-    Consensus, ConsensusKind, ENTRY_BYTES_MAX, MESSAGE_BYTES_MAX, Message, NoPeers, PeerLocation,
-    Transport,
+    Consensus, ConsensusKind, ENTRY_BYTES_MAX, MESSAGE_BYTES_MAX, Message, NoPeers,
+    PeerLogPosition, Transport,
 };
-pub use options::{ReplicaOptions, Start};
-pub use proposal::{Committed, Lost, LostCause, Payload, Ticket};
+pub use options::{ReplicaOptions, StartMode};
+pub use proposal::{Committed, LostCause, Payload, ProposalLost, Ticket};
 pub use recovery::RecoveryError;
-pub use replica::{NoObserver, Observer, Replica, ReplicaStats, Surroundings};
+pub use replica::{NoObserver, Observer, Replica, ReplicaContext, ReplicaStats};
 pub use retention::Retention;
-pub use turns::Submitted;

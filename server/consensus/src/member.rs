@@ -33,21 +33,21 @@ mod status;
 mod term_guard;
 mod write_path;
 
-pub use forced_reconfiguration::Keeper;
+pub use forced_reconfiguration::DiscardedEntryArchive;
 pub use snapshot_receiver::InstallProgress;
 pub use status::{MemberView, PeerProgress};
 
-use crate::core::{Candidacy, Core, CoreStart, Inadmissible};
+use crate::core::{Candidacy, Core, CoreStart, RejectedRaftMessage};
 use crate::message::{Message, Transport};
-use crate::options::{ReplicaOptions, Start};
-use crate::proposal::{Committed, Lost, LostCause, Waiter};
+use crate::options::{ReplicaOptions, StartMode};
+use crate::proposal::{Committed, LostCause, ProposalLost, Waiter};
 use crate::recovery::{self, RecoveryError};
 use crate::work_meter::WorkMeter;
 use crate::{Consensus, ConsensusKind, Membership, Retention};
 use applier::Applier;
 use arbiters::Arbiters;
 use divergence::DivergenceDetector;
-use forced_reconfiguration::{DiscardArchive, is_left_behind};
+use forced_reconfiguration::{DiscardArchive, has_stale_incarnation};
 use log_writer::LogWriter;
 use lost_entries::LostEntries;
 use outbox::MemberOutbox;
@@ -63,13 +63,13 @@ use std::sync::Arc;
 use term_guard::TermGuard;
 
 /// Largest apply backlog that counts as quick to apply.
-const LIGHT_BYTES_MAX: usize = 2 << 20;
+const SMALL_BACKLOG_BYTES: usize = 2 << 20;
 
 /// A Raft node with its log and its state machine.
 pub struct Member {
     node: u64,
     seed: u64,
-    start: Start,
+    start: StartMode,
     log: Arc<dyn LogStore>,
     machine: Arc<dyn StateMachine>,
     meter: Arc<WorkMeter>,
@@ -104,11 +104,11 @@ pub struct Member {
 
 /// The results of one `process_ready` call.
 #[derive(Default)]
-pub struct SettledWork {
+pub struct ReadyOutcome {
     /// Set if all in-flight proposals, and any writes that depend on them, were lost. Must be
     /// handled before any waiter is answered.
     pub lost: Option<LostCause>,
-    answers: Vec<(Waiter, Result<Committed, Lost>)>,
+    answers: Vec<(Waiter, Result<Committed, ProposalLost>)>,
     /// Whether the member's status view changed.
     pub changed: bool,
     /// Whether a peer's replication progress advanced.
@@ -117,13 +117,13 @@ pub struct SettledWork {
     pub more: bool,
 }
 
-impl SettledWork {
+impl ReadyOutcome {
     pub(crate) fn has_answers(&self) -> bool {
         !self.answers.is_empty()
     }
 
     /// Merges earlier results into these, keeping their order.
-    pub(crate) fn follow(&mut self, earlier: &mut SettledWork) {
+    pub(crate) fn merge_earlier(&mut self, earlier: &mut ReadyOutcome) {
         if !earlier.answers.is_empty() {
             earlier.answers.append(&mut self.answers);
             self.answers = std::mem::take(&mut earlier.answers);
@@ -147,7 +147,7 @@ impl Member {
         log: Arc<dyn LogStore>,
         machine: Arc<dyn StateMachine>,
         options: ReplicaOptions,
-        start: Start,
+        start: StartMode,
     ) -> Result<Member, RecoveryError> {
         let partial = recovery::check(log.as_ref(), machine.as_ref(), start)?;
         let membership = recovery::membership(machine.as_ref(), start, options.node)?;
@@ -192,7 +192,7 @@ impl Member {
             machine,
         };
         member.set_candidacy(Candidacy::default());
-        if start == Start::Alone {
+        if start == StartMode::Standalone {
             member.core.campaign();
         }
         Ok(member)
@@ -210,7 +210,7 @@ impl Member {
         }
         self.progress.tick();
         if self.writer.is_open() {
-            self.core.tell_commit();
+            self.core.broadcast_commit();
             // Messages since the last tick may have made this member ineligible for election.
             self.set_candidacy(self.candidacy);
             self.core.tick();
@@ -236,18 +236,20 @@ impl Member {
         }
         match message {
             // These messages are checked against the log, so they are dropped while it is closed.
-            Message::Consensus(_) | Message::WhereAreYou { .. } | Message::HereIAm { .. }
+            Message::Consensus(_)
+            | Message::PositionRequest { .. }
+            | Message::PositionReport { .. }
                 if !self.writer.is_open() => {}
             Message::Consensus(message) => {
                 if message.from == from && !self.is_recovering_state() {
                     self.step(message);
                 }
             }
-            Message::WhereAreYou { token } => {
-                let here = state_recovery::location(self.missing(), &self.core);
-                self.outbox.push(from, Message::HereIAm { token, here });
+            Message::PositionRequest { token } => {
+                let position = state_recovery::location(self.missing(), &self.core);
+                self.outbox.push(from, Message::PositionReport { token, position });
             }
-            Message::HereIAm { token, here } => {
+            Message::PositionReport { token, position: here } => {
                 if self.is_recovering_state() && self.state_recovery.record(from, token, here) {
                     self.conclude_state_recovery();
                 }
@@ -259,14 +261,14 @@ impl Member {
             }
             Message::ResyncRequest { through } => self.resync_requested(from, through),
             Message::ResyncGrant { through } => self.resync_granted(from, through),
-            Message::CopyFetch { token, sequence } => self.serve_chunk(from, token, sequence),
-            Message::CopyChunk { token, sequence, last, chunk } => {
+            Message::SnapshotFetch { token, sequence } => self.serve_chunk(from, token, sequence),
+            Message::SnapshotChunk { token, sequence, last, chunk } => {
                 if self.receiver.write_chunk(from, token, sequence, last, &chunk) {
                     self.finish_install(from, token);
                 }
             }
-            Message::CopyRefused { token } => self.receiver.refused(from, token),
-            Message::CopyDone { token } => {
+            Message::SnapshotRejected { token } => self.receiver.refused(from, token),
+            Message::SnapshotDone { token } => {
                 if self.sender.finish(from, token, &mut self.core) {
                     self.progress.forget(from);
                 }
@@ -280,7 +282,7 @@ impl Member {
         if !self.term_guard.admits(&message, self.core.term(), &mut self.outbox) {
             return;
         }
-        if message.kind == ConsensusKind::CopyOffer {
+        if message.kind == ConsensusKind::SnapshotOffer {
             return self.snapshot_offered(&message);
         }
         if (message.kind == ConsensusKind::TimeoutNow && !self.may_stand())
@@ -293,14 +295,15 @@ impl Member {
         let from = message.from;
         let outcome = self.core.step(message);
         // After a forced reconfiguration, only the leader's snapshot is known to be of the new history.
-        self.receiver
-            .cancel_if(|sender| Some(sender) != self.core.leader() && is_left_behind(&self.core));
+        self.receiver.cancel_if(|sender| {
+            Some(sender) != self.core.leader() && has_stale_incarnation(&self.core)
+        });
         match outcome {
             Ok(()) => self.divergence.clear_if_refuted(&self.core),
-            Err(Inadmissible::OtherHistory(first)) => {
+            Err(RejectedRaftMessage::DivergedHistory(first)) => {
                 self.committed_entry_contradicted(from, first)
             }
-            Err(Inadmissible::Nonsense) => {}
+            Err(RejectedRaftMessage::Malformed) => {}
         }
     }
 
@@ -320,7 +323,7 @@ impl Member {
     /// A leader needs a valid state, the current membership and every committed entry.
     fn may_stand(&self) -> bool {
         self.has_valid_state()
-            && !is_left_behind(&self.core)
+            && !has_stale_incarnation(&self.core)
             && self.missing().is_none()
             && !self.divergence.is_suspected()
     }
@@ -365,8 +368,8 @@ impl Member {
     }
 
     /// Sets the archive for entries discarded after a forced reconfiguration.
-    pub fn set_keeper(&mut self, keeper: Arc<dyn Keeper>) {
-        self.archive = DiscardArchive::new(keeper);
+    pub fn set_discard_archive(&mut self, archive: Arc<dyn DiscardedEntryArchive>) {
+        self.archive = DiscardArchive::new(archive);
     }
 
     /// Transfers leadership to a voter once it has caught up.
@@ -425,24 +428,24 @@ impl Member {
     }
 
     /// Executes all pending work: writes the log, sends messages and applies committed entries.
-    pub fn settle(&mut self, transport: &dyn Transport) -> SettledWork {
-        let mut settled = SettledWork::default();
+    pub fn process_ready(&mut self, transport: &dyn Transport) -> ReadyOutcome {
+        let mut ready = ReadyOutcome::default();
         if self.halted {
-            return settled;
+            return ready;
         }
-        self.recover_log(&mut settled);
+        self.recover_log(&mut ready);
         while self.writer.is_open() && !self.halted {
             let Some(work) = self.core.work() else { break };
-            self.replicate(work, transport, &mut settled);
+            self.replicate(work, transport, &mut ready);
         }
-        self.take_stock(&mut settled);
-        if settled.lost.is_some() {
+        self.refresh_view(&mut ready);
+        if ready.lost.is_some() {
             // Report the loss before applying anything, so that its waiters cannot observe later
             // state.
-            settled.more = true;
-            return settled;
+            ready.more = true;
+            return ready;
         }
-        self.apply(transport, &mut settled);
+        self.apply(transport, &mut ready);
         // A member without a state fetches a snapshot without waiting for an offer.
         if self.receiver.is_partial()
             && self.receiver.can_begin()
@@ -453,21 +456,21 @@ impl Member {
         }
         self.outbox.flush(transport);
         self.receiver.send_fetch(transport);
-        self.take_stock(&mut settled);
-        self.note_progress(&mut settled);
-        settled
+        self.refresh_view(&mut ready);
+        self.note_progress(&mut ready);
+        ready
     }
 
     /// Returns whether peers have not yet been sent the current commit index. It is sent with the
     /// next append, on a tick, or by `broadcast_commit`.
-    pub fn has_commit_to_tell(&self) -> bool {
-        self.writer.is_open() && !self.halted && self.core.has_commit_to_tell()
+    pub fn has_unsent_commit(&self) -> bool {
+        self.writer.is_open() && !self.halted && self.core.has_unsent_commit()
     }
 
     /// Sends the commit index to the peers, so that they can apply the entries.
-    pub fn tell_commit(&mut self) {
-        if self.has_commit_to_tell() {
-            self.core.tell_commit();
+    pub fn broadcast_commit(&mut self) {
+        if self.has_unsent_commit() {
+            self.core.broadcast_commit();
         }
     }
 
@@ -477,8 +480,8 @@ impl Member {
     }
 
     /// Fails all in-flight proposals at shutdown. Their entries are resolved after the next start.
-    pub fn give_up(&mut self, settled: &mut SettledWork) {
-        self.proposals.fail_all(LostCause::ShuttingDown, settled);
+    pub fn abort_in_flight(&mut self, ready: &mut ReadyOutcome) {
+        self.proposals.fail_all(LostCause::ShuttingDown, ready);
     }
 
     /// Takes the last log or state machine error.
@@ -492,8 +495,9 @@ impl Member {
     }
 
     /// Returns whether the unapplied and staged entries are small enough to be applied quickly.
-    pub(crate) fn is_light(&self) -> bool {
-        self.writer.unapplied_bytes().saturating_add(self.machine.staged_bytes()) <= LIGHT_BYTES_MAX
+    pub(crate) fn has_small_backlog(&self) -> bool {
+        self.writer.unapplied_bytes().saturating_add(self.machine.staged_bytes())
+            <= SMALL_BACKLOG_BYTES
     }
 
     pub fn is_halted(&self) -> bool {

@@ -62,7 +62,7 @@ impl Membership {
 
     /// Returns this membership after leaving joint consensus.
     #[must_use]
-    pub fn settled(&self) -> Membership {
+    pub fn leave_joint(&self) -> Membership {
         Membership { outgoing: BTreeSet::new(), ..self.clone() }
     }
 
@@ -79,10 +79,10 @@ impl Membership {
         if self.is_joint() {
             return self.outgoing == before.voters;
         }
-        let place =
+        let role_of =
             |set: &Membership, node: &u64| (set.voters.contains(node), set.learners.contains(node));
         let members: BTreeSet<u64> = self.members().chain(before.members()).collect();
-        members.iter().filter(|node| place(self, node) != place(before, node)).count() <= 1
+        members.iter().filter(|node| role_of(self, node) != role_of(before, node)).count() <= 1
     }
 
     pub fn encode(&self) -> Vec<u8> {
@@ -122,11 +122,11 @@ impl Membership {
         let [voters, outgoing, learners] = sets;
         let incarnation = u64::from_be_bytes(*incarnation);
         let read = Membership { incarnation, voters, outgoing, learners, detail: rest.to_vec() };
-        read.is_possible().then_some(read)
+        read.is_valid().then_some(read)
     }
 
     /// Returns whether the membership is valid. The `raft` crate panics on invalid ones.
-    fn is_possible(&self) -> bool {
+    fn is_valid(&self) -> bool {
         let has_voters = !self.voters.is_empty() || self.members().next().is_none();
         has_voters && !self.contains(0) && self.voters.is_disjoint(&self.learners)
     }

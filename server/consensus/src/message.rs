@@ -16,22 +16,22 @@ pub enum Message {
         applied: LogIndex,
     },
     /// Requests a chunk of the receiver's snapshot. Token zero starts a new transfer.
-    CopyFetch {
+    SnapshotFetch {
         token: u64,
         sequence: u64,
     },
-    CopyChunk {
+    SnapshotChunk {
         token: u64,
         sequence: u64,
         last: bool,
         chunk: Vec<u8>,
     },
     /// The transfer is unknown, or the sender cannot provide a snapshot now.
-    CopyRefused {
+    SnapshotRejected {
         token: u64,
     },
     /// The sender has installed the snapshot and restarted its log after it.
-    CopyDone {
+    SnapshotDone {
         token: u64,
     },
     /// The sender cannot apply the entries up to `through` to its corrupt state, and asks the
@@ -44,12 +44,12 @@ pub enum Message {
         through: LogIndex,
     },
     /// State recovery: asks a peer for its term and log position.
-    WhereAreYou {
+    PositionRequest {
         token: u64,
     },
-    HereIAm {
+    PositionReport {
         token: u64,
-        here: PeerLocation,
+        position: PeerLogPosition,
     },
     /// An opaque payload that is passed to the [`crate::Observer`].
     Gossip(Vec<u8>),
@@ -57,7 +57,7 @@ pub enum Message {
 
 /// A peer's term and log position, reported during state recovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct PeerLocation {
+pub struct PeerLogPosition {
     pub term: Term,
     /// The last position that the peer has acknowledged.
     pub last: (LogIndex, Term),
@@ -77,7 +77,7 @@ impl Message {
                 let bytes = entries.map(|entry| entry.payload.len().saturating_add(BARE_WEIGHT));
                 bytes.fold(consensus.context.len(), usize::saturating_add)
             }
-            Message::CopyChunk { chunk, .. } => chunk.len(),
+            Message::SnapshotChunk { chunk, .. } => chunk.len(),
             Message::Gossip(bytes) => bytes.len(),
             _ => 0,
         };
@@ -86,26 +86,26 @@ impl Message {
 
     /// Returns whether this is a heartbeat or vote message, whose delay could cause or prolong an
     /// election.
-    pub fn keeps_alive(&self) -> bool {
+    pub fn is_time_critical(&self) -> bool {
         use ConsensusKind::{PreVote, PreVoteResponse, Vote, VoteResponse};
         let is_vote = |kind| matches!(kind, PreVote | PreVoteResponse | Vote | VoteResponse);
         match self {
-            Message::Consensus(message) => is_vote(message.kind) || self.is_sign_of_life(),
+            Message::Consensus(message) => is_vote(message.kind) || self.is_heartbeat(),
             _ => false,
         }
     }
 
     /// Returns whether this is a heartbeat or heartbeat response.
-    pub(crate) fn is_sign_of_life(&self) -> bool {
+    pub(crate) fn is_heartbeat(&self) -> bool {
         use ConsensusKind::{Heartbeat, HeartbeatResponse};
         matches!(self, Message::Consensus(Consensus { kind: Heartbeat | HeartbeatResponse, .. }))
     }
 
     /// Returns whether processing time is proportional to the message's size, which is not true of
     /// snapshot messages.
-    pub(crate) fn is_soon_done(&self) -> bool {
+    pub(crate) fn is_cheap_to_process(&self) -> bool {
         match self {
-            Message::Consensus(consensus) => consensus.kind != ConsensusKind::CopyOffer,
+            Message::Consensus(consensus) => consensus.kind != ConsensusKind::SnapshotOffer,
             Message::Progress { .. } => true,
             _ => false,
         }
@@ -124,7 +124,7 @@ pub enum ConsensusKind {
     Heartbeat,
     HeartbeatResponse,
     /// The receiver needs purged entries and must install a snapshot.
-    CopyOffer,
+    SnapshotOffer,
     /// Tells the receiver to start an election immediately, skipping the pre-vote.
     TimeoutNow,
 }

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 /// Whether a node starts as a standalone server or as a replica set member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Start {
+pub enum StartMode {
     /// A single-node replica set that needs no configuration.
-    Alone,
+    Standalone,
     /// A member of the replica set in its stored configuration, or uninitialised if it has none.
-    InSet,
+    ReplicaSetMember,
 }
 
 /// Limits and tuning options of a replica.

@@ -48,7 +48,7 @@ pub enum LostCause {
 /// The error of a proposal whose outcome is unknown to this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the outcome of the write is unknown: {cause:?}")]
-pub struct Lost {
+pub struct ProposalLost {
     pub cause: LostCause,
 }
 
@@ -60,17 +60,17 @@ pub struct Ticket {
 
 #[derive(Debug)]
 enum State {
-    Done(Result<Committed, Lost>),
-    Waiting(oneshot::Receiver<Result<Committed, Lost>>),
+    Done(Result<Committed, ProposalLost>),
+    Waiting(oneshot::Receiver<Result<Committed, ProposalLost>>),
 }
 
 impl Ticket {
-    pub(crate) fn done(outcome: Result<Committed, Lost>) -> Ticket {
+    pub(crate) fn done(outcome: Result<Committed, ProposalLost>) -> Ticket {
         Ticket { state: State::Done(outcome) }
     }
 
     /// Takes the outcome out of the channel if it has already arrived.
-    pub(crate) fn at_once(mut self) -> Ticket {
+    pub(crate) fn resolve_if_ready(mut self) -> Ticket {
         if let State::Waiting(receiver) = &mut self.state
             && let Ok(Some(outcome)) = receiver.try_recv()
         {
@@ -80,26 +80,26 @@ impl Ticket {
     }
 
     /// Returns the outcome without waiting, if it is available.
-    pub fn outcome(&mut self) -> Option<Result<Committed, Lost>> {
+    pub fn outcome(&mut self) -> Option<Result<Committed, ProposalLost>> {
         match &mut self.state {
             State::Done(outcome) => Some(*outcome),
             State::Waiting(receiver) => match receiver.try_recv() {
                 Ok(outcome) => outcome,
-                Err(_) => Some(Err(Lost { cause: LostCause::ShuttingDown })),
+                Err(_) => Some(Err(ProposalLost { cause: LostCause::ShuttingDown })),
             },
         }
     }
 }
 
 impl Future for Ticket {
-    type Output = Result<Committed, Lost>;
+    type Output = Result<Committed, ProposalLost>;
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         match &mut self.state {
             State::Done(outcome) => Poll::Ready(*outcome),
-            State::Waiting(receiver) => Pin::new(receiver)
-                .poll(cx)
-                .map(|received| received.unwrap_or(Err(Lost { cause: LostCause::ShuttingDown }))),
+            State::Waiting(receiver) => Pin::new(receiver).poll(cx).map(|received| {
+                received.unwrap_or(Err(ProposalLost { cause: LostCause::ShuttingDown }))
+            }),
         }
     }
 }
@@ -115,7 +115,7 @@ pub struct Payload {
 
 impl Payload {
     /// Creates a payload that is charged `more` bytes in addition to its own size.
-    pub fn with_more(bytes: Bytes, more: usize) -> Payload {
+    pub fn with_extra_weight(bytes: Bytes, more: usize) -> Payload {
         let weight = bytes.len().saturating_add(more);
         Payload { bytes, weight, is_exempt: false }
     }
@@ -128,13 +128,13 @@ impl Payload {
 
 impl From<Bytes> for Payload {
     fn from(bytes: Bytes) -> Payload {
-        Payload::with_more(bytes, 0)
+        Payload::with_extra_weight(bytes, 0)
     }
 }
 
 impl From<Vec<u8>> for Payload {
     fn from(bytes: Vec<u8>) -> Payload {
-        Payload::with_more(bytes.into(), 0)
+        Payload::with_extra_weight(bytes.into(), 0)
     }
 }
 
@@ -147,14 +147,14 @@ pub(crate) struct Proposal {
 
 /// A queued proposal and the waiter to notify of its outcome.
 #[derive(Debug)]
-pub(crate) struct Queued {
+pub(crate) struct QueuedProposal {
     pub(crate) proposal: Proposal,
     pub(crate) waiter: Waiter,
 }
 
 /// The sending half of a [`Ticket`].
 #[derive(Debug)]
-pub(crate) struct Waiter(oneshot::Sender<Result<Committed, Lost>>);
+pub(crate) struct Waiter(oneshot::Sender<Result<Committed, ProposalLost>>);
 
 impl Waiter {
     pub(crate) fn pair() -> (Waiter, Ticket) {
@@ -162,7 +162,7 @@ impl Waiter {
         (Waiter(sender), Ticket { state: State::Waiting(receiver) })
     }
 
-    pub(crate) fn answer(self, outcome: Result<Committed, Lost>) {
+    pub(crate) fn answer(self, outcome: Result<Committed, ProposalLost>) {
         // The client may have disconnected; the write stands regardless.
         let _ = self.0.send(outcome);
     }

@@ -3,7 +3,7 @@
 
 use crate::message::Message;
 use crate::options::ReplicaOptions;
-use crate::proposal::{LostCause, Queued};
+use crate::proposal::{LostCause, QueuedProposal};
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
@@ -12,43 +12,47 @@ const MESSAGES_MAX: usize = 4_096;
 
 /// Maximum total size of the messages that a network thread processes inline, since it serves other
 /// connections too.
-const BRIEF_BYTES_MAX: usize = 256 << 10;
+const INLINE_MESSAGE_BYTES_MAX: usize = 256 << 10;
 
 /// Maximum time to batch proposals while the previous batch is still replicating. Each round costs
 /// every member a sync and a message, whatever its size; the limit avoids waiting a full round trip
 /// to distant members.
-const GATHERED_MAX: Duration = Duration::from_millis(4);
+const MAX_REPLICATION_DELAY: Duration = Duration::from_millis(4);
 
 /// A batch of this size is sent without further delay.
-const GATHERED_BYTES_MAX: usize = 256 << 10;
+const FULL_BATCH_BYTES: usize = 256 << 10;
 
 /// Queued proposals and messages, and whether a thread is currently driving the member.
 #[derive(Default)]
 pub(crate) struct ProposalQueue {
-    pub(crate) waiting: VecDeque<Queued>,
+    pub(crate) waiting: VecDeque<QueuedProposal>,
     pub(crate) bytes: usize,
     /// The part of `bytes` that is exempt from the size limit.
     exempt_bytes: usize,
     pub(crate) messages: VecDeque<(u64, Message)>,
     /// Set when the member was called directly and may have pending work.
-    pub(crate) poked: bool,
+    pub(crate) has_pending_work: bool,
     /// When the current batch started, if a thread is driving the member.
     pub(crate) busy_since: Option<Instant>,
     pub(crate) closed: Option<LostCause>,
     /// Why proposals are currently rejected, if they are.
-    pub(crate) refusing: Option<LostCause>,
+    pub(crate) rejecting: Option<LostCause>,
     /// Whether proposals were paused explicitly, as before a step-down.
-    pub(crate) held: bool,
+    pub(crate) paused: bool,
     /// When proposals were last taken.
     taken_at: Option<Instant>,
     /// Whether the replica thread has a timer set for the end of the batching delay.
-    pub(crate) will_be_taken: bool,
+    pub(crate) has_batch_timer: bool,
 }
 
 impl ProposalQueue {
     /// Creates an empty queue. A member that is not yet the leader may have initial work pending.
-    pub(crate) fn new(refusing: Option<LostCause>) -> ProposalQueue {
-        ProposalQueue { refusing, poked: refusing.is_some(), ..ProposalQueue::default() }
+    pub(crate) fn new(rejecting: Option<LostCause>) -> ProposalQueue {
+        ProposalQueue {
+            rejecting,
+            has_pending_work: rejecting.is_some(),
+            ..ProposalQueue::default()
+        }
     }
 
     /// Returns whether no thread is driving the member and no proposals are queued.
@@ -66,7 +70,7 @@ impl ProposalQueue {
     }
 
     /// Queues a peer message, dropping it if the queue is full or closed.
-    pub(crate) fn hear(&mut self, from: u64, message: Message) {
+    pub(crate) fn push_message(&mut self, from: u64, message: Message) {
         if self.messages.len() < MESSAGES_MAX && self.closed.is_none() {
             self.messages.push_back((from, message));
         }
@@ -74,20 +78,20 @@ impl ProposalQueue {
 
     /// Returns whether an identical heartbeat is already queued, as happens while the member is
     /// busy.
-    pub(crate) fn has_heard(&self, from: u64, message: &Message) -> bool {
+    pub(crate) fn has_duplicate_heartbeat(&self, from: u64, message: &Message) -> bool {
         let is_same = |(sender, heard): &(u64, Message)| *sender == from && heard == message;
-        message.is_sign_of_life() && self.messages.iter().any(is_same)
+        message.is_heartbeat() && self.messages.iter().any(is_same)
     }
 
-    pub(crate) fn messages_are_brief(&self) -> bool {
+    pub(crate) fn messages_are_cheap(&self) -> bool {
         let mut bytes = 0usize;
         self.messages.iter().all(|(_, message)| {
             bytes = bytes.saturating_add(message.weight());
-            message.is_soon_done() && bytes <= BRIEF_BYTES_MAX
+            message.is_cheap_to_process() && bytes <= INLINE_MESSAGE_BYTES_MAX
         })
     }
 
-    pub(crate) fn has_room(&self, bytes: usize, options: &ReplicaOptions) -> bool {
+    pub(crate) fn has_capacity(&self, bytes: usize, options: &ReplicaOptions) -> bool {
         let taken = self.bytes.saturating_sub(self.exempt_bytes);
         self.waiting.len() < options.queue_entries_max
             && taken.saturating_add(bytes) <= options.queue_bytes_max
@@ -98,7 +102,7 @@ impl ProposalQueue {
         self.exempt_bytes > 0
     }
 
-    pub(crate) fn push(&mut self, queued: Queued) {
+    pub(crate) fn push(&mut self, queued: QueuedProposal) {
         let payload = &queued.proposal.payload;
         self.bytes = self.bytes.saturating_add(payload.weight);
         self.exempt_bytes = self.exempt_bytes.saturating_add(payload.exempt_bytes());
@@ -106,16 +110,16 @@ impl ProposalQueue {
     }
 
     /// Accepts proposals only if the member is writable and proposals are not paused.
-    pub(crate) fn refuse_unless(&mut self, writable: bool, refusal: LostCause) {
-        let held = self.held.then_some(LostCause::NotLeader);
-        self.refusing = if writable { held } else { Some(refusal) };
+    pub(crate) fn reject_unless(&mut self, writable: bool, cause: LostCause) {
+        let paused = self.paused.then_some(LostCause::NotLeader);
+        self.rejecting = if writable { paused } else { Some(cause) };
     }
 
     /// Returns the remaining batching delay for when earlier proposals are still replicating.
-    pub(crate) fn gathers_for(&self, now: Instant) -> Option<Duration> {
+    pub(crate) fn replication_delay(&self, now: Instant) -> Option<Duration> {
         let since = now.saturating_duration_since(self.taken_at?);
-        let left = GATHERED_MAX.checked_sub(since).filter(|left| !left.is_zero());
-        left.filter(|_| self.bytes < GATHERED_BYTES_MAX)
+        let left = MAX_REPLICATION_DELAY.checked_sub(since).filter(|left| !left.is_zero());
+        left.filter(|_| self.bytes < FULL_BATCH_BYTES)
     }
 
     /// Records that the current batch includes proposals.
@@ -123,7 +127,7 @@ impl ProposalQueue {
         self.taken_at = self.busy_since;
     }
 
-    pub(crate) fn take_group(&mut self, bytes_max: usize) -> Vec<Queued> {
+    pub(crate) fn take_group(&mut self, bytes_max: usize) -> Vec<QueuedProposal> {
         let mut group = Vec::new();
         let mut bytes = 0usize;
         while let Some(next) = self.waiting.front() {
@@ -141,7 +145,7 @@ impl ProposalQueue {
     }
 
     /// Removes all queued proposals so that the caller can fail them.
-    pub(crate) fn take_all(&mut self) -> VecDeque<Queued> {
+    pub(crate) fn take_all(&mut self) -> VecDeque<QueuedProposal> {
         (self.bytes, self.exempt_bytes) = (0, 0);
         std::mem::take(&mut self.waiting)
     }
@@ -149,28 +153,38 @@ impl ProposalQueue {
 
 #[cfg(test)]
 mod tests {
-    use super::{GATHERED_BYTES_MAX, GATHERED_MAX, ProposalQueue};
-    use crate::proposal::{Proposal, Queued, Waiter};
+    use super::{FULL_BATCH_BYTES, MAX_REPLICATION_DELAY, ProposalQueue};
+    use crate::proposal::{Proposal, QueuedProposal, Waiter};
     use quire_log::Timestamp;
     use std::time::Instant;
 
-    fn queued(bytes: usize) -> Queued {
+    fn queued(bytes: usize) -> QueuedProposal {
         let payload = vec![0; bytes].into();
-        Queued { proposal: Proposal { timestamp: Timestamp(1), payload }, waiter: Waiter::pair().0 }
+        QueuedProposal {
+            proposal: Proposal { timestamp: Timestamp(1), payload },
+            waiter: Waiter::pair().0,
+        }
     }
 
     #[test]
     fn batching_delay_ends_at_timeout_or_size() {
         let mut queue = ProposalQueue::new(None);
-        assert_eq!(queue.gathers_for(Instant::now()), None, "no delay before the first batch");
+        assert_eq!(
+            queue.replication_delay(Instant::now()),
+            None,
+            "no delay before the first batch"
+        );
         queue.begin();
         queue.note_taken();
         let taken = queue.taken_at.unwrap();
         queue.push(queued(1));
-        assert_eq!(queue.gathers_for(taken), Some(GATHERED_MAX));
-        assert_eq!(queue.gathers_for(taken + GATHERED_MAX / 4), Some(GATHERED_MAX / 4 * 3));
-        assert_eq!(queue.gathers_for(taken + GATHERED_MAX), None);
-        queue.push(queued(GATHERED_BYTES_MAX));
-        assert_eq!(queue.gathers_for(taken), None);
+        assert_eq!(queue.replication_delay(taken), Some(MAX_REPLICATION_DELAY));
+        assert_eq!(
+            queue.replication_delay(taken + MAX_REPLICATION_DELAY / 4),
+            Some(MAX_REPLICATION_DELAY / 4 * 3)
+        );
+        assert_eq!(queue.replication_delay(taken + MAX_REPLICATION_DELAY), None);
+        queue.push(queued(FULL_BATCH_BYTES));
+        assert_eq!(queue.replication_delay(taken), None);
     }
 }

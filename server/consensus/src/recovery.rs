@@ -4,8 +4,8 @@
 //! and membership.
 
 use crate::Membership;
-use crate::incarnation::{incarnation_of, is_absurd, later_than_any_vote};
-use crate::options::Start;
+use crate::incarnation::{incarnation_of, is_impossible_term, later_than_any_vote};
+use crate::options::StartMode;
 use quire_log::{
     AppliedPosition, Completeness, Fatal, Gap, HardState, LogError, LogIndex, LogStore,
     StateMachine,
@@ -37,16 +37,18 @@ pub enum RecoveryError {
         "log entry {applied} does not match the last entry applied to the data: the log directory \
          belongs to different data or was replaced"
     )]
-    OtherHistory { applied: LogIndex },
+    HistoryMismatch { applied: LogIndex },
     #[error(
         "the data directory belongs to a replica set member; start the server with --replSet and \
          the replica set name"
     )]
-    BelongsToASet,
+    BelongsToReplicaSet,
     #[error("the data is incomplete: initial sync from another member is required or in progress")]
     Partial,
-    #[error("the stored replica set configuration has an unsupported format; it may require a newer \
-         version")]
+    #[error(
+        "the stored replica set configuration has an unsupported format; it may require a newer \
+         version"
+    )]
     UnknownConfiguration,
 }
 
@@ -57,20 +59,20 @@ pub enum RecoveryError {
 pub(crate) fn check(
     log: &dyn LogStore,
     machine: &dyn StateMachine,
-    start: Start,
+    start: StartMode,
 ) -> Result<bool, RecoveryError> {
     match machine.completeness() {
         Completeness::Partial => return Ok(true),
-        Completeness::Arrived => match follow_copy(log, machine) {
+        Completeness::Installed => match restart_log_after_snapshot(log, machine) {
             // The snapshot is older than the start of the log, so another one is needed.
             Err(RecoveryError::DataBehindLog { .. }) => return Ok(true),
             followed => followed?,
         },
-        Completeness::Whole => {}
+        Completeness::Complete => {}
     }
     let applied = machine.applied();
     let last = log.last_index();
-    if applied.index > last && start == Start::Alone {
+    if applied.index > last && start == StartMode::Standalone {
         return Err(RecoveryError::LogBehindData { log_last: last, applied: applied.index });
     }
     if applied.index > last {
@@ -80,10 +82,10 @@ pub(crate) fn check(
     }
     match (log.gap(), start) {
         (None, _) => {}
-        (Some(gap), Start::Alone) if gap != Gap::UNKNOWN => {
+        (Some(gap), StartMode::Standalone) if gap != Gap::UNKNOWN => {
             return Err(RecoveryError::Missing { log_last: last, acknowledged: gap.through });
         }
-        (Some(_), Start::Alone) => {
+        (Some(_), StartMode::Standalone) => {
             tracing::warn!(
                 target: "STORAGE",
                 id = 7_100_075,
@@ -93,7 +95,7 @@ pub(crate) fn check(
             );
             log.set_gap(None)?;
         }
-        (Some(gap), Start::InSet) => tracing::error!(
+        (Some(gap), StartMode::ReplicaSetMember) => tracing::error!(
             target: "REPL",
             id = 7_200_087,
             last = last.0,
@@ -121,12 +123,12 @@ fn check_history(log: &dyn LogStore, applied: AppliedPosition) -> Result<(), Rec
         let entries = log.read(index.0..=index.0, 1)?;
         same = entries.first().is_some_and(|entry| entry.timestamp == timestamp);
     }
-    if same { Ok(()) } else { Err(RecoveryError::OtherHistory { applied: index }) }
+    if same { Ok(()) } else { Err(RecoveryError::HistoryMismatch { applied: index }) }
 }
 
 /// Restarts the log after an installed snapshot. Later entries that follow from it are kept,
 /// because this member acknowledged them. A log from an earlier incarnation is discarded.
-pub(crate) fn follow_copy(
+pub(crate) fn restart_log_after_snapshot(
     log: &dyn LogStore,
     machine: &dyn StateMachine,
 ) -> Result<(), RecoveryError> {
@@ -152,14 +154,14 @@ pub(crate) fn follow_copy(
 /// Returns the membership stored in the state machine.
 pub(crate) fn membership(
     machine: &dyn StateMachine,
-    start: Start,
+    start: StartMode,
     node: u64,
 ) -> Result<Membership, RecoveryError> {
     match (machine.configuration(), start) {
-        (None, Start::Alone) => Ok(Membership::alone(node)),
-        (None, Start::InSet) => Ok(Membership::default()),
-        (Some(_), Start::Alone) => Err(RecoveryError::BelongsToASet),
-        (Some(payload), Start::InSet) => {
+        (None, StartMode::Standalone) => Ok(Membership::alone(node)),
+        (None, StartMode::ReplicaSetMember) => Ok(Membership::default()),
+        (Some(_), StartMode::Standalone) => Err(RecoveryError::BelongsToReplicaSet),
+        (Some(payload), StartMode::ReplicaSetMember) => {
             Membership::decode(&payload).ok_or(RecoveryError::UnknownConfiguration)
         }
     }
@@ -181,7 +183,7 @@ pub(crate) fn hard_state(
     let last_term = log.required_term(log.last_index())?;
     let commit = kept.commit.max(machine.applied().index).min(log.last_index());
     let commit = commit.max(LogIndex(log.first_index().0.saturating_sub(1)));
-    if is_absurd(kept.term) && !is_absurd(last_term) {
+    if is_impossible_term(kept.term) && !is_impossible_term(last_term) {
         // Peers would never accept this impossible term, so the vote cast in it can be discarded.
         return Ok(HardState { term: later_than_any_vote(last_term), vote: 0, commit });
     }

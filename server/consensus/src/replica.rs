@@ -1,14 +1,14 @@
 //! The public handle to a member's replicated log: startup, proposals, control operations, metrics
 //! and shutdown.
 
+use crate::driver::{ReplicaShared, Submitted};
 use crate::member::{Member, MemberView};
 use crate::message::{ENTRY_BYTES_MAX, Message, NoPeers, Transport};
-use crate::options::{ReplicaOptions, Start};
-use crate::proposal::{Lost, LostCause, Payload, Proposal, Queued, Ticket, Waiter};
+use crate::options::{ReplicaOptions, StartMode};
+use crate::proposal::{LostCause, Payload, Proposal, ProposalLost, QueuedProposal, Ticket, Waiter};
 use crate::queue::ProposalQueue;
 use crate::recovery::RecoveryError;
 use crate::retention::Retention;
-use crate::turns::{ReplicaShared, Submitted};
 use crate::{Candidacy, Membership};
 use parking_lot::{Mutex, MutexGuard};
 use quire_log::{AppliedPosition, LogIndex, LogStats, LogStore, StateMachine, Term, Timestamp};
@@ -52,14 +52,14 @@ impl Observer for NoObserver {
 }
 
 /// The transport and observer that a replica uses.
-pub struct Surroundings {
+pub struct ReplicaContext {
     pub transport: Arc<dyn Transport>,
     pub observer: Arc<dyn Observer>,
 }
 
-impl Default for Surroundings {
-    fn default() -> Surroundings {
-        Surroundings { transport: Arc::new(NoPeers), observer: Arc::new(NoObserver) }
+impl Default for ReplicaContext {
+    fn default() -> ReplicaContext {
+        ReplicaContext { transport: Arc::new(NoPeers), observer: Arc::new(NoObserver) }
     }
 }
 
@@ -89,7 +89,7 @@ pub struct Replica {
     /// Serialises read-modify-write updates of the retention policy.
     retention_change: Mutex<()>,
     /// Version of the last candidacy passed to the member.
-    candidacy_told: AtomicU64,
+    candidacy_version: AtomicU64,
     threads: Vec<JoinHandle<()>>,
 }
 
@@ -100,7 +100,7 @@ impl Replica {
         machine: Arc<dyn StateMachine>,
         options: ReplicaOptions,
     ) -> Result<Replica, RecoveryError> {
-        Replica::start(log, machine, options, Start::Alone, Surroundings::default())
+        Replica::start(log, machine, options, StartMode::Standalone, ReplicaContext::default())
     }
 
     /// Recovers from disk and joins the replica set in the stored configuration.
@@ -108,31 +108,31 @@ impl Replica {
         log: Arc<dyn LogStore>,
         machine: Arc<dyn StateMachine>,
         options: ReplicaOptions,
-        surroundings: Surroundings,
+        context: ReplicaContext,
     ) -> Result<Replica, RecoveryError> {
-        Replica::start(log, machine, options, Start::InSet, surroundings)
+        Replica::start(log, machine, options, StartMode::ReplicaSetMember, context)
     }
 
     fn start(
         log: Arc<dyn LogStore>,
         machine: Arc<dyn StateMachine>,
         options: ReplicaOptions,
-        start: Start,
-        surroundings: Surroundings,
+        start: StartMode,
+        context: ReplicaContext,
     ) -> Result<Replica, RecoveryError> {
-        let behind = log.last_index().0.saturating_sub(machine.applied().index.0);
+        let unapplied = log.last_index().0.saturating_sub(machine.applied().index.0);
         let mut member = Member::open(log.clone(), machine.clone(), options, start)?;
-        let replayed = if start == Start::Alone { behind } else { 0 };
-        if start == Start::Alone {
-            settle_alone(&mut member)?;
+        let replayed = if start == StartMode::Standalone { unapplied } else { 0 };
+        if start == StartMode::Standalone {
+            elect_single_node(&mut member)?;
         }
-        let shared = Arc::new(ReplicaShared::new(member, machine.clone(), options, surroundings));
+        let shared = Arc::new(ReplicaShared::new(member, machine.clone(), options, context));
         let mut threads = vec![start_thread("replica", &shared, ReplicaShared::run)?];
-        if start == Start::InSet {
+        if start == StartMode::ReplicaSetMember {
             threads.push(start_thread("heartbeats", &shared, ReplicaShared::keep_alive)?);
         }
         let retention = Mutex::new(options.retention);
-        let (retention_change, candidacy_told) = (Mutex::default(), AtomicU64::new(0));
+        let (retention_change, candidacy_version) = (Mutex::default(), AtomicU64::new(0));
         Ok(Replica {
             shared,
             log,
@@ -140,7 +140,7 @@ impl Replica {
             replayed,
             retention,
             retention_change,
-            candidacy_told,
+            candidacy_version,
             threads,
         })
     }
@@ -154,7 +154,7 @@ impl Replica {
         epoch: u64,
         timestamp: Timestamp,
         payload: impl Into<Payload>,
-    ) -> Result<Submitted, Lost> {
+    ) -> Result<Submitted, ProposalLost> {
         self.submit(epoch, Proposal { timestamp, payload: payload.into() }, true)
     }
 
@@ -165,7 +165,7 @@ impl Replica {
         epoch: u64,
         timestamp: Timestamp,
         payload: impl Into<Payload>,
-    ) -> Result<Submitted, Lost> {
+    ) -> Result<Submitted, ProposalLost> {
         self.submit(epoch, Proposal { timestamp, payload: payload.into() }, false)
     }
 
@@ -179,18 +179,18 @@ impl Replica {
         epoch: u64,
         parts: Vec<(Timestamp, Payload)>,
         (timestamp, payload): (Timestamp, Payload),
-    ) -> Result<Submitted, Lost> {
+    ) -> Result<Submitted, ProposalLost> {
         let is_too_long = |part: &Payload| part.bytes.len() > ENTRY_BYTES_MAX;
         if is_too_long(&payload) || parts.iter().any(|(_, part)| is_too_long(part)) {
-            return Err(Lost { cause: LostCause::TooLong });
+            return Err(ProposalLost { cause: LostCause::TooLong });
         }
         let mut queue = self.shared.queue.lock();
-        self.check_taken(&queue, epoch, 0)?;
+        self.check_accepted(&queue, epoch, 0)?;
         for (timestamp, payload) in parts {
             let payload = Payload { is_exempt: true, ..payload };
             // Only the last part has a waiter.
             let (waiter, _) = Waiter::pair();
-            queue.push(Queued { proposal: Proposal { timestamp, payload }, waiter });
+            queue.push(QueuedProposal { proposal: Proposal { timestamp, payload }, waiter });
         }
         Ok(self.queue_up(queue, Proposal { timestamp, payload }))
     }
@@ -205,16 +205,16 @@ impl Replica {
         epoch: u64,
         proposal: Proposal,
         may_be_inline: bool,
-    ) -> Result<Submitted, Lost> {
+    ) -> Result<Submitted, ProposalLost> {
         if proposal.payload.bytes.len() > ENTRY_BYTES_MAX {
-            return Err(Lost { cause: LostCause::TooLong });
+            return Err(ProposalLost { cause: LostCause::TooLong });
         }
         let bytes = proposal.payload.weight;
         let may_be_inline = may_be_inline && bytes <= INLINE_BYTES_MAX;
         let mut queue = self.shared.queue.lock();
-        self.check_taken(&queue, epoch, bytes)?;
-        let gathers = |queue: &ProposalQueue| self.shared.gathers_for(queue).is_some();
-        if may_be_inline && queue.is_idle() && !gathers(&queue) && self.shared.inline_pays() {
+        self.check_accepted(&queue, epoch, bytes)?;
+        let gathers = |queue: &ProposalQueue| self.shared.batching_delay(queue).is_some();
+        if may_be_inline && queue.is_idle() && !gathers(&queue) && self.shared.should_run_inline() {
             queue.begin();
             queue.note_taken();
             return Ok(Submitted::inline(self.shared.clone(), proposal));
@@ -223,35 +223,40 @@ impl Replica {
     }
 
     /// Checks that a proposal of `bytes` bytes from `epoch` can be accepted now.
-    fn check_taken(&self, queue: &ProposalQueue, epoch: u64, bytes: usize) -> Result<(), Lost> {
-        if let Some(cause) = queue.closed.or(queue.refusing) {
-            return Err(Lost { cause });
+    fn check_accepted(
+        &self,
+        queue: &ProposalQueue,
+        epoch: u64,
+        bytes: usize,
+    ) -> Result<(), ProposalLost> {
+        if let Some(cause) = queue.closed.or(queue.rejecting) {
+            return Err(ProposalLost { cause });
         }
         if epoch != self.shared.epoch() {
-            return Err(Lost { cause: LostCause::Superseded });
+            return Err(ProposalLost { cause: LostCause::Superseded });
         }
-        if !queue.has_room(bytes, &self.shared.options) {
-            return Err(Lost { cause: LostCause::Overloaded });
+        if !queue.has_capacity(bytes, &self.shared.options) {
+            return Err(ProposalLost { cause: LostCause::Overloaded });
         }
         Ok(())
     }
 
     fn queue_up(&self, mut queue: MutexGuard<'_, ProposalQueue>, proposal: Proposal) -> Submitted {
         let (waiter, ticket) = Waiter::pair();
-        queue.push(Queued { proposal, waiter });
-        let gathers = || self.shared.gathers_for(&queue).is_some();
-        let is_looked_after = queue.is_busy() || queue.will_be_taken && gathers();
+        queue.push(QueuedProposal { proposal, waiter });
+        let gathers = || self.shared.batching_delay(&queue).is_some();
+        let has_driver = queue.is_busy() || queue.has_batch_timer && gathers();
         drop(queue);
-        if !is_looked_after {
+        if !has_driver {
             self.shared.work.notify_one();
         }
         Submitted::queued(ticket)
     }
 
     /// Pauses or resumes accepting proposals, for example before a leadership transfer.
-    pub fn refuse_proposals(&self, refuse: bool) {
-        self.shared.queue.lock().held = refuse;
-        self.shared.refresh_refusal();
+    pub fn pause_proposals(&self, pause: bool) {
+        self.shared.queue.lock().paused = pause;
+        self.shared.refresh_rejection();
     }
 
     /// Proposes a membership change, ordered after all earlier proposals.
@@ -260,30 +265,30 @@ impl Replica {
         epoch: u64,
         timestamp: Timestamp,
         next: &Membership,
-    ) -> Result<Ticket, Lost> {
+    ) -> Result<Ticket, ProposalLost> {
         // Queued proposals have older timestamps and must reach the log first.
         self.shared.drain_queue();
         if epoch != self.shared.epoch() {
-            return Err(Lost { cause: LostCause::Superseded });
+            return Err(ProposalLost { cause: LostCause::Superseded });
         }
-        self.shared.direct(|member| member.propose_membership(timestamp, next))
+        self.shared.call_and_wake(|member| member.propose_membership(timestamp, next))
     }
 
     /// Makes this node the only voter of a new replica set. The caller must propose the
     /// configuration once the replica is writable.
     pub fn bootstrap(&self) -> Result<(), RecoveryError> {
-        self.shared.direct(Member::bootstrap)
+        self.shared.call_and_wake(Member::bootstrap)
     }
 
     /// Forced reconfiguration: makes this node the only voter of a new incarnation of its replica
     /// set. Continue as after [`Replica::bootstrap`].
     pub fn force(&self) -> Result<(), RecoveryError> {
-        self.shared.direct(Member::force)
+        self.shared.call_and_wake(Member::force)
     }
 
     /// Sets the arbiters. See [`Member::set_witnesses`].
     pub fn set_witnesses(&self, witnesses: BTreeSet<u64>, own: Option<bool>) {
-        self.shared.ask(|member| member.set_witnesses(witnesses, own));
+        self.shared.with_member(|member| member.set_witnesses(witnesses, own));
     }
 
     /// Updates the log retention policy with `change`, unless that fails. Updates are serialised,
@@ -295,7 +300,7 @@ impl Replica {
         let _changing = self.retention_change.lock();
         let retention = change(self.retention())?;
         *self.retention.lock() = retention;
-        self.shared.ask(|member| member.set_retention(retention));
+        self.shared.with_member(|member| member.set_retention(retention));
         Ok(retention)
     }
 
@@ -305,37 +310,37 @@ impl Replica {
     }
 
     /// Sets the archive for entries discarded after a forced reconfiguration.
-    pub fn set_keeper(&self, keeper: Arc<dyn crate::Keeper>) {
-        self.shared.ask(|member| member.set_keeper(keeper));
+    pub fn set_discard_archive(&self, archive: Arc<dyn crate::DiscardedEntryArchive>) {
+        self.shared.with_member(|member| member.set_discard_archive(archive));
     }
 
     /// Starts a linearizable read barrier. When the ticket resolves, all writes acknowledged before
     /// this call are visible locally.
-    pub fn read_barrier(&self) -> Result<Ticket, Lost> {
-        self.shared.direct(Member::read_barrier)
+    pub fn read_barrier(&self) -> Result<Ticket, ProposalLost> {
+        self.shared.call_and_wake(Member::read_barrier)
     }
 
     /// Transfers leadership to a voter once it has caught up.
     pub fn transfer(&self, to: u64) {
-        self.shared.direct(|member| member.transfer(to));
+        self.shared.call_and_wake(|member| member.transfer(to));
     }
 
     /// Steps down without choosing a successor.
     pub fn resign(&self) {
-        self.shared.direct(Member::resign);
+        self.shared.call_and_wake(Member::resign);
     }
 
     /// Starts an election immediately.
     pub fn campaign(&self) {
-        self.shared.direct(Member::campaign);
+        self.shared.call_and_wake(Member::campaign);
     }
 
     /// Sets whether and how eagerly this member stands for election. `number` is a version starting
     /// at 1, so that a stale update from a slower thread is ignored. Returns whether the update was
     /// applied.
     pub fn set_candidacy(&self, number: u64, candidacy: Candidacy) -> bool {
-        self.shared.ask(|member| {
-            let is_newer = self.candidacy_told.fetch_max(number, Ordering::Relaxed) < number;
+        self.shared.with_member(|member| {
+            let is_newer = self.candidacy_version.fetch_max(number, Ordering::Relaxed) < number;
             if is_newer {
                 member.set_candidacy(candidacy);
             }
@@ -345,7 +350,7 @@ impl Replica {
 
     /// Sets the apply delay of a delayed secondary (`secondaryDelaySecs`).
     pub fn set_delay(&self, seconds: u32) {
-        self.shared.ask(|member| member.set_delay(seconds));
+        self.shared.with_member(|member| member.set_delay(seconds));
     }
 
     /// Sets the tick duration. An election timeout is [`crate::ELECTION_TICKS`] ticks.
@@ -360,18 +365,18 @@ impl Replica {
     }
 
     /// Processes the queued messages, inline if that is cheap. May block for one log sync.
-    pub fn attend(&self) {
-        self.shared.attend();
+    pub fn process_messages(&self) {
+        self.shared.process_messages();
     }
 
     /// Wakes the replica thread to process the queued messages, without blocking.
-    pub fn attend_soon(&self) {
-        self.shared.attend_soon();
+    pub fn process_messages_async(&self) {
+        self.shared.process_messages_async();
     }
 
     /// Reports that a peer's process has exited, as shown by refused connections.
     pub fn peer_is_dead(&self, node: u64) {
-        self.shared.direct(|member| member.peer_is_dead(node));
+        self.shared.call_and_wake(|member| member.peer_is_dead(node));
     }
 
     /// Returns the member's last published status.
@@ -392,13 +397,13 @@ impl Replica {
 
     /// Returns whether proposals are currently accepted.
     pub fn is_writable(&self) -> bool {
-        self.refusal().is_none()
+        self.rejection_cause().is_none()
     }
 
     /// Returns why proposals are currently rejected, if they are.
-    pub fn refusal(&self) -> Option<LostCause> {
+    pub fn rejection_cause(&self) -> Option<LostCause> {
         let queue = self.shared.queue.lock();
-        queue.closed.or(queue.refusing)
+        queue.closed.or(queue.rejecting)
     }
 
     pub fn term(&self) -> Term {
@@ -442,7 +447,7 @@ impl Replica {
     /// Flushes the state machine and purges log entries that are no longer needed.
     pub fn checkpoint(&self) -> Result<(), quire_log::Fatal> {
         self.machine.flush()?;
-        let truncations = self.shared.ask(|member| {
+        let truncations = self.shared.with_member(|member| {
             member.compact();
             member.truncations()
         });
@@ -460,16 +465,16 @@ impl Replica {
 }
 
 /// Drives a single-node replica set until it is elected and writable.
-fn settle_alone(member: &mut Member) -> Result<(), RecoveryError> {
+fn elect_single_node(member: &mut Member) -> Result<(), RecoveryError> {
     loop {
-        let settled = member.settle(&NoPeers);
+        let ready = member.process_ready(&NoPeers);
         if let Some(failure) = member.take_failure() {
             return Err(failure);
         }
-        if !settled.more && member.is_writable() {
+        if !ready.more && member.is_writable() {
             return Ok(());
         }
-        if !settled.more {
+        if !ready.more {
             let stuck = "the single-node replica set failed to elect itself".to_owned();
             return Err(RecoveryError::Log(quire_log::LogError::Corruption(stuck)));
         }

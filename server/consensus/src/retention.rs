@@ -24,7 +24,7 @@ impl Default for Retention {
 impl Retention {
     /// Returns the index of the first entry to retain at `now_seconds`. It may precede the start of
     /// the log.
-    pub(crate) fn kept_from(
+    pub(crate) fn retain_from(
         self,
         log: &dyn LogStore,
         now_seconds: u32,
@@ -35,7 +35,7 @@ impl Retention {
             Retention::Size { bytes, .. } if log.bytes_from(first) <= bytes => Ok(first),
             Retention::Size { bytes, seconds } => {
                 let fits = |index| Ok(log.bytes_from(LogIndex(index)) <= bytes);
-                let by_size = LogIndex(first_that(first.0, last.0, fits)?);
+                let by_size = LogIndex(first_matching(first.0, last.0, fits)?);
                 if seconds == 0 {
                     return Ok(by_size);
                 }
@@ -43,7 +43,7 @@ impl Retention {
                 let oldest = Timestamp::new(now_seconds.saturating_sub(seconds), 0);
                 // Use the estimate, which may retain a little more. It reads no entries, so a
                 // corrupt segment can still be purged.
-                Ok(log.first_since_about(oldest)?.min(by_size))
+                Ok(log.first_since_lower_bound(oldest)?.min(by_size))
             }
         }
     }
@@ -51,7 +51,7 @@ impl Retention {
 
 /// Binary search: returns the first number in `low..high` that satisfies a monotonic predicate, or
 /// `high`.
-fn first_that(
+fn first_matching(
     mut low: u64,
     mut high: u64,
     has: impl Fn(u64) -> Result<bool, LogError>,

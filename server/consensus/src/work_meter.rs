@@ -25,31 +25,31 @@ impl WorkMeter {
 
 /// The last observed step and when it was first observed.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct SeenStep {
+pub(crate) struct ObservedStep {
     step: u64,
     since: Instant,
 }
 
-impl SeenStep {
-    pub(crate) fn none() -> SeenStep {
-        SeenStep { step: 0, since: Instant::now() }
+impl ObservedStep {
+    pub(crate) fn none() -> ObservedStep {
+        ObservedStep { step: 0, since: Instant::now() }
     }
 
     /// Returns whether the batch that started at `batch_start` is still making progress.
-    pub(crate) fn gets_on(&mut self, meter: &WorkMeter, turn_since: Instant) -> bool {
+    pub(crate) fn is_progressing(&mut self, meter: &WorkMeter, batch_start: Instant) -> bool {
         let step = meter.steps.load(Ordering::Relaxed);
         if step != self.step {
-            *self = SeenStep { step, since: Instant::now() };
+            *self = ObservedStep { step, since: Instant::now() };
         }
         let bytes = meter.bytes.load(Ordering::Relaxed);
-        let patience = STEP_MAX.saturating_add(Duration::from_secs(bytes / BYTES_A_SECOND));
-        self.since.max(turn_since).elapsed() < patience
+        let timeout = STEP_MAX.saturating_add(Duration::from_secs(bytes / BYTES_A_SECOND));
+        self.since.max(batch_start).elapsed() < timeout
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{SeenStep, WorkMeter};
+    use super::{ObservedStep, WorkMeter};
     use std::time::{Duration, Instant};
 
     #[test]
@@ -57,12 +57,15 @@ mod tests {
         let meter = WorkMeter::default();
         let long_ago = |seconds| Instant::now().checked_sub(Duration::from_secs(seconds));
         let Some(since) = long_ago(12) else { return };
-        let mut seen = SeenStep { step: 0, since };
-        assert!(seen.gets_on(&meter, Instant::now()), "a batch that just started is not hung");
-        assert!(!seen.gets_on(&meter, since));
+        let mut seen = ObservedStep { step: 0, since };
+        assert!(
+            seen.is_progressing(&meter, Instant::now()),
+            "a batch that just started is not hung"
+        );
+        assert!(!seen.is_progressing(&meter, since));
         meter.begin_step(4 << 20);
-        assert!(seen.gets_on(&meter, since), "a new step resets the timeout");
+        assert!(seen.is_progressing(&meter, since), "a new step resets the timeout");
         seen.since = since;
-        assert!(seen.gets_on(&meter, since), "4 MiB extend the timeout by four seconds");
+        assert!(seen.is_progressing(&meter, since), "4 MiB extend the timeout by four seconds");
     }
 }

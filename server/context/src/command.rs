@@ -2,7 +2,7 @@
 
 use crate::context::Context;
 use hashbrown::HashMap;
-use quire_compat::persona::Behaviour;
+use quire_compat::emulated_version::Behaviour;
 use quire_compat::stable_api::Api;
 use quire_errors::Result;
 use quire_execution::wait::BoxedFuture;
@@ -17,9 +17,9 @@ use std::fmt;
 #[derive(Clone, Copy)]
 pub enum Handler {
     /// Returns its reply without waiting.
-    Now(for<'a> fn(&'a Context<'a>) -> Result<Reply>),
+    Sync(for<'a> fn(&'a Context<'a>) -> Result<Reply>),
     /// May wait, for example for a commit or a timer, or yield the thread.
-    Later(for<'a> fn(&'a Context<'a>) -> BoxedFuture<'a, Result<Reply>>),
+    Async(for<'a> fn(&'a Context<'a>) -> BoxedFuture<'a, Result<Reply>>),
 }
 
 /// A command's properties and handler.
@@ -42,7 +42,7 @@ impl Command {
         Command { properties, run }
     }
 
-    pub const fn also_called(mut self, aliases: &'static [&'static str]) -> Command {
+    pub const fn with_aliases(mut self, aliases: &'static [&'static str]) -> Command {
         self.properties.aliases = aliases;
         self
     }
@@ -97,8 +97,8 @@ impl Command {
     }
 
     /// Offers the command only in emulated versions that have this behaviour.
-    pub const fn known_with(mut self, behaviour: Behaviour) -> Command {
-        self.properties.known = Some(behaviour);
+    pub const fn available_with(mut self, behaviour: Behaviour) -> Command {
+        self.properties.required_behaviour = Some(behaviour);
         self
     }
 }

@@ -11,13 +11,13 @@ use quire_protocol::Request;
 use quire_query::expression::bind_command_variables;
 use quire_query::scripts::Scripts;
 use quire_query::{
-    AskedDetails, Constants, DiskUse, StageOrigin, TickingClock, ValueOrder, VariableScope,
+    Constants, DiskUse, RequestedMetadata, StageOrigin, TickingClock, ValueOrder, VariableScope,
     Vocabulary, Workspace,
 };
 use quire_replset::{ReplicaSet, status};
 use quire_request::arguments::read_arguments;
 use quire_request::client::Client;
-use quire_request::generic::GenericArguments;
+use quire_request::generic_arguments::GenericArguments;
 use quire_request::namespaces::{invalid_namespace, namespace};
 use quire_request::operations::Operation;
 use quire_telemetry::query_stats::QueryRecord;
@@ -54,7 +54,7 @@ impl<'a> Context<'a> {
     }
 
     /// Returns a context for a nested command of the same operation.
-    pub fn at_part<'p>(&'p self, part: &'p Request) -> Context<'p> {
+    pub fn for_nested<'p>(&'p self, part: &'p Request) -> Context<'p> {
         Context { request: part, scripts: self.scripts.clone(), ..*self }
     }
 
@@ -112,8 +112,8 @@ impl<'a> Context<'a> {
 
     /// Returns the target namespace of a command that creates no collection. A name that is invalid
     /// for creation is treated as nonexistent.
-    pub fn sought_namespace(&self) -> Result<Namespace> {
-        Namespace::sought(self.database(), self.target_name()?).map_err(invalid_namespace)
+    pub fn lookup_namespace(&self) -> Result<Namespace> {
+        Namespace::for_lookup(self.database(), self.target_name()?).map_err(invalid_namespace)
     }
 
     /// Returns a read view of the command's transaction, its snapshot or the latest state.
@@ -168,7 +168,7 @@ impl<'a> Context<'a> {
         order: ValueOrder,
         allow_disk_use: Option<bool>,
     ) -> Result<Arc<Constants>> {
-        let vocabulary = self.server.facts().persona.vocabulary();
+        let vocabulary = self.server.facts().emulated_version.vocabulary();
         let constants = Constants {
             now_millis: self.operation.started_millis,
             cluster_time: self.cluster_time(),
@@ -178,13 +178,13 @@ impl<'a> Context<'a> {
             nesting: 0,
             inner_stages: 0,
             origin: StageOrigin::default(),
-            random: self.server.chance().of_command(self.server.host().as_ref()),
+            random: self.server.chance().for_command(self.server.host().as_ref()),
             uses_randomness: None,
             defers_constant_errors: false,
             order,
             vocabulary,
-            clock: (vocabulary > Vocabulary::Of8_0).then(|| self.wall_clock()),
-            details: AskedDetails::default(),
+            clock: (vocabulary > Vocabulary::V8_0).then(|| self.wall_clock()),
+            metadata: RequestedMetadata::default(),
             scripting: self.scripting(),
             workspace: self.workspace(allow_disk_use),
         };
@@ -226,13 +226,13 @@ impl Context<'_> {
             watch: self.operation.as_ref(),
             identities: self.server.as_ref(),
             namespace,
-            only: None,
+            required_uuid: None,
             constants,
             bypass_validation,
             deadline: self.concerns.deadline(),
             backlog: None,
             more_follows: false,
-            numbering: None,
+            retryable: None,
         }
     }
 }

@@ -4,7 +4,6 @@
 //! [`views`] (reads) and [`namespaces`] (writes), which check privileges.
 
 mod command;
-pub mod computed;
 mod context;
 pub mod maintenance;
 pub mod namespaces;
@@ -13,6 +12,7 @@ pub mod scripts;
 mod server;
 mod shared_settings;
 pub mod views;
+pub mod virtual_collections;
 pub mod write_block;
 
 pub use command::{Command, CommandRegistry, Handler};

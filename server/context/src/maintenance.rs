@@ -6,12 +6,14 @@
 
 use crate::Server;
 use quire_errors::{Code, CommandError, Result};
-use quire_execution::trimming::trim_capped;
+use quire_execution::capped_trim::trim_capped;
 use quire_execution::wait::race;
-use quire_execution::{Watch, drop_orphans, forget_sessions, index_build, settle_arrivals, ttl};
+use quire_execution::{
+    Watch, backfill_insertion_order, drop_orphans, expire_sessions, index_build, ttl,
+};
 use quire_groups::RaftGroup;
-use quire_request::computing::{Computing, Unattended};
-use quire_transactions::sessions::{Job, SessionUpkeep};
+use quire_request::compute_pool::{BackgroundSupervisor, ComputeFuture};
+use quire_transactions::sessions::{SessionJobStats, SessionUpkeep};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -21,9 +23,9 @@ use std::time::{Duration, Instant};
 pub struct BackgroundWork<'a>(pub &'a Server);
 
 /// Interruption checks for background work on the local group, which stops only on shutdown.
-struct OwnWork<'a>(&'a Server);
+struct LocalGroupWork<'a>(&'a Server);
 
-impl Watch for OwnWork<'_> {
+impl Watch for LocalGroupWork<'_> {
     fn check(&self) -> Result<()> {
         if self.0.topology().is_shutting_down() {
             return Err(CommandError::new(Code::InterruptedAtShutdown, "interrupted at shutdown"));
@@ -38,8 +40,8 @@ impl Watch for OwnWork<'_> {
 
 impl Watch for BackgroundWork<'_> {
     fn check(&self) -> Result<()> {
-        OwnWork(self.0).check()?;
-        if !self.0.groups().takes_writes() {
+        LocalGroupWork(self.0).check()?;
+        if !self.0.groups().accepts_writes() {
             return Err(CommandError::new(Code::NotWritablePrimary, "not primary"));
         }
         Ok(())
@@ -52,7 +54,7 @@ impl Watch for BackgroundWork<'_> {
 }
 
 /// The Raft groups that this member can write to, each with its interruption checks.
-type TendedGroups<'a> = Vec<(&'a RaftGroup, Box<dyn Watch + 'a>)>;
+type MaintainedGroups<'a> = Vec<(&'a RaftGroup, Box<dyn Watch + 'a>)>;
 
 impl Server {
     /// Returns the job that stores and expires sessions.
@@ -71,11 +73,11 @@ impl Server {
     }
 
     /// Returns the groups that this member must currently maintain.
-    fn tended(&self) -> TendedGroups<'_> {
+    fn maintained_groups(&self) -> MaintainedGroups<'_> {
         let watch = |needs_primary| -> Box<dyn Watch + '_> {
             match needs_primary {
                 true => Box::new(BackgroundWork(self)),
-                false => Box::new(OwnWork(self)),
+                false => Box::new(LocalGroupWork(self)),
             }
         };
         self.groups()
@@ -98,10 +100,12 @@ impl Server {
 
     /// Deletes expired documents and returns how many were deleted.
     pub async fn delete_expired(&self) -> Result<u64> {
-        let (now, tended) = (self.now_millis(), self.tended());
-        self.counters().ttl_passes.fetch_add(u64::from(!tended.is_empty()), Ordering::Relaxed);
+        let (now, maintained_groups) = (self.now_millis(), self.maintained_groups());
+        self.counters()
+            .ttl_passes
+            .fetch_add(u64::from(!maintained_groups.is_empty()), Ordering::Relaxed);
         let mut all = Ok(0_u64);
-        for (group, watch) in tended {
+        for (group, watch) in maintained_groups {
             let deleted = ttl::delete_expired(&group.sequencer, now, watch.as_ref()).await;
             let counted = *deleted.as_ref().unwrap_or(&0);
             self.counters().ttl_deleted.fetch_add(counted, Ordering::Relaxed);
@@ -113,16 +117,16 @@ impl Server {
     }
 
     /// Runs all expiry work immediately after a test has advanced the clock by `time`.
-    pub async fn time_has_passed(&self, time: Duration) {
+    pub async fn on_clock_advanced(&self, time: Duration) {
         self.session_upkeep().keep_sessions_in_use(self.now_millis());
-        self.cursors().grow_older(time);
+        self.cursors().age_by(time);
         self.transactions().expire_transactions();
         self.expire_idle();
         if self.parameters().ttl_monitor_enabled() {
             self.ttl_pass().await;
         }
-        self.forget_sessions().await;
-        if self.groups().takes_writes() {
+        self.expire_session_records().await;
+        if self.groups().accepts_writes() {
             // A concurrent background pass may still have deletions in flight.
             self.groups().replicated().sequencer.caught_up().await;
         }
@@ -131,7 +135,7 @@ impl Server {
     /// Trims capped collections to their limits. Returns false if it must be retried.
     pub async fn trim_capped(&self) -> bool {
         let mut is_done = true;
-        for (group, watch) in self.tended() {
+        for (group, watch) in self.maintained_groups() {
             let trimmed = trim_capped(&group.sequencer, watch.as_ref()).await;
             // After a step-down, the next primary takes over.
             if let Err(error) = trimmed
@@ -150,22 +154,27 @@ impl Server {
     }
 
     /// Deletes the records of expired sessions. Called every `logicalSessionRefreshMillis`.
-    pub async fn forget_sessions(&self) {
-        if self.replica_set().is_none() || !self.groups().takes_writes() {
+    pub async fn expire_session_records(&self) {
+        if self.replica_set().is_none() || !self.groups().accepts_writes() {
             return;
         }
         let timeout = i64::try_from(self.parameters().session_timeout().as_millis());
         let before = self.now_millis().saturating_sub(timeout.unwrap_or(i64::MAX));
         let began = Instant::now();
-        let forgotten =
-            forget_sessions(&self.groups().metadata().sequencer, before, &BackgroundWork(self))
+        let reaped =
+            expire_sessions(&self.groups().metadata().sequencer, before, &BackgroundWork(self))
                 .await;
-        let ended = forgotten.as_ref().map_or(0, |n| usize::try_from(*n).unwrap_or(usize::MAX));
+        let ended = reaped.as_ref().map_or(0, |n| usize::try_from(*n).unwrap_or(usize::MAX));
         let (took, at_millis) = (began.elapsed(), self.now_millis());
-        self.sessions().figures.reaped(Job { took, at_millis, ended, ..Job::default() });
+        self.sessions().stats.reaped(SessionJobStats {
+            took,
+            at_millis,
+            ended,
+            ..SessionJobStats::default()
+        });
         // After a step-down, the next primary takes over.
-        if let Err(error) = forgotten
-            && self.groups().takes_writes()
+        if let Err(error) = reaped
+            && self.groups().accepts_writes()
         {
             tracing::warn!(
                 target: "CONTROL",
@@ -178,17 +187,18 @@ impl Server {
 
     /// Finishes or drops abandoned index builds. Called at startup and whenever a build is
     /// abandoned or the role changes.
-    pub async fn tend_index_builds(&self) {
-        for (group, watch) in self.tended() {
-            self.tend_index_builds_of(group, watch.as_ref()).await;
+    pub async fn resume_index_builds(&self) {
+        for (group, watch) in self.maintained_groups() {
+            self.resume_index_builds_in(group, watch.as_ref()).await;
         }
     }
 
-    async fn tend_index_builds_of(&self, group: &RaftGroup, watch: &dyn Watch) {
-        let tending = index_build::tend(&group.sequencer, self.index_builds(), watch);
-        let (pool, supervisor) = (self.compute_pool(), Unattended(self.compute_pool().clone()));
-        let tending = Computing::new(Box::pin(tending), Arc::new(supervisor), pool.as_ref());
-        let failures = tending.await;
+    async fn resume_index_builds_in(&self, group: &RaftGroup, watch: &dyn Watch) {
+        let resuming = index_build::resume_builds(&group.sequencer, self.index_builds(), watch);
+        let (pool, supervisor) =
+            (self.compute_pool(), BackgroundSupervisor(self.compute_pool().clone()));
+        let resuming = ComputeFuture::new(Box::pin(resuming), Arc::new(supervisor), pool.as_ref());
+        let failures = resuming.await;
         // A step-down is not a failure: the next primary continues the build.
         for (collection, error) in failures.into_iter().filter(|_| watch.check().is_ok()) {
             tracing::warn!(
@@ -205,7 +215,7 @@ impl Server {
     /// role changes. Returns false if it must be retried.
     pub async fn drop_orphans(&self) -> bool {
         let mut is_done = true;
-        for (group, watch) in self.tended() {
+        for (group, watch) in self.maintained_groups() {
             match drop_orphans(&group.sequencer, self.temporaries()).await {
                 Ok(dropped) => {
                     for namespace in dropped {
@@ -235,10 +245,10 @@ impl Server {
 
     /// Backfills the insertion-order index of collections in which most rows are already indexed.
     /// Called periodically.
-    pub async fn settle_arrivals(&self) {
-        for (group, watch) in self.tended() {
-            let settled = settle_arrivals(&group.sequencer, watch.as_ref()).await;
-            if let Err(error) = settled
+    pub async fn backfill_insertion_order(&self) {
+        for (group, watch) in self.maintained_groups() {
+            let backfilled = backfill_insertion_order(&group.sequencer, watch.as_ref()).await;
+            if let Err(error) = backfilled
                 && watch.check().is_ok()
             {
                 tracing::warn!(
@@ -253,24 +263,24 @@ impl Server {
 
     /// Returns the signal generations for orphaned collections and role changes. Read them before
     /// dropping orphans.
-    pub fn orphans_left_seen(&self) -> (u64, u64) {
+    pub fn orphans_generation(&self) -> (u64, u64) {
         (self.temporaries().changed().generation(), self.topology().changed.generation())
     }
 
     /// Waits until a temporary collection is orphaned or this member's role changes.
-    pub async fn orphans_left(&self, (collections, role): (u64, u64)) {
+    pub async fn wait_for_orphans(&self, (collections, role): (u64, u64)) {
         let left = self.temporaries().changed().changed_since(collections);
         race(left, self.topology().changed.changed_since(role)).await;
     }
 
     /// Returns the signal generations for abandoned index builds and role changes. Read them before
     /// resuming builds.
-    pub fn builder_wanted_seen(&self) -> (u64, u64) {
+    pub fn abandoned_builds_generation(&self) -> (u64, u64) {
         (self.index_builds().changed().generation(), self.topology().changed.generation())
     }
 
     /// Waits until an index build is abandoned or this member's role changes.
-    pub async fn builder_wanted(&self, (builds, role): (u64, u64)) {
+    pub async fn wait_for_abandoned_builds(&self, (builds, role): (u64, u64)) {
         let builds = self.index_builds().changed().changed_since(builds);
         race(builds, self.topology().changed.changed_since(role)).await;
     }

@@ -22,7 +22,7 @@ use quire_errors::{CommandError, Result};
 use quire_execution::Sequencer;
 use quire_execution::writes::{WriteContext, ends_command};
 use quire_query::Constants;
-use quire_security::access::refusal;
+use quire_security::access::unauthorized_error;
 use std::sync::Arc;
 
 /// Returns the access target for a collection or view.
@@ -46,9 +46,9 @@ impl<'a> Context<'a> {
             return Ok(());
         }
         if actions.is_empty() || !self.allows(&target, actions) {
-            return Err(refusal(self.request));
+            return Err(unauthorized_error(self.request));
         }
-        self.operation.demands.lock().add(target, actions);
+        self.operation.used_privileges.lock().add(target, actions);
         Ok(())
     }
 

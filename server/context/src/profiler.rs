@@ -13,9 +13,11 @@ use quire_execution::writes::{self, InsertOptions};
 use quire_execution::{NewCollection, create_collection};
 use quire_request::command::Admission;
 use quire_request::namespaces::namespace;
+use quire_telemetry::operation_report::{
+    FinishedCommand, FinishedStatement, OperationReport, WorkDone,
+};
 use quire_telemetry::recording::record;
-use quire_telemetry::reported::{FinishedCommand, FinishedStatement, Reported, WorkDone};
-use quire_telemetry::slow::Interest;
+use quire_telemetry::slow_query_log::ReportTrigger;
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
@@ -27,13 +29,17 @@ const COLLECTION_BYTES_MAX: i64 = 1 << 20;
 /// Logs and profiles a finished command if the settings require it.
 pub async fn note(context: &Context<'_>, finished: &FinishedCommand<'_>) {
     let may_be_slow = finished.command.admission != Admission::Always;
-    let interest =
-        Interest::of(context.server.profiling(), context.database(), finished.took, may_be_slow);
+    let interest = ReportTrigger::of(
+        context.server.profiling(),
+        context.database(),
+        finished.took,
+        may_be_slow,
+    );
     if let Some(interest) = interest {
         if interest.is_slow() {
             context.server.counters().slow.fetch_add(1, Ordering::Relaxed);
         }
-        let reported = Reported::of_command(context.operation, context.request, finished);
+        let reported = OperationReport::of_command(context.operation, context.request, finished);
         // Boxed to keep the common future small.
         Box::pin(tell(context, &reported, interest)).await;
     }
@@ -47,7 +53,7 @@ pub struct StatementTimer {
 
 impl StatementTimer {
     pub fn begin(context: &Context<'_>) -> StatementTimer {
-        let figures = &context.operation.figures;
+        let figures = &context.operation.stats;
         // Clear the previous statement's plan.
         figures.plan.lock().take();
         StatementTimer { began: Instant::now(), before: WorkDone::of(figures) }
@@ -61,7 +67,8 @@ impl StatementTimer {
         describe: impl FnOnce() -> FinishedStatement<'s>,
     ) {
         let took = self.began.elapsed();
-        let Some(interest) = Interest::of(context.server.profiling(), database, took, true) else {
+        let Some(interest) = ReportTrigger::of(context.server.profiling(), database, took, true)
+        else {
             return;
         };
         let mut statement = describe();
@@ -74,13 +81,17 @@ impl StatementTimer {
             statement.document = document.finish();
         }
         statement.took = took;
-        statement.work = WorkDone::of(&context.operation.figures).since(self.before);
-        Box::pin(tell(context, &Reported::of_statement(context.operation, &statement), interest))
-            .await;
+        statement.work = WorkDone::of(&context.operation.stats).since(self.before);
+        Box::pin(tell(
+            context,
+            &OperationReport::of_statement(context.operation, &statement),
+            interest,
+        ))
+        .await;
     }
 }
 
-async fn tell(context: &Context<'_>, reported: &Reported<'_>, interest: Interest) {
+async fn tell(context: &Context<'_>, reported: &OperationReport<'_>, interest: ReportTrigger) {
     let server = context.server;
     let (profiling, host) = (server.profiling(), server.host().as_ref());
     if interest.report(reported, context.client, profiling, server.parameters(), host) {
@@ -113,12 +124,14 @@ pub async fn ensure_collection(server: &Server, database: &str) -> Result<Namesp
 
 /// Writes a profiler record to the operation's database. A failure is logged and does not fail the
 /// operation.
-async fn write(context: &Context<'_>, reported: &Reported<'_>) {
+async fn write(context: &Context<'_>, reported: &OperationReport<'_>) {
     let Some((database, _)) = reported.namespace.split_once('.') else { return };
     // Skip under the fsync lock, where `fsyncUnlock` would block on its own record, and on members
     // that cannot write.
     let server = context.server;
-    if server.groups().replicated().sequencer.holds() > 0 || !server.groups().takes_writes() {
+    if server.groups().replicated().sequencer.fsync_lock_count() > 0
+        || !server.groups().accepts_writes()
+    {
         return;
     }
     let record = record(context.client, reported, server.now_millis());
@@ -131,7 +144,7 @@ async fn insert(context: &Context<'_>, database: &str, record: DocBuf) {
         let namespace = ensure_collection(server, database).await?;
         let constants = context.constants(None, quire_query::ValueOrder::BYTES)?;
         let writer = context.internal_writer(&namespace, &constants, true);
-        let options = InsertOptions { ordered: true, keep_empty_timestamps: true, refuse: None };
+        let options = InsertOptions { ordered: true, keep_empty_timestamps: true, validate: None };
         writes::insert(&writer, &[record.as_raw()], options).await
     };
     let failed = match outcome.await {

@@ -2,26 +2,26 @@
 
 use crate::command::CommandRegistry;
 use quire_bson::ObjectId;
-use quire_compat::facts::Facts;
+use quire_compat::emulated_version::Behaviour;
 use quire_compat::parameters::Parameters;
-use quire_compat::persona::Behaviour;
+use quire_compat::server_info::ServerInfo;
 use quire_cursors::Cursors;
-use quire_execution::index_build::Builders;
+use quire_execution::index_build::IndexBuildRegistry;
 use quire_execution::{IdentitySource, TemporaryCollections};
 use quire_failpoints::{AppNameFilter, FailPoints};
 use quire_groups::commit_quorums::CommitQuorums;
-use quire_groups::{GroupRouter, OwnGroup, RaftGroup, Topology};
+use quire_groups::{GroupRouter, LocalGroup, RaftGroup, Topology};
 use quire_oplog::change_streams::ChangeFeed;
 use quire_query::Workspace;
 use quire_query::scripts::ScriptEngine;
 use quire_replset::ReplicaSet;
-use quire_replset::set::Notice;
-use quire_request::chance::QueryChance;
-use quire_request::clock_dial::ClockSetting;
-use quire_request::computing::{CallersThread, ComputePool};
+use quire_replset::set::PeerNotice;
+use quire_request::adjustable_clock::ClockSetting;
+use quire_request::compute_pool::{ComputePool, InlineComputePool};
 use quire_request::host::Host;
 use quire_request::ingress::{ConnectionVerdict, Ingress};
 use quire_request::operations::{Operation, Operations};
+use quire_request::query_randomness::QueryRandomness;
 use quire_security::SecurityState;
 use quire_security::access::AccessControl;
 use quire_security::audit::AuditLog;
@@ -29,7 +29,7 @@ use quire_telemetry::counters::Counters;
 use quire_telemetry::profiling::Profiling;
 use quire_telemetry::query_stats::QueryStats;
 use quire_transactions::TransactionManager;
-use quire_transactions::sessions::{Changes, Sessions};
+use quire_transactions::sessions::{SessionChanges, Sessions};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,11 +43,11 @@ pub struct ServerParts {
     pub group: RaftGroup,
     /// The separate group for a replica set member's `local` database; `None` if `local` is an
     /// ordinary database.
-    pub own_group: Option<OwnGroup>,
+    pub own_group: Option<LocalGroup>,
     /// The replica set, possibly single-node; `None` on a standalone.
     pub replica_set: Option<Arc<ReplicaSet>>,
     pub host: Arc<dyn Host>,
-    pub facts: Facts,
+    pub facts: ServerInfo,
     pub parameters: Parameters,
     pub compute_pool: Arc<dyn ComputePool>,
     pub workspace: Workspace,
@@ -64,7 +64,7 @@ impl ServerParts {
         commands: &'static CommandRegistry,
         group: RaftGroup,
         host: Arc<dyn Host>,
-        facts: Facts,
+        facts: ServerInfo,
         parameters: Parameters,
     ) -> ServerParts {
         ServerParts {
@@ -75,7 +75,7 @@ impl ServerParts {
             host,
             facts,
             parameters,
-            compute_pool: Arc::new(CallersThread),
+            compute_pool: Arc::new(InlineComputePool),
             workspace: Workspace::default(),
             script_engine: None,
             access: AccessControl::default(),
@@ -90,7 +90,7 @@ pub struct Server {
     commands: &'static CommandRegistry,
     groups: Arc<GroupRouter>,
     host: Arc<dyn Host>,
-    facts: Facts,
+    facts: ServerInfo,
     parameters: Arc<Parameters>,
     compute_pool: Arc<dyn ComputePool>,
     workspace: Workspace,
@@ -105,8 +105,8 @@ pub struct Server {
     counters: Arc<Counters>,
     profiling: Profiling,
     query_stats: Arc<QueryStats>,
-    chance: QueryChance,
-    index_builds: Builders,
+    chance: QueryRandomness,
+    index_builds: IndexBuildRegistry,
     commit_quorums: CommitQuorums,
     temporaries: TemporaryCollections,
 }
@@ -158,8 +158,8 @@ impl Server {
             counters,
             profiling: parts.profiling,
             query_stats: Arc::default(),
-            chance: QueryChance::default(),
-            index_builds: Builders::default(),
+            chance: QueryRandomness::default(),
+            index_builds: IndexBuildRegistry::default(),
             commit_quorums: CommitQuorums::default(),
             temporaries: TemporaryCollections::default(),
         }
@@ -177,7 +177,7 @@ impl Server {
         &self.host
     }
 
-    pub fn facts(&self) -> &Facts {
+    pub fn facts(&self) -> &ServerInfo {
         &self.facts
     }
 
@@ -241,11 +241,11 @@ impl Server {
         &self.query_stats
     }
 
-    pub fn chance(&self) -> &QueryChance {
+    pub fn chance(&self) -> &QueryRandomness {
         &self.chance
     }
 
-    pub fn index_builds(&self) -> &Builders {
+    pub fn index_builds(&self) -> &IndexBuildRegistry {
         &self.index_builds
     }
 
@@ -283,7 +283,7 @@ impl Server {
 
     /// Handles a replica set topology change: wakes `hello` waiters, and interrupts writes unless
     /// this member is primary.
-    pub fn set_changed(&self) {
+    pub fn on_topology_change(&self) {
         self.topology().change();
         if !self.groups.leads() {
             self.operations.stop_writes(false);
@@ -297,19 +297,19 @@ impl Server {
 
     /// Handles losing leadership to another member. An explicit step-down does its own cleanup.
     pub fn deposed(&self) {
-        if self.facts.persona.has(Behaviour::CloseOnStepDown) {
+        if self.facts.emulated_version.has(Behaviour::CloseOnStepDown) {
             self.host.close_connections();
         }
     }
 
     /// Called with a notice from a peer about its clients.
-    pub fn told(&self, notice: Notice) {
+    pub fn told(&self, notice: PeerNotice) {
         match notice {
-            Notice::SnapshotReads | Notice::SnapshotPinned(_) => {
+            PeerNotice::SnapshotReads | PeerNotice::SnapshotPinned(_) => {
                 let history = &self.groups.replicated().history;
                 history.set_window(self.parameters.snapshot_window_seconds());
                 let retained = match notice {
-                    Notice::SnapshotPinned(at) => {
+                    PeerNotice::SnapshotPinned(at) => {
                         history.pin_remote(quire_log::Timestamp::new(at.time, at.increment))
                     }
                     _ => history.is_read(),
@@ -324,10 +324,11 @@ impl Server {
                 }
             }
             // If the primary has changed, the new one gets these sessions with the next refresh.
-            Notice::Sessions(uses) if self.groups.takes_writes() => {
-                self.sessions.hear(&Changes::from(uses), self.parameters.sessions_max());
+            PeerNotice::Sessions(uses) if self.groups.accepts_writes() => {
+                self.sessions
+                    .merge_remote(&SessionChanges::from(uses), self.parameters.sessions_max());
             }
-            Notice::Sessions(_) => {}
+            PeerNotice::Sessions(_) => {}
         }
     }
 
@@ -345,7 +346,7 @@ impl Server {
     /// Expires idle cursors and sessions.
     pub fn expire_idle(&self) {
         self.groups.replicated().history.set_window(self.parameters.snapshot_window_seconds());
-        let those_of_sessions = self.parameters.cursors_of_sessions_time_out();
+        let those_of_sessions = self.parameters.session_cursors_time_out();
         self.cursors.expire(self.parameters.cursor_timeout(), those_of_sessions);
         self.session_upkeep().expire_sessions();
     }
@@ -356,7 +357,7 @@ impl IdentitySource for Server {
         let id = ObjectId::new();
         match self.host.clock() {
             ClockSetting::Real => id,
-            ClockSetting::Runs(now) | ClockSetting::Stands(now) => made_at(now, id),
+            ClockSetting::Running(now) | ClockSetting::Frozen(now) => made_at(now, id),
         }
     }
 

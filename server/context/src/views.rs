@@ -5,17 +5,17 @@
 //! view needs the privilege on the view alone: the namespaces in its definition were checked when
 //! it was defined.
 
-use crate::computed::{self, Computed, Shape};
 use crate::context::Context;
+use crate::virtual_collections::{self, Shape, VirtualCollection};
 use quire_access::{AccessTarget, PrivilegeAction};
 use quire_bson::{ArrayBuilder, RawDoc, RawValue};
 use quire_documents::{Catalog, Collection, Documents, Namespace};
 use quire_errors::{Code, CommandError, Result};
-use quire_query::pipeline::{Pipeline, foreign_collections, within};
+use quire_query::pipeline::{Pipeline, foreign_collections, nested_constants};
 use quire_query::{Constants, ValueOrder};
 use quire_request::query_settings::QuerySettings;
 use quire_security::access::own_digest;
-use quire_transactions::sessions::{Listing, collection_namespace};
+use quire_transactions::sessions::{SessionListing, collection_namespace};
 use std::sync::Arc;
 
 /// Maximum depth of nested views.
@@ -23,7 +23,7 @@ pub const DEPTH_MAX: usize = 20;
 
 /// A namespace resolved for a query, after its privilege check.
 #[derive(Debug)]
-pub struct Resolved {
+pub struct ResolvedNamespace {
     /// The base collection, after following all views.
     pub namespace: Namespace,
     /// `None` if the collection does not exist, in which case it reads as empty.
@@ -31,7 +31,7 @@ pub struct Resolved {
     /// The views that were followed, innermost first; empty for a collection.
     views: Vec<Arc<Collection>>,
     /// The virtual collection, if the name refers to one. It is read like a view.
-    pub computed: Option<Computed>,
+    pub virtual_collection: Option<VirtualCollection>,
     pub is_view: bool,
     /// The store that holds the collection.
     pub documents: Arc<Documents>,
@@ -51,19 +51,19 @@ pub struct DescribedNamespace {
 }
 
 /// Opens a collection, view or virtual collection for a query. Requires `find`.
-pub fn resolve(context: &Context<'_>, asked: Namespace) -> Result<Resolved> {
-    resolve_for(context, asked, PrivilegeAction::Find)
+pub fn resolve(context: &Context<'_>, requested: Namespace) -> Result<ResolvedNamespace> {
+    resolve_for(context, requested, PrivilegeAction::Find)
 }
 
 /// Opens a namespace for a command that scans documents under another privilege and does not return
 /// them.
 pub fn resolve_for(
     context: &Context<'_>,
-    asked: Namespace,
+    requested: Namespace,
     action: PrivilegeAction,
-) -> Result<Resolved> {
-    context.require_on(&asked, &[action])?;
-    open(context, &*context.catalog()?, asked)
+) -> Result<ResolvedNamespace> {
+    context.require_on(&requested, &[action])?;
+    open(context, &*context.catalog()?, requested)
 }
 
 /// Opens a namespace for a stage such as `$lookup` that was parsed with `constants`. Requires
@@ -71,24 +71,27 @@ pub fn resolve_for(
 pub fn resolve_foreign(
     context: &Context<'_>,
     catalog: &Catalog,
-    asked: Namespace,
+    requested: Namespace,
     constants: &Constants,
-) -> Result<Resolved> {
-    require_for_stage(context, &asked, PrivilegeAction::Find, constants)?;
-    open(context, catalog, asked)
+) -> Result<ResolvedNamespace> {
+    require_for_stage(context, &requested, PrivilegeAction::Find, constants)?;
+    open(context, catalog, requested)
 }
 
 /// Opens `config.system.sessions` for a query that starts with the filter of `listing`.
-pub fn resolve_sessions(context: &Context<'_>, listing: &Listing) -> Result<Resolved> {
+pub fn resolve_sessions(
+    context: &Context<'_>,
+    listing: &SessionListing,
+) -> Result<ResolvedNamespace> {
     authorize_listing(context, listing)?;
     open(context, &*context.catalog()?, collection_namespace()?)
 }
 
 /// Requires `listSessions` unless `listing` selects only the user's own sessions.
-pub fn authorize_listing(context: &Context<'_>, listing: &Listing) -> Result<()> {
+pub fn authorize_listing(context: &Context<'_>, listing: &SessionListing) -> Result<()> {
     let own = own_digest(context.server.security(), context.client);
     match listing {
-        Listing::Of(users) if users.iter().all(|user| *user == own) => Ok(()),
+        SessionListing::Users(users) if users.iter().all(|user| *user == own) => Ok(()),
         _ => context.require(AccessTarget::Cluster, &[PrivilegeAction::ListSessions]),
     }
 }
@@ -97,18 +100,18 @@ pub fn authorize_listing(context: &Context<'_>, listing: &Listing) -> Result<()>
 pub fn describe(
     context: &Context<'_>,
     catalog: &Catalog,
-    asked: Namespace,
+    requested: Namespace,
     (stage, action): (&str, PrivilegeAction),
     constants: &Constants,
 ) -> Result<DescribedNamespace> {
-    require_for_stage(context, &asked, action, constants)?;
+    require_for_stage(context, &requested, action, constants)?;
     // `$collStats` reports on a view itself. The other stages are appended to the view's pipeline.
     if action == PrivilegeAction::CollStats
-        && let Some(view) = catalog.find(&asked).filter(|found| found.is_view())
+        && let Some(view) = catalog.find(&requested).filter(|found| found.is_view())
     {
-        return Ok(DescribedNamespace { collection: Some(view.clone()), namespace: asked });
+        return Ok(DescribedNamespace { collection: Some(view.clone()), namespace: requested });
     }
-    let resolved = open(context, catalog, asked)?;
+    let resolved = open(context, catalog, requested)?;
     if resolved.view_stages().next().is_some() {
         let message = format!("{stage} is only valid as the first stage in a pipeline");
         return Err(CommandError::location(40602, message));
@@ -118,32 +121,36 @@ pub fn describe(
 
 fn require_for_stage(
     context: &Context<'_>,
-    asked: &Namespace,
+    requested: &Namespace,
     action: PrivilegeAction,
     constants: &Constants,
 ) -> Result<()> {
     match constants.origin.is_view_definition() {
         true => Ok(()),
-        false => context.require_on(asked, &[action]),
+        false => context.require_on(requested, &[action]),
     }
 }
 
 /// Resolves a namespace. The caller must have checked the privileges.
-fn open(context: &Context<'_>, catalog: &Catalog, asked: Namespace) -> Result<Resolved> {
+fn open(
+    context: &Context<'_>,
+    catalog: &Catalog,
+    requested: Namespace,
+) -> Result<ResolvedNamespace> {
     let documents = context.group().documents.clone();
     let settings = context.operation.query_settings.get().cloned();
-    if let computed @ Some(_) = computed::find(context, &asked) {
-        let stored = Resolved::stored(asked, None, Vec::new(), documents);
-        return Ok(Resolved { computed, is_view: true, settings, ..stored });
+    if let virtual_collection @ Some(_) = virtual_collections::find(context, &requested) {
+        let stored = ResolvedNamespace::stored(requested, None, Vec::new(), documents);
+        return Ok(ResolvedNamespace { virtual_collection, is_view: true, settings, ..stored });
     }
-    let found = follow(catalog, asked, documents)?;
+    let found = follow(catalog, requested, documents)?;
     let hides_source = found.is_view && !may_read_sources(context, &found);
-    Ok(Resolved { settings, hides_source, ..found })
+    Ok(ResolvedNamespace { settings, hides_source, ..found })
 }
 
 /// Returns whether the user may read a view's base collection and every collection that its stages
 /// name.
-fn may_read_sources(context: &Context<'_>, view: &Resolved) -> bool {
+fn may_read_sources(context: &Context<'_>, view: &ResolvedNamespace) -> bool {
     let (database, base) = (view.namespace.database(), view.namespace.collection());
     let may_read =
         |name| context.allows(&AccessTarget::collection(database, name), &[PrivilegeAction::Find]);
@@ -151,41 +158,46 @@ fn may_read_sources(context: &Context<'_>, view: &Resolved) -> bool {
         || view.pipelines().flat_map(foreign_collections).chain([base]).all(may_read)
 }
 
-fn follow(catalog: &Catalog, asked: Namespace, documents: Arc<Documents>) -> Result<Resolved> {
-    let mut namespace = asked.clone();
+fn follow(
+    catalog: &Catalog,
+    requested: Namespace,
+    documents: Arc<Documents>,
+) -> Result<ResolvedNamespace> {
+    let mut namespace = requested.clone();
     let mut views = Vec::new();
     loop {
         let found = catalog.find(&namespace);
         let Some(view) = found.filter(|collection| collection.is_view()) else {
             views.reverse();
-            return Ok(Resolved::stored(namespace, found.cloned(), views, documents));
+            return Ok(ResolvedNamespace::stored(namespace, found.cloned(), views, documents));
         };
         if views.len() >= DEPTH_MAX {
             return Err(CommandError::new(
                 Code::ViewDepthLimitExceeded,
                 format!("View depth too deep or view cycle detected; maximum depth is {DEPTH_MAX}"),
             )
-            .context(&format!("cannot resolve view '{asked}'")));
+            .context(&format!("cannot resolve view '{requested}'")));
         }
         let on = view.option("viewOn").and_then(RawValue::as_str).unwrap_or_default();
-        namespace = quire_request::namespaces::namespace(asked.database(), on)?;
+        namespace = quire_request::namespaces::namespace(requested.database(), on)?;
         views.push(view.clone());
     }
 }
 
-impl Resolved {
+impl ResolvedNamespace {
     fn stored(
         namespace: Namespace,
         collection: Option<Arc<Collection>>,
         views: Vec<Arc<Collection>>,
         documents: Arc<Documents>,
-    ) -> Resolved {
-        let (is_view, computed, settings, hides_source) = (!views.is_empty(), None, None, false);
-        Resolved {
+    ) -> ResolvedNamespace {
+        let (is_view, virtual_collection, settings, hides_source) =
+            (!views.is_empty(), None, None, false);
+        ResolvedNamespace {
             namespace,
             collection,
             views,
-            computed,
+            virtual_collection,
             is_view,
             documents,
             settings,
@@ -207,21 +219,23 @@ impl Resolved {
     }
 
     /// Returns the virtual collection if it behaves like a capped collection, as the oplog does.
-    pub fn log(&self) -> Option<&Computed> {
-        self.computed.as_ref().filter(|computed| computed.shape() == Shape::Log)
+    pub fn log(&self) -> Option<&VirtualCollection> {
+        self.virtual_collection
+            .as_ref()
+            .filter(|virtual_collection| virtual_collection.shape() == Shape::Log)
     }
 
     /// Returns the query's collation: the requested one, or the collection's default. A view's
     /// collation cannot be overridden.
-    pub fn order(&self, asked: Option<ValueOrder>) -> Result<ValueOrder> {
+    pub fn order(&self, requested: Option<ValueOrder>) -> Result<ValueOrder> {
         // The last view is the one that the query names.
         let Some(view) = self.views.last() else {
             let own = || self.collection.as_ref().map(|collection| collection.order());
-            return Ok(asked.or_else(own).unwrap_or_default());
+            return Ok(requested.or_else(own).unwrap_or_default());
         };
         let own = view.order();
-        match asked {
-            Some(asked) if asked != own => Err(CommandError::new(
+        match requested {
+            Some(requested) if requested != own => Err(CommandError::new(
                 Code::OptionNotSupportedOnView,
                 format!("Cannot override default collation of view {}", view.namespace),
             )),
@@ -244,9 +258,8 @@ impl Resolved {
         pipeline: Pipeline,
         constants: &Constants,
     ) -> Result<(Pipeline, Arc<Constants>)> {
-        let constants = Arc::new(within(constants, self.view_stages().count())?);
-        let pipeline =
-            if self.hides_source { pipeline.behind_security_barrier()? } else { pipeline };
+        let constants = Arc::new(nested_constants(constants, self.view_stages().count())?);
+        let pipeline = if self.hides_source { pipeline.with_security_barrier()? } else { pipeline };
         Ok((self.parse(RawDoc::EMPTY, &constants)?.then(pipeline), constants))
     }
 
@@ -263,12 +276,6 @@ impl Resolved {
             starts.push(next);
             next = next.saturating_add(pipeline.iter().count());
         }
-        Pipeline::parse_behind_view(
-            definition.as_raw(),
-            &starts,
-            self.hides_source,
-            stages,
-            constants,
-        )
+        Pipeline::parse_on_view(definition.as_raw(), &starts, self.hides_source, stages, constants)
     }
 }

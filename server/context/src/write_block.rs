@@ -31,7 +31,7 @@ pub async fn set(context: &Context<'_>, blocks: bool) -> Result<()> {
             || operation.command.name == "commitTransaction"
     };
     for operation in server.operations().list().into_iter().filter(is_admitted) {
-        server.operations().work_of(operation.id).await;
+        server.operations().wait_until_executed(operation.id).await;
     }
     // An operation that timed out may have left its entry in the log.
     server.groups().replicated().sequencer.caught_up().await;
@@ -60,7 +60,7 @@ pub fn check(groups: &GroupRouter) -> Result<()> {
     if groups.replica_set().is_none() {
         return Ok(());
     }
-    let blocks = SETTING.look(groups, |doc| doc.get(BLOCKS).and_then(RawValue::as_bool))?;
+    let blocks = SETTING.read_with(groups, |doc| doc.get(BLOCKS).and_then(RawValue::as_bool))?;
     match blocks.flatten() {
         Some(true) => Err(CommandError::new(Code::UserWritesBlocked, "User writes blocked")),
         _ => Ok(()),

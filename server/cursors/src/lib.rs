@@ -4,14 +4,14 @@
 //! it.
 
 use parking_lot::Mutex;
-use quire_access::Demands;
+use quire_access::RequiredPrivileges;
 use quire_bson::{Bson, DocBuf};
-use quire_compat::stable_api::Declared;
+use quire_compat::stable_api::ApiParameters;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{Query, ReadSnapshot};
 use quire_memory::MemoryCharge;
 use quire_query::scripts::Scripts;
-use quire_request::lsid::{session_key, shown};
+use quire_request::lsid::{format_session, session_key};
 use quire_request::operations::{Operation, Stop};
 use quire_telemetry::query_stats::QueryRecord;
 use std::collections::BTreeMap;
@@ -31,11 +31,11 @@ pub struct Cursor {
     /// Digest of the owning user's name; `None` if the client was unauthenticated.
     pub owner: Option<[u8; 32]>,
     /// Privileges that the user must still hold for each `getMore`.
-    pub demands: Demands,
+    pub required_privileges: RequiredPrivileges,
     /// The transaction in which the cursor was opened.
     pub transaction: Option<CursorOwner>,
     /// The Stable API parameters of the originating command, which `getMore` must repeat.
-    pub api: Declared,
+    pub api: ApiParameters,
     pub no_timeout: bool,
     pub tailable: bool,
     pub await_data: bool,
@@ -96,8 +96,8 @@ const OWN_BYTES: usize = 4 << 10;
 
 impl Cursor {
     /// Suspends the cursor and charges its memory. Fails if the memory limit is exceeded.
-    fn rest(&mut self) -> Result<()> {
-        self.scripts.iter().for_each(|scripts| scripts.rest());
+    fn suspend(&mut self) -> Result<()> {
+        self.scripts.iter().for_each(|scripts| scripts.suspend());
         let held_back = self.held_back.as_ref().map_or(0, |doc| doc.as_bytes().len());
         let parts = [self.originating.as_bytes().len(), held_back, self.query.bytes()];
         let bytes = parts.into_iter().fold(OWN_BYTES, usize::saturating_add);
@@ -121,7 +121,7 @@ impl CheckedOutCursor<'_> {
     /// Returns the cursor to the registry. Fails and closes it if its state exceeds the memory
     /// limit.
     pub fn put_back(mut self) -> Result<()> {
-        self.get()?.rest()?;
+        self.get()?.suspend()?;
         if let Some(cursor) = self.cursor.take() {
             self.cursors.put_back(cursor);
         }
@@ -171,7 +171,7 @@ pub struct Cursors {
 impl Cursors {
     /// Registers a new cursor and returns its id, derived from `random`.
     pub fn open(&self, mut cursor: Cursor, random: u64) -> Result<i64> {
-        cursor.rest()?;
+        cursor.suspend()?;
         let mut slots = self.slots.lock();
         if slots.len() >= OPEN_MAX {
             return Err(CommandError::new(
@@ -301,13 +301,13 @@ impl Cursors {
 
     /// Closes cursors idle for `timeout`, and those whose transaction has ended. Cursors in a
     /// session are exempt from the timeout unless `include_sessions` is set.
-    pub fn expire(&self, timeout: Duration, those_of_sessions: bool) {
+    pub fn expire(&self, timeout: Duration, include_sessions: bool) {
         let now = Instant::now();
         let mut slots = self.slots.lock();
         let before = slots.len();
         slots.retain(|_, slot| match slot {
             Slot::Idle { cursor, since } => {
-                let stays = cursor.no_timeout || cursor.lsid.is_some() && !those_of_sessions;
+                let stays = cursor.no_timeout || cursor.lsid.is_some() && !include_sessions;
                 let owner = cursor.transaction.as_ref();
                 owner.is_none_or(|owner| owner.life.strong_count() > 0)
                     && (stays || now.saturating_duration_since(*since) < timeout)
@@ -319,7 +319,7 @@ impl Cursors {
     }
 
     /// Ages all idle cursors, for tests that advance the clock.
-    pub fn grow_older(&self, by: Duration) {
+    pub fn age_by(&self, by: Duration) {
         for slot in self.slots.lock().values_mut() {
             if let Slot::Idle { since, .. } = slot {
                 *since = since.checked_sub(by).unwrap_or(*since);
@@ -341,21 +341,21 @@ impl Cursors {
     }
 
     /// Visits the session id of every cursor that has one.
-    pub fn for_each_session(&self, mut show: impl FnMut(&DocBuf)) {
+    pub fn for_each_session(&self, mut visit: impl FnMut(&DocBuf)) {
         for slot in self.slots.lock().values() {
             let lsid = match slot {
                 Slot::Idle { cursor, .. } => &cursor.lsid,
                 Slot::Busy { lsid, .. } => lsid,
             };
-            lsid.iter().for_each(&mut show);
+            lsid.iter().for_each(&mut visit);
         }
     }
 
     /// Visits every idle cursor.
-    pub fn for_each_idle(&self, mut show: impl FnMut(&Cursor)) {
+    pub fn for_each_idle(&self, mut visit: impl FnMut(&Cursor)) {
         for slot in self.slots.lock().values() {
             if let Slot::Idle { cursor, .. } = slot {
-                show(cursor);
+                visit(cursor);
             }
         }
     }
@@ -375,37 +375,43 @@ fn check_owner(cursor: &Cursor, operation: &Operation) -> Result<()> {
 fn check_session(cursor: &Cursor, lsid: Option<&DocBuf>) -> Result<()> {
     let key_of = |lsid: &DocBuf| session_key(lsid.as_raw());
     let own = cursor.lsid.as_ref().map(key_of).transpose()?;
-    let asked = lsid.map(key_of).transpose()?;
+    let requested = lsid.map(key_of).transpose()?;
     let id = cursor.id;
-    let (code, why) = match (own, asked) {
-        (own, asked) if own == asked => return Ok(()),
-        (None, Some(asked)) => {
-            (50736, format!("was not created in a session, in session {}", shown(&asked)))
-        }
+    let (code, why) = match (own, requested) {
+        (own, requested) if own == requested => return Ok(()),
+        (None, Some(requested)) => (
+            50736,
+            format!("was not created in a session, in session {}", format_session(&requested)),
+        ),
         (Some(own), None) => {
-            (50737, format!("was created in session {}, without an lsid", shown(&own)))
+            (50737, format!("was created in session {}, without an lsid", format_session(&own)))
         }
-        (Some(own), Some(asked)) => {
-            (50738, format!("was created in session {}, in session {}", shown(&own), shown(&asked)))
-        }
+        (Some(own), Some(requested)) => (
+            50738,
+            format!(
+                "was created in session {}, in session {}",
+                format_session(&own),
+                format_session(&requested)
+            ),
+        ),
         (None, None) => return Ok(()),
     };
     Err(CommandError::location(code, format!("Cannot run getMore on cursor {id}, which {why}")))
 }
 
 /// Rejects access to a cursor from outside its own transaction.
-fn check_transaction(cursor: &Cursor, asked: Option<i64>) -> Result<()> {
+fn check_transaction(cursor: &Cursor, requested: Option<i64>) -> Result<()> {
     let own = cursor.transaction.as_ref().map(|owner| owner.number);
-    let (code, why) = match (own, asked) {
-        (own, asked) if own == asked => return Ok(()),
-        (None, Some(asked)) => {
-            (50739, format!("was not created in a transaction, in transaction {asked}"))
+    let (code, why) = match (own, requested) {
+        (own, requested) if own == requested => return Ok(()),
+        (None, Some(requested)) => {
+            (50739, format!("was not created in a transaction, in transaction {requested}"))
         }
         (Some(own), None) => {
             (50740, format!("was created in transaction {own}, without a txnNumber"))
         }
-        (Some(own), Some(asked)) => {
-            (50741, format!("was created in transaction {own}, in transaction {asked}"))
+        (Some(own), Some(requested)) => {
+            (50741, format!("was created in transaction {own}, in transaction {requested}"))
         }
         (None, None) => return Ok(()),
     };

@@ -22,7 +22,7 @@ use process::{GIT_REVISION, fork};
 use quire_config::{Launch, ProcessInputs};
 use startup::serve;
 use std::process::ExitCode;
-use tools::{check_health, stop_other};
+use tools::{check_health, shutdown_option};
 
 /// Runs the program according to its command line.
 pub fn main() -> ExitCode {
@@ -36,20 +36,22 @@ pub fn main() -> ExitCode {
 }
 
 fn run() -> Result<(), FatalError> {
-    match quire_config::load(ProcessInputs::of_this_process())? {
+    match quire_config::load(ProcessInputs::from_current_process())? {
         Launch::Help => {
             exit::print(&quire_config::help());
             Ok(())
         }
         Launch::Version => {
             exit::print(&quire_config::version(
-                &quire_compat::persona::Persona::default().version(),
+                &quire_compat::emulated_version::EmulatedVersion::default().version(),
                 GIT_REVISION,
             ));
             Ok(())
         }
         Launch::Tool(tool) => tools::run(tool),
-        Launch::Run(settings) if settings.process.shutdown => stop_other::run(&settings.storage),
+        Launch::Run(settings) if settings.process.shutdown => {
+            shutdown_option::run(&settings.storage)
+        }
         Launch::Run(settings) if settings.process.check_health => {
             check_health::run(settings.net.admin)
         }

@@ -4,12 +4,12 @@
 //! They are synchronous, print a report, and exit with code 1 if anything differs or fails.
 
 pub(crate) mod check_health;
+mod child_server;
 mod files;
 mod lint;
 mod matrix;
-mod own_server;
 mod replay;
-pub(crate) mod stop_other;
+pub(crate) mod shutdown_option;
 mod versions;
 
 use crate::process::exit::FatalError;

@@ -21,16 +21,16 @@ pub fn check(
     }
     let (database, named) = operation.namespace.split_once('.').unwrap_or_default();
     let catalog = server.groups().of(database).documents.catalog();
-    let meant = catalog.collections_of(database).find(|found| found.uuid == wanted);
-    let meant = meant.map(|found| found.namespace.collection());
-    if meant == Some(named) {
+    let actual = catalog.collections_of(database).find(|found| found.uuid == wanted);
+    let actual = actual.map(|found| found.namespace.collection());
+    if actual == Some(named) {
         return Ok(());
     }
     let mut extra = DocBuilder::new();
     extra.append_str("db", database);
     extra.append("collectionUUID", RawValue::Binary { subtype: 4, bytes: &wanted });
     extra.append_str("expectedCollection", named);
-    extra.append("actualCollection", meant.map_or(RawValue::Null, RawValue::String));
+    extra.append("actualCollection", actual.map_or(RawValue::Null, RawValue::String));
     let message = "Collection UUID does not match that specified";
     Err(CommandError::new(Code::CollectionUUIDMismatch, message)
         .with_extra(extra.finish().into_bytes()))
@@ -56,18 +56,18 @@ mod tests {
             doc! {"find": "a", "filter": {"_id": "a"}},
             doc! {"insert": "a", "documents": [{}]},
         ] {
-            let mut meant = command.clone();
-            meant.insert("collectionUUID", uuid.clone());
-            rig.ok("db", meant.clone());
+            let mut actual = command.clone();
+            actual.insert("collectionUUID", uuid.clone());
+            rig.ok("db", actual.clone());
             let name = command.keys().next().unwrap().clone();
-            meant.insert(name, "b");
-            let refused = rig.run("db", meant);
+            actual.insert(name, "b");
+            let refused = rig.run("db", actual);
             assert_eq!(refused.get_i32("code").unwrap(), 361, "{command}");
             assert_eq!(refused.get("actualCollection"), Some(&Bson::from("a")));
         }
         let nonsense = doc! {"find": "a", "collectionUUID": 1};
-        assert_eq!(rig.refused("db", nonsense).0, 14);
+        assert_eq!(rig.rejected("db", nonsense).0, 14);
         let elsewhere = doc! {"ping": 1, "collectionUUID": uuid};
-        assert_eq!(rig.refused("db", elsewhere).0, 40415);
+        assert_eq!(rig.rejected("db", elsewhere).0, 40415);
     }
 }

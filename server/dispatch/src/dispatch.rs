@@ -1,14 +1,14 @@
 //! The request lifecycle: command lookup, generic arguments, operation registration, checks,
 //! execution, metrics, slow query logging and the reply.
 
-use crate::carry_out::execute;
+use crate::execute::execute;
 use crate::trailer::Trailer;
-use crate::{collection_uuid, gate, injected, recorded_queries};
+use crate::{collection_uuid, fault_injection, member_state, query_stats};
 use quire_access::EXTERNAL;
 use quire_bson::{RawDoc, RawValue};
 use quire_commands::administration::default_read_limit;
 use quire_commands::legacy;
-use quire_compat::{persona, stable_api};
+use quire_compat::{emulated_version, stable_api};
 use quire_context::{Command, Context, Server, profiler};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::COLLECTION_SCAN;
@@ -19,14 +19,14 @@ use quire_request::client::Client;
 use quire_request::command::{
     Admission, CommandProperties, DatabaseScope, LatencyClass, OperationClass,
 };
-use quire_request::generic::GenericArguments;
+use quire_request::generic_arguments::GenericArguments;
 use quire_request::lsid::session_key;
 use quire_request::operations;
 use quire_request::operations::Operation;
-use quire_request::reply::{Answer, Reply};
+use quire_request::reply::{FinishedReply, Reply};
 use quire_security::access::{adopt_session, authorize, impersonate};
 use quire_security::audit::{AuditContext, AuditedCommand};
-use quire_telemetry::reported::FinishedCommand;
+use quire_telemetry::operation_report::FinishedCommand;
 use quire_telemetry::top::CollectionScan;
 use quire_transactions::concerns::Concerns;
 use std::sync::atomic::Ordering;
@@ -34,7 +34,7 @@ use std::sync::{Arc, OnceLock};
 
 /// The response to a request.
 pub enum Response {
-    Answer(Answer),
+    Answer(FinishedReply),
     /// Close the connection without a reply.
     HangUp,
 }
@@ -57,18 +57,18 @@ async fn respond(
     request: &Request,
 ) -> Result<Response> {
     let name = request.command_name();
-    let persona = server.facts().persona;
+    let version = server.facts().emulated_version;
     let is_offered =
-        |command: &&Command| command.properties.is_offered(persona, server.parameters());
+        |command: &&Command| command.properties.is_offered(version, server.parameters());
     let found = server.commands().find(name).filter(is_offered);
-    let _place = match found.map(|command| command.properties.admission) {
+    let _slot = match found.map(|command| command.properties.admission) {
         Some(Admission::Always | Admission::Ahead) => server.ingress().exempt(server.parameters()),
         Some(Admission::Ordinary) | None => server.ingress().admit(server.parameters(), client)?,
     };
     let Command { properties: command, run } = found.ok_or_else(|| unknown(name))?;
     check_target(command, request)?;
     let mut generic = GenericArguments::read(request.body())?;
-    if generic.asks_for_help {
+    if generic.wants_help {
         return Ok(Response::Answer(Trailer::bare(server).end(Ok(help(command)))));
     }
     let _impersonation = impersonate(server.security(), client, request.body())?;
@@ -80,11 +80,12 @@ async fn respond(
     let running = server.operations().begin(new);
     let operation = &running.operation;
     let injected = match server.failpoints().fail_command.is_on() {
-        true => Box::pin(injected::before_command(server, client, command, operation)).await,
+        true => Box::pin(fault_injection::before_command(server, client, command, operation)).await,
         false => None,
     };
     let injected = injected.as_deref();
-    let (concerns, refused) = match admit(server, command, request, &generic, operation, injected) {
+    let (concerns, rejection) = match admit(server, command, request, &generic, operation, injected)
+    {
         Ok(concerns) => (concerns, None),
         Err(error) => (Concerns::default(), Some(error)),
     };
@@ -108,10 +109,10 @@ async fn respond(
         generic: &generic,
         operation,
     });
-    let outcome = match refused {
+    let outcome = match rejection {
         None => {
             count(server, command.class);
-            recorded_queries::begin(&context);
+            query_stats::begin(&context);
             execute(*run, &context).await
         }
         Some(error) => Err(error),
@@ -125,10 +126,14 @@ async fn respond(
         audited.end(error.as_ref());
     }
     let answer = Trailer::new(&context, command).end(outcome);
-    let took = operation.took();
-    legacy::note(server, client, command, answer.body.as_raw());
+    let took = operation.duration();
+    legacy::record_outcome(server, client, command, answer.body.as_raw());
     let reply_bytes = answer.body.as_bytes().len();
-    note(&context, &FinishedCommand { command, took, error: error.as_ref(), reply_bytes }).await;
+    record_finished(
+        &context,
+        &FinishedCommand { command, took, error: error.as_ref(), reply_bytes },
+    )
+    .await;
     Ok(if operation.hangs_up() { Response::HangUp } else { Response::Answer(answer) })
 }
 
@@ -175,7 +180,7 @@ fn new_operation(
     generic: &GenericArguments,
 ) -> Operation {
     let (body, pool) = (request.body(), server.compute_pool().clone());
-    let mut new = Operation::new(pool, client.clone(), command, operations::kept_body(body));
+    let mut new = Operation::new(pool, client.clone(), command, operations::retained_body(body));
     new.is_write = command.data_use.is_write(body);
     new.namespace = namespace_of(command, request.database(), body);
     new.memory = Some(server.workspace().memory.clone());
@@ -208,9 +213,9 @@ fn admit(
     }
     authorize(server.security(), operation, request)?;
     let (database, body) = (request.database(), request.body());
-    persona::arguments::check(server.facts().persona, command.name, request)?;
+    emulated_version::arguments::check(server.facts().emulated_version, command.name, request)?;
     stable_api::check(
-        server.facts().persona,
+        server.facts().emulated_version,
         server.parameters(),
         command.name,
         &command.api,
@@ -219,11 +224,11 @@ fn admit(
     )?;
     let now = operation.started_millis;
     server.counters().api_usage.note(&operation.client, &generic.api, now);
-    gate::check((server, &operation.client), command, generic, database, body)?;
+    member_state::check((server, &operation.client), command, generic, database, body)?;
     collection_uuid::check(server, command, generic.collection_uuid, operation)?;
-    let is_own = gate::is_own(server, command, database);
-    if is_own {
-        operation.outlast_step_down();
+    let is_local = member_state::is_local_only(server, command, database);
+    if is_local {
+        operation.survive_step_down();
     }
     // Writes to the local group are not replicated, so they have no write concern to wait for.
     let concerns = Concerns::read(
@@ -231,7 +236,7 @@ fn admit(
         command,
         body,
         generic,
-        operation.is_write && !is_own,
+        operation.is_write && !is_local,
     )?;
     if let Some(lsid) = &generic.lsid {
         let key = session_key(lsid.as_raw())?;
@@ -292,7 +297,7 @@ fn count(server: &Server, class: OperationClass) {
 
 /// Returns the kind of collection scan that a command started. A `getMore` is not a new scan.
 fn scan_of(context: &Context<'_>, command: &CommandProperties) -> CollectionScan {
-    let plan = context.operation.figures.plan.lock();
+    let plan = context.operation.stats.plan.lock();
     let is_scan = plan.as_deref() == Some(COLLECTION_SCAN);
     if !is_scan || command.class == OperationClass::GetMore {
         return CollectionScan::None;
@@ -304,19 +309,19 @@ fn scan_of(context: &Context<'_>, command: &CommandProperties) -> CollectionScan
 }
 
 /// Records a finished command in the metrics, query statistics, slow query log and profiler.
-async fn note(context: &Context<'_>, finished: &FinishedCommand<'_>) {
+async fn record_finished(context: &Context<'_>, finished: &FinishedCommand<'_>) {
     let FinishedCommand { command, took, error, .. } = *finished;
-    let (counters, figures) = (context.server.counters(), &context.operation.figures);
+    let (counters, stats) = (context.server.counters(), &context.operation.stats);
     counters.finished(command, took, error);
-    let examined = figures.keys_examined.load(Ordering::Relaxed);
+    let examined = stats.keys_examined.load(Ordering::Relaxed);
     counters.keys_examined.fetch_add(examined, Ordering::Relaxed);
-    let examined = figures.docs_examined.load(Ordering::Relaxed);
+    let examined = stats.docs_examined.load(Ordering::Relaxed);
     counters.docs_examined.fetch_add(examined, Ordering::Relaxed);
     if command.scope == DatabaseScope::Collection {
         let scan = scan_of(context, command);
         counters.scanned(scan);
         counters.top.add(&context.operation.namespace, command, took, scan);
     }
-    recorded_queries::end(context, finished);
+    query_stats::end(context, finished);
     profiler::note(context, finished).await;
 }

@@ -3,12 +3,12 @@
 //! Holds the command registry and the steps around every command: lookup, admission control,
 //! authorisation, time limits and reply formatting.
 
-mod carry_out;
 mod collection_uuid;
 mod dispatch;
-mod gate;
-mod injected;
-mod recorded_queries;
+mod execute;
+mod fault_injection;
+mod member_state;
+mod query_stats;
 mod registry;
 mod scripts;
 mod trailer;

@@ -31,8 +31,8 @@ pub fn may_run_scripts(server: &Server, request: &Request) -> bool {
             _ => false,
         },
         name => {
-            let brings = brings_scripts(request) || reads_view_with_scripts(server, request);
-            brings && !is_for_strangers(server, name)
+            let has_scripts = contains_scripts(request) || reads_view_with_scripts(server, request);
+            has_scripts && !is_public_command(server, name)
         }
     }
 }
@@ -44,17 +44,19 @@ fn explained_name(body: RawDoc<'_>) -> &str {
 
 /// Returns whether a command needs no authentication. These never run scripts, and some can wait
 /// indefinitely, so they must not be able to occupy the script threads.
-fn is_for_strangers(server: &Server, name: &str) -> bool {
+fn is_public_command(server: &Server, name: &str) -> bool {
     let known = server.commands().find(name).map(|known| known.properties.authorization);
     matches!(known, Some(Authorization::Anyone))
 }
 
-fn brings_scripts(request: &Request) -> bool {
-    names_scripts(request.body())
-        || request.sequences().any(|sequence| sequence.documents.clone().any(names_scripts))
+fn contains_scripts(request: &Request) -> bool {
+    mentions_script_operator(request.body())
+        || request
+            .sequences()
+            .any(|sequence| sequence.documents.clone().any(mentions_script_operator))
 }
 
-fn names_scripts(doc: RawDoc<'_>) -> bool {
+fn mentions_script_operator(doc: RawDoc<'_>) -> bool {
     let bytes = doc.as_bytes();
     memchr::memchr_iter(b'$', bytes).any(|at| {
         let rest = bytes.get(at..).unwrap_or_default();
@@ -73,7 +75,11 @@ fn reads_view_with_scripts(server: &Server, request: &Request) -> bool {
     for _ in 0..DEPTH_MAX {
         let found = catalog.find_by_name(request.database(), name);
         let Some(view) = found.filter(|collection| collection.is_view()) else { return false };
-        if view.option("pipeline").and_then(RawValue::as_array).is_some_and(names_scripts) {
+        if view
+            .option("pipeline")
+            .and_then(RawValue::as_array)
+            .is_some_and(mentions_script_operator)
+        {
             return true;
         }
         name = view.option("viewOn").and_then(RawValue::as_str).unwrap_or_default();

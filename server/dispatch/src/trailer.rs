@@ -2,7 +2,7 @@
 //! error labels and `topologyVersion`, including fail point overrides.
 
 use quire_bson::{Bson, DocBuf, DocBuilder, RawDoc, RawValue, Timestamp};
-use quire_compat::persona::{Behaviour, Persona};
+use quire_compat::emulated_version::{Behaviour, EmulatedVersion};
 use quire_context::{Context, Server};
 use quire_errors::{Code, CommandError, Result};
 use quire_failpoints::FailCommand;
@@ -10,9 +10,9 @@ use quire_oplog::change_streams;
 use quire_request::arguments::integer;
 use quire_request::command::CommandProperties;
 use quire_request::reply::{
-    Answer, Reply, WRITE_CONCERN_ERROR, append_error, append_failure, append_labels,
+    FinishedReply, Reply, WRITE_CONCERN_ERROR, append_error, append_failure, append_labels,
 };
-use quire_transactions::labels::{self, ReplyFailures, SYSTEM_OVERLOADED, TransactionRole};
+use quire_transactions::error_labels::{self, ReplyFailures, SYSTEM_OVERLOADED, TransactionRole};
 
 /// Errors which mean that this member's role is not what the client assumed.
 const NOT_PRIMARY: &[Code] = &[
@@ -30,146 +30,147 @@ const SHUTDOWN: &[Code] = &[Code::ShutdownInProgress, Code::InterruptedAtShutdow
 pub struct Trailer<'a> {
     server: &'a Server,
     /// `None` if the request failed before it became an operation.
-    asked: Option<Asked<'a>>,
+    request: Option<TrailerRequest<'a>>,
 }
 
 /// The properties of a request that affect its reply's trailing fields.
 #[derive(Clone, Copy)]
-struct Asked<'a> {
+struct TrailerRequest<'a> {
     context: &'a Context<'a>,
-    numbering: TransactionRole,
+    role: TransactionRole,
     takes_write_concern: bool,
 }
 
 /// The errors in a reply, from which its labels are derived.
-struct Telling<'a> {
-    told: ReplyFailures,
+struct ErrorSummary<'a> {
+    failures: ReplyFailures,
     /// Labels already attached to the errors.
     labels: &'a [&'static str],
 }
 
-impl Asked<'_> {
+impl TrailerRequest<'_> {
     /// Returns whether the request opens a change stream or runs `getMore` on one.
-    fn reads_changes(&self) -> bool {
+    fn is_change_stream(&self) -> bool {
         let operation = self.context.operation;
         let command = match operation.command.name {
             "aggregate" => Some(self.context.body()),
-            "getMore" => operation.figures.originating.get().map(|command| command.as_raw()),
+            "getMore" => operation.stats.originating.get().map(|command| command.as_raw()),
             _ => None,
         };
         let stages = command.and_then(|command| command.get("pipeline")?.as_array());
-        stages.is_some_and(change_streams::are_watched)
+        stages.is_some_and(change_streams::is_change_stream)
     }
 }
 
 impl<'a> Trailer<'a> {
     /// Creates a trailer for a request that failed before it became an operation.
     pub fn bare(server: &'a Server) -> Trailer<'a> {
-        Trailer { server, asked: None }
+        Trailer { server, request: None }
     }
 
     pub fn new(context: &'a Context<'a>, command: &CommandProperties) -> Trailer<'a> {
-        let numbering = match TransactionRole::of(command, context.generic) {
+        let role = match TransactionRole::of(command, context.generic) {
             // Writes to the local group are not recorded, so a retry would execute twice.
             TransactionRole::RetryableWrite
-                if context.server.groups().keeps_for_itself(context.database()) =>
+                if context.server.groups().is_unreplicated(context.database()) =>
             {
                 TransactionRole::None
             }
-            numbering => numbering,
+            role => role,
         };
         let takes_write_concern = command.data_use.takes_write_concern();
-        let asked = Some(Asked { context, numbering, takes_write_concern });
-        Trailer { server: context.server, asked }
+        let request = Some(TrailerRequest { context, role, takes_write_concern });
+        Trailer { server: context.server, request }
     }
 
     /// Builds the complete reply from a command's result.
-    pub fn end(&self, outcome: Result<Reply>) -> Answer {
+    pub fn end(&self, outcome: Result<Reply>) -> FinishedReply {
         match outcome {
             Ok(mut reply) => {
                 let (more, memory) = (reply.more, std::mem::take(&mut reply.memory));
-                Answer { body: self.end_reply(reply), more, memory }
+                FinishedReply { body: self.end_reply(reply), more, memory }
             }
-            Err(error) => Answer::of(self.end_failure(&error)),
+            Err(error) => FinishedReply::of(self.end_failure(&error)),
         }
     }
 
     fn end_reply(&self, mut reply: Reply) -> DocBuf {
         let unmet = reply.write_concern_error.take();
-        let telling = self.telling(None, unmet.as_ref());
+        let summary = self.summary(None, unmet.as_ref());
         match (self.injected_write_concern_error(), &unmet) {
             (Some(injected), _) => _ = reply.builder().append_doc(WRITE_CONCERN_ERROR, injected),
             (None, Some(error)) => {
-                let persona = self.persona();
+                let emulated_version = self.emulated_version();
                 reply
                     .builder()
-                    .append_with(WRITE_CONCERN_ERROR, |b| append_error(b, persona, error));
+                    .append_with(WRITE_CONCERN_ERROR, |b| append_error(b, emulated_version, error));
             }
             (None, None) => {}
         }
-        self.append_labels(reply.builder(), &telling);
+        self.append_labels(reply.builder(), &summary);
         reply.builder().append_f64("ok", 1.0);
-        self.append(reply.builder(), &telling);
+        self.append(reply.builder(), &summary);
         reply.finish()
     }
 
     fn end_failure(&self, error: &CommandError) -> DocBuf {
         let mut builder = DocBuilder::new();
-        append_failure(&mut builder, self.persona(), error);
+        append_failure(&mut builder, self.emulated_version(), error);
         if let Some(injected) = self.injected_write_concern_error() {
             builder.append_doc(WRITE_CONCERN_ERROR, injected);
         }
-        let telling = self.telling(Some(error), None);
-        self.append_labels(&mut builder, &telling);
-        self.append(&mut builder, &telling);
+        let summary = self.summary(Some(error), None);
+        self.append_labels(&mut builder, &summary);
+        self.append(&mut builder, &summary);
         builder.finish()
     }
 
-    fn persona(&self) -> Persona {
-        self.server.facts().persona
+    fn emulated_version(&self) -> EmulatedVersion {
+        self.server.facts().emulated_version
     }
 
     fn injected(&self) -> Option<&'a FailCommand> {
-        self.asked.and_then(|asked| asked.context.injected)
+        self.request.and_then(|request| request.context.injected)
     }
 
     /// Returns the `writeConcernError` injected by a fail point, which overrides the real outcome.
     fn injected_write_concern_error(&self) -> Option<RawDoc<'a>> {
-        let asked = self.asked.filter(|asked| asked.takes_write_concern)?;
-        asked.context.injected?.write_concern_error()
+        let request = self.request.filter(|request| request.takes_write_concern)?;
+        request.context.injected?.write_concern_error()
     }
 
     /// Summarises the reply's command error and write concern error.
-    fn telling<'e>(
+    fn summary<'e>(
         &self,
         error: Option<&'e CommandError>,
         write_concern_error: Option<&'e CommandError>,
-    ) -> Telling<'e> {
+    ) -> ErrorSummary<'e> {
         let injected = self.injected_write_concern_error().map(code_of);
-        let told = ReplyFailures {
+        let failures = ReplyFailures {
             code: error.map(CommandError::code),
             write_concern_code: injected.unwrap_or(write_concern_error.map(CommandError::code)),
-            wrote_nothing: self.asked.is_some_and(|asked| {
-                asked.context.client.has_written() && !asked.context.operation.wrote()
+            wrote_nothing: self.request.is_some_and(|request| {
+                request.context.client.has_written() && !request.context.operation.wrote()
             }),
-            of_changes: error.is_some() && self.asked.is_some_and(|asked| asked.reads_changes()),
+            is_change_stream: error.is_some()
+                && self.request.is_some_and(|request| request.is_change_stream()),
         };
         let own = error.or(write_concern_error);
-        Telling { told, labels: own.map(CommandError::labels).unwrap_or_default() }
+        ErrorSummary { failures, labels: own.map(CommandError::labels).unwrap_or_default() }
     }
 
-    fn labels(&self, telling: &Telling<'a>) -> Vec<&'a str> {
-        let told = &telling.told;
-        if told.code.is_none() && told.write_concern_code.is_none() {
+    fn labels(&self, summary: &ErrorSummary<'a>) -> Vec<&'a str> {
+        let failures = &summary.failures;
+        if failures.code.is_none() && failures.write_concern_code.is_none() {
             return Vec::new();
         }
         if let Some(instead) = self.injected().and_then(|injected| injected.labels.as_ref()) {
             return instead.iter().map(String::as_str).collect();
         }
-        let mut all: Vec<&str> = telling.labels.to_vec();
-        let ordinary = self.asked.filter(|asked| !asked.context.client.is_internal());
-        let numbering = ordinary.map_or(TransactionRole::None, |asked| asked.numbering);
-        for label in labels::labels(self.server.facts().persona, numbering, told) {
+        let mut all: Vec<&str> = summary.labels.to_vec();
+        let ordinary = self.request.filter(|request| !request.context.client.is_internal());
+        let role = ordinary.map_or(TransactionRole::None, |request| request.role);
+        for label in error_labels::labels(self.server.facts().emulated_version, role, failures) {
             if !all.contains(&label) {
                 all.push(label);
             }
@@ -178,10 +179,10 @@ impl<'a> Trailer<'a> {
     }
 
     /// Appends the error labels, and the suggested backoff for overload errors.
-    fn append_labels(&self, b: &mut DocBuilder, telling: &Telling<'a>) {
-        let labels = self.labels(telling);
+    fn append_labels(&self, b: &mut DocBuilder, summary: &ErrorSummary<'a>) {
+        let labels = self.labels(summary);
         append_labels(b, &labels);
-        let client = self.asked.map(|asked| asked.context.client);
+        let client = self.request.map(|request| request.context.client);
         if labels.contains(&SYSTEM_OVERLOADED)
             && !client.is_some_and(|client| client.is_internal())
             && let Some(millis) = self.server.parameters().client_backoff_millis()
@@ -191,10 +192,12 @@ impl<'a> Trailer<'a> {
     }
 
     /// Appends `topologyVersion`, `$clusterTime` and `operationTime` as applicable.
-    fn append(&self, b: &mut DocBuilder, telling: &Telling<'_>) {
-        let persona = self.server.facts().persona;
-        if persona.has(Behaviour::TopologyVersion) && self.tells_of_change(&telling.told) {
-            b.append_bson("topologyVersion", &self.version_of_refusal());
+    fn append(&self, b: &mut DocBuilder, summary: &ErrorSummary<'_>) {
+        let emulated_version = self.server.facts().emulated_version;
+        if emulated_version.has(Behaviour::TopologyVersion)
+            && self.indicates_state_change(&summary.failures)
+        {
+            b.append_bson("topologyVersion", &self.version_for_error());
         }
         let Some(set) = self.server.replica_set() else { return };
         let operation_time = set.operation_time();
@@ -206,25 +209,26 @@ impl<'a> Trailer<'a> {
         append_timestamp(b, "operationTime", operation_time);
     }
 
-    fn tells_of_change(&self, told: &ReplyFailures) -> bool {
+    fn indicates_state_change(&self, failures: &ReplyFailures) -> bool {
         let is_ending = self.server.topology().is_shutting_down();
         // On a standalone, omit `topologyVersion` from injected errors: a driver then marks the
         // server unknown and rechecks it at once.
         if self.server.replica_set().is_none() && self.injected().is_some_and(FailCommand::fails) {
             return false;
         }
-        let tells =
+        let is_state_change =
             |code: Code| NOT_PRIMARY.contains(&code) || is_ending && SHUTDOWN.contains(&code);
-        told.code.is_some_and(tells) || told.write_concern_code.is_some_and(tells)
+        failures.code.is_some_and(is_state_change)
+            || failures.write_concern_code.is_some_and(is_state_change)
     }
 
     /// Returns the `topologyVersion` for an error. An injected error keeps the current version,
     /// since nothing has changed.
-    fn version_of_refusal(&self) -> Bson {
+    fn version_for_error(&self) -> Bson {
         let topology = self.server.topology();
         match self.injected().is_some_and(FailCommand::fails) {
             true => topology.version(topology.counter()),
-            false => topology.version_of_refusal(),
+            false => topology.version_for_error(),
         }
     }
 }
@@ -253,7 +257,7 @@ const TIME_AT: usize = 17;
 
 fn append_cluster_time(b: &mut DocBuilder, Timestamp { time, increment }: Timestamp) {
     let mut gossip = GOSSIP;
-    let stamp = u64::from(time) << 32 | u64::from(increment);
-    gossip[TIME_AT..TIME_AT + 8].copy_from_slice(&stamp.to_le_bytes());
+    let encoded = u64::from(time) << 32 | u64::from(increment);
+    gossip[TIME_AT..TIME_AT + 8].copy_from_slice(&encoded.to_le_bytes());
     b.append_raw(b"$clusterTime", 0x03, &gossip);
 }

@@ -26,9 +26,9 @@ pub struct CommitDeadline {
 }
 
 struct Limit {
-    lasts: Duration,
+    timeout: Duration,
     /// Minimum total time allowed for prerequisites.
-    first_lasts: Duration,
+    prerequisite_timeout: Duration,
     timer: Timer,
     /// The deadline, set by the first wait.
     ends: OnceLock<Instant>,
@@ -37,20 +37,20 @@ struct Limit {
 
 impl CommitDeadline {
     /// Returns a deadline that never expires.
-    pub const fn endless() -> CommitDeadline {
+    pub const fn unlimited() -> CommitDeadline {
         CommitDeadline { limit: None }
     }
 
     /// Returns a deadline that limits all waits to `timeout` in total.
-    pub fn of(lasts: Duration, timer: Timer) -> CommitDeadline {
+    pub fn of(timeout: Duration, timer: Timer) -> CommitDeadline {
         let (ends, over) = (OnceLock::new(), AtomicBool::new(false));
-        let first_lasts = Duration::ZERO;
-        CommitDeadline { limit: Some(Limit { lasts, first_lasts, timer, ends, over }) }
+        let prerequisite_timeout = Duration::ZERO;
+        CommitDeadline { limit: Some(Limit { timeout, prerequisite_timeout, timer, ends, over }) }
     }
 
     /// Sets the minimum total time allowed for prerequisites.
-    pub fn patient(mut self, first_lasts: Duration) -> CommitDeadline {
-        self.limit = self.limit.map(|limit| Limit { first_lasts, ..limit });
+    pub fn with_prerequisite_timeout(mut self, prerequisite_timeout: Duration) -> CommitDeadline {
+        self.limit = self.limit.map(|limit| Limit { prerequisite_timeout, ..limit });
         self
     }
 
@@ -61,14 +61,14 @@ impl CommitDeadline {
     }
 
     /// Waits for a prerequisite of the command. Fails with `WriteConcernFailed` on timeout.
-    pub async fn wait_first<T>(&self, work: impl Future<Output = T>) -> Result<T> {
+    pub async fn wait_prerequisite<T>(&self, work: impl Future<Output = T>) -> Result<T> {
         let Some(limit) = &self.limit else { return Ok(work.await) };
-        let more = limit.first_lasts.saturating_sub(limit.lasts);
-        limit.wait(limit.left_with(more), work).await.ok_or_else(not_carried_out)
+        let more = limit.prerequisite_timeout.saturating_sub(limit.timeout);
+        limit.wait(limit.left_with(more), work).await.ok_or_else(not_executed)
     }
 
     /// Returns whether any wait timed out, so that the command's result is not confirmed.
-    pub fn is_over(&self) -> bool {
+    pub fn has_expired(&self) -> bool {
         self.limit.as_ref().is_some_and(|limit| limit.over.load(Ordering::Relaxed))
     }
 
@@ -78,7 +78,7 @@ impl CommitDeadline {
     }
 }
 
-fn not_carried_out() -> CommandError {
+fn not_executed() -> CommandError {
     CommandError::new(
         Code::WriteConcernFailed,
         "waiting for replication timed out: an earlier change is not committed yet, so this \
@@ -87,9 +87,9 @@ fn not_carried_out() -> CommandError {
 }
 
 impl Limit {
-    async fn wait<T>(&self, lasts: Duration, work: impl Future<Output = T>) -> Option<T> {
+    async fn wait<T>(&self, timeout: Duration, work: impl Future<Output = T>) -> Option<T> {
         // `work` is polled first, so a ready result is returned even if no time is left.
-        match race(work, (self.timer)(lasts)).await {
+        match race(work, (self.timer)(timeout)).await {
             Either::First(outcome) => Some(outcome),
             Either::Second(()) => {
                 self.over.store(true, Ordering::Relaxed);
@@ -105,14 +105,14 @@ impl Limit {
     /// Returns the remaining time with the deadline extended by `more`.
     fn left_with(&self, more: Duration) -> Duration {
         let now = Instant::now();
-        let ends = *self.ends.get_or_init(|| now.checked_add(self.lasts).unwrap_or(now));
+        let ends = *self.ends.get_or_init(|| now.checked_add(self.timeout).unwrap_or(now));
         ends.checked_add(more).unwrap_or(ends).saturating_duration_since(now)
     }
 }
 
 impl fmt::Debug for Limit {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Limit").field("lasts", &self.lasts).finish_non_exhaustive()
+        f.debug_struct("Limit").field("lasts", &self.timeout).finish_non_exhaustive()
     }
 }
 
@@ -145,48 +145,50 @@ mod tests {
     #[test]
     fn timeout_is_recorded() {
         let deadline = CommitDeadline::of(LONG, Box::new(over));
-        assert!(!deadline.is_over());
+        assert!(!deadline.has_expired());
         assert_eq!(now(deadline.wait(pending::<()>())), Poll::Ready(None));
-        assert!(deadline.is_over());
+        assert!(deadline.has_expired());
     }
 
     #[test]
     fn ready_result_wins_over_expired_deadline() {
         let deadline = CommitDeadline::of(Duration::ZERO, Box::new(over));
         assert_eq!(now(deadline.wait(ready(7))), Poll::Ready(Some(7)));
-        assert!(!deadline.is_over());
+        assert!(!deadline.has_expired());
     }
 
     #[test]
     fn wait_continues_until_deadline() {
-        for deadline in [CommitDeadline::endless(), CommitDeadline::of(LONG, Box::new(not_over))] {
+        for deadline in [CommitDeadline::unlimited(), CommitDeadline::of(LONG, Box::new(not_over))]
+        {
             assert_eq!(now(deadline.wait(pending::<()>())), Poll::Pending);
-            assert!(!deadline.is_over());
+            assert!(!deadline.has_expired());
         }
     }
 
     #[test]
     fn prerequisite_timeout_fails_command() {
         let deadline = CommitDeadline::of(LONG, Box::new(over));
-        let Poll::Ready(Err(error)) = now(deadline.wait_first(pending::<()>())) else {
+        let Poll::Ready(Err(error)) = now(deadline.wait_prerequisite(pending::<()>())) else {
             panic!("the wait must fail");
         };
         assert_eq!(error.code(), Code::WriteConcernFailed);
-        assert!(deadline.is_over());
+        assert!(deadline.has_expired());
     }
 
     #[test]
     fn prerequisites_get_minimum_timeout() {
-        let asked = Arc::new(Mutex::new(Vec::new()));
-        let noted = asked.clone();
-        let timer = move |lasts| {
-            noted.lock().push(lasts);
-            not_over(lasts)
+        let timeouts = Arc::new(Mutex::new(Vec::new()));
+        let recorded = timeouts.clone();
+        let timer = move |timeout| {
+            recorded.lock().push(timeout);
+            not_over(timeout)
         };
-        let deadline = CommitDeadline::of(Duration::ZERO, Box::new(timer)).patient(LONG);
-        assert!(now(deadline.wait_first(pending::<()>())).is_pending());
+        let deadline =
+            CommitDeadline::of(Duration::ZERO, Box::new(timer)).with_prerequisite_timeout(LONG);
+        assert!(now(deadline.wait_prerequisite(pending::<()>())).is_pending());
         assert!(now(deadline.wait(pending::<()>())).is_pending());
-        assert_eq!(*asked.lock(), [LONG, Duration::ZERO]);
+        assert_eq!(*timeouts.lock(), [LONG, Duration::ZERO]);
     }
 
     #[test]
@@ -195,6 +197,6 @@ mod tests {
         let _ = now(deadline.wait(ready(())));
         std::thread::sleep(Duration::from_millis(2));
         assert!(deadline.left().is_some_and(|left| left < LONG), "{:?}", deadline.left());
-        assert_eq!(CommitDeadline::endless().left(), None);
+        assert_eq!(CommitDeadline::unlimited().left(), None);
     }
 }

@@ -33,35 +33,34 @@
 //! | a catalog change is pending | `CatalogBusy`: wait for it, then replan |
 //! | a transaction has locked the row | `Locked`: wait for it to end, then replan |
 
-mod arrivals;
 mod batch;
 mod capped;
-mod claims;
-mod horizon;
+mod insertion_order;
 mod key_names;
 mod pending;
+mod proposed_position;
 mod recent_writes;
 mod row;
 #[cfg(test)]
 mod tests;
 mod transaction;
 mod unique;
+mod write_locks;
 
 pub use batch::{
-    Admitted, BatchMode, BatchRefusal, ChangeVerdict, PlannedEntry, PreparedWrites, RowChange,
+    Admitted, BatchMode, BatchRejection, ChangeVerdict, PlannedEntry, PreparedWrites, RowChange,
     StatementRecord, WriteBatch,
 };
-pub use claims::TransactionId;
-pub use horizon::ProposedPosition;
+pub use proposed_position::ProposedPosition;
 pub use row::{CurrentRow, Lookup};
 pub use transaction::{EntrySizes, Transaction};
 pub use unique::{duplicate, key_error};
+pub use write_locks::TransactionId;
 
-pub(crate) use arrivals::EarlierRows;
+pub(crate) use insertion_order::BackfillRows;
 
-use arrivals::GreatestKeys;
 use batch::Draft;
-use claims::KeyClaims;
+use insertion_order::GreatestKeys;
 use pending::Pending;
 use quire_documents::{
     Catalog, Collection, CollectionId, Effect, Effects, EntryNames, KeyError, Layout, NextIds,
@@ -69,25 +68,26 @@ use quire_documents::{
 };
 use quire_errors::Result;
 use quire_log::Timestamp;
-use row::RowStamps;
+use row::RowTimestamps;
 use std::collections::{HashMap, VecDeque};
 use unique::PreparedChange;
+use write_locks::WriteLocks;
 
 /// Target size of a multi-row log entry; only the last row may exceed it. Bounds how long later
 /// writers wait.
-pub(crate) const ENTRY_BYTES_AIM: usize = 4 << 20;
+pub(crate) const ENTRY_BYTES_TARGET: usize = 4 << 20;
 
 /// A log entry accepts no more changes once its index keys reach this cost
 /// ([`quire_documents::KeyGenerator`]). Together with the per-document limit, this bounds the
 /// memory and time needed to apply an entry.
-pub(crate) const ENTRY_KEY_COST_AIM: usize = 4 << 20;
+pub(crate) const ENTRY_KEY_COST_TARGET: usize = 4 << 20;
 
 /// Index key cost at which a log entry takes milliseconds to apply, regardless of its size.
 pub(crate) const EXPENSIVE_KEY_COST: usize = 1 << 20;
 
 /// Number of lost timestamp ranges to retain. No writer holds a timestamp across more epochs than
 /// this.
-const VOIDED_MAX: usize = 16;
+const LOST_RANGES_MAX: usize = 16;
 
 /// Progress of the log and the applied state. Read the fields in declaration order, so that a
 /// concurrent change is either observed or advances the generation past the one read.
@@ -114,10 +114,10 @@ pub struct ConcurrencyControl {
     catalog_change: Timestamp,
     progress: Progress,
     /// Ranges of lost timestamps, each as (exclusive start, inclusive end).
-    voided: VecDeque<(Timestamp, Timestamp)>,
+    lost_ranges: VecDeque<(Timestamp, Timestamp)>,
     /// For each capped collection, the key up to which all rows have been evicted.
     evicted: HashMap<CollectionId, Vec<u8>>,
-    claims: KeyClaims,
+    locks: WriteLocks,
     /// Ids below these are reserved for transactions.
     reserved: NextIds,
     entry_sizes: EntrySizes,
@@ -132,9 +132,9 @@ impl ConcurrencyControl {
             proposed: progress.applied,
             catalog_change: Timestamp::ZERO,
             progress,
-            voided: VecDeque::new(),
+            lost_ranges: VecDeque::new(),
             evicted: HashMap::new(),
-            claims: KeyClaims::default(),
+            locks: WriteLocks::default(),
             reserved: NextIds::default(),
             entry_sizes: EntrySizes::default(),
         }
@@ -144,22 +144,22 @@ impl ConcurrencyControl {
     /// entries were lost. Must be called before any other operation.
     pub fn catch_up(&mut self, progress: Progress) {
         if progress.epoch != self.progress.epoch {
-            self.forget_lost(progress.applied);
+            self.discard_lost(progress.applied);
         }
         self.progress = progress;
         if progress.applied > self.proposed {
             // Entries from another leader or an earlier epoch were applied.
-            self.pending.note_others(progress.applied);
+            self.pending.note_external_writes(progress.applied);
         }
-        self.pending.forget_through(progress.applied);
+        self.pending.discard_through(progress.applied);
     }
 
-    fn forget_lost(&mut self, applied: Timestamp) {
+    fn discard_lost(&mut self, applied: Timestamp) {
         self.catalog_change = Timestamp::ZERO;
         self.evicted.clear();
         // Some of these writes may still be applied, but writers that depend on them must re-read
         // anyway.
-        self.voided.push_back((self.progress.applied, self.last));
+        self.lost_ranges.push_back((self.progress.applied, self.last));
         self.proposed = applied;
         // Another leader's clock may have been ahead of ours.
         self.last = self.last.max(applied);
@@ -167,8 +167,8 @@ impl ConcurrencyControl {
         // the last timestamp ever assigned.
         self.pending = Pending::over(self.last.next());
         self.greatest = GreatestKeys::default();
-        if self.voided.len() > VOIDED_MAX {
-            self.voided.pop_front();
+        if self.lost_ranges.len() > LOST_RANGES_MAX {
+            self.lost_ranges.pop_front();
         }
     }
 
@@ -187,7 +187,7 @@ impl ConcurrencyControl {
         read: &ReadView,
         batch: WriteBatch<'_, '_>,
         now_millis: i64,
-    ) -> Result<Admitted, BatchRefusal> {
+    ) -> Result<Admitted, BatchRejection> {
         if let Some(record) = &batch.record {
             record.check(self.progress.epoch)?;
         }
@@ -195,7 +195,7 @@ impl ConcurrencyControl {
         for writes in &*batch.writes {
             check_unchanged(read.catalog(), writes.collection)?;
         }
-        let rests_on = self.horizon();
+        let depends_on = self.last_proposed();
         let changes =
             batch.writes.iter().map(|writes| writes.changes.len() + writes.deferred).sum();
         let mut draft = Draft::new(changes, now_millis);
@@ -203,16 +203,16 @@ impl ConcurrencyControl {
         if !matches!(holds, Ok(true)) {
             self.withdraw(draft.effects.iter());
             holds?;
-            draft.give_up(changes);
+            draft.abort(changes);
         }
         let Draft { verdicts, mut effects, evicted, leaves_surplus, key_cost, .. } = draft;
         if effects.is_empty() {
-            return Ok(Admitted { verdicts, rests_on, entry: None, leaves_surplus });
+            return Ok(Admitted { verdicts, depends_on, entry: None, leaves_surplus });
         }
         effects.extend(batch.record.map(|record| record.into_effect(&verdicts, self.last)));
         let entry = self.entry(read.catalog(), effects, now_millis);
         let entry = Some(PlannedEntry { evicted, key_cost, ..entry });
-        Ok(Admitted { verdicts, rests_on, entry, leaves_surplus })
+        Ok(Admitted { verdicts, depends_on, entry, leaves_surplus })
     }
 
     /// Validates the changes in order. Returns false if an atomic batch fails. After a failure or
@@ -223,7 +223,7 @@ impl ConcurrencyControl {
         batch: &mut [PreparedWrites<'_>],
         mode: BatchMode,
         draft: &mut Draft,
-    ) -> Result<bool, BatchRefusal> {
+    ) -> Result<bool, BatchRejection> {
         let mut failed = false;
         for PreparedWrites { collection, changes, deferred } in batch {
             if *deferred > 0 && mode == BatchMode::Atomic {
@@ -258,27 +258,27 @@ impl ConcurrencyControl {
         collection: &Collection,
         change: PreparedChange,
         draft: &mut Draft,
-    ) -> Result<ChangeVerdict, BatchRefusal> {
+    ) -> Result<ChangeVerdict, BatchRejection> {
         if let Some(error) = change.unindexable {
             return Ok(ChangeVerdict::Unindexable(error));
         }
-        self.check_unclaimed(collection.id, &change)?;
+        self.check_unlocked(collection.id, &change)?;
         let row_key = change.row_key.as_deref();
         if let Some((row_key, seen)) = row_key.zip(change.seen.as_ref())
             && !self.pending.is_untouched_since(seen.read_at, collection.id, row_key)
-            && self.row_stamps(read, collection.id, row_key)?.map(|row| row.revision)
+            && self.row_timestamps(read, collection.id, row_key)?.map(|row| row.revision)
                 != Some(seen.revision)
         {
             return Ok(ChangeVerdict::Stale);
         }
-        if let Some(error) = self.taken(read, collection, &change)? {
+        if let Some(error) = self.find_duplicate(read, collection, &change)? {
             return Ok(ChangeVerdict::Duplicate(error));
         }
         if let (Some(row_key), None) = (row_key, &change.seen) {
             self.keep_natural_order(read, collection, row_key, draft)?;
         }
         draft.key_cost += change.key_cost;
-        draft.effects.extend(change.image(collection));
+        draft.effects.extend(change.pre_image(collection));
         let revision = self.next_timestamp(draft.now_millis);
         let (accepted, effect) = change.into_effect(collection, revision);
         self.pending.add(accepted);
@@ -332,7 +332,7 @@ impl ConcurrencyControl {
     }
 
     /// Rolls back the pending state of an entry that could not be proposed.
-    pub fn take_back(&mut self, entry: &PlannedEntry) {
+    pub fn withdraw_entry(&mut self, entry: &PlannedEntry) {
         let parts = entry.parts.iter().map(|(_, part)| part);
         self.withdraw(parts.chain([&entry.effects]).flat_map(|content| &content.effects));
     }
@@ -340,11 +340,11 @@ impl ConcurrencyControl {
     /// Removes the most recently drafted effects from the pending state, so that no writer depends
     /// on effects that never reach the log.
     fn withdraw<'e>(&mut self, effects: impl Iterator<Item = &'e Effect>) {
-        self.pending.forget_above(self.proposed);
+        self.pending.discard_above(self.proposed);
         let mut before = None;
         for collection in effects.filter_map(Effect::collection) {
             if before.replace(collection) != Some(collection) {
-                self.greatest.forget_above(collection, self.proposed);
+                self.greatest.discard_above(collection, self.proposed);
             }
         }
     }
@@ -355,10 +355,10 @@ impl ConcurrencyControl {
     }
 
     /// Fails while a catalog change is proposed but not yet applied.
-    pub fn check_not_busy(&self) -> Result<(), BatchRefusal> {
+    pub fn check_not_busy(&self) -> Result<(), BatchRejection> {
         let Progress { generation, applied, .. } = self.progress;
         if applied < self.catalog_change {
-            return Err(BatchRefusal::CatalogBusy { generation });
+            return Err(BatchRejection::CatalogBusy { generation });
         }
         Ok(())
     }
@@ -370,20 +370,21 @@ impl ConcurrencyControl {
 
     /// Returns the timestamps of the row at this key, including pending writes, or `None` if there
     /// is no row.
-    fn row_stamps(
+    fn row_timestamps(
         &self,
         read: &ReadView,
         collection: CollectionId,
         row_key: &[u8],
-    ) -> Result<Option<RowStamps>> {
+    ) -> Result<Option<RowTimestamps>> {
         if let Some(row) = self.pending.row(collection, row_key) {
-            return Ok(
-                row.map(|CurrentRow { revision, arrival, .. }| RowStamps { revision, arrival })
-            );
+            return Ok(row.map(|CurrentRow { revision, inserted_at, .. }| RowTimestamps {
+                revision,
+                inserted_at,
+            }));
         }
         let mut found = None;
         read.get_row(collection, row_key, &mut |row| {
-            found = Some(RowStamps { revision: row.revision, arrival: row.arrival });
+            found = Some(RowTimestamps { revision: row.revision, inserted_at: row.inserted_at });
         })
         .map_err(crate::local_failure)?;
         Ok(found)
@@ -400,15 +401,15 @@ impl ConcurrencyControl {
 
     /// Ensures that all later timestamps exceed `seen`, a timestamp that a client observed
     /// elsewhere.
-    pub fn stamp_after(&mut self, seen: Timestamp) {
+    pub fn advance_past(&mut self, seen: Timestamp) {
         self.last = self.last.max(seen);
     }
 }
 
 /// Fails if the collection was altered or dropped after the batch was planned.
-fn check_unchanged(catalog: &Catalog, planned: &Collection) -> Result<(), BatchRefusal> {
+fn check_unchanged(catalog: &Catalog, planned: &Collection) -> Result<(), BatchRejection> {
     match catalog.collection(planned.id) {
         Some(now) if now.version == planned.version => Ok(()),
-        _ => Err(BatchRefusal::CatalogChanged),
+        _ => Err(BatchRejection::CatalogChanged),
     }
 }

@@ -43,7 +43,7 @@ pub async fn create_collection(
     identities: &dyn IdentitySource,
     new: &NewCollection,
 ) -> Result<Creation> {
-    create_collection_within(&CommitDeadline::endless(), sequencer, identities, new).await
+    create_collection_within(&CommitDeadline::unlimited(), sequencer, identities, new).await
 }
 
 /// Like [`create_collection`], but stops waiting for the commit at `deadline`. The collection may
@@ -58,7 +58,7 @@ pub async fn create_collection_within(
     let uuid = random_uuid(identities);
     sequencer
         .change_catalog_within(deadline, |catalog| match catalog.find(&new.namespace) {
-            Some(there) => Ok((Vec::new(), Creation::Exists(there.clone()))),
+            Some(existing) => Ok((Vec::new(), Creation::Exists(existing.clone()))),
             None => Ok((creation_with_indexes(catalog, uuid, new)?, Creation::Created)),
         })
         .await
@@ -75,8 +75,8 @@ pub async fn create_with_uuid(
     check_creatable(&new.namespace)?;
     sequencer
         .change_catalog_within(deadline, |catalog| {
-            if let Some(there) = catalog.find(&new.namespace) {
-                return Ok((Vec::new(), Creation::Exists(there.clone())));
+            if let Some(existing) = catalog.find(&new.namespace) {
+                return Ok((Vec::new(), Creation::Exists(existing.clone())));
             }
             let effects = match catalog.collections().find(|other| other.uuid == uuid) {
                 Some(other) => vec![Effect::RenameCollection {
@@ -124,10 +124,10 @@ pub fn plan_collection(
         layout: Layout::ById,
     };
     let effect = creation(catalog, catalog.next_ids(), random_uuid(identities), &new)?;
-    let mut alone = Catalog::default();
-    alone.reserve(catalog.next_ids());
-    alone.change(&effect).map_err(|error| CommandError::internal(error.to_string()))?;
-    Ok((effect, alone))
+    let mut scratch = Catalog::default();
+    scratch.reserve(catalog.next_ids());
+    scratch.change(&effect).map_err(|error| CommandError::internal(error.to_string()))?;
+    Ok((effect, scratch))
 }
 
 pub(crate) fn creation(
@@ -154,8 +154,8 @@ pub async fn ensure_collection(
     namespace: &Namespace,
 ) -> Result<Arc<Collection>> {
     loop {
-        if let Some(there) = sequencer.documents().catalog().find(namespace) {
-            return Ok(there.clone());
+        if let Some(existing) = sequencer.documents().catalog().find(namespace) {
+            return Ok(existing.clone());
         }
         let new = NewCollection {
             namespace: namespace.clone(),
@@ -169,8 +169,8 @@ pub async fn ensure_collection(
 
 /// Rejects namespaces that clients may not create.
 pub fn check_creatable(namespace: &Namespace) -> Result<()> {
-    if is_computed(namespace) {
-        return Err(not_for_clients(namespace));
+    if is_virtual(namespace) {
+        return Err(not_writable_error(namespace));
     }
     if namespace.collection().starts_with(BUCKETS) {
         return Err(CommandError::new(
@@ -195,25 +195,25 @@ pub const BUCKETS: &str = "system.buckets.";
 
 /// Virtual collections, whose contents are stored elsewhere: the data version, session records, the
 /// oplog and the replica set configuration.
-const COMPUTED: [(&str, &str); 4] = [
+const VIRTUAL_COLLECTIONS: [(&str, &str); 4] = [
     ("admin", "system.version"),
     ("config", "transactions"),
     ("local", "oplog.rs"),
     ("local", "system.replset"),
 ];
 
-fn is_computed(namespace: &Namespace) -> bool {
-    COMPUTED.contains(&(namespace.database(), namespace.collection()))
+fn is_virtual(namespace: &Namespace) -> bool {
+    VIRTUAL_COLLECTIONS.contains(&(namespace.database(), namespace.collection()))
 }
 
-fn not_for_clients(namespace: &Namespace) -> CommandError {
+fn not_writable_error(namespace: &Namespace) -> CommandError {
     CommandError::new(Code::InvalidNamespace, format!("cannot write to {namespace}"))
 }
 
 /// Rejects namespaces that clients may not write to.
 pub fn check_writable(namespace: &Namespace) -> Result<()> {
     if matches!(namespace.collection(), "system.profile" | "system.views") {
-        return Err(not_for_clients(namespace));
+        return Err(not_writable_error(namespace));
     }
     check_creatable(namespace)
 }

@@ -18,35 +18,36 @@ mod fill;
 mod registry;
 
 pub use duplicates::{Duplicate, find_duplicates};
-pub use registry::{Build, Builders};
+pub use registry::{IndexBuildGuard, IndexBuildRegistry};
 
 use crate::{Sequencer, Watch};
-use fill::Filling;
+use fill::FillPhase;
 use quire_documents::{Catalog, Collection, CollectionId, Effect, Index, IndexId, IndexState};
 use quire_errors::{Code, CommandError, Result};
 use std::sync::Arc;
 
 /// Runs an index build to completion. On failure, drops the indexes unless the build can be resumed
 /// later.
-pub async fn build(sequencer: &Sequencer, mut claim: Build<'_>) -> Result<()> {
-    let outcome = run(sequencer, &claim).await;
+pub async fn build(sequencer: &Sequencer, mut registration: IndexBuildGuard<'_>) -> Result<()> {
+    let outcome = run(sequencer, &registration).await;
     if let Err(error) = &outcome {
-        if is_left_to_others(error) {
+        if is_resumable(error) {
             return outcome;
         }
-        drop_indexes(sequencer, claim.collection, &claim.indexes).await?;
+        drop_indexes(sequencer, registration.collection, &registration.indexes).await?;
     }
-    claim.settle();
+    registration.finish();
     outcome
 }
 
-async fn run(sequencer: &Sequencer, claim: &Build<'_>) -> Result<()> {
-    let watch = claim.watch;
-    Filling::new(sequencer, claim.collection, &claim.indexes, watch).run().await?;
+async fn run(sequencer: &Sequencer, registration: &IndexBuildGuard<'_>) -> Result<()> {
+    let watch = registration.watch;
+    FillPhase::new(sequencer, registration.collection, &registration.indexes, watch).run().await?;
     // Writers validated before the last rows were indexed may have missed duplicates. Wait until
     // their writes are applied, so that the check below sees them.
     sequencer.caught_up().await;
-    let (collection, indexes) = building(sequencer, claim.collection, &claim.indexes)?;
+    let (collection, indexes) =
+        building(sequencer, registration.collection, &registration.indexes)?;
     for index in indexes.iter().filter(|index| index.spec.unique) {
         let found = find_duplicates(sequencer, index, watch, 1).await?;
         if let Some(duplicate) = found.first() {
@@ -57,7 +58,7 @@ async fn run(sequencer: &Sequencer, claim: &Build<'_>) -> Result<()> {
             );
         }
     }
-    let (id, indexes) = (claim.collection, &claim.indexes);
+    let (id, indexes) = (registration.collection, &registration.indexes);
     sequencer
         .change_catalog(|catalog| {
             still_building(catalog, id, indexes)?;
@@ -68,9 +69,9 @@ async fn run(sequencer: &Sequencer, claim: &Build<'_>) -> Result<()> {
 }
 
 /// Drops cancelled index builds and resumes those that lost their builder. Returns the failures.
-pub async fn tend(
+pub async fn resume_builds(
     sequencer: &Sequencer,
-    builders: &Builders,
+    builders: &IndexBuildRegistry,
     watch: &dyn Watch,
 ) -> Vec<(Arc<Collection>, CommandError)> {
     // A builder may have stopped while the creation of its indexes was still pending.
@@ -79,10 +80,10 @@ pub async fn tend(
     for collection in sequencer.documents().catalog().collections() {
         let unfinished = collection.indexes.iter().filter(|i| i.state == IndexState::Building);
         for index in unfinished {
-            let Some(claim) = builders.claim(collection.id, vec![index.id], watch) else {
+            let Some(registration) = builders.register(collection.id, vec![index.id], watch) else {
                 continue;
             };
-            if let Err(error) = adopt(sequencer, builders, claim).await {
+            if let Err(error) = adopt(sequencer, builders, registration).await {
                 failures.push((collection.clone(), error));
             }
         }
@@ -91,18 +92,22 @@ pub async fn tend(
 }
 
 /// Resumes an abandoned index build, or drops its indexes if it was cancelled.
-pub async fn adopt(sequencer: &Sequencer, builders: &Builders, mut claim: Build<'_>) -> Result<()> {
-    if claim.indexes.iter().any(|index| builders.is_cancelled(*index)) {
-        drop_indexes(sequencer, claim.collection, &claim.indexes).await?;
-        claim.settle();
+pub async fn adopt(
+    sequencer: &Sequencer,
+    builders: &IndexBuildRegistry,
+    mut registration: IndexBuildGuard<'_>,
+) -> Result<()> {
+    if registration.indexes.iter().any(|index| builders.is_cancelled(*index)) {
+        drop_indexes(sequencer, registration.collection, &registration.indexes).await?;
+        registration.finish();
         return Ok(());
     }
-    build(sequencer, claim).await
+    build(sequencer, registration).await
 }
 
 /// Returns true for errors unrelated to the index itself, after which the build is resumed rather
 /// than dropped.
-fn is_left_to_others(error: &CommandError) -> bool {
+fn is_resumable(error: &CommandError) -> bool {
     matches!(
         error.code(),
         Code::ClientDisconnect
@@ -119,9 +124,9 @@ fn is_left_to_others(error: &CommandError) -> bool {
 async fn drop_indexes(sequencer: &Sequencer, id: CollectionId, indexes: &[IndexId]) -> Result<()> {
     sequencer
         .change_catalog(|catalog| {
-            let there = catalog.collection(id).into_iter().flat_map(|c| &c.indexes);
+            let existing = catalog.collection(id).into_iter().flat_map(|c| &c.indexes);
             let wanted =
-                there.filter(|i| i.state == IndexState::Building && indexes.contains(&i.id));
+                existing.filter(|i| i.state == IndexState::Building && indexes.contains(&i.id));
             let drops = wanted.map(|i| Effect::DropIndex { collection: id, index: i.id }).collect();
             Ok((drops, ()))
         })

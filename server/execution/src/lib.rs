@@ -4,38 +4,38 @@
 //! writers, and expires documents (TTL). Reads use a view of the applied state; writes take effect
 //! only through the replicated log.
 
-mod announcing;
+pub mod capped_trim;
 mod catalog_check;
+mod collection_cache;
 mod commit_deadline;
 pub mod concurrency;
 mod creation;
-mod document_maker;
-mod failing;
-mod failure;
-mod forgetting;
+mod document_generator;
+mod fault_injection;
+mod geo_near;
 pub mod index_build;
 mod interrupt;
-mod known;
-mod nearest;
+mod named_snapshots;
+mod notifying_state_machine;
 mod open_transaction;
 mod planning;
 mod query;
-mod replacing;
+mod replacement;
 mod rules;
-mod saved_states;
 mod scan;
 mod sequencer;
+mod session_expiry;
 mod snapshots;
-pub mod trimming;
+mod storage_error;
 pub mod ttl;
 pub mod wait;
-mod work_account;
+mod work_stats;
 pub mod writes;
 
-pub use announcing::Announcing;
+pub use collection_cache::{plans_of, rules_of};
 pub use commit_deadline::CommitDeadline;
 pub use concurrency::{
-    BatchRefusal, ChangeVerdict, CurrentRow, ProposedPosition, RowChange, StatementRecord,
+    BatchRejection, ChangeVerdict, CurrentRow, ProposedPosition, RowChange, StatementRecord,
     duplicate, key_error,
 };
 pub use creation::{
@@ -43,32 +43,34 @@ pub use creation::{
     create_collection, create_collection_within, create_with_uuid, ensure_collection,
     plan_collection,
 };
-pub use document_maker::{ComputedDocuments, DocumentMaker};
-pub use failing::Failing;
-pub use failure::local_failure;
-pub use forgetting::forget_sessions;
+pub use document_generator::{DocumentGenerator, GeneratedDocuments};
+pub use fault_injection::FailPointStateMachine;
 pub use interrupt::{SliceLength, TimeSlice, Watch, run_in_slices};
-pub use known::{plans_of, rules_of};
+pub use named_snapshots::{
+    DatabaseFork, NamedSnapshotSize, drop_snapshot, fork_database, restore_snapshot, save_snapshot,
+};
+pub use notifying_state_machine::NotifyingStateMachine;
 pub use open_transaction::OpenTransaction;
 pub use planning::{
-    BY_ID, COLLECTION_SCAN, COVERED, ChosenPlan, EXPRESS, ExplainablePlan, Hint, IndexFilter,
-    IndexFilters, NOTHING, NothingToFind, PlanCache, PlanCacheEntry, PlanNode, PlanRequest,
-    PlanShape, PlanShapeHash, RejectedPlan, StageRole, choose, choose_as_asked, filter_for,
+    BY_ID, COLLECTION_SCAN, COVERED, ChosenPlan, EXPRESS, EmptyResultReason, ExplainablePlan, Hint,
+    IndexFilter, IndexFilters, NOTHING, PlanCache, PlanCacheEntry, PlanNode, PlanRequest,
+    PlanShape, PlanShapeHash, RejectedPlan, StageRole, choose, choose_with, filter_for,
 };
 pub use query::{
-    DocumentSource, FindOutput, ForeignPlanner, HitDetails, Query, QueryTurn, ShownKeyField,
+    DocumentSource, FindOutput, ForeignPlanner, HitMetadata, IndexKeyOutputField, Query, QueryStep,
 };
-pub use replacing::{
+pub use replacement::{
     CollectionShape, Replacement, TemporaryCollection, TemporaryCollections, drop_orphans,
 };
 pub use rules::DocumentRules;
-pub use saved_states::{
-    DatabaseFork, StateSize, forget_state, fork_database, restore_state, save_state,
+pub use scan::{
+    EntryUse, Hit, NaturalOrderLimit, OwnedHit, Scan, ScanAccess, SortedPart, VisitHit,
 };
-pub use scan::{Effort, EntryUse, Hit, KeptHit, Scan, ScanAccess, ShowHit, SortedPart};
 pub use sequencer::{
-    BatchOptions, Clock, CollectionHold, CommitGate, DiskRoom, Recording, Sequenced, Sequencer,
-    SessionStatus, lost, settle_arrivals,
+    BatchOptions, Clock, CollectionHold, CommitGate, DiskSpaceLevel, RetryableWriteRecord,
+    Sequenced, Sequencer, SessionStatus, backfill_insertion_order, lost,
 };
+pub use session_expiry::expire_sessions;
 pub use snapshots::{ReadSnapshot, SnapshotHistory, SnapshotUnavailable};
-pub use work_account::WorkAccount;
+pub use storage_error::local_failure;
+pub use work_stats::QueryWorkStats;

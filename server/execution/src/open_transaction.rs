@@ -10,9 +10,9 @@
 
 use crate::concurrency::{Lookup, RowChange, Transaction, TransactionId};
 use crate::creation::{check_creatable, creation, random_uuid};
-use crate::sequencer::ClaimRefusal;
+use crate::sequencer::LockRejection;
 use crate::{
-    BatchRefusal, ChangeVerdict, CommitDeadline, Creation, IdentitySource, NewCollection,
+    BatchRejection, ChangeVerdict, CommitDeadline, Creation, IdentitySource, NewCollection,
     Sequencer, Watch, local_failure,
 };
 use parking_lot::Mutex;
@@ -39,7 +39,7 @@ pub struct OpenTransaction {
     epoch: u64,
     /// Maximum number of bytes that the transaction may write.
     bytes_max: usize,
-    own: Mutex<Transaction>,
+    inner: Mutex<Transaction>,
     memory: Mutex<MemoryCharge>,
 }
 
@@ -56,14 +56,14 @@ impl OpenTransaction {
         memory: MemoryCharge,
     ) -> Result<OpenTransaction> {
         let state = match through {
-            Some(through) => UncommittedState::over_all_through(through, view),
+            Some(through) => UncommittedState::at_position(through, view),
             None => UncommittedState::over(view).map_err(local_failure)?,
         };
-        let own = sequencer.begin_transaction(state, name);
-        let id = own.id();
+        let inner = sequencer.begin_transaction(state, name);
+        let id = inner.id();
         let bytes_max = (memory.budget().bytes_max() / MEMORY_PARTS).min(BYTES_MAX);
-        let (sequencer, own, memory) = (sequencer.clone(), Mutex::new(own), Mutex::new(memory));
-        Ok(OpenTransaction { sequencer, id, epoch, bytes_max, own, memory })
+        let (sequencer, inner, memory) = (sequencer.clone(), Mutex::new(inner), Mutex::new(memory));
+        Ok(OpenTransaction { sequencer, id, epoch, bytes_max, inner, memory })
     }
 
     /// Returns true if the transaction can still commit: no writes were lost and the leader has not
@@ -74,74 +74,78 @@ impl OpenTransaction {
 
     /// Returns the transaction's snapshot, overlaid with its own writes.
     pub fn view(&self) -> Result<ReadView> {
-        self.own.lock().view()
+        self.inner.lock().view()
     }
 
     pub fn catalog(&self) -> Arc<Catalog> {
-        self.own.lock().catalog().clone()
+        self.inner.lock().catalog().clone()
     }
 
     /// Returns a timestamp at or shortly before the transaction's snapshot.
     pub fn read_at(&self) -> Timestamp {
-        self.own.lock().read_at()
+        self.inner.lock().read_at()
     }
 
     pub fn has_written(&self) -> bool {
-        self.own.lock().has_written()
+        self.inner.lock().has_written()
     }
 
     /// Returns true if the transaction has written to the database.
     pub fn writes_in(&self, database: &str) -> bool {
-        self.own.lock().writes_in(database)
+        self.inner.lock().writes_in(database)
     }
 
     /// Returns true if this transaction created the collection.
-    pub fn has_made(&self, collection: CollectionId) -> bool {
-        self.own.lock().has_made(collection)
+    pub fn has_created(&self, collection: CollectionId) -> bool {
+        self.inner.lock().has_created(collection)
     }
 
     /// Returns the namespaces of the collections that this transaction created.
-    pub fn made_collections(&self) -> Vec<Namespace> {
-        self.own.lock().made_collections().cloned().collect()
+    pub fn created_collections(&self) -> Vec<Namespace> {
+        self.inner.lock().created_collections().cloned().collect()
     }
 
     /// Looks up a row, including the transaction's own writes.
     pub(crate) fn look_up(&self, collection: &Collection, row_key: &[u8]) -> Result<Lookup> {
-        self.own.lock().look_up(collection.id, row_key)
+        self.inner.lock().look_up(collection.id, row_key)
     }
 
     /// Buffers changes in the transaction and acquires their write locks. `lock_deadline` limits
     /// the wait for a concurrent catalog change of the collection.
     pub(crate) async fn write(
         &self,
-        patience: &CommitDeadline,
+        lock_deadline: &CommitDeadline,
         collection: &Collection,
         changes: Vec<RowChange>,
     ) -> Result<Vec<ChangeVerdict>> {
-        refuse_capped(collection)?;
+        reject_capped(collection)?;
         let verdicts = {
-            let mut own = self.own.lock();
-            let known = own.catalog().collection(collection.id).cloned();
+            let mut inner = self.inner.lock();
+            let known = inner.catalog().collection(collection.id).cloned();
             let collection = known.ok_or_else(|| CommandError::internal("no such collection"))?;
-            let verdicts = own.write(&collection, changes)?;
-            check_size(own.pending_bytes(), self.bytes_max)?;
-            own.check_key_cost(self.bytes_max - own.pending_bytes())?;
-            self.memory.lock().hold(own.bytes())?;
+            let verdicts = inner.write(&collection, changes)?;
+            check_size(inner.pending_bytes(), self.bytes_max)?;
+            inner.check_key_cost(self.bytes_max - inner.pending_bytes())?;
+            self.memory.lock().hold(inner.bytes())?;
             verdicts
         };
         loop {
-            let claimed = self.sequencer.claim(&mut self.own.lock());
+            let claimed = self.sequencer.acquire_locks(&mut self.inner.lock());
             match claimed {
                 Ok(()) => return Ok(verdicts),
-                Err(refusal) => self.wait_after(patience, refusal).await?,
+                Err(rejection) => self.wait_after(lock_deadline, rejection).await?,
             }
         }
     }
 
-    async fn wait_after(&self, patience: &CommitDeadline, refusal: ClaimRefusal) -> Result<()> {
+    async fn wait_after(
+        &self,
+        lock_deadline: &CommitDeadline,
+        rejection: LockRejection,
+    ) -> Result<()> {
         let applied = self.sequencer.applied_signal();
-        match refusal {
-            ClaimRefusal::Error(error) => {
+        match rejection {
+            LockRejection::Error(error) => {
                 if error.code() == Code::WriteConflict {
                     // Wait until the conflicting write is applied. Otherwise a retried transaction
                     // would hit the same conflict.
@@ -150,12 +154,12 @@ impl OpenTransaction {
                 }
                 Err(error)
             }
-            ClaimRefusal::Busy { generation } => {
+            LockRejection::Busy { generation } => {
                 applied.changed_since(generation).await;
                 Ok(())
             }
-            ClaimRefusal::Closed { generation } => {
-                let changed = patience.wait(applied.changed_since(generation)).await;
+            LockRejection::Closed { generation } => {
+                let changed = lock_deadline.wait(applied.changed_since(generation)).await;
                 changed.ok_or_else(|| {
                     CommandError::new(
                         Code::LockTimeout,
@@ -168,11 +172,11 @@ impl OpenTransaction {
         }
     }
 
-    async fn reserve_ids(&self, patience: &CommitDeadline, indexes: u32) -> Result<NextIds> {
+    async fn reserve_ids(&self, lock_deadline: &CommitDeadline, indexes: u32) -> Result<NextIds> {
         loop {
             match self.sequencer.reserve_ids(indexes) {
                 Ok(ids) => return Ok(ids),
-                Err(refusal) => self.wait_after(patience, refusal).await?,
+                Err(rejection) => self.wait_after(lock_deadline, rejection).await?,
             }
         }
     }
@@ -180,43 +184,46 @@ impl OpenTransaction {
     /// Creates a collection that is visible only to this transaction until it commits.
     pub async fn create(
         &self,
-        patience: &CommitDeadline,
+        lock_deadline: &CommitDeadline,
         identities: &dyn IdentitySource,
         new: &NewCollection,
     ) -> Result<Creation> {
         check_creatable(&new.namespace)?;
-        if let Some(there) = self.catalog().find(&new.namespace) {
-            return Ok(Creation::Exists(there.clone()));
+        if let Some(existing) = self.catalog().find(&new.namespace) {
+            return Ok(Creation::Exists(existing.clone()));
         }
-        let ids = self.reserve_ids(patience, 1).await?;
+        let ids = self.reserve_ids(lock_deadline, 1).await?;
         if self.sequencer.documents().catalog().find(&new.namespace).is_some() {
             return Err(CommandError::new(
                 Code::WriteConflict,
-                format!("collection {} was created after the transaction started; retry the \
-                     transaction", new.namespace),
+                format!(
+                    "collection {} was created after the transaction started; retry the \
+                     transaction",
+                    new.namespace
+                ),
             ));
         }
-        let mut own = self.own.lock();
-        let effect = creation(own.catalog(), ids, random_uuid(identities), new)?;
-        own.make(vec![effect])?;
+        let mut inner = self.inner.lock();
+        let effect = creation(inner.catalog(), ids, random_uuid(identities), new)?;
+        inner.create(vec![effect])?;
         Ok(Creation::Created)
     }
 
     /// Creates indexes on an empty collection that this transaction created.
     pub async fn create_indexes(
         &self,
-        patience: &CommitDeadline,
+        lock_deadline: &CommitDeadline,
         collection: CollectionId,
         specs: &[&IndexSpec],
     ) -> Result<()> {
         let count = u32::try_from(specs.len()).unwrap_or(u32::MAX);
-        let ids = self.reserve_ids(patience, count).await?;
+        let ids = self.reserve_ids(lock_deadline, count).await?;
         let mut effects = Vec::with_capacity(specs.len().saturating_mul(2));
         for (id, spec) in (ids.index.0..).map(IndexId).zip(specs) {
             effects.push(Effect::CreateIndex { collection, id, spec: spec.document.clone() });
             effects.push(Effect::IndexReady { collection, index: id });
         }
-        self.own.lock().make(effects)
+        self.inner.lock().create(effects)
     }
 
     /// Proposes the transaction's writes and waits until they commit or the deadline passes. The
@@ -227,27 +234,27 @@ impl OpenTransaction {
         }
         // Free the overlay before taking the sequencer's lock: it may be large, and the log entry
         // needs memory too.
-        self.own.lock().forget_rows();
+        self.inner.lock().release_rows();
         let mut sequenced = loop {
-            let proposed = self.sequencer.commit_transaction(&mut self.own.lock());
+            let proposed = self.sequencer.commit_transaction(&mut self.inner.lock());
             match proposed {
                 Ok(sequenced) => break sequenced,
-                Err(BatchRefusal::CatalogBusy { generation }) => {
+                Err(BatchRejection::CatalogBusy { generation }) => {
                     self.sequencer.applied_signal().changed_since(generation).await;
                 }
-                Err(refusal) => return Err(refusal.into_error()),
+                Err(rejection) => return Err(rejection.into_error()),
             }
         };
         watch.wrote();
-        let certain = deadline.wait(pin!(sequenced.is_certain(&self.sequencer))).await;
-        certain.transpose().map_err(to_be_asked_for_again)?;
+        let outcome = deadline.wait(pin!(sequenced.wait_committed(&self.sequencer))).await;
+        outcome.transpose().map_err(label_retryable)?;
         Ok(())
     }
 }
 
 impl Drop for OpenTransaction {
     fn drop(&mut self) {
-        if self.own.get_mut().has_claims() {
+        if self.inner.get_mut().has_locks() {
             self.sequencer.end_transaction(self.id);
         }
     }
@@ -255,12 +262,12 @@ impl Drop for OpenTransaction {
 
 /// Labels the error of a commit whose outcome is unknown. The commit may still take effect, so the
 /// driver must retry `commitTransaction` rather than restart the transaction.
-fn to_be_asked_for_again(error: CommandError) -> CommandError {
+fn label_retryable(error: CommandError) -> CommandError {
     error.with_label("RetryableWriteError")
 }
 
 /// Rejects transactional writes to capped and time series collections.
-pub(crate) fn refuse_capped(collection: &Collection) -> Result<()> {
+pub(crate) fn reject_capped(collection: &Collection) -> Result<()> {
     if collection.time_series().is_some() {
         return Err(CommandError::new(
             Code::OperationNotSupportedInTransaction,
@@ -280,14 +287,14 @@ pub(crate) fn refuse_capped(collection: &Collection) -> Result<()> {
     ))
 }
 
-fn check_size(bytes: usize, most: usize) -> Result<()> {
-    if bytes <= most {
+fn check_size(bytes: usize, limit: usize) -> Result<()> {
+    if bytes <= limit {
         return Ok(());
     }
     Err(CommandError::new(
         Code::TransactionTooLarge,
         format!(
-            "Total size of all transaction operations must be less than {most}. Actual size is {bytes}"
+            "Total size of all transaction operations must be less than {limit}. Actual size is {bytes}"
         ),
     ))
 }

@@ -3,35 +3,37 @@
 //! Used for both reads and writes. Selects the indexes offered to the planner, and produces the
 //! plan summary for logs and the stage tree for `explain`.
 
-mod by_keys;
 mod explain;
 mod index_filters;
-mod numbers;
+mod index_only;
 mod plan_cache;
 mod plan_shape;
 mod rejected;
+mod statistics;
 
-pub use explain::{BY_ID, COVERED, ExplainablePlan, NOTHING, NothingToFind, PlanNode, StageRole};
+pub use explain::{
+    BY_ID, COVERED, EmptyResultReason, ExplainablePlan, NOTHING, PlanNode, StageRole,
+};
 pub use index_filters::{IndexFilter, IndexFilters};
 pub use plan_cache::{PlanCache, PlanCacheEntry};
 pub use plan_shape::{PlanShape, PlanShapeHash};
 pub use quire_query::plan::Hint;
 pub use rejected::RejectedPlan;
 
-use crate::known::indexes_of;
-use crate::{Effort, EntryUse, ScanAccess, SortedPart, WorkAccount};
+use crate::collection_cache::indexes_of;
+use crate::{EntryUse, NaturalOrderLimit, QueryWorkStats, ScanAccess, SortedPart};
 use index_filters::only_natural;
-use numbers::StoredNumbers;
 use quire_bson::{RawDoc, shell_text};
 use quire_documents::{Collection, Direction, Documents, FieldOrder, Index, Layout};
 use quire_errors::{Code, CommandError, Result};
 use quire_query::NeededFields;
 use quire_query::filter::Filter;
 use quire_query::plan::{
-    AccessPath as Planned, IndexDescription, IndexNumbers, IndexScan, MergedScan, PlanOptions,
+    AccessPath as Planned, IndexDescription, IndexScan, IndexStatistics, MergedScan, PlanOptions,
 };
 use quire_query::sort::SortPattern;
-use rejected::PlannedQuestion;
+use rejected::RetainedPlannerInput;
+use statistics::StoredStatistics;
 use std::cell::OnceCell;
 use std::sync::Arc;
 
@@ -66,19 +68,19 @@ pub struct ChosenPlan {
     /// True if an index filter restricted the usable indexes.
     pub has_index_filter: bool,
     /// Work statistics for this query shape, if there were several candidate plans.
-    pub account: Option<Arc<WorkAccount>>,
+    pub account: Option<Arc<QueryWorkStats>>,
     pub explainable: ExplainablePlan,
 }
 
 impl ChosenPlan {
     /// Returns true if both plans read the same rows or index entries, possibly in a different
     /// order.
-    pub fn goes_the_way_of(&self, other: &ChosenPlan) -> bool {
-        self.summary == other.summary || (self.walks_all_rows() && other.walks_all_rows())
+    pub fn reads_same_as(&self, other: &ChosenPlan) -> bool {
+        self.summary == other.summary || (self.is_collection_scan() && other.is_collection_scan())
     }
 
-    pub fn walks_all_rows(&self) -> bool {
-        self.explainable.walks_all_rows()
+    pub fn is_collection_scan(&self) -> bool {
+        self.explainable.is_collection_scan()
     }
 }
 
@@ -121,8 +123,8 @@ impl UsableIndexes {
 /// Binds a filter to a collection: `$text` takes the text index's rules, and a `$geoNear` without a
 /// key takes the field of the only geospatial index.
 pub fn filter_for(collection: &Collection, filter: Arc<Filter>) -> Result<Arc<Filter>> {
-    if filter.leaves_place_open() {
-        return Ok(Arc::new(filter.near_in(only_place(collection)?)));
+    if filter.needs_geo_field() {
+        return Ok(Arc::new(filter.near_in(only_geo_field(collection)?)));
     }
     if !filter.searches_text() {
         return Ok(filter);
@@ -131,26 +133,26 @@ pub fn filter_for(collection: &Collection, filter: Arc<Filter>) -> Result<Arc<Fi
     let rules = rules.ok_or_else(|| {
         CommandError::new(Code::IndexNotFound, "text index required for $text query")
     })?;
-    Ok(Arc::new(filter.searching(rules)))
+    Ok(Arc::new(filter.with_text_rules(rules)))
 }
 
 /// Returns the field of the collection's only `2d` index, or else of its only `2dsphere` index.
-fn only_place(collection: &Collection) -> Result<&str> {
-    let refused = |why: &str| Err(CommandError::new(Code::IndexNotFound, why));
+fn only_geo_field(collection: &Collection) -> Result<&str> {
+    let reject = |why: &str| Err(CommandError::new(Code::IndexNotFound, why));
     for order in [FieldOrder::Plane, FieldOrder::Sphere] {
-        let place = |index: &Index| index.spec.fields.iter().position(|it| it.order == order);
+        let position = |index: &Index| index.spec.fields.iter().position(|it| it.order == order);
         let mut indexes = collection.indexes.iter().filter(|index| index.is_usable());
-        let found = indexes.find_map(|index| Some((index, place(index)?)));
+        let found = indexes.find_map(|index| Some((index, position(index)?)));
         let Some((index, at)) = found else { continue };
-        if indexes.any(|other| place(other).is_some()) {
-            return refused(
+        if indexes.any(|other| position(other).is_some()) {
+            return reject(
                 "There is more than one 2d or 2dsphere index; unsure which to use for $geoNear. \
                  Specify the field with the 'key' option",
             );
         }
         return Ok(index.spec.fields.get(at).map_or("", |field| &field.path));
     }
-    refused("$geoNear requires a 2d or 2dsphere index, but none were found")
+    reject("$geoNear requires a 2d or 2dsphere index, but none were found")
 }
 
 /// Chooses a plan for `filter`.
@@ -160,18 +162,18 @@ pub fn choose(
     sort: &SortPattern,
     hint: Option<&Hint>,
 ) -> Result<ChosenPlan> {
-    choose_as_asked(collection, filter, sort, PlanRequest { hint, ..PlanRequest::default() })
+    choose_with(collection, filter, sort, PlanRequest { hint, ..PlanRequest::default() })
 }
 
 /// Translates a hint that names a clustered collection's index into the `_id_` hint that the
 /// planner expects.
-fn of_rows(collection: &Collection, hint: &Hint) -> Option<Hint> {
+fn clustered_hint(collection: &Collection, hint: &Hint) -> Option<Hint> {
     let Hint::Name(name) = hint else { return None };
     (collection.clustered_name() == Some(name.as_str())).then(|| Hint::Name("_id_".to_owned()))
 }
 
 /// Like [`choose`], with the full set of planner options.
-pub fn choose_as_asked(
+pub fn choose_with(
     collection: &Collection,
     filter: &Filter,
     sort: &SortPattern,
@@ -187,35 +189,35 @@ pub fn choose_as_asked(
     };
     let has_index_filter = filtered.is_some();
     let is_free = allowed.is_none() && !has_index_filter;
-    let look_at_all = allowed.and_then(only_natural);
-    let hint = look_at_all.as_ref().or(plan_request.hint.filter(|_| is_free));
-    let rows = hint.and_then(|hint| of_rows(collection, hint));
+    let natural_hint = allowed.and_then(only_natural);
+    let hint = natural_hint.as_ref().or(plan_request.hint.filter(|_| is_free));
+    let rows = hint.and_then(|hint| clustered_hint(collection, hint));
     let hint = rows.as_ref().or(hint);
-    let kept = allowed.map(|allowed| indexes.among(allowed)).or(filtered);
+    let kept = allowed.map(|allowed| indexes.restricted_to(allowed)).or(filtered);
     let indexes = kept.map_or(indexes, Arc::new);
     let natural = sort.natural().map(|direction| [("$natural".to_owned(), direction)]);
     let order = natural.as_ref().map_or(sort.fields(), |natural| natural.as_slice());
     let namespace = collection.namespace.to_string();
-    let numbers = plan_request.documents.map(|documents| StoredNumbers {
+    let numbers = plan_request.documents.map(|documents| StoredStatistics {
         documents,
         collection,
         indexes: &indexes,
         filter,
         sort: order,
-        known: OnceCell::new(),
+        cache_entry: OnceCell::new(),
     });
     let options = PlanOptions {
         namespace: &namespace,
         clustered: collection.layout == Layout::ById,
-        natural_by_id: collection.arrivals.is_none(),
+        natural_by_id: collection.insertion_order.is_none(),
         near_without_index: collection.time_series().is_some(),
         hint,
         min: plan_request.min,
         max: plan_request.max,
         wanted: plan_request.wanted,
         needed: plan_request.needed,
-        any_order: plan_request.any_order,
-        numbers: numbers.as_ref().map(|numbers| numbers as &dyn IndexNumbers),
+        ignores_order: plan_request.any_order,
+        numbers: numbers.as_ref().map(|numbers| numbers as &dyn IndexStatistics),
         sort_order: sort.order(),
     };
     let plan = quire_query::plan::choose(filter, Some(order), &indexes.descriptions, &options)?;
@@ -225,26 +227,29 @@ pub fn choose_as_asked(
             if plan.provides_sort && !plan_request.any_order =>
         {
             let access = ScanAccess::natural(collection, direction(backwards));
-            let is_asked_for =
+            let is_requested =
                 sort.natural().is_some() || matches!(hint, Some(Hint::Natural { .. }));
-            if is_asked_for { access } else { access.within(Effort::USUAL) }
+            if is_requested { access } else { access.within(NaturalOrderLimit::DEFAULT) }
         }
         _ => access(&plan.access, &indexes),
     };
-    if let ScanAccess::Index { key_filter: asked, entry_use, is_of_one_moment, .. } = &mut access {
-        asked.clone_from(&key_filter);
+    if let ScanAccess::Index { key_filter: planner_input, entry_use, pins_snapshot, .. } =
+        &mut access
+    {
+        planner_input.clone_from(&key_filter);
         // A query that ignores order reads all its input before replying, so no idle cursor pins
         // the snapshot.
         let sees_order = !plan_request.any_order || !order.is_empty();
-        *is_of_one_moment = !sees_order && matches!(entry_use, EntryUse::Fields(_));
+        *pins_snapshot = !sees_order && matches!(entry_use, EntryUse::Fields(_));
     }
     let summary = summary(&plan.access, &indexes);
     let sorted = plan.provides_sort;
-    let remembered = numbers.and_then(|numbers| numbers.known.into_inner());
-    let asked = PlannedQuestion::new(collection, order, plan_request.wanted, hint.is_some());
-    let explainable = ExplainablePlan::new(plan, indexes, key_filter, asked);
-    let account = remembered.map(|(entry, _)| {
-        entry.take(&summary, has_index_filter, || explainable.tree(filter));
+    let cached = numbers.and_then(|numbers| numbers.cache_entry.into_inner());
+    let planner_input =
+        RetainedPlannerInput::new(collection, order, plan_request.wanted, hint.is_some());
+    let explainable = ExplainablePlan::new(plan, indexes, key_filter, planner_input);
+    let account = cached.map(|(entry, _)| {
+        entry.record_plan(&summary, has_index_filter, || explainable.tree(filter));
         entry.work.clone()
     });
     Ok(ChosenPlan { access, sorted, summary, has_index_filter, account, explainable })
@@ -260,22 +265,22 @@ fn access(planned: &Planned, indexes: &UsableIndexes) -> ScanAccess {
         Planned::Nothing => ScanAccess::Union(Vec::new()),
         Planned::Rows { backwards, .. } => ScanAccess::everything(direction(*backwards)),
         Planned::RowLookups { keys, backwards, .. } => {
-            ScanAccess::Lookups { row_keys: walked(keys, *backwards) }
+            ScanAccess::Lookups { row_keys: in_scan_order(keys, *backwards) }
         }
         Planned::RowRanges { ranges, backwards, .. } => ScanAccess::Rows {
-            ranges: walked(ranges, *backwards),
+            ranges: in_scan_order(ranges, *backwards),
             direction: direction(*backwards),
         },
         Planned::Index(scan) => match indexes.get(scan.index) {
             Some(index) => ScanAccess::Index {
                 index: index.clone(),
-                ranges: walked(&scan.ranges, scan.backwards),
+                ranges: in_scan_order(&scan.ranges, scan.backwards),
                 checks: scan.checks.clone(),
                 key_filter: None,
                 direction: direction(scan.backwards),
                 repeats: scan.repeats,
                 entry_use: entry_use(scan),
-                is_of_one_moment: false,
+                pins_snapshot: false,
             },
             None => ScanAccess::everything(Direction::Forward),
         },
@@ -283,7 +288,7 @@ fn access(planned: &Planned, indexes: &UsableIndexes) -> ScanAccess {
             let backwards = scans.first().is_some_and(|first| first.scan.backwards);
             let parts = scans.iter().filter_map(|MergedScan { scan, prefix }| {
                 let index = indexes.get(scan.index)?.clone();
-                let ranges = walked(&scan.ranges, backwards);
+                let ranges = in_scan_order(&scan.ranges, backwards);
                 Some(SortedPart { index, prefix: prefix.clone(), ranges })
             });
             ScanAccess::Merged {
@@ -306,7 +311,7 @@ fn access(planned: &Planned, indexes: &UsableIndexes) -> ScanAccess {
 }
 
 fn entry_use(scan: &IndexScan) -> EntryUse {
-    scan.told.map_or(EntryUse::Documents, EntryUse::Fields)
+    scan.covered_fields.map_or(EntryUse::Documents, EntryUse::Fields)
 }
 
 fn direction(backwards: bool) -> Direction {
@@ -314,12 +319,12 @@ fn direction(backwards: bool) -> Direction {
 }
 
 /// Returns the items in scan order: reversed for a backward scan.
-fn walked<T: Clone>(ascending: &[T], backwards: bool) -> Vec<T> {
-    let mut walked = ascending.to_vec();
+fn in_scan_order<T: Clone>(ascending: &[T], backwards: bool) -> Vec<T> {
+    let mut in_scan_order = ascending.to_vec();
     if backwards {
-        walked.reverse();
+        in_scan_order.reverse();
     }
-    walked
+    in_scan_order
 }
 
 fn summary(planned: &Planned, indexes: &UsableIndexes) -> String {

@@ -2,8 +2,8 @@
 //!
 //! Between batches a query is plain data, stored in its cursor.
 
-use crate::document_maker::{ComputedDocuments, plain_row};
-use crate::nearest::NearestDocuments;
+use crate::document_generator::{GeneratedDocuments, plain_row};
+use crate::geo_near::NearestDocuments;
 use crate::scan::{Hit, Scan};
 use crate::wait::Signal;
 use crate::{Hint, TimeSlice, Watch, local_failure};
@@ -14,8 +14,8 @@ use quire_query::expression::{Env, hashed_index_key};
 use quire_query::filter::Filter;
 use quire_query::path::FieldPath;
 use quire_query::pipeline::{
-    Chain, Flow, ForeignCollections, ForeignCursor, ForeignQuery, ForeignSize, Input, Output,
-    Pipeline, Stopped,
+    Flow, ForeignCollections, ForeignCursor, ForeignQuery, ForeignSize, Input, Output, Pipeline,
+    StageChain, Stopped,
 };
 use quire_query::projection::Projection;
 use quire_query::spill::SpilledDocuments;
@@ -29,24 +29,24 @@ pub enum DocumentSource {
     /// A geospatial search, in order of distance.
     Nearest(Box<NearestDocuments>),
     /// A precomputed list of documents, such as the result of `listCollections`.
-    Given(VecDeque<DocBuf>),
-    Made(ComputedDocuments),
+    Precomputed(VecDeque<DocBuf>),
+    Generated(GeneratedDocuments),
 }
 
 /// Selects the metadata attached to each document that a scan finds.
 #[derive(Debug, Default)]
-pub struct HitDetails {
+pub struct HitMetadata {
     /// Attach the record id.
     pub record_id: bool,
     /// Attach the index key, for an index with these fields.
-    pub index_key: Option<Vec<ShownKeyField>>,
+    pub index_key: Option<Vec<IndexKeyOutputField>>,
     /// Attach metadata computed by the filter, such as the text score or geospatial distance.
-    pub filter_knows: bool,
+    pub filter_metadata: bool,
 }
 
 /// An index field reported by `returnKey` or `$meta: "indexKey"`.
 #[derive(Debug)]
-pub struct ShownKeyField {
+pub struct IndexKeyOutputField {
     pub path: FieldPath,
     /// The index stores hashes of the field's values.
     pub is_hashed: bool,
@@ -59,7 +59,7 @@ pub struct FindOutput {
     pub filter: Arc<Filter>,
     pub projection: Option<Projection>,
     /// For `returnKey`, the fields of the index in use.
-    pub return_key: Option<Vec<ShownKeyField>>,
+    pub return_key: Option<Vec<IndexKeyOutputField>>,
     pub record_id: bool,
 }
 
@@ -71,7 +71,7 @@ const RECORD_ID: &str = "recordId";
 const INDEX_KEY: &str = "indexKey";
 
 /// Results that an idle cursor spilled to disk.
-struct PutAside {
+struct SpilledResults {
     documents: SpilledDocuments,
     /// The error to return after the spilled documents.
     failure: Option<CommandError>,
@@ -79,7 +79,7 @@ struct PutAside {
 
 /// The context for one execution step of a query.
 #[derive(Clone, Copy)]
-pub struct QueryTurn<'a> {
+pub struct QueryStep<'a> {
     pub view: &'a ReadView,
     pub watch: &'a dyn Watch,
     pub planner: &'a dyn ForeignPlanner,
@@ -97,17 +97,17 @@ pub trait ForeignPlanner {
 struct ForeignQueries(Vec<Option<Box<Query>>>);
 
 /// A pipeline's queries on other collections, bound to the context of one execution step.
-struct ForeignTurn<'a> {
+struct ForeignStep<'a> {
     queries: &'a mut ForeignQueries,
-    turn: QueryTurn<'a>,
+    step: QueryStep<'a>,
     /// Started on the first read.
     slice: Option<TimeSlice>,
 }
 
-impl ForeignCollections for ForeignTurn<'_> {
+impl ForeignCollections for ForeignStep<'_> {
     fn open(&mut self, query: ForeignQuery<'_>) -> Result<ForeignCursor> {
-        let (query, scans_everything) = self.turn.planner.plan(self.turn.view, query)?;
-        let is_by_id = query.is_by_id();
+        let (query, is_collection_scan) = self.step.planner.plan(self.step.view, query)?;
+        let is_in_id_order = query.is_by_id();
         let queries = &mut self.queries.0;
         let id = queries.iter().position(Option::is_none).unwrap_or(queries.len());
         if id == queries.len() {
@@ -116,29 +116,29 @@ impl ForeignCollections for ForeignTurn<'_> {
         if let Some(free) = queries.get_mut(id) {
             *free = Some(Box::new(query));
         }
-        Ok(ForeignCursor { id, scans_everything, is_by_id })
+        Ok(ForeignCursor { id, is_collection_scan, is_in_id_order })
     }
 
     fn size(&mut self, cursor: &ForeignCursor) -> Result<Option<ForeignSize>> {
         let query = self.queries.0.get(cursor.id).and_then(Option::as_ref);
-        query.map_or(Ok(None), |query| query.scanned_size(self.turn.view))
+        query.map_or(Ok(None), |query| query.scanned_size(self.step.view))
     }
 
     fn read(&mut self, cursor: &ForeignCursor, output: &mut dyn Output) -> Result<Stopped> {
-        let Some(place) = self.queries.0.get_mut(cursor.id) else { return Ok(Stopped::End) };
-        let Some(query) = place else { return Ok(Stopped::End) };
-        query.resume(self.turn.view)?;
+        let Some(slot) = self.queries.0.get_mut(cursor.id) else { return Ok(Stopped::End) };
+        let Some(query) = slot else { return Ok(Stopped::End) };
+        query.resume(self.step.view)?;
         let slice = self.slice.get_or_insert_with(TimeSlice::begin);
-        let stopped = query.run(self.turn, slice, u64::MAX, output)?;
+        let stopped = query.run(self.step, slice, u64::MAX, output)?;
         if stopped == Stopped::End {
-            *place = None;
+            *slot = None;
         }
         Ok(stopped)
     }
 
     fn close(&mut self, cursor: ForeignCursor) {
-        if let Some(place) = self.queries.0.get_mut(cursor.id) {
-            *place = None;
+        if let Some(slot) = self.queries.0.get_mut(cursor.id) {
+            *slot = None;
         }
     }
 }
@@ -146,13 +146,13 @@ impl ForeignCollections for ForeignTurn<'_> {
 /// A running query.
 pub struct Query {
     /// Spilled results, which are returned before any new ones.
-    aside: Option<PutAside>,
+    spilled: Option<SpilledResults>,
     source: DocumentSource,
-    chain: Chain,
+    chain: StageChain,
     /// True if the query has a sort stage, or had one before its results were spilled.
     sorts: bool,
     output: Option<FindOutput>,
-    details: HitDetails,
+    metadata: HitMetadata,
     /// Buffer for building projected documents.
     shown: ScratchBuffer,
     found: u64,
@@ -162,59 +162,62 @@ pub struct Query {
 }
 
 /// A document source bound to the context of one execution step.
-struct Turn<'a> {
+struct SourceStep<'a> {
     source: &'a mut DocumentSource,
     record_id: bool,
-    index_key: Option<&'a [ShownKeyField]>,
-    filter_knows: bool,
+    index_key: Option<&'a [IndexKeyOutputField]>,
+    filter_metadata: bool,
     found: &'a mut u64,
-    turn: QueryTurn<'a>,
+    step: QueryStep<'a>,
     slice: &'a mut TimeSlice,
     wanted: u64,
 }
 
-impl Input for Turn<'_> {
-    fn give(&mut self, output: &mut dyn Output) -> Result<Stopped> {
-        let QueryTurn { view, watch, .. } = self.turn;
+impl Input for SourceStep<'_> {
+    fn produce(&mut self, output: &mut dyn Output) -> Result<Stopped> {
+        let QueryStep { view, watch, .. } = self.step;
         match self.source {
-            DocumentSource::Given(documents) => {
+            DocumentSource::Precomputed(documents) => {
                 let next = || Ok(documents.pop_front());
-                give_owned(next, plain_row, watch, self.slice, output)
+                emit_owned(next, plain_row, watch, self.slice, output)
             }
-            DocumentSource::Made(made) => {
-                let as_row = made.as_row();
-                let next = || made.next(view);
-                let stopped = give_owned(next, as_row, watch, self.slice, output)?;
-                let is_behind = stopped == Stopped::End && made.is_behind();
-                Ok(if is_behind { Stopped::Yield } else { stopped })
+            DocumentSource::Generated(generated) => {
+                let as_row = generated.as_row();
+                let next = || generated.next(view);
+                let stopped = emit_owned(next, as_row, watch, self.slice, output)?;
+                let has_backlog = stopped == Stopped::End && generated.has_backlog();
+                Ok(if has_backlog { Stopped::Yield } else { stopped })
             }
             DocumentSource::Scan(scan) => {
                 let is_clustered = scan.is_clustered();
-                let telling = self.filter_knows.then(|| scan.filter().clone());
-                let tells = self.record_id || self.index_key.is_some() || telling.is_some();
-                let mut place = ScratchBuffer::default();
+                let metadata_filter = self.filter_metadata.then(|| scan.filter().clone());
+                let has_metadata =
+                    self.record_id || self.index_key.is_some() || metadata_filter.is_some();
+                let mut slot = ScratchBuffer::default();
                 let mut show = |hit: Hit<'_>| {
                     *self.found += 1;
                     let doc = hit.row.doc;
-                    if !tells {
-                        return output.take(doc.into());
+                    if !has_metadata {
+                        return output.push(doc.into());
                     }
-                    let meta = place.try_make(|meta| {
+                    let meta = slot.try_make(|meta| {
                         if self.record_id {
                             append_record_id(hit, is_clustered, meta);
                         }
                         if let Some(fields) = self.index_key {
                             meta.append_with(INDEX_KEY, |key| append_keys(doc, fields, key));
                         }
-                        telling.as_ref().map_or(Ok(()), |filter| filter.append_metadata(doc, meta))
+                        metadata_filter
+                            .as_ref()
+                            .map_or(Ok(()), |filter| filter.append_metadata(doc, meta))
                     })?;
-                    output.take(PipelineRow { doc, meta })
+                    output.push(PipelineRow { doc, meta })
                 };
                 scan.run(view, watch, self.slice, self.wanted, &mut show)
             }
             DocumentSource::Nearest(nearest) => {
                 let before = nearest.found();
-                let stopped = nearest.give(self.turn, self.slice, self.wanted, output);
+                let stopped = nearest.emit(self.step, self.slice, self.wanted, output);
                 *self.found += nearest.found() - before;
                 stopped
             }
@@ -223,7 +226,7 @@ impl Input for Turn<'_> {
 }
 
 /// Feeds owned documents to `output` until it stops, the time slice expires or `next` is exhausted.
-fn give_owned(
+fn emit_owned(
     mut next: impl FnMut() -> Result<Option<DocBuf>>,
     as_row: fn(RawDoc<'_>) -> PipelineRow<'_>,
     watch: &dyn Watch,
@@ -236,7 +239,7 @@ fn give_owned(
             return Ok(Stopped::Yield);
         }
         let Some(doc) = next()? else { return Ok(Stopped::End) };
-        match output.take(as_row(doc.as_raw()))? {
+        match output.push(as_row(doc.as_raw()))? {
             Flow::More => {}
             Flow::Full => return Ok(Stopped::Full),
             Flow::Pause => return Ok(Stopped::Yield),
@@ -249,19 +252,19 @@ fn give_owned(
 fn append_record_id(hit: Hit<'_>, is_clustered: bool, meta: &mut DocBuilder) {
     match is_clustered {
         true => meta.append(RECORD_ID, RawValue::Binary { subtype: 0, bytes: hit.row_key }),
-        false => meta.append_i64(RECORD_ID, hit.row.arrival.0.cast_signed()),
+        false => meta.append_i64(RECORD_ID, hit.row.inserted_at.0.cast_signed()),
     };
 }
 
 impl Query {
-    pub fn new(source: DocumentSource, chain: Chain, output: Option<FindOutput>) -> Query {
+    pub fn new(source: DocumentSource, chain: StageChain, output: Option<FindOutput>) -> Query {
         Query {
-            aside: None,
+            spilled: None,
             source,
             sorts: chain.sorts(),
             chain,
             output,
-            details: HitDetails::default(),
+            metadata: HitMetadata::default(),
             shown: ScratchBuffer::default(),
             found: 0,
             is_drained: false,
@@ -295,13 +298,13 @@ impl Query {
     }
 
     /// Selects the metadata that the scan passes to the stages with each document.
-    pub fn tell(&mut self, details: HitDetails) {
-        self.details = details;
+    pub fn set_metadata(&mut self, metadata: HitMetadata) {
+        self.metadata = metadata;
     }
 
     /// Creates a query that returns the given documents.
     pub fn of(documents: Vec<DocBuf>) -> Query {
-        Query::new(DocumentSource::Given(documents.into()), Chain::new(Vec::new()), None)
+        Query::new(DocumentSource::Precomputed(documents.into()), StageChain::new(Vec::new()), None)
     }
 
     /// Returns true if the query needs a blocking sort because no index provides the order.
@@ -315,7 +318,7 @@ impl Query {
         match &mut self.source {
             DocumentSource::Scan(scan) => scan.resume(view),
             DocumentSource::Nearest(nearest) => nearest.resume(view),
-            DocumentSource::Given(_) | DocumentSource::Made(_) => Ok(()),
+            DocumentSource::Precomputed(_) | DocumentSource::Generated(_) => Ok(()),
         }
     }
 
@@ -323,85 +326,93 @@ impl Query {
     /// before it is full.
     pub fn run(
         &mut self,
-        turn: QueryTurn<'_>,
+        step: QueryStep<'_>,
         slice: &mut TimeSlice,
         wanted: u64,
         output: &mut dyn Output,
     ) -> Result<Stopped> {
-        let stopped = self.give(turn, slice, wanted, output);
+        let stopped = self.give(step, slice, wanted, output);
         self.is_drained = matches!(stopped, Ok(Stopped::End));
         stopped
     }
 
     fn give(
         &mut self,
-        turn: QueryTurn<'_>,
+        step: QueryStep<'_>,
         slice: &mut TimeSlice,
         wanted: u64,
         output: &mut dyn Output,
     ) -> Result<Stopped> {
-        if let Some(stopped) = self.give_aside(turn.watch, slice, output)? {
+        if let Some(stopped) = self.emit_spilled(step.watch, slice, output)? {
             return Ok(stopped);
         }
         let record_id =
-            self.details.record_id || self.output.as_ref().is_some_and(|output| output.record_id);
-        let index_key = self.details.index_key.as_deref();
-        let wanted = self.chain.needs(wanted);
+            self.metadata.record_id || self.output.as_ref().is_some_and(|output| output.record_id);
+        let index_key = self.metadata.index_key.as_deref();
+        let wanted = self.chain.input_needed(wanted);
         let (source, found) = (&mut self.source, &mut self.found);
-        let mut foreign = ForeignTurn { queries: &mut self.foreign, turn, slice: None };
-        let filter_knows = self.details.filter_knows;
-        let mut input =
-            Turn { source, record_id, index_key, filter_knows, found, turn, slice, wanted };
+        let mut foreign = ForeignStep { queries: &mut self.foreign, step, slice: None };
+        let filter_metadata = self.metadata.filter_metadata;
+        let mut input = SourceStep {
+            source,
+            record_id,
+            index_key,
+            filter_metadata,
+            found,
+            step,
+            slice,
+            wanted,
+        };
         match &self.output {
             None => self.chain.run(&mut input, output, &mut foreign),
             Some(shown_as) => {
                 let scratch = &mut self.shown;
                 let mut show =
-                    |row: PipelineRow<'_>| output.take(shown_as.show(row, scratch)?.into());
+                    |row: PipelineRow<'_>| output.push(shown_as.show(row, scratch)?.into());
                 self.chain.run(&mut input, &mut show, &mut foreign)
             }
         }
     }
 
     /// Returns spilled results first. Returns `None` once they are exhausted.
-    fn give_aside(
+    fn emit_spilled(
         &mut self,
         watch: &dyn Watch,
         slice: &mut TimeSlice,
         output: &mut dyn Output,
     ) -> Result<Option<Stopped>> {
-        let Some(aside) = &mut self.aside else { return Ok(None) };
+        let Some(spilled) = &mut self.spilled else { return Ok(None) };
         watch.check()?;
         let mut is_over = false;
         let mut give = |row: PipelineRow<'_>| {
-            let flow = output.take(row)?;
+            let flow = output.push(row)?;
             is_over = flow == Flow::More && slice.is_over();
             Ok(if is_over { Flow::Full } else { flow })
         };
-        match aside.documents.give(&mut give)? {
+        match spilled.documents.produce(&mut give)? {
             Flow::Full if is_over => return Ok(Some(Stopped::Yield)),
             Flow::Full => return Ok(Some(Stopped::Full)),
             Flow::Pause => return Ok(Some(Stopped::Yield)),
             Flow::End => return Ok(Some(Stopped::End)),
             Flow::More => {}
         }
-        match self.aside.take().and_then(|aside| aside.failure) {
+        match self.spilled.take().and_then(|spilled| spilled.failure) {
             Some(failure) => Err(failure),
             None => Ok(None),
         }
     }
 
     /// Frees memory while the cursor is idle. Returns the bytes that the stages still hold.
-    pub fn rest(&mut self) -> usize {
-        self.aside.iter_mut().for_each(|aside| aside.documents.rest());
+    pub fn release_memory(&mut self) -> usize {
+        self.spilled.iter_mut().for_each(|spilled| spilled.documents.on_idle());
         self.shown = ScratchBuffer::default();
-        if let DocumentSource::Made(made) = &mut self.source {
-            made.rest();
+        if let DocumentSource::Generated(generated) = &mut self.source {
+            generated.release_memory();
         }
-        let foreign = self.foreign.0.iter_mut().flatten().map(|query| query.rest());
-        let kept = foreign.fold(self.chain.rest(), usize::saturating_add);
+        let foreign = self.foreign.0.iter_mut().flatten().map(|query| query.release_memory());
+        let kept = foreign.fold(self.chain.on_idle(), usize::saturating_add);
         match &mut self.source {
-            DocumentSource::Nearest(nearest) => kept.saturating_add(nearest.rest()),
+            DocumentSource::Nearest(nearest) => kept.saturating_add(nearest.release_memory()),
             _ => kept,
         }
     }
@@ -410,27 +421,27 @@ impl Query {
     pub fn bytes(&self) -> usize {
         match &self.source {
             DocumentSource::Scan(_) | DocumentSource::Nearest(_) => 0,
-            DocumentSource::Given(documents) => {
+            DocumentSource::Precomputed(documents) => {
                 documents.iter().map(|doc| doc.as_bytes().len()).fold(0, usize::saturating_add)
             }
-            DocumentSource::Made(made) => made.bytes(),
+            DocumentSource::Generated(generated) => generated.bytes(),
         }
     }
 
     /// Returns true if the source is exhausted, so all remaining results are buffered in the
     /// stages.
     pub fn has_read_all(&self) -> bool {
-        self.chain.has_all() && self.aside.is_none()
+        self.chain.is_input_ended() && self.spilled.is_none()
     }
 
     /// Installs spilled results to be returned first. `outcome` determines what follows them: the
     /// end, an error, or more output from the stages.
-    pub fn go_on_with(&mut self, documents: SpilledDocuments, outcome: Result<Stopped>) {
+    pub fn resume_with_spilled(&mut self, documents: SpilledDocuments, outcome: Result<Stopped>) {
         // The stages produce nothing after the end or an error.
         if matches!(outcome, Ok(Stopped::End) | Err(_)) {
-            self.chain = Chain::ended();
+            self.chain = StageChain::ended();
         }
-        self.aside = Some(PutAside { documents, failure: outcome.err() });
+        self.spilled = Some(SpilledResults { documents, failure: outcome.err() });
     }
 
     /// Returns the size of the scanned collection.
@@ -452,25 +463,29 @@ impl Query {
     }
 
     /// Returns true if the query is a change stream.
-    pub fn tells_changes(&self) -> bool {
-        matches!(&self.source, DocumentSource::Made(made) if made.tells_changes())
+    pub fn is_change_stream(&self) -> bool {
+        matches!(&self.source, DocumentSource::Generated(generated) if generated.is_change_stream())
     }
 
     /// Returns the change stream resume token that follows all events read so far, or `None` for
     /// other queries.
     pub fn resume_token(&self) -> Option<DocBuf> {
         match &self.source {
-            DocumentSource::Made(made) => made.resume_token(),
-            DocumentSource::Scan(_) | DocumentSource::Nearest(_) | DocumentSource::Given(_) => None,
+            DocumentSource::Generated(generated) => generated.resume_token(),
+            DocumentSource::Scan(_)
+            | DocumentSource::Nearest(_)
+            | DocumentSource::Precomputed(_) => None,
         }
     }
 
     /// Returns the signal that fires when a tailable cursor may have more results. `None` means
     /// after every applied entry.
-    pub fn news(&self) -> Option<Arc<Signal>> {
+    pub fn wake_signal(&self) -> Option<Arc<Signal>> {
         match &self.source {
-            DocumentSource::Made(made) => made.news(),
-            DocumentSource::Scan(_) | DocumentSource::Nearest(_) | DocumentSource::Given(_) => None,
+            DocumentSource::Generated(generated) => generated.wake_signal(),
+            DocumentSource::Scan(_)
+            | DocumentSource::Nearest(_)
+            | DocumentSource::Precomputed(_) => None,
         }
     }
 
@@ -478,8 +493,8 @@ impl Query {
     /// its wake signal fires.
     pub fn may_have_more(&self) -> bool {
         match &self.source {
-            DocumentSource::Made(made) if self.is_drained && self.aside.is_none() => {
-                made.may_have_more()
+            DocumentSource::Generated(generated) if self.is_drained && self.spilled.is_none() => {
+                generated.may_have_more()
             }
             _ => true,
         }
@@ -487,14 +502,14 @@ impl Query {
 
     /// Returns true if a drained tailable cursor will never have more results.
     pub fn is_over(&self) -> bool {
-        matches!(&self.source, DocumentSource::Made(made) if made.is_over())
+        matches!(&self.source, DocumentSource::Generated(generated) if generated.is_exhausted())
     }
 
     /// Lets a drained tailable cursor continue with documents added after its position.
-    pub fn look_again(&mut self) {
-        self.chain.look_again();
+    pub fn resume_tailing(&mut self) {
+        self.chain.reopen_input();
         if let DocumentSource::Scan(scan) = &mut self.source {
-            scan.look_again();
+            scan.resume_tailing();
         }
     }
 }
@@ -505,8 +520,8 @@ impl FindOutput {
             // `returnKey` omits even the record id.
             return Ok(scratch.make(|builder| append_keys(row.doc, fields, builder)));
         }
-        let place = row.meta.get(RECORD_ID).filter(|_| self.record_id);
-        if self.projection.is_none() && place.is_none() {
+        let slot = row.meta.get(RECORD_ID).filter(|_| self.record_id);
+        if self.projection.is_none() && slot.is_none() {
             return Ok(row.doc);
         }
         scratch.try_make(|builder| {
@@ -514,8 +529,8 @@ impl FindOutput {
                 Some(projection) => self.project(projection, row, builder)?,
                 None => row.doc.iter().for_each(|element| _ = builder.append_element(element)),
             }
-            if let Some(place) = place {
-                builder.append(RECORD_ID_FIELD, place);
+            if let Some(slot) = slot {
+                builder.append(RECORD_ID_FIELD, slot);
             }
             Ok(())
         })
@@ -535,8 +550,8 @@ impl FindOutput {
     }
 }
 
-fn append_keys(doc: RawDoc<'_>, fields: &[ShownKeyField], builder: &mut DocBuilder) {
-    for ShownKeyField { path, is_hashed } in fields {
+fn append_keys(doc: RawDoc<'_>, fields: &[IndexKeyOutputField], builder: &mut DocBuilder) {
+    for IndexKeyOutputField { path, is_hashed } in fields {
         let value = first_value(doc, path.as_str());
         match is_hashed {
             true => builder.append_i64(path.as_str(), hashed_index_key(value)),

@@ -5,7 +5,7 @@
 
 use crate::local_failure;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
-use quire_documents::{Collection, Direction, EngineError, IndexId, IndexPlace, Range, ReadView};
+use quire_documents::{Collection, Direction, EngineError, IndexId, IndexStorage, Range, ReadView};
 use quire_errors::{Code, CommandError, Result};
 use quire_query::filter::Filter;
 use quire_query::{Constants, ValueOrder};
@@ -24,18 +24,18 @@ struct Validator {
     source: DocBuf,
     filter: Filter,
     /// The validator uses `$$NOW` or `$$CLUSTER_TIME`, so it is parsed again for each command.
-    timed: bool,
+    is_time_dependent: bool,
     /// `validationLevel: "moderate"`: updates to already invalid documents are not validated.
     moderate: bool,
-    refuses: bool,
+    rejects: bool,
     logs: bool,
 }
 
 impl Validator {
     /// Parses a time-dependent validator again with the current time. Returns `None` for other
     /// validators.
-    fn anew(&self, collection: &Collection, constants: &Constants) -> Result<Option<Filter>> {
-        if !self.timed {
+    fn reparse(&self, collection: &Collection, constants: &Constants) -> Result<Option<Filter>> {
+        if !self.is_time_dependent {
             return Ok(None);
         }
         // The validator uses the collection's collation, not the statement's.
@@ -66,8 +66,8 @@ impl DocumentRules {
         constants: &Arc<Constants>,
     ) -> Result<()> {
         let Some(validator) = &self.validator else { return Ok(()) };
-        let anew = validator.anew(collection, constants)?;
-        let filter = anew.as_ref().unwrap_or(&validator.filter);
+        let reparse = validator.reparse(collection, constants)?;
+        let filter = reparse.as_ref().unwrap_or(&validator.filter);
         if filter.matches(after)? {
             return Ok(());
         }
@@ -86,7 +86,7 @@ impl DocumentRules {
                 "Document would fail validation"
             );
         }
-        if !validator.refuses {
+        if !validator.rejects {
             return Ok(());
         }
         let mut extra = DocBuilder::new();
@@ -97,23 +97,23 @@ impl DocumentRules {
 
     /// Counts the documents that fail the validator, which may predate it or have been accepted
     /// with a warning. Stops without error at a corrupt row.
-    pub fn count_refused(
+    pub fn count_invalid(
         &self,
         view: &ReadView,
         collection: &Collection,
         constants: &Constants,
     ) -> Result<u64> {
         let Some(validator) = &self.validator else { return Ok(0) };
-        let anew = validator.anew(collection, constants)?;
-        let filter = anew.as_ref().unwrap_or(&validator.filter);
-        let mut refused = 0_u64;
+        let reparse = validator.reparse(collection, constants)?;
+        let filter = reparse.as_ref().unwrap_or(&validator.filter);
+        let mut invalid = 0_u64;
         let read = view.scan_rows(collection.id, &Range::ALL, Direction::Forward, &mut |_, row| {
             let accepted = filter.matches(row.doc).unwrap_or(false);
-            refused = refused.saturating_add(u64::from(!accepted));
+            invalid = invalid.saturating_add(u64::from(!accepted));
             ControlFlow::Continue(())
         });
         match read {
-            Ok(()) | Err(EngineError::Corruption(_)) => Ok(refused),
+            Ok(()) | Err(EngineError::Corruption(_)) => Ok(invalid),
             Err(error) => Err(local_failure(error)),
         }
     }
@@ -122,7 +122,7 @@ impl DocumentRules {
         let constants = |order: ValueOrder| Arc::new(Constants { order, ..Constants::default() });
         let mut rules = DocumentRules::default();
         for index in &collection.indexes {
-            if index.place == IndexPlace::Entries
+            if index.storage == IndexStorage::Entries
                 && let Some(filter) = &index.spec.partial_filter
             {
                 let constants = constants(index.spec.order.clone());
@@ -144,9 +144,9 @@ fn validator(collection: &Collection, constants: &Arc<Constants>) -> Result<Opti
     let mentions = |name: &[u8]| source.as_bytes().windows(name.len()).any(|bytes| bytes == name);
     Ok(Some(Validator {
         filter: Filter::parse_stored(source, constants)?,
-        timed: mentions(b"$$NOW") || mentions(b"$$CLUSTER_TIME"),
+        is_time_dependent: mentions(b"$$NOW") || mentions(b"$$CLUSTER_TIME"),
         moderate: text("validationLevel") == Some("moderate"),
-        refuses: text("validationAction") != Some("warn"),
+        rejects: text("validationAction") != Some("warn"),
         logs: matches!(text("validationAction"), Some("warn" | "errorAndLog")),
         source: source.into(),
     }))

@@ -5,31 +5,29 @@
 //! reference, without copying them out of the engine.
 
 mod access;
-mod ground;
-mod intersected;
-mod merged;
+mod count_distinct;
+mod covered_scan;
+mod interruptible;
+mod intersection;
+mod multi_range;
 mod natural;
 mod ranges;
-mod stoppable;
-mod together;
-mod told;
-mod unread;
-mod walk;
+mod sort_merge;
+mod step;
+mod target;
 
-pub use access::{Effort, ScanAccess};
-pub(crate) use ground::find_again;
-pub use merged::SortedPart;
-pub(crate) use stoppable::scan_index_ranges;
-pub use unread::EntryUse;
+pub use access::{NaturalOrderLimit, ScanAccess};
+pub use count_distinct::EntryUse;
+pub(crate) use interruptible::scan_index_ranges;
+pub use sort_merge::SortedPart;
+pub(crate) use target::find_again;
 
 use crate::local_failure;
-use crate::work_account::{AccountedWatch, WorkAccount};
+use crate::work_stats::{QueryWorkStats, StatsWatch};
 use crate::{TimeSlice, Watch};
 use access::ScanLeaf;
-use ground::Ground;
 use hashbrown::HashSet;
-use merged::MergedWalk;
-use natural::Course;
+use natural::NaturalScanState;
 use quire_bson::DocBuf;
 use quire_documents::{Collection, CollectionId, Direction, IndexId, Range, ReadView, Row};
 use quire_errors::{Code, CommandError, Result};
@@ -39,9 +37,11 @@ use quire_query::expression::Variables;
 use quire_query::filter::Filter;
 use quire_query::pipeline::{Flow, Stopped};
 use smallvec::SmallVec;
+use sort_merge::MergeScan;
 use std::ops::Bound;
 use std::sync::Arc;
-use walk::{WalkContext, WalkedRows};
+use step::{RowSubset, ScanContext};
+use target::ScanTarget;
 
 /// A row found by a scan, with its key, borrowed from the engine.
 #[derive(Clone, Copy, Debug)]
@@ -52,29 +52,34 @@ pub struct Hit<'a> {
 
 /// An owned copy of a [`Hit`].
 #[derive(Clone, Debug)]
-pub struct KeptHit {
+pub struct OwnedHit {
     pub row_key: Vec<u8>,
     pub revision: Timestamp,
     pub arrival: Timestamp,
     pub doc: DocBuf,
 }
 
-impl From<Hit<'_>> for KeptHit {
-    fn from(hit: Hit<'_>) -> KeptHit {
-        let Row { revision, arrival, doc } = hit.row;
-        KeptHit { row_key: hit.row_key.to_vec(), revision, arrival, doc: DocBuf::from(doc) }
+impl From<Hit<'_>> for OwnedHit {
+    fn from(hit: Hit<'_>) -> OwnedHit {
+        let Row { revision, inserted_at, doc } = hit.row;
+        OwnedHit {
+            row_key: hit.row_key.to_vec(),
+            revision,
+            arrival: inserted_at,
+            doc: DocBuf::from(doc),
+        }
     }
 }
 
 /// Callback that receives each row that a scan finds.
-pub type ShowHit<'s> = dyn FnMut(Hit<'_>) -> Result<Flow> + 's;
+pub type VisitHit<'s> = dyn FnMut(Hit<'_>) -> Result<Flow> + 's;
 
 /// Memory limit for the row keys retained for deduplication.
 const SEEN_BYTES_MAX: usize = 100 << 20;
 
 /// A scan in progress.
 pub struct Scan {
-    ground: Ground,
+    target: ScanTarget,
     collection: CollectionId,
     leaves: Vec<ScanLeaf>,
     filter: Arc<Filter>,
@@ -85,19 +90,19 @@ pub struct Scan {
     range: usize,
     after: Option<Vec<u8>>,
     /// State of a scan over the insertion-order index.
-    course: Course,
+    natural_scan: NaturalScanState,
     /// Read-ahead state of a sort-merge scan, retained within a batch.
-    merge: Option<MergedWalk>,
+    merge: Option<MergeScan>,
     /// Row keys already returned. Set only if the scan can visit a document twice.
     seen: Option<Seen>,
     memory: Arc<MemoryBudget>,
     /// True once index usage has been reported.
-    told: bool,
+    reported: bool,
     /// Work statistics for the query's shape.
-    account: Option<Arc<WorkAccount>>,
-    is_of_one_moment: bool,
+    account: Option<Arc<QueryWorkStats>>,
+    pins_snapshot: bool,
     /// The snapshot pinned for the whole scan, if it needs one.
-    moment: Option<ReadView>,
+    snapshot: Option<ReadView>,
     ended: bool,
 }
 
@@ -150,10 +155,10 @@ impl Scan {
         filter: Arc<Filter>,
         memory: &Arc<MemoryBudget>,
     ) -> Scan {
-        let is_of_one_moment = matches!(access, ScanAccess::Index { is_of_one_moment: true, .. });
+        let pins_snapshot = matches!(access, ScanAccess::Index { pins_snapshot: true, .. });
         let (leaves, repeats) = access.into_leaves();
         Scan {
-            ground: Ground::of(collection, &leaves),
+            target: ScanTarget::of(collection, &leaves),
             collection: collection.id,
             leaves,
             filter,
@@ -161,21 +166,21 @@ impl Scan {
             leaf: 0,
             range: 0,
             after: None,
-            course: Course::default(),
+            natural_scan: NaturalScanState::default(),
             merge: None,
             seen: repeats.then(|| Seen::new(memory)),
             memory: memory.clone(),
-            told: false,
+            reported: false,
             account: None,
-            is_of_one_moment,
-            moment: None,
+            pins_snapshot,
+            snapshot: None,
             ended: false,
         }
     }
 
     /// Sets the statistics to which the scan adds its work.
     #[must_use]
-    pub fn accounted(self, account: Option<Arc<WorkAccount>>) -> Scan {
+    pub fn accounted(self, account: Option<Arc<QueryWorkStats>>) -> Scan {
         Scan { account, ..self }
     }
 
@@ -188,13 +193,13 @@ impl Scan {
     /// Fails if the scan's collection, index or position in a capped collection was removed since
     /// the last step.
     pub fn resume(&mut self, view: &ReadView) -> Result<()> {
-        self.ground.check(view.catalog())?;
-        if self.seen.is_none() && self.ground.is_multikey_now(view.catalog()) {
+        self.target.check(view.catalog())?;
+        if self.seen.is_none() && self.target.is_multikey_now(view.catalog()) {
             self.seen = Some(Seen::new(&self.memory));
         }
         let rows = matches!(self.leaves.get(self.leaf), Some(ScanLeaf::Rows { .. }));
         match &self.after {
-            Some(after) if rows && self.ground.evicts => {
+            Some(after) if rows && self.target.evicts => {
                 let found = view.get_row(self.collection, after, &mut |_| {});
                 let still_there = found.map_err(local_failure)?;
                 if still_there { Ok(()) } else { Err(position_lost(after)) }
@@ -205,16 +210,16 @@ impl Scan {
 
     /// Creates a follow-up scan with another plan and filter. Index usage is reported only once
     /// across both.
-    pub(crate) fn again(
+    pub(crate) fn with_plan(
         &mut self,
         collection: &Collection,
         access: ScanAccess,
         filter: Arc<Filter>,
     ) -> Scan {
-        let told = std::mem::replace(&mut self.told, true);
+        let reported = std::mem::replace(&mut self.reported, true);
         let variables = self.variables.clone();
         let scan = Scan::new(collection, access, filter, &self.memory);
-        Scan { told, variables, account: self.account.clone(), ..scan }
+        Scan { reported, variables, account: self.account.clone(), ..scan }
     }
 
     pub(crate) fn collection(&self) -> CollectionId {
@@ -237,12 +242,12 @@ impl Scan {
 
     /// Returns true if the collection is clustered, so record ids are derived from `_id`.
     pub fn is_clustered(&self) -> bool {
-        self.ground.is_clustered
+        self.target.is_clustered
     }
 
     /// Lets a finished scan continue with rows appended since. Only applies to capped collections.
-    pub fn look_again(&mut self) {
-        if self.ended && self.ground.evicts {
+    pub fn resume_tailing(&mut self) {
+        if self.ended && self.target.evicts {
             self.ended = false;
             self.leaf = self.leaves.len().saturating_sub(1);
             self.range = self.leaves.last().map_or(0, |leaf| leaf.len().saturating_sub(1));
@@ -257,18 +262,18 @@ impl Scan {
         watch: &dyn Watch,
         slice: &mut TimeSlice,
         wanted: u64,
-        show: &mut ShowHit<'_>,
+        visit: &mut VisitHit<'_>,
     ) -> Result<Stopped> {
-        if self.is_of_one_moment && self.moment.is_none() {
-            self.moment = Some(view.clone());
+        if self.pins_snapshot && self.snapshot.is_none() {
+            self.snapshot = Some(view.clone());
         }
-        let moment = self.moment.clone();
-        let view = moment.as_ref().unwrap_or(view);
-        if !std::mem::replace(&mut self.told, true) {
-            self.tell_indexes(view, watch);
+        let snapshot = self.snapshot.clone();
+        let view = snapshot.as_ref().unwrap_or(view);
+        if !std::mem::replace(&mut self.reported, true) {
+            self.report_indexes(view, watch);
         }
         let account = self.account.clone();
-        let accounted = account.as_deref().map(|account| AccountedWatch { watch, account });
+        let accounted = account.as_deref().map(|account| StatsWatch { watch, account });
         let watch = accounted.as_ref().map_or(watch, |accounted| accounted as &dyn Watch);
         while !self.ended {
             watch.check()?;
@@ -285,9 +290,9 @@ impl Scan {
             let after = self.after.clone();
             let rest = |ranges: &[Range], direction| {
                 let range = ranges.get(self.range).cloned().unwrap_or_else(Range::empty);
-                behind(range, after, direction)
+                range_after(range, after, direction)
             };
-            let mut walk = WalkContext {
+            let mut walk = ScanContext {
                 view,
                 collection: self.collection,
                 filter: &self.filter,
@@ -297,47 +302,49 @@ impl Scan {
                 wanted,
                 seen: &mut self.seen,
                 after: &mut self.after,
-                notes_end: self.ground.evicts,
-                part: WalkedRows::of(leaf, self.course.left_at()),
+                records_end: self.target.evicts,
+                part: RowSubset::of(leaf, self.natural_scan.left_at()),
                 checks: leaf.checks(),
                 key_filter: leaf.key_filter(),
                 examined: 0,
-                most: u64::MAX,
+                limit: u64::MAX,
             };
             let stopped = match leaf {
                 ScanLeaf::Rows { ranges, direction } => {
-                    walk.rows(&rest(ranges, *direction), *direction, show)?
+                    walk.rows(&rest(ranges, *direction), *direction, visit)?
                 }
-                ScanLeaf::Unnoted { range, direction, .. } => {
+                ScanLeaf::Unindexed { range, direction, .. } => {
                     let range = rest(std::slice::from_ref(range), *direction);
-                    walk.unnoted(&range, *direction, show)?
+                    walk.unindexed(&range, *direction, visit)?
                 }
-                ScanLeaf::Noted(noted) => self.course.run(noted, &mut walk, show)?,
-                ScanLeaf::Rest { direction, .. } if self.course.left_at().is_some() => {
-                    walk.rows(&rest(&[Range::ALL], *direction), *direction, show)?
+                ScanLeaf::InsertionOrder(noted) => {
+                    self.natural_scan.run(noted, &mut walk, visit)?
+                }
+                ScanLeaf::Rest { direction, .. } if self.natural_scan.left_at().is_some() => {
+                    walk.rows(&rest(&[Range::ALL], *direction), *direction, visit)?
                 }
                 ScanLeaf::Rest { .. } => None,
                 ScanLeaf::Index { index, ranges, direction, entry_use, .. } => {
                     let ranges = (&**index, &**ranges, *direction);
-                    walk.index_ranges(ranges, *entry_use, &mut self.range, show)?
+                    walk.index_ranges(ranges, *entry_use, &mut self.range, visit)?
                 }
-                ScanLeaf::Number => walk.number(show)?,
+                ScanLeaf::FastCount => walk.fast_count(visit)?,
                 ScanLeaf::Merged { parts, direction } => {
                     let merge = match self.merge.take() {
-                        Some(merge) if merge.is_of(view)? => merge,
-                        _ => MergedWalk::begin(parts, *direction, &walk)?,
+                        Some(merge) if merge.is_valid_for(view)? => merge,
+                        _ => MergeScan::begin(parts, *direction, &walk)?,
                     };
                     let merge = self.merge.insert(merge);
-                    let stopped = merge.run(parts, &mut walk, show)?;
+                    let stopped = merge.run(parts, &mut walk, visit)?;
                     if stopped != Some(Stopped::Yield) {
                         self.merge = None;
                     }
                     stopped
                 }
-                ScanLeaf::Intersection(parts) => walk.intersection(parts, show)?,
+                ScanLeaf::Intersection(parts) => walk.intersection(parts, visit)?,
                 ScanLeaf::Lookups { row_keys } => {
                     let row_keys = row_keys.get(self.range..).unwrap_or_default();
-                    walk.lookups(row_keys, &mut self.range, show)?
+                    walk.lookups(row_keys, &mut self.range, visit)?
                 }
             };
             match stopped {
@@ -345,19 +352,19 @@ impl Scan {
                 None => self.end_range(),
             }
         }
-        self.moment = None;
+        self.snapshot = None;
         Ok(Stopped::End)
     }
 
     /// Reports each index that the scan uses, once.
-    fn tell_indexes(&self, view: &ReadView, watch: &dyn Watch) {
+    fn report_indexes(&self, view: &ReadView, watch: &dyn Watch) {
         let collection = view.catalog().collection(self.collection);
         let id_index = collection.and_then(|collection| collection.id_index());
-        let mut told: Vec<IndexId> = Vec::new();
+        let mut reported: Vec<IndexId> = Vec::new();
         for leaf in &self.leaves {
             for index in leaf.indexes().chain(id_index.filter(|_| leaf.is_on_rows_by_id())) {
-                if !told.contains(&index.id) {
-                    told.push(index.id);
+                if !reported.contains(&index.id) {
+                    reported.push(index.id);
                     watch.uses(index);
                 }
             }
@@ -378,7 +385,7 @@ impl Scan {
 }
 
 /// Returns the part of `range` that follows the key `after`.
-fn behind(mut range: Range, after: Option<Vec<u8>>, direction: Direction) -> Range {
+fn range_after(mut range: Range, after: Option<Vec<u8>>, direction: Direction) -> Range {
     if let Some(after) = after {
         let bound = Bound::Excluded(after);
         match direction {

@@ -4,37 +4,37 @@
 //! clock, the applied state and the replica that receives the entries.
 
 mod catalog_changes;
-mod holding;
-mod long_turns;
-mod reaching;
-mod recording;
-mod refusal;
-mod settling;
+mod commit_wait;
+mod long_hold;
+mod order_backfill;
+mod rejection;
+mod retryable_writes;
 mod surplus;
 mod transactions;
+mod write_blocking;
 
-pub use holding::{CollectionHold, DiskRoom};
-pub use reaching::Sequenced;
-pub use recording::{CommitGate, Recording, SessionStatus};
-pub use refusal::lost;
-pub use settling::settle_arrivals;
+pub use commit_wait::Sequenced;
+pub use order_backfill::backfill_insertion_order;
+pub use rejection::lost;
+pub use retryable_writes::{CommitGate, RetryableWriteRecord, SessionStatus};
+pub use write_blocking::{CollectionHold, DiskSpaceLevel};
 
-pub(crate) use refusal::superseded;
-pub(crate) use transactions::ClaimRefusal;
+pub(crate) use rejection::superseded;
+pub(crate) use transactions::LockRejection;
 
 use crate::concurrency::{
-    BatchMode, BatchRefusal, ChangeVerdict, ConcurrencyControl, CurrentRow, EXPENSIVE_KEY_COST,
+    BatchMode, BatchRejection, ChangeVerdict, ConcurrencyControl, CurrentRow, EXPENSIVE_KEY_COST,
     Lookup, PlannedEntry, PreparedWrites, Progress, RowChange, TransactionId, WriteBatch,
 };
 use crate::wait::Signal;
-use long_turns::LongTurns;
+use commit_wait::ProposalStatus;
+use long_hold::LongHolds;
 use parking_lot::{Mutex, MutexGuard};
 use quire_consensus::{Payload, Replica, Submitted};
-use quire_documents::{Collection, CollectionId, Documents, Effect, Effects, LeftOutFrom};
+use quire_documents::{Collection, CollectionId, DiffOnlyThreshold, Documents, Effect, Effects};
 use quire_errors::Result;
 use quire_log::{Bytes, StateMachine};
-use reaching::BatchPlace;
-use refusal::disk_full;
+use rejection::disk_full;
 use std::collections::HashMap;
 use std::sync::Arc;
 
@@ -56,7 +56,7 @@ pub struct BatchOptions {
 /// How urgently a proposal is processed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ProposalPace {
-    AtOnce,
+    Immediate,
     /// The writer will submit more before waiting, so only enqueue the proposal.
     MoreFollows,
 }
@@ -68,8 +68,8 @@ pub struct Sequencer {
     clock: Arc<dyn Clock>,
     applied: Arc<Signal>,
     surplus: Signal,
-    disk_room: Mutex<DiskRoom>,
-    long_turns: LongTurns,
+    disk_space: Mutex<DiskSpaceLevel>,
+    long_holds: LongHolds,
     state: Mutex<State>,
 }
 
@@ -77,7 +77,7 @@ pub struct Sequencer {
 struct State {
     control: ConcurrencyControl,
     /// The fsync lock count.
-    holds: u32,
+    fsync_locks: u32,
     /// Collections whose writers are blocked.
     held: Vec<CollectionId>,
     /// Collections closed to new transactional writers because a catalog change is waiting.
@@ -94,18 +94,18 @@ impl Sequencer {
         applied: Arc<Signal>,
     ) -> Sequencer {
         let control = ConcurrencyControl::new(progress(&documents, &replica, &applied));
-        let long_turns = LongTurns::new(applied.clone());
+        let long_holds = LongHolds::new(applied.clone());
         Sequencer {
             documents,
             replica,
             clock,
             applied,
             surplus: Signal::default(),
-            disk_room: Mutex::default(),
-            long_turns,
+            disk_space: Mutex::default(),
+            long_holds,
             state: Mutex::new(State {
                 control,
-                holds: 0,
+                fsync_locks: 0,
                 held: Vec::new(),
                 closed: Vec::new(),
                 awaited: HashMap::new(),
@@ -150,7 +150,7 @@ impl Sequencer {
         collection: &Collection,
         changes: Vec<RowChange>,
         ordered: bool,
-    ) -> Result<Sequenced, BatchRefusal> {
+    ) -> Result<Sequenced, BatchRejection> {
         self.sequence_with(collection, changes, BatchOptions { ordered, more_follows: false }, None)
     }
 
@@ -160,7 +160,7 @@ impl Sequencer {
         &self,
         collection: &Collection,
         mut changes: Vec<RowChange>,
-    ) -> Result<u64, BatchRefusal> {
+    ) -> Result<u64, BatchRejection> {
         let mut accepted = 0;
         while !changes.is_empty() {
             let sequenced = self.sequence(collection, changes.clone(), false)?;
@@ -178,8 +178,8 @@ impl Sequencer {
         collection: &Collection,
         changes: Vec<RowChange>,
         options: BatchOptions,
-        recording: Option<Recording<'_>>,
-    ) -> Result<Sequenced, BatchRefusal> {
+        recording: Option<RetryableWriteRecord<'_>>,
+    ) -> Result<Sequenced, BatchRejection> {
         let read_at = self.documents.applied().timestamp;
         let live = self.documents.live();
         let mut writes =
@@ -195,18 +195,18 @@ impl Sequencer {
         batch: WriteBatch<'_, '_>,
         gate: Option<&dyn CommitGate>,
         more_follows: bool,
-    ) -> Result<Sequenced, BatchRefusal> {
+    ) -> Result<Sequenced, BatchRejection> {
         let mut state = self.lock_for_writes()?;
         state.check_not_held(&batch)?;
         let documents = &self.documents;
         let read = if batch.needs_snapshot() { documents.view() } else { documents.live() };
         let mut admitted = state.control.admit(&read, batch, self.clock.now_millis())?;
-        let pace = if more_follows { ProposalPace::MoreFollows } else { ProposalPace::AtOnce };
+        let pace = if more_follows { ProposalPace::MoreFollows } else { ProposalPace::Immediate };
         let is_expensive = admitted.entry.as_ref().is_some_and(is_expensive);
-        let place = match &mut admitted.entry {
-            None => BatchPlace::Nowhere,
+        let status = match &mut admitted.entry {
+            None => ProposalStatus::NotProposed,
             Some(entry) => {
-                BatchPlace::Submitted(self.propose(&mut state.control, entry, gate, pace)?)
+                ProposalStatus::Submitted(self.propose(&mut state.control, entry, gate, pace)?)
             }
         };
         drop(state);
@@ -215,8 +215,8 @@ impl Sequencer {
         }
         Ok(Sequenced {
             verdicts: admitted.verdicts,
-            place,
-            rests_on: admitted.rests_on,
+            status,
+            depends_on: admitted.depends_on,
             is_expensive,
         })
     }
@@ -228,11 +228,11 @@ impl Sequencer {
         entry: &mut PlannedEntry,
         gate: Option<&dyn CommitGate>,
         pace: ProposalPace,
-    ) -> Result<Submitted, BatchRefusal> {
+    ) -> Result<Submitted, BatchRejection> {
         let submitted = self.submit(entry, gate, pace);
         match &submitted {
             Ok(_) => control.note_proposed(entry),
-            Err(_) => control.take_back(entry),
+            Err(_) => control.withdraw_entry(entry),
         }
         submitted
     }
@@ -242,14 +242,14 @@ impl Sequencer {
         entry: &mut PlannedEntry,
         gate: Option<&dyn CommitGate>,
         pace: ProposalPace,
-    ) -> Result<Submitted, BatchRefusal> {
+    ) -> Result<Submitted, BatchRejection> {
         gate.map_or(Ok(()), CommitGate::pass)?;
         // The proposer's thread serves other clients, so it must not apply an expensive entry itself.
         let pace = if is_expensive(entry) { ProposalPace::MoreFollows } else { pace };
         let PlannedEntry { epoch, timestamp, effects, parts, .. } = entry;
-        let gives_space = || parts.is_empty() && effects.effects.iter().all(Effect::gives_space);
-        if self.disk_room() < DiskRoom::Plenty && !gives_space() {
-            return Err(BatchRefusal::Error(disk_full()));
+        let frees_space = || parts.is_empty() && effects.effects.iter().all(Effect::frees_space);
+        if self.disk_space() < DiskSpaceLevel::Plenty && !frees_space() {
+            return Err(BatchRejection::Error(disk_full()));
         }
         let bytes = effects.encode();
         let payload = payload_of(effects, bytes.clone());
@@ -258,35 +258,39 @@ impl Sequencer {
             self.replica.propose_in_parts(*epoch, parts.collect(), (*timestamp, payload))
         } else {
             match pace {
-                ProposalPace::AtOnce => self.replica.propose(*epoch, *timestamp, payload),
+                ProposalPace::Immediate => self.replica.propose(*epoch, *timestamp, payload),
                 ProposalPace::MoreFollows => self.replica.enqueue(*epoch, *timestamp, payload),
             }
         };
-        let submitted = submitted.map_err(BatchRefusal::from_lost)?;
-        self.documents.keep_proposed(*timestamp, bytes, std::mem::take(effects));
+        let submitted = submitted.map_err(BatchRejection::from_lost)?;
+        self.documents.cache_proposed(*timestamp, bytes, std::mem::take(effects));
         Ok(submitted)
     }
 
-    fn lock_for_writes(&self) -> Result<MutexGuard<'_, State>, BatchRefusal> {
-        if self.disk_room() == DiskRoom::None {
-            return Err(BatchRefusal::Error(disk_full()));
+    fn lock_for_writes(&self) -> Result<MutexGuard<'_, State>, BatchRejection> {
+        if self.disk_space() == DiskSpaceLevel::None {
+            return Err(BatchRejection::Error(disk_full()));
         }
-        if let Some(generation) = self.long_turns.generation() {
-            return Err(BatchRefusal::CatalogBusy { generation });
+        if let Some(generation) = self.long_holds.generation() {
+            return Err(BatchRejection::CatalogBusy { generation });
         }
         let state = self.lock();
-        state.check_not_held_at_all()?;
+        state.check_not_fsync_locked()?;
         Ok(state)
     }
 
     /// Waits while a large commit holds the sequencer's lock. Async callers should await this
     /// before locking, to avoid blocking a thread.
-    pub async fn past_long_turns(&self) {
-        self.long_turns.passed().await;
+    pub async fn wait_for_long_hold(&self) {
+        self.long_holds.wait().await;
     }
 
-    fn left_out_from(&self) -> LeftOutFrom {
-        if self.replica.is_alone() { LeftOutFrom::ALONE } else { LeftOutFrom::WITH_OTHERS }
+    fn left_out_from(&self) -> DiffOnlyThreshold {
+        if self.replica.is_alone() {
+            DiffOnlyThreshold::SINGLE_NODE
+        } else {
+            DiffOnlyThreshold::REPLICATED
+        }
     }
 
     /// Takes the lock and updates concurrency control with the log's progress.
@@ -304,7 +308,7 @@ fn is_expensive(entry: &PlannedEntry) -> bool {
 /// Builds the log payload. Its memory charge includes documents that the log omits but pending
 /// writes retain.
 fn payload_of(content: &Effects, bytes: Bytes) -> Payload {
-    Payload::with_more(bytes, content.left_out_bytes())
+    Payload::with_extra_weight(bytes, content.omitted_bytes())
 }
 
 /// Reads the log's progress in the order that [`Progress`] requires.

@@ -77,7 +77,7 @@ impl From<EngineError> for SnapshotUnavailable {
 }
 
 /// A retained snapshot and the timestamp of the write that superseded it.
-struct Kept {
+struct RetainedSnapshot {
     snapshot: Arc<ReadSnapshot>,
     until: Option<Timestamp>,
     /// The value of [`Documents::written_bytes`] when the snapshot was taken.
@@ -85,8 +85,8 @@ struct Kept {
     is_pinned: bool,
 }
 
-impl Kept {
-    fn shows(&self, time: Timestamp) -> bool {
+impl RetainedSnapshot {
+    fn covers(&self, time: Timestamp) -> bool {
         self.snapshot.at <= time && self.until.is_none_or(|until| time < until)
     }
 
@@ -104,10 +104,10 @@ struct States {
     /// reads are not in use.
     read_at: Option<u32>,
     /// Timestamp of the last entry whose application has started.
-    begun: Timestamp,
-    recent: VecDeque<Kept>,
+    started: Timestamp,
+    recent: VecDeque<RetainedSnapshot>,
     /// Pinned states that are no longer recent.
-    old: VecDeque<Kept>,
+    old: VecDeque<RetainedSnapshot>,
     /// Timestamps pinned by other members that this member has not reached yet.
     awaited: BTreeSet<Timestamp>,
 }
@@ -134,7 +134,7 @@ impl SnapshotHistory {
     pub fn newest(&self) -> Result<Arc<ReadSnapshot>, EngineError> {
         let mut states = self.states.lock();
         states.is_read = true;
-        let newest = self.keep_newest(&mut states)?;
+        let newest = self.retain_newest(&mut states)?;
         states.pin(newest.at);
         Ok(newest)
     }
@@ -143,7 +143,7 @@ impl SnapshotHistory {
     pub fn at(&self, time: Timestamp) -> Result<Arc<ReadSnapshot>, SnapshotUnavailable> {
         let mut states = self.states.lock();
         states.is_read = true;
-        self.keep_newest(&mut states)?;
+        self.retain_newest(&mut states)?;
         states.pin(time).ok_or(SnapshotUnavailable::Gone)
     }
 
@@ -151,14 +151,14 @@ impl SnapshotHistory {
     pub fn is_read(&self) -> Result<(), EngineError> {
         let mut states = self.states.lock();
         states.is_read = true;
-        self.keep_newest(&mut states).map(drop)
+        self.retain_newest(&mut states).map(drop)
     }
 
     /// Pins the state that another member has read: now, or when this member reaches it.
     pub fn pin_remote(&self, time: Timestamp) -> Result<(), EngineError> {
         let mut states = self.states.lock();
         states.is_read = true;
-        if time <= self.keep_newest(&mut states)?.at {
+        if time <= self.retain_newest(&mut states)?.at {
             states.pin(time);
         } else if states.awaited.len() < PINNED_MAX {
             states.awaited.insert(time);
@@ -171,7 +171,7 @@ impl SnapshotHistory {
     pub(crate) fn next_step(&self, entries: &[Entry]) -> Result<usize, EngineError> {
         let Some(first) = entries.first().map(|entry| entry.timestamp) else { return Ok(0) };
         let mut states = self.states.lock();
-        states.begun = states.begun.max(first);
+        states.started = states.started.max(first);
         // An entry that starts a term may have an earlier timestamp.
         let applied = self.documents.applied().timestamp;
         let second = first.max(applied).seconds();
@@ -182,10 +182,10 @@ impl SnapshotHistory {
         let window = self.window.load(Ordering::Relaxed);
         let since = second.saturating_sub(read_at);
         if since > window {
-            states.forget();
+            states.clear();
             return Ok(entries.len());
         }
-        self.keep_newest(&mut states)?;
+        self.retain_newest(&mut states)?;
         while let Some(time) = states.awaited.first().copied().filter(|time| *time < first) {
             states.awaited.remove(&time);
             states.pin(time);
@@ -196,15 +196,15 @@ impl SnapshotHistory {
     }
 
     /// Releases all snapshots, because the state is being replaced.
-    pub(crate) fn forget(&self) {
+    pub(crate) fn clear(&self) {
         let mut states = self.states.lock();
-        states.forget();
-        states.begun = Timestamp::ZERO;
+        states.clear();
+        states.started = Timestamp::ZERO;
     }
 
     /// Retains the current state. No batch can start while the lock is held, so at most one started
     /// batch is not yet visible.
-    fn keep_newest(&self, states: &mut States) -> Result<Arc<ReadSnapshot>, EngineError> {
+    fn retain_newest(&self, states: &mut States) -> Result<Arc<ReadSnapshot>, EngineError> {
         let view = self.documents.view();
         let at = view.applied()?.timestamp;
         if let Some(newest) = states.newest().filter(|newest| newest.snapshot.at == at) {
@@ -217,9 +217,9 @@ impl SnapshotHistory {
         }
         let (view, announced) = (RwLock::new(Some(view)), AtomicBool::new(false));
         let snapshot = Arc::new(ReadSnapshot { at, view, announced });
-        states.recent.push_back(Kept {
+        states.recent.push_back(RetainedSnapshot {
             snapshot: Arc::clone(&snapshot),
-            until: Some(states.begun).filter(|begun| *begun > at),
+            until: Some(states.started).filter(|started| *started > at),
             written_bytes: self.documents.written_bytes(),
             is_pinned: false,
         });
@@ -228,15 +228,18 @@ impl SnapshotHistory {
 }
 
 impl States {
-    fn newest(&self) -> Option<&Kept> {
+    fn newest(&self) -> Option<&RetainedSnapshot> {
         self.recent.back().or_else(|| self.old.back())
     }
 
     /// Pins the snapshot that covers this timestamp, if it is retained.
     fn pin(&mut self, time: Timestamp) -> Option<Arc<ReadSnapshot>> {
-        let pin_in = |states: &mut VecDeque<Kept>| {
-            let behind = states.partition_point(|kept| kept.snapshot.at <= time);
-            states.get_mut(behind.checked_sub(1)?).filter(|last| last.shows(time)).map(Kept::pin)
+        let pin_in = |states: &mut VecDeque<RetainedSnapshot>| {
+            let after = states.partition_point(|retained| retained.snapshot.at <= time);
+            states
+                .get_mut(after.checked_sub(1)?)
+                .filter(|last| last.covers(time))
+                .map(RetainedSnapshot::pin)
         };
         pin_in(&mut self.recent).or_else(|| pin_in(&mut self.old))
     }
@@ -249,26 +252,27 @@ impl States {
     }
 
     fn expire(&mut self, now: u32, window: u32, written_bytes: u64) {
-        let is_over = |kept: &Kept| {
-            kept.until.is_some_and(|until| now.saturating_sub(until.seconds()) > window)
+        let is_over = |retained: &RetainedSnapshot| {
+            retained.until.is_some_and(|until| now.saturating_sub(until.seconds()) > window)
         };
-        let is_due = |kept: &Kept| {
-            is_over(kept) || written_bytes.saturating_sub(kept.written_bytes) > RECENT_BYTES_MAX
+        let is_due = |retained: &RetainedSnapshot| {
+            is_over(retained)
+                || written_bytes.saturating_sub(retained.written_bytes) > RECENT_BYTES_MAX
         };
         while self.recent.len() > RECENT_MAX || self.recent.front().is_some_and(is_due) {
-            self.old.extend(self.recent.pop_front().filter(|kept| kept.is_pinned));
+            self.old.extend(self.recent.pop_front().filter(|retained| retained.is_pinned));
         }
         while self.old.len() > PINNED_MAX || self.old.front().is_some_and(is_over) {
-            let Some(kept) = self.old.pop_front() else { break };
-            kept.snapshot.release();
+            let Some(retained) = self.old.pop_front() else { break };
+            retained.snapshot.release();
         }
     }
 
-    fn forget(&mut self) {
+    fn clear(&mut self) {
         (self.is_read, self.read_at) = (false, None);
         self.awaited.clear();
-        for kept in self.recent.drain(..).chain(self.old.drain(..)) {
-            kept.snapshot.release();
+        for retained in self.recent.drain(..).chain(self.old.drain(..)) {
+            retained.snapshot.release();
         }
     }
 }

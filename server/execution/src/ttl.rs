@@ -6,13 +6,13 @@
 
 mod clustered;
 
-use crate::concurrency::ENTRY_BYTES_AIM;
+use crate::concurrency::ENTRY_BYTES_TARGET;
 use crate::wait::yield_now;
-use crate::{BatchRefusal, CurrentRow, RowChange, Sequencer, Watch, local_failure, rules_of};
+use crate::{BatchRejection, CurrentRow, RowChange, Sequencer, Watch, local_failure, rules_of};
 use quire_bson::RawValue;
 use quire_documents::{
-    Collection, CollectionId, Direction, FieldOrder, Index, IndexId, IndexPlace, IndexState, Range,
-    encode_field, keys_of,
+    Collection, CollectionId, Direction, FieldOrder, Index, IndexId, IndexState, IndexStorage,
+    Range, encode_field, keys_of,
 };
 use quire_errors::Result;
 use std::ops::{Bound, ControlFlow};
@@ -58,13 +58,13 @@ async fn delete_expired_in(
 
 fn is_expiring(index: &Index) -> bool {
     index.state == IndexState::Ready
-        && index.place == IndexPlace::Entries
+        && index.storage == IndexStorage::Entries
         && index.spec.expire_after_seconds.is_some()
         && index.spec.fields.len() == 1
 }
 
 /// A batch of row keys read from a TTL index, and the last index key read.
-struct Named {
+struct ExpiredRows {
     row_keys: Vec<Vec<u8>>,
     last: Option<Vec<u8>>,
 }
@@ -102,7 +102,7 @@ impl Pass<'_> {
         Some((collection.clone(), index.clone()))
     }
 
-    fn read(&self, index: &Index, expired: &Range, after: Option<Vec<u8>>) -> Result<Named> {
+    fn read(&self, index: &Index, expired: &Range, after: Option<Vec<u8>>) -> Result<ExpiredRows> {
         let mut rest = expired.clone();
         if let Some(after) = after {
             rest.lower = Bound::Excluded(after);
@@ -116,11 +116,11 @@ impl Pass<'_> {
                 row_keys.push(entry.row_key.to_vec());
             }
             last = Some(entry.key.to_vec());
-            let full = row_keys.len() >= CHUNK || bytes >= ENTRY_BYTES_AIM;
+            let full = row_keys.len() >= CHUNK || bytes >= ENTRY_BYTES_TARGET;
             if full { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         })
         .map_err(local_failure)?;
-        Ok(Named { row_keys, last })
+        Ok(ExpiredRows { row_keys, last })
     }
 
     async fn delete(
@@ -138,7 +138,7 @@ impl Pass<'_> {
                 bytes = bytes.saturating_add(seen.doc.as_bytes().len());
                 changes.push(RowChange::Delete { row_key, seen });
             }
-            if bytes >= ENTRY_BYTES_AIM {
+            if bytes >= ENTRY_BYTES_TARGET {
                 let full = std::mem::take(&mut changes);
                 deleted = deleted.saturating_add(delete(self.sequencer, collection, full).await?);
                 bytes = 0;
@@ -174,12 +174,12 @@ async fn delete(
     match sequencer.sequence_all(collection, changes).await {
         Ok(deleted) => Ok(deleted),
         // The next pass finds the skipped rows again.
-        Err(BatchRefusal::CatalogChanged | BatchRefusal::Claimed { .. }) => Ok(0),
-        Err(BatchRefusal::CatalogBusy { generation }) => {
+        Err(BatchRejection::CatalogChanged | BatchRejection::Locked { .. }) => Ok(0),
+        Err(BatchRejection::CatalogBusy { generation }) => {
             sequencer.applied_signal().changed_since(generation).await;
             Ok(0)
         }
-        Err(BatchRefusal::Error(error)) => Err(error),
+        Err(BatchRejection::Error(error)) => Err(error),
     }
 }
 
@@ -210,7 +210,7 @@ fn expired_range(index: &Index, now_millis: i64) -> Option<Range> {
     let (first, last) = match order {
         FieldOrder::Ascending | FieldOrder::Hashed => (i64::MIN, threshold),
         FieldOrder::Descending => (threshold, i64::MIN),
-        FieldOrder::Words
+        FieldOrder::Terms
         | FieldOrder::Paths
         | FieldOrder::Sphere
         | FieldOrder::Plane

@@ -34,12 +34,12 @@ pub async fn race<A: Future, B: Future>(a: A, b: B) -> Either<A::Output, B::Outp
 
 /// Yields to the runtime once, so that a long computation does not starve other connections.
 pub async fn yield_now() {
-    let mut given = false;
+    let mut yielded = false;
     std::future::poll_fn(move |cx: &mut Context<'_>| {
-        if given {
+        if yielded {
             return Poll::Ready(());
         }
-        given = true;
+        yielded = true;
         cx.waker().wake_by_ref();
         Poll::Pending
     })
@@ -68,12 +68,12 @@ impl Signal {
 
     /// Advances the generation and wakes all waiters.
     pub fn notify(&self) {
-        self.happen().for_each(Waker::wake);
+        self.advance().for_each(Waker::wake);
     }
 
     /// Advances the generation and returns the wakers, oldest first, without waking them. The
     /// caller can then spread out thousands of wakeups.
-    pub fn happen(&self) -> IntoValues<u64, Waker> {
+    pub fn advance(&self) -> IntoValues<u64, Waker> {
         let mut state = self.state.lock();
         state.generation += 1;
         std::mem::take(&mut state.wakers).into_values()
@@ -160,10 +160,10 @@ mod tests {
         for waiting in &mut waiting {
             assert!(waiting.as_mut().poll(&mut context).is_pending());
         }
-        assert_eq!(signal.happen().len(), 3);
+        assert_eq!(signal.advance().len(), 3);
         for waiting in &mut waiting {
             assert!(waiting.as_mut().poll(&mut context).is_ready());
         }
-        assert_eq!(signal.happen().len(), 0);
+        assert_eq!(signal.advance().len(), 0);
     }
 }

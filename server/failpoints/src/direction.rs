@@ -14,7 +14,7 @@ pub enum TrafficDirection {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct TrafficDirections(Option<TrafficDirection>);
 
-const WORDS: &[(&str, TrafficDirections)] = &[
+const CHOICES: &[(&str, TrafficDirections)] = &[
     ("in", TrafficDirections(Some(TrafficDirection::In))),
     ("out", TrafficDirections(Some(TrafficDirection::Out))),
     ("both", TrafficDirections(None)),
@@ -23,7 +23,7 @@ const WORDS: &[(&str, TrafficDirections)] = &[
 impl TrafficDirections {
     /// Parses the `direction` field, which defaults to both.
     pub(crate) fn read(fields: &mut PointFields<'_>) -> Result<TrafficDirections> {
-        Ok(fields.word("direction", WORDS)?.unwrap_or(TrafficDirections(None)))
+        Ok(fields.choice("direction", CHOICES)?.unwrap_or(TrafficDirections(None)))
     }
 
     pub(crate) fn include(self, direction: TrafficDirection) -> bool {

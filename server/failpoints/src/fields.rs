@@ -38,22 +38,26 @@ impl<'a> PointFields<'a> {
     }
 
     /// Reads a string field that must be one of the given choices.
-    pub fn word<T: Copy>(&mut self, name: &str, words: &[(&str, T)]) -> Result<Option<T>> {
+    pub fn choice<T: Copy>(&mut self, name: &str, choices: &[(&str, T)]) -> Result<Option<T>> {
         let given = self.string(name)?;
-        given.map(|given| meaning(name, &given, words)).transpose()
+        given.map(|given| meaning(name, &given, choices)).transpose()
     }
 
     /// Reads a required string field that must be one of the given choices.
-    pub fn required_word<T: Copy>(&mut self, name: &str, words: &[(&str, T)]) -> Result<T> {
-        self.word(name, words)?.ok_or_else(|| {
+    pub fn required_choice<T: Copy>(&mut self, name: &str, choices: &[(&str, T)]) -> Result<T> {
+        self.choice(name, choices)?.ok_or_else(|| {
             CommandError::bad_value(format!("this fail point's 'data' requires the field '{name}'"))
         })
     }
 
     /// Reads an array of strings, each of which must be one of the given choices.
-    pub fn words<T: Copy>(&mut self, name: &str, words: &[(&str, T)]) -> Result<Option<Vec<T>>> {
+    pub fn choices<T: Copy>(
+        &mut self,
+        name: &str,
+        choices: &[(&str, T)],
+    ) -> Result<Option<Vec<T>>> {
         let Some(given) = self.strings(name)? else { return Ok(None) };
-        given.iter().map(|given| meaning(name, given, words)).collect::<Result<_>>().map(Some)
+        given.iter().map(|given| meaning(name, given, choices)).collect::<Result<_>>().map(Some)
     }
 
     /// Reads a duration in milliseconds.
@@ -83,10 +87,10 @@ impl<'a> PointFields<'a> {
     }
 }
 
-fn meaning<T: Copy>(name: &str, given: &str, words: &[(&str, T)]) -> Result<T> {
-    let found = words.iter().find(|(word, _)| *word == given);
+fn meaning<T: Copy>(name: &str, given: &str, choices: &[(&str, T)]) -> Result<T> {
+    let found = choices.iter().find(|(choice, _)| *choice == given);
     found.map(|(_, meaning)| *meaning).ok_or_else(|| {
-        let known: Vec<&str> = words.iter().map(|(word, _)| *word).collect();
+        let known: Vec<&str> = choices.iter().map(|(choice, _)| *choice).collect();
         CommandError::bad_value(format!(
             "'{name}' of a fail point's 'data' must be one of {}, not '{given}'",
             known.join(", ")

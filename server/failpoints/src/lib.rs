@@ -17,7 +17,7 @@ mod requests;
 
 pub use direction::TrafficDirection;
 pub use mode::FailPointMode;
-pub use point::{Data, FailPoint, Switch};
+pub use point::{FailPoint, FailPointControl, FailPointData};
 pub use points::fail_command::{CommandOutcome, FailCommand};
 pub use points::fail_get_more_after_cursor_checkout::FailGetMore;
 pub use points::on_primary_transactional_write::OnTransactionalWrite;
@@ -25,5 +25,5 @@ pub use points::quire_client_bytes::{ClientBytes, ClientMessage};
 pub use points::quire_disk::{Disk, DiskFault, DiskTarget};
 pub use points::quire_election::Election;
 pub use points::quire_peer_traffic::{PeerFault, PeerMessage, PeerTraffic};
-pub use registry::{FailPoints, Known, known};
-pub use requests::{AppNameFilter, SeenRequest};
+pub use registry::{FailPoints, RegisteredFailPoint, registered};
+pub use requests::{AppNameFilter, FailPointRequest};

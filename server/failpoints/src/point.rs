@@ -17,12 +17,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Poll, Waker};
 
 /// The parsed `data` argument of `configureFailPoint` for one fail point.
-pub trait Data: Sized + Send + Sync + 'static {
+pub trait FailPointData: Sized + Send + Sync + 'static {
     fn read(fields: &mut PointFields<'_>) -> Result<Self>;
 }
 
 /// For fail points that take no data.
-impl Data for () {
+impl FailPointData for () {
     fn read(_fields: &mut PointFields<'_>) -> Result<()> {
         Ok(())
     }
@@ -38,7 +38,7 @@ pub struct FailPoint<D> {
 #[derive(Debug)]
 struct State<D> {
     mode: FailPointMode,
-    set: Option<Set<D>>,
+    set: Option<Configured<D>>,
     entered: u64,
     random: u64,
     waiting: Vec<Waker>,
@@ -46,9 +46,9 @@ struct State<D> {
 
 /// The data of an enabled fail point, both parsed and as the original BSON.
 #[derive(Debug)]
-struct Set<D> {
+struct Configured<D> {
     data: Arc<D>,
-    shown: DocBuf,
+    report: DocBuf,
 }
 
 impl<D> Default for FailPoint<D> {
@@ -87,18 +87,18 @@ impl<D> FailPoint<D> {
     /// Enters the fail point if its data also satisfies the predicate. Otherwise the evaluation is
     /// not counted.
     #[inline]
-    pub fn enter_if(&self, concerns: impl FnOnce(&D) -> bool) -> Option<Arc<D>> {
+    pub fn enter_if(&self, applies: impl FnOnce(&D) -> bool) -> Option<Arc<D>> {
         if !self.is_on() {
             return None;
         }
-        self.enter_slowly(concerns)
+        self.enter_slowly(applies)
     }
 
     #[cold]
-    fn enter_slowly(&self, concerns: impl FnOnce(&D) -> bool) -> Option<Arc<D>> {
+    fn enter_slowly(&self, applies: impl FnOnce(&D) -> bool) -> Option<Arc<D>> {
         let mut state = self.state.lock();
         let data = state.set.as_ref()?.data.clone();
-        if !concerns(&data) {
+        if !applies(&data) {
             return None;
         }
         let State { mode, random, .. } = &mut *state;
@@ -155,7 +155,7 @@ fn next_random(state: &mut u64) -> u64 {
 }
 
 /// A type-erased fail point, for configuring it by name.
-pub trait Switch: Send + Sync {
+pub trait FailPointControl: Send + Sync {
     /// Sets the mode and data, and returns how often the fail point has been entered. Invalid data
     /// leaves it unchanged.
     fn configure(&self, mode: FailPointMode, data: RawDoc<'_>) -> Result<u64>;
@@ -164,13 +164,13 @@ pub trait Switch: Send + Sync {
     fn wait_until_entered(&self, times: u64) -> Pin<Box<dyn Future<Output = ()> + Send + '_>>;
 
     /// Returns the mode and data as reported by `getParameter` and the log.
-    fn shown(&self) -> Document;
+    fn report(&self) -> Document;
 }
 
-impl<D: Data> Switch for FailPoint<D> {
+impl<D: FailPointData> FailPointControl for FailPoint<D> {
     fn configure(&self, mode: FailPointMode, data: RawDoc<'_>) -> Result<u64> {
         let set = match mode.is_on() {
-            true => Some(Set { data: Arc::new(parse(data)?), shown: data.into() }),
+            true => Some(Configured { data: Arc::new(parse(data)?), report: data.into() }),
             false => None,
         };
         let mut state = self.state.lock();
@@ -194,14 +194,14 @@ impl<D: Data> Switch for FailPoint<D> {
         }))
     }
 
-    fn shown(&self) -> Document {
+    fn report(&self) -> Document {
         let state = self.state.lock();
-        let data = state.set.as_ref().map(|set| set.shown.as_raw().to_document());
+        let data = state.set.as_ref().map(|set| set.report.as_raw().to_document());
         doc! { "mode": state.mode.number(), "data": data.unwrap_or_default() }
     }
 }
 
-fn parse<D: Data>(data: RawDoc<'_>) -> Result<D> {
+fn parse<D: FailPointData>(data: RawDoc<'_>) -> Result<D> {
     let mut fields = PointFields::new(data);
     let read = D::read(&mut fields)?;
     fields.finish()?;

@@ -3,7 +3,7 @@
 //! To add a fail point, add a file in `points`, a field of `FailPoints` and an entry in the
 //! registry table.
 
-use crate::point::{FailPoint, Switch};
+use crate::point::{FailPoint, FailPointControl};
 use crate::points::fail_command::FailCommand;
 use crate::points::fail_get_more_after_cursor_checkout::FailGetMore;
 use crate::points::on_primary_transactional_write::OnTransactionalWrite;
@@ -40,62 +40,77 @@ pub struct FailPoints {
 }
 
 /// A registry entry: a fail point's name and its accessor.
-pub struct Known {
+pub struct RegisteredFailPoint {
     pub name: &'static str,
-    switch: fn(&FailPoints) -> &dyn Switch,
+    switch: fn(&FailPoints) -> &dyn FailPointControl,
 }
 
 /// All fail points, sorted by name.
-static KNOWN: &[Known] = &[
-    Known { name: disable_stapling::NAME, switch: |points| &points.disable_stapling },
-    Known { name: fail_command::NAME, switch: |points| &points.fail_command },
-    Known {
+static REGISTRY: &[RegisteredFailPoint] = &[
+    RegisteredFailPoint { name: disable_stapling::NAME, switch: |points| &points.disable_stapling },
+    RegisteredFailPoint { name: fail_command::NAME, switch: |points| &points.fail_command },
+    RegisteredFailPoint {
         name: fail_get_more_after_cursor_checkout::NAME,
         switch: |points| &points.fail_get_more_after_cursor_checkout,
     },
-    Known {
+    RegisteredFailPoint {
         name: max_time_always_time_out::NAME,
         switch: |points| &points.max_time_always_time_out,
     },
-    Known { name: max_time_never_time_out::NAME, switch: |points| &points.max_time_never_time_out },
-    Known {
+    RegisteredFailPoint {
+        name: max_time_never_time_out::NAME,
+        switch: |points| &points.max_time_never_time_out,
+    },
+    RegisteredFailPoint {
         name: on_primary_transactional_write::NAME,
         switch: |points| &points.on_primary_transactional_write,
     },
-    Known { name: quire_client_bytes::NAME, switch: |points| &points.quire_client_bytes },
-    Known { name: quire_disk::NAME, switch: |points| &points.quire_disk },
-    Known { name: quire_election::NAME, switch: |points| &points.quire_election },
-    Known { name: quire_fail_apply::NAME, switch: |points| &points.quire_fail_apply },
-    Known { name: quire_peer_traffic::NAME, switch: |points| &points.quire_peer_traffic },
-    Known { name: rs_sync_apply_stop::NAME, switch: |points| &points.rs_sync_apply_stop },
-    Known { name: stepdown_hang::NAME, switch: |points| &points.stepdown_hang },
-    Known { name: stop_repl_producer::NAME, switch: |points| &points.stop_repl_producer },
+    RegisteredFailPoint {
+        name: quire_client_bytes::NAME,
+        switch: |points| &points.quire_client_bytes,
+    },
+    RegisteredFailPoint { name: quire_disk::NAME, switch: |points| &points.quire_disk },
+    RegisteredFailPoint { name: quire_election::NAME, switch: |points| &points.quire_election },
+    RegisteredFailPoint { name: quire_fail_apply::NAME, switch: |points| &points.quire_fail_apply },
+    RegisteredFailPoint {
+        name: quire_peer_traffic::NAME,
+        switch: |points| &points.quire_peer_traffic,
+    },
+    RegisteredFailPoint {
+        name: rs_sync_apply_stop::NAME,
+        switch: |points| &points.rs_sync_apply_stop,
+    },
+    RegisteredFailPoint { name: stepdown_hang::NAME, switch: |points| &points.stepdown_hang },
+    RegisteredFailPoint {
+        name: stop_repl_producer::NAME,
+        switch: |points| &points.stop_repl_producer,
+    },
 ];
 
 /// Returns all registered fail points.
-pub fn known() -> impl Iterator<Item = &'static Known> {
-    KNOWN.iter()
+pub fn registered() -> impl Iterator<Item = &'static RegisteredFailPoint> {
+    REGISTRY.iter()
 }
 
 impl FailPoints {
     /// Looks up a fail point by name.
-    pub fn find(&self, name: &str) -> Result<&dyn Switch> {
-        let found = KNOWN.iter().find(|known| known.name == name);
+    pub fn find(&self, name: &str) -> Result<&dyn FailPointControl> {
+        let found = REGISTRY.iter().find(|registered| registered.name == name);
         found
-            .map(|known| (known.switch)(self))
+            .map(|registered| (registered.switch)(self))
             .ok_or_else(|| CommandError::new(Code::FailPointSetFailed, format!("{name} not found")))
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{FailPoints, KNOWN};
+    use super::{FailPoints, REGISTRY};
     use crate::mode::FailPointMode;
     use quire_bson::{DocBuf, RawDoc, doc};
 
     #[test]
     fn registry_is_sorted_and_entries_are_distinct() {
-        assert!(KNOWN.windows(2).all(|pair| pair[0].name < pair[1].name));
+        assert!(REGISTRY.windows(2).all(|pair| pair[0].name < pair[1].name));
         let points = FailPoints::default();
         // Every fail point accepts at least one of these data documents.
         let data = [
@@ -107,15 +122,15 @@ mod tests {
             doc! { "delayMS": 1 },
         ]
         .map(|data| DocBuf::from(&data));
-        for known in KNOWN {
-            let point = points.find(known.name).unwrap();
+        for registered in REGISTRY {
+            let point = points.find(registered.name).unwrap();
             let is_set =
                 |data: &DocBuf| point.configure(FailPointMode::AlwaysOn, data.as_raw()).is_ok();
-            assert!(data.iter().any(is_set), "{}", known.name);
-            let on = KNOWN.iter().filter(|other| {
-                points.find(other.name).unwrap().shown().get_i32("mode").unwrap() == 1
+            assert!(data.iter().any(is_set), "{}", registered.name);
+            let on = REGISTRY.iter().filter(|other| {
+                points.find(other.name).unwrap().report().get_i32("mode").unwrap() == 1
             });
-            assert_eq!(on.count(), 1, "{}", known.name);
+            assert_eq!(on.count(), 1, "{}", registered.name);
             point.configure(FailPointMode::Off, RawDoc::EMPTY).unwrap();
         }
     }

@@ -2,12 +2,12 @@
 //! connection and internal clients.
 
 use crate::fields::PointFields;
-use crate::point::Data;
+use crate::point::FailPointData;
 use quire_errors::Result;
 
 /// The attributes of a request that fail points can filter on.
 #[derive(Clone, Copy, Debug)]
-pub struct SeenRequest<'a> {
+pub struct FailPointRequest<'a> {
     pub command: &'a str,
     pub aliases: &'a [&'a str],
     /// `db.collection`, or `db.$cmd` for a command without a collection.
@@ -20,10 +20,10 @@ pub struct SeenRequest<'a> {
     pub is_internal: bool,
 }
 
-impl SeenRequest<'_> {
+impl FailPointRequest<'_> {
     /// Returns whether `name` is the command's name or an alias. `hello` and `isMaster` are
     /// distinct commands.
-    pub(crate) fn is_called(&self, name: &str) -> bool {
+    pub(crate) fn has_name(&self, name: &str) -> bool {
         self.command == name || self.aliases.contains(&name)
     }
 }
@@ -33,7 +33,7 @@ impl SeenRequest<'_> {
 #[derive(Debug)]
 pub struct AppNameFilter(Option<String>);
 
-impl Data for AppNameFilter {
+impl FailPointData for AppNameFilter {
     fn read(fields: &mut PointFields<'_>) -> Result<AppNameFilter> {
         Ok(AppNameFilter(fields.string("appName")?))
     }
@@ -51,7 +51,7 @@ pub(crate) struct RequestFilter {
     app_name: AppNameFilter,
     namespace: Option<String>,
     thread: Option<String>,
-    internal_too: bool,
+    includes_internal: bool,
 }
 
 impl RequestFilter {
@@ -62,17 +62,17 @@ impl RequestFilter {
             app_name: AppNameFilter::read(fields)?,
             namespace: fields.string("namespace")?,
             thread: fields.string("threadName")?,
-            internal_too: fields.flag("failInternalCommands")?,
+            includes_internal: fields.flag("failInternalCommands")?,
         })
     }
 
-    pub(crate) fn include(&self, request: &SeenRequest<'_>) -> bool {
-        let is = |wanted: &Option<String>, given: Option<&str>| {
-            wanted.as_deref().is_none_or(|wanted| given == Some(wanted))
+    pub(crate) fn include(&self, request: &FailPointRequest<'_>) -> bool {
+        let is = |wanted: &Option<String>, actual: Option<&str>| {
+            wanted.as_deref().is_none_or(|wanted| actual == Some(wanted))
         };
         self.app_name.includes(request.app_name)
             && is(&self.namespace, Some(request.namespace))
             && is(&self.thread, Some(request.thread))
-            && (self.internal_too || !request.is_internal)
+            && (self.includes_internal || !request.is_internal)
     }
 }

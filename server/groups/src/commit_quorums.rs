@@ -52,12 +52,12 @@ impl CommitQuorums {
 
     /// Changes a build's commit quorum. Returns false if no single build covers all these indexes.
     pub fn set(&self, collection: &Namespace, names: &[&str], quorum: &CommitQuorum) -> bool {
-        let is_meant = |running: &&mut Running| {
+        let matches_build = |running: &&mut Running| {
             running.collection == *collection
                 && !names.is_empty()
                 && names.iter().all(|name| running.indexes.iter().any(|own| own == name))
         };
-        if let Some(running) = self.running.lock().iter_mut().find(is_meant) {
+        if let Some(running) = self.running.lock().iter_mut().find(matches_build) {
             running.quorum = Some(quorum.clone());
         } else {
             return false;
@@ -115,7 +115,7 @@ impl CommitQuorum {
         let Some(set) = set else {
             return Err(CommandError::bad_value("Standalones can't specify commitQuorum"));
         };
-        let detail = set.local_status().detail;
+        let detail = set.local_status().bound_config;
         let detail = detail.ok_or_else(quire_replset::status::not_initialized)?;
         let w = members(value, &detail.config)?;
         let concern = WriteConcern { w: Some(w), ..WriteConcern::default() };
@@ -146,9 +146,9 @@ fn members(value: RawValue<'_>, config: &ReplicaSetConfig) -> Result<W> {
         let all = u32::try_from(config.writable_voter_count()).unwrap_or(u32::MAX);
         return Ok(W::Count(all));
     }
-    let given = quire_bson::DocBuf::from(&quire_bson::doc! { "w": value.to_bson() });
+    let document = quire_bson::DocBuf::from(&quire_bson::doc! { "w": value.to_bson() });
     let is_allowed = value.is_number() || value.as_str().is_some();
-    match WriteConcern::parse(given.as_raw()).map(|concern| concern.w) {
+    match WriteConcern::parse(document.as_raw()).map(|concern| concern.w) {
         Ok(Some(w)) if is_allowed => Ok(w),
         _ => Err(CommandError::failed_to_parse(format!(
             "commitQuorum has to be a non-negative number, \"majority\", \"{ALL_VOTERS}\" or a \

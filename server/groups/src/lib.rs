@@ -4,13 +4,13 @@
 //! `local` database. Only this crate knows which data is in which: callers ask [`GroupRouter`].
 
 pub mod commit_quorums;
-mod own_group;
+mod local_group;
 mod raft_group;
 mod router;
 pub mod shared_settings;
 mod topology;
 
-pub use own_group::{LOCAL, OwnGroup};
+pub use local_group::{LOCAL, LocalGroup};
 pub use raft_group::RaftGroup;
 pub use router::GroupRouter;
 pub use topology::Topology;

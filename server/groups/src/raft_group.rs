@@ -1,7 +1,7 @@
 //! One replicated log, and what is built from it.
 //!
 //! Owns nothing of its own. There is one for all documents but those that a member of a set has for itself
-//! ([`OwnGroup`](crate::OwnGroup)); [`GroupRouter`](crate::GroupRouter) chooses between them.
+//! ([`LocalGroup`](crate::OwnGroup)); [`GroupRouter`](crate::GroupRouter) chooses between them.
 
 use quire_consensus::Replica;
 use quire_documents::Documents;

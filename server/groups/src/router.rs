@@ -1,6 +1,6 @@
 //! Routes each database, and each kind of server-wide data, to the Raft group that stores it.
 
-use crate::own_group::{LOCAL, OwnGroup};
+use crate::local_group::{LOCAL, LocalGroup};
 use crate::raft_group::RaftGroup;
 use crate::topology::Topology;
 use quire_errors::{Code, CommandError, Result};
@@ -12,7 +12,7 @@ use std::sync::Arc;
 pub struct GroupRouter {
     group: RaftGroup,
     /// The member-local group; `None` where `local` is an ordinary database.
-    own_group: Option<OwnGroup>,
+    own_group: Option<LocalGroup>,
     replica_set: Option<Arc<ReplicaSet>>,
     /// The data belongs to a replica set member that was started without its set.
     read_only: bool,
@@ -22,7 +22,7 @@ pub struct GroupRouter {
 impl GroupRouter {
     pub fn new(
         group: RaftGroup,
-        own_group: Option<OwnGroup>,
+        own_group: Option<LocalGroup>,
         replica_set: Option<Arc<ReplicaSet>>,
         read_only: bool,
         topology: Topology,
@@ -52,25 +52,26 @@ impl GroupRouter {
 
     /// The open groups that accept writes now, each with whether that requires being primary.
     pub fn writable(&self) -> impl Iterator<Item = (&RaftGroup, bool)> {
-        let replicated = self.takes_writes().then_some((&self.group, true));
-        let own = self.own_group.as_ref().filter(|_| !self.read_only).and_then(OwnGroup::get);
+        let replicated = self.accepts_writes().then_some((&self.group, true));
+        let own = self.own_group.as_ref().filter(|_| !self.read_only).and_then(LocalGroup::get);
         replicated.into_iter().chain(own.map(|own| (own, false)))
     }
 
     /// Like [`GroupRouter::all`], but first blocks until a concurrent open of a group has finished.
     pub fn all_settled(&self) -> impl Iterator<Item = &RaftGroup> {
-        std::iter::once(&self.group).chain(self.own_group.as_ref().and_then(OwnGroup::settled))
+        std::iter::once(&self.group)
+            .chain(self.own_group.as_ref().and_then(LocalGroup::get_after_pending_open))
     }
 
     /// Returns the Raft group that stores a database.
     pub fn of(&self, database: &str) -> &RaftGroup {
-        self.own_group_of(database).and_then(OwnGroup::get).unwrap_or(&self.group)
+        self.local_group_of(database).and_then(LocalGroup::get).unwrap_or(&self.group)
     }
 
     /// Returns the Raft group for writing to a database, creating the local group on first use.
     pub fn for_write(&self, database: &str) -> Result<&RaftGroup> {
-        let Some(own) = self.own_group_of(database) else { return Ok(&self.group) };
-        own.opened(&|| match self.group.sequencer.holds() {
+        let Some(own) = self.local_group_of(database) else { return Ok(&self.group) };
+        own.get_or_open(&|| match self.group.sequencer.fsync_lock_count() {
             0 if self.topology.is_shutting_down() => Err(CommandError::new(
                 Code::InterruptedAtShutdown,
                 "cannot create the 'local' database while the server is shutting down",
@@ -86,37 +87,37 @@ impl GroupRouter {
     }
 
     /// Acquires the fsync lock on all Raft groups (reentrant). Returns the new lock count.
-    pub fn hold_writes(&self) -> u32 {
-        let held = self.group.sequencer.hold_writes();
+    pub fn fsync_lock(&self) -> u32 {
+        let held = self.group.sequencer.fsync_lock();
         // Wait for a concurrent open of the local group; no new one can start while we hold the
         // lock.
-        if let Some(own) = self.own_group.as_ref().and_then(OwnGroup::settled) {
-            own.sequencer.hold_writes();
+        if let Some(own) = self.own_group.as_ref().and_then(LocalGroup::get_after_pending_open) {
+            own.sequencer.fsync_lock();
         }
         held
     }
 
     /// Returns whether a database is local to this member rather than replicated.
-    pub fn keeps_for_itself(&self, database: &str) -> bool {
-        self.own_group_of(database).is_some()
+    pub fn is_unreplicated(&self, database: &str) -> bool {
+        self.local_group_of(database).is_some()
     }
 
     /// Returns the local group if it serves this database. A replicated `local` database, left from
     /// running as a standalone, takes precedence.
-    fn own_group_of(&self, database: &str) -> Option<&OwnGroup> {
+    fn local_group_of(&self, database: &str) -> Option<&LocalGroup> {
         let own = self.own_group.as_ref().filter(|_| database == LOCAL)?;
-        let is_shared = self.group.documents.look_in_catalog(|catalog| catalog.has_database(LOCAL));
+        let is_shared = self.group.documents.with_catalog(|catalog| catalog.has_database(LOCAL));
         (!is_shared).then_some(own)
     }
 
     /// Returns all open Raft groups, the replicated one first.
     pub fn all(&self) -> impl Iterator<Item = &RaftGroup> {
-        std::iter::once(&self.group).chain(self.own_group.as_ref().and_then(OwnGroup::get))
+        std::iter::once(&self.group).chain(self.own_group.as_ref().and_then(LocalGroup::get))
     }
 
     /// Returns whether this server accepts writes: it is a writable primary or a standalone that is
     /// not read-only.
-    pub fn takes_writes(&self) -> bool {
+    pub fn accepts_writes(&self) -> bool {
         let set = self.replica_set.as_ref();
         set.map_or(!self.read_only, |set| set.local_status().is_writable)
     }
@@ -129,19 +130,19 @@ impl GroupRouter {
 
     /// Returns the signal generations for capped collection overflow (in both groups) and role
     /// changes. Read them before trimming.
-    pub fn surplus_seen(&self) -> ([u64; 2], u64) {
+    pub fn capped_overflow_generation(&self) -> ([u64; 2], u64) {
         let seen = |group: &RaftGroup| group.sequencer.surplus_signal().generation();
-        let own = self.own_group.as_ref().and_then(OwnGroup::get).map_or(0, seen);
+        let own = self.own_group.as_ref().and_then(LocalGroup::get).map_or(0, seen);
         ([seen(&self.group), own], self.topology.changed.generation())
     }
 
     /// Waits until a capped collection exceeds its limits or this member's role changes.
-    pub async fn surplus_left(&self, ([of_set, own], role): ([u64; 2], u64)) {
+    pub async fn wait_for_capped_overflow(&self, ([of_set, own], role): ([u64; 2], u64)) {
         let of_set = self.group.sequencer.surplus_signal().changed_since(of_set);
         let own = async {
             match &self.own_group {
                 Some(group) => {
-                    group.begun().await.sequencer.surplus_signal().changed_since(own).await;
+                    group.ready().await.sequencer.surplus_signal().changed_since(own).await;
                 }
                 None => std::future::pending().await,
             }

@@ -17,7 +17,7 @@ pub struct SharedSetting<'i> {
 
 impl SharedSetting<'_> {
     /// Passes the setting's document to `read`. Returns `None` if it is not set.
-    pub fn look<T>(
+    pub fn read_with<T>(
         &self,
         groups: &GroupRouter,
         read: impl FnOnce(RawDoc<'_>) -> T,
@@ -25,7 +25,7 @@ impl SharedSetting<'_> {
         let documents = &groups.metadata().documents;
         let find = |catalog: &Catalog| Some(catalog.find_by_name(DATABASE, self.collection)?.id);
         // Fast path: this runs for every request, and the collection rarely exists.
-        let Some(collection) = documents.look_in_catalog(find) else { return Ok(None) };
+        let Some(collection) = documents.with_catalog(find) else { return Ok(None) };
         let (mut read, mut found) = (Some(read), None);
         let key = id_row_key(RawValue::String(self.id));
         documents
@@ -41,21 +41,21 @@ impl SharedSetting<'_> {
 /// Cheaply checks whether a settings collection exists.
 pub fn is_any_set(groups: &GroupRouter, collection: &str) -> bool {
     let documents = &groups.metadata().documents;
-    documents.look_in_catalog(|catalog| catalog.find_by_name(DATABASE, collection).is_some())
+    documents.with_catalog(|catalog| catalog.find_by_name(DATABASE, collection).is_some())
 }
 
 /// Visits every setting in a collection. The scan does not yield, so the collection must be small.
 pub fn for_each_setting(
     groups: &GroupRouter,
     collection: &str,
-    mut show: impl FnMut(RawDoc<'_>),
+    mut visit: impl FnMut(RawDoc<'_>),
 ) -> Result<()> {
     let view = groups.metadata().documents.view();
     let Some(collection) = view.catalog().find_by_name(DATABASE, collection) else {
         return Ok(());
     };
     let scanned = view.scan_rows(collection.id, &Range::ALL, Direction::Forward, &mut |_, row| {
-        show(row.doc);
+        visit(row.doc);
         ControlFlow::Continue(())
     });
     scanned.map_err(local_failure)

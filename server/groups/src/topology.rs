@@ -15,9 +15,9 @@ pub struct Topology {
     process: ObjectId,
     counter: AtomicI64,
     /// The latest counter with which a client was told that this server is writable.
-    told_writable: AtomicI64,
+    reported_writable: AtomicI64,
     /// The end of the quiesce period, once shutdown has started.
-    leaves_at: OnceLock<Instant>,
+    shutdown_deadline: OnceLock<Instant>,
     pub changed: Signal,
 }
 
@@ -26,8 +26,8 @@ impl Topology {
         Topology {
             process,
             counter: AtomicI64::new(0),
-            told_writable: AtomicI64::new(-1),
-            leaves_at: OnceLock::new(),
+            reported_writable: AtomicI64::new(-1),
+            shutdown_deadline: OnceLock::new(),
             changed: Signal::default(),
         }
     }
@@ -47,15 +47,15 @@ impl Topology {
 
     /// Records that this server is being reported as writable with this counter.
     pub fn note_writable(&self, counter: i64) {
-        self.told_writable.fetch_max(counter, Ordering::AcqRel);
+        self.reported_writable.fetch_max(counter, Ordering::AcqRel);
     }
 
     /// Returns the `topologyVersion` for a not-primary error. It must be newer than any reported as
     /// writable, or drivers ignore the error as stale and retry at once.
-    pub fn version_of_refusal(&self) -> Bson {
+    pub fn version_for_error(&self) -> Bson {
         loop {
             let counter = self.counter();
-            if counter > self.told_writable.load(Ordering::Acquire) {
+            if counter > self.reported_writable.load(Ordering::Acquire) {
                 return self.version(counter);
             }
             self.change();
@@ -69,19 +69,19 @@ impl Topology {
     }
 
     /// Starts reporting shutdown, with a quiesce period of `grace_period`.
-    pub fn shut_down(&self, patience: Duration) {
+    pub fn shut_down(&self, grace_period: Duration) {
         let now = Instant::now();
-        let _ = self.leaves_at.set(now.checked_add(patience).unwrap_or(now));
+        let _ = self.shutdown_deadline.set(now.checked_add(grace_period).unwrap_or(now));
         self.change();
     }
 
     pub fn is_shutting_down(&self) -> bool {
-        self.leaves_at.get().is_some()
+        self.shutdown_deadline.get().is_some()
     }
 
     /// Returns the remaining quiesce period, if the server is shutting down.
     pub fn time_left(&self) -> Option<Duration> {
-        self.leaves_at.get().map(|at| at.saturating_duration_since(Instant::now()))
+        self.shutdown_deadline.get().map(|at| at.saturating_duration_since(Instant::now()))
     }
 }
 
@@ -94,12 +94,12 @@ mod tests {
     fn not_primary_version_exceeds_last_writable_version() {
         let topology = Topology::new(ObjectId::new());
         let counter = |version: Bson| version.as_document().unwrap().get_i64("counter").unwrap();
-        assert_eq!(counter(topology.version_of_refusal()), 0);
+        assert_eq!(counter(topology.version_for_error()), 0);
         topology.note_writable(topology.counter());
-        assert_eq!(counter(topology.version_of_refusal()), 1);
-        assert_eq!(counter(topology.version_of_refusal()), 1);
+        assert_eq!(counter(topology.version_for_error()), 1);
+        assert_eq!(counter(topology.version_for_error()), 1);
         topology.change();
-        assert_eq!(counter(topology.version_of_refusal()), 2);
+        assert_eq!(counter(topology.version_for_error()), 2);
         assert_eq!(topology.changed.generation(), 2);
     }
 }

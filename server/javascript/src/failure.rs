@@ -1,6 +1,6 @@
 //! Converts script failures into client errors, with the exception's name, message and stack trace.
 
-use crate::from_js::shown;
+use crate::from_js::coerce_to_string;
 use quire_errors::{Code, CommandError};
 use rquickjs::{Ctx, Error, Value};
 
@@ -12,25 +12,25 @@ pub(crate) const RESULT_TOO_LARGE: i32 = 17260;
 pub(crate) const RESULT_TOO_DEEP: i32 = 17279;
 
 /// A failure in a call to the JavaScript engine.
-pub(crate) enum Failed {
+pub(crate) enum ScriptFailure {
     Engine(Error),
-    Refused(CommandError),
+    Rejected(CommandError),
 }
 
-impl From<Error> for Failed {
-    fn from(error: Error) -> Failed {
-        Failed::Engine(error)
+impl From<Error> for ScriptFailure {
+    fn from(error: Error) -> ScriptFailure {
+        ScriptFailure::Engine(error)
     }
 }
 
-impl Failed {
+impl ScriptFailure {
     /// Converts the failure to a client error, taking the pending exception from the context.
     pub(crate) fn into_error(self, ctx: &Ctx<'_>) -> CommandError {
         match self {
-            Failed::Refused(error) => error,
-            Failed::Engine(Error::Exception) => exception(ctx.catch()),
-            Failed::Engine(Error::Allocation) => interpreter("out of memory".to_owned()),
-            Failed::Engine(other) => interpreter(other.to_string()),
+            ScriptFailure::Rejected(error) => error,
+            ScriptFailure::Engine(Error::Exception) => exception(ctx.catch()),
+            ScriptFailure::Engine(Error::Allocation) => interpreter("out of memory".to_owned()),
+            ScriptFailure::Engine(other) => interpreter(other.to_string()),
         }
     }
 }
@@ -42,23 +42,24 @@ fn interpreter(mut message: String) -> CommandError {
 
 fn exception(thrown: Value<'_>) -> CommandError {
     let Some(object) = thrown.as_object().filter(|_| thrown.is_error()) else {
-        let text = shown(thrown).unwrap_or_else(|| "(value cannot be converted to a string)".to_owned());
+        let text = coerce_to_string(thrown)
+            .unwrap_or_else(|| "(value cannot be converted to a string)".to_owned());
         return interpreter(format!("uncaught exception: {text}"));
     };
-    let text = |field: &str| object.get::<_, Value<'_>>(field).ok().and_then(shown);
+    let text = |field: &str| object.get::<_, Value<'_>>(field).ok().and_then(coerce_to_string);
     let name = text("name").unwrap_or_else(|| "Error".to_owned());
     let message = text("message").unwrap_or_default();
-    let stack = text("stack").map(|stack| places(&stack)).unwrap_or_default();
+    let stack = text("stack").map(|stack| format_stack(&stack)).unwrap_or_default();
     interpreter(format!("{name}: {message} :\n{stack}"))
 }
 
 /// Formats a stack trace with one `function@:line:column` frame per line.
-fn places(stack: &str) -> String {
-    stack.lines().filter_map(place).map(|place| place + "\n").collect()
+fn format_stack(stack: &str) -> String {
+    stack.lines().filter_map(format_frame).map(|format_frame| format_frame + "\n").collect()
 }
 
 /// Formats one `    at function (file:line:column)` frame. Frames in the prelude are omitted.
-fn place(line: &str) -> Option<String> {
+fn format_frame(line: &str) -> Option<String> {
     let line = line.trim().strip_prefix("at ")?;
     let (function, rest) = line.split_once(" (")?;
     let (file, position) = rest.strip_suffix(')')?.split_once(':')?;

@@ -3,7 +3,7 @@
 //! JavaScript numbers become doubles. A script selects another numeric type with a wrapper class
 //! such as `NumberLong`.
 
-use crate::failure::{Failed, RESULT_TOO_DEEP, RESULT_TOO_LARGE};
+use crate::failure::{RESULT_TOO_DEEP, RESULT_TOO_LARGE, ScriptFailure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quire_bson::{
@@ -26,7 +26,7 @@ pub(crate) struct FromJs<'js> {
     has_integers: bool,
 }
 
-type Read<T> = Result<T, Failed>;
+type Read<T> = Result<T, ScriptFailure>;
 
 impl<'js> FromJs<'js> {
     pub(crate) fn new(host: &Object<'js>) -> Read<FromJs<'js>> {
@@ -56,7 +56,7 @@ impl<'js> FromJs<'js> {
     ) -> Read<()> {
         self.grow(key.len().saturating_add(3))?;
         if depth > DEPTH_MAX {
-            return Err(Failed::Refused(CommandError::location(
+            return Err(ScriptFailure::Rejected(CommandError::location(
                 RESULT_TOO_DEEP,
                 format!(
                     "Exceeded depth limit of {DEPTH_MAX} when converting js object to BSON. Do you \
@@ -137,7 +137,7 @@ impl<'js> FromJs<'js> {
             let name = name?;
             let key = name.to_string()?;
             if key.contains('\0') {
-                return Err(Failed::Refused(CommandError::bad_value(
+                return Err(ScriptFailure::Rejected(CommandError::bad_value(
                     "a field name returned by a script must not contain a null byte",
                 )));
             }
@@ -206,8 +206,8 @@ impl<'js> FromJs<'js> {
     }
 }
 
-fn too_large() -> Failed {
-    Failed::Refused(CommandError::location(
+fn too_large() -> ScriptFailure {
+    ScriptFailure::Rejected(CommandError::location(
         RESULT_TOO_LARGE,
         format!(
             "Converting from JavaScript to BSON failed: Object size exceeds limit of {BYTES_MAX} \
@@ -224,7 +224,7 @@ fn pointer(namespace: &str, hex: &str) -> Bson {
 }
 
 /// Coerces a value to a string.
-pub(crate) fn shown<'js>(value: Value<'js>) -> Option<String> {
+pub(crate) fn coerce_to_string<'js>(value: Value<'js>) -> Option<String> {
     let ctx = value.ctx().clone();
     Coerced::<String>::from_js(&ctx, value).ok().map(|text| text.0)
 }

@@ -4,7 +4,7 @@
 //! The engine polls an interrupt handler every few thousand steps, including inside regular
 //! expressions and array loops, so that the operation can be killed.
 
-use crate::failure::Failed;
+use crate::failure::ScriptFailure;
 use crate::from_js::FromJs;
 use crate::natives::{self, PrintSink};
 use crate::to_js::ToJs;
@@ -57,8 +57,9 @@ impl Machine {
                 ScriptOrigin::Operator => Context::custom::<ShellGlobals>(&runtime),
             }
         };
-        let no_engine =
-            |error: rquickjs::Error| CommandError::internal(format!("failed to start the JavaScript engine: {error}"));
+        let no_engine = |error: rquickjs::Error| {
+            CommandError::internal(format!("failed to start the JavaScript engine: {error}"))
+        };
         let context = started().map_err(no_engine)?;
         context.with(|ctx| prepare(&ctx, &check, print)).map_err(no_engine)?;
         let handler = check.clone();
@@ -105,18 +106,20 @@ impl Machine {
     /// Runs `work` in the context, and converts any failure to a client error.
     pub(crate) fn run<T>(
         &self,
-        work: impl for<'js> FnOnce(&Ctx<'js>, &Object<'js>) -> std::result::Result<T, Failed>,
+        work: impl for<'js> FnOnce(&Ctx<'js>, &Object<'js>) -> std::result::Result<T, ScriptFailure>,
     ) -> Result<T> {
         (self.check)()?;
         self.context.with(|ctx| {
             let Some(host) = ctx.userdata::<Object<'_>>() else {
-                return Err(CommandError::internal("the JavaScript engine's prelude is not loaded"));
+                return Err(CommandError::internal(
+                    "the JavaScript engine's prelude is not loaded",
+                ));
             };
             work(&ctx, &host).map_err(|failed| {
-                let told = failed.into_error(&ctx);
+                let script_error = failed.into_error(&ctx);
                 // If the operation was interrupted, report its reason rather than the engine's
                 // error.
-                (self.check)().err().unwrap_or(told)
+                (self.check)().err().unwrap_or(script_error)
             })
         })
     }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Interval at which a sleeping script checks for interruption.
-const NAP: Duration = Duration::from_millis(5);
+const SLEEP_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Maximum length of a printed line.
 const LINE_BYTES_MAX: usize = 1_000;
@@ -52,7 +52,7 @@ fn sleep(ctx: &Ctx<'_>, check: &Check, millis: f64) -> Result<()> {
         if left.is_zero() {
             return Ok(());
         }
-        std::thread::sleep(left.min(NAP));
+        std::thread::sleep(left.min(SLEEP_POLL_INTERVAL));
     }
 }
 

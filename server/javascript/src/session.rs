@@ -77,7 +77,7 @@ pub(crate) fn reserve_heap(budget: &Arc<MemoryBudget>) -> Result<MemoryCharge> {
     let left = budget.bytes_max().saturating_sub(budget.used());
     let bytes = (left / MEMORY_PARTS).min(HEAP_BYTES_MAX);
     if bytes < HEAP_BYTES_MIN {
-        return Err(memory.refuse().into());
+        return Err(memory.reject().into());
     }
     memory.hold(bytes)?;
     Ok(memory)
@@ -155,7 +155,7 @@ impl Session {
         let check =
             check.ok_or_else(|| CommandError::internal("script called on an idle cursor"))?;
         check()?;
-        let limits = CallLimits { check, began: Instant::now(), timeout: self.call_timeout };
+        let limits = CallLimits { check, started: Instant::now(), timeout: self.call_timeout };
         let mut slot = self.worker.lock();
         let mut worker = match slot.take() {
             Some(worker) => worker,
@@ -190,7 +190,7 @@ impl Scripts for Session {
         self.compiled.load(Ordering::Relaxed) > 0
     }
 
-    fn rest(&self) {
+    fn suspend(&self) {
         *self.worker.lock() = None;
         *self.check.lock() = None;
     }
@@ -204,14 +204,14 @@ impl Scripts for Session {
 /// `CommandError`.
 struct CallLimits {
     check: Check,
-    began: Instant,
+    started: Instant,
     timeout: Duration,
 }
 
 impl CallLimits {
     fn enforce(&self) -> io::Result<()> {
         (self.check)().map_err(io::Error::other)?;
-        if self.began.elapsed() > self.timeout {
+        if self.started.elapsed() > self.timeout {
             let error = CommandError::new(Code::Interrupted, "JavaScript execution interrupted");
             return Err(io::Error::other(error));
         }

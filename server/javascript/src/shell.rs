@@ -2,7 +2,7 @@
 //!
 //! A script runs to completion on the caller's thread, and blocks on each command that it issues.
 
-use crate::failure::Failed;
+use crate::failure::ScriptFailure;
 use crate::from_js::FromJs;
 use crate::machine::{Machine, PRELUDE_NAME, ScriptOrigin};
 use crate::session::reserve_heap;
@@ -85,8 +85,8 @@ fn run_command<'js>(
     let command = match read {
         Ok(Some(Bson::Document(command))) => command,
         Ok(_) => return Err(Exception::throw_type(ctx, "a command must be an object")),
-        Err(Failed::Engine(error)) => return Err(error),
-        Err(Failed::Refused(error)) => {
+        Err(ScriptFailure::Engine(error)) => return Err(error),
+        Err(ScriptFailure::Rejected(error)) => {
             return Err(Exception::throw_message(ctx, error.message()));
         }
     };

@@ -1,7 +1,7 @@
 //! Tests of script evaluation: inputs, results, errors and termination.
 
-mod ending;
 mod shell;
+mod termination;
 mod untrusted_worker;
 mod values;
 
@@ -76,7 +76,10 @@ fn errors_report_name_message_and_location() {
         ("this.x.y", "TypeError: cannot read property 'y' of undefined :\n@:1:"),
         ("function f() { throw new Error('no') }", "Error: no :\nf@:1:"),
         ("function() { throw 'no' }", "uncaught exception: no"),
-        ("function() { throw {toString() { throw 1 }} }", "uncaught exception: (value cannot be converted"),
+        (
+            "function() { throw {toString() { throw 1 }} }",
+            "uncaught exception: (value cannot be converted",
+        ),
         ("this.a ==", "SyntaxError: "),
         ("function( {", "SyntaxError: "),
         ("db.c.find()", "ReferenceError: db is not defined"),
@@ -148,7 +151,7 @@ fn suspended_scripts_resume_in_new_operation() {
     assert!(!scripts.are_used());
     let script: Arc<dyn Script> = scripts.clone().compile("this.a == 1").unwrap();
     assert!(scripts.are_used());
-    scripts.rest();
+    scripts.suspend();
     let document = DocBuf::from(&doc! {"a": 1});
     assert!(script.holds(document.as_raw()).is_err(), "a suspended script cannot be called");
     scripts.resume(Arc::new(|| Ok(())));

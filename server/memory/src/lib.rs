@@ -70,7 +70,7 @@ pub struct MemoryBudget {
 #[derive(Debug, Default)]
 struct Share {
     used: AtomicUsize,
-    refused: AtomicU64,
+    rejected: AtomicU64,
 }
 
 /// A snapshot of one category's memory statistics.
@@ -78,7 +78,7 @@ struct Share {
 pub struct MemoryShare {
     pub user: MemoryUser,
     pub bytes: usize,
-    pub refused: u64,
+    pub rejected: u64,
 }
 
 impl Default for MemoryBudget {
@@ -122,7 +122,7 @@ impl MemoryBudget {
         MemoryUser::ALL.into_iter().zip(&self.users).map(|(user, share)| MemoryShare {
             user,
             bytes: share.used.load(Ordering::Relaxed),
-            refused: share.refused.load(Ordering::Relaxed),
+            rejected: share.rejected.load(Ordering::Relaxed),
         })
     }
 
@@ -150,7 +150,7 @@ impl MemoryBudget {
         self.share(user).map(|share| share.used.fetch_add(bytes, Ordering::Relaxed));
     }
 
-    fn give_back(&self, user: MemoryUser, bytes: usize) {
+    fn release(&self, user: MemoryUser, bytes: usize) {
         if bytes == 0 {
             return;
         }
@@ -206,60 +206,60 @@ impl MemoryCharge {
         if more > 0 && !self.budget.take(self.user, more) {
             return false;
         }
-        self.budget.give_back(self.user, self.bytes.saturating_sub(bytes));
+        self.budget.release(self.user, self.bytes.saturating_sub(bytes));
         self.bytes = bytes;
         true
     }
 
     /// Resizes the charge to `bytes`, or fails and counts a rejection.
-    pub fn hold(&mut self, bytes: usize) -> Result<(), MemoryRefused> {
-        if self.try_hold(bytes) { Ok(()) } else { Err(self.refuse()) }
+    pub fn hold(&mut self, bytes: usize) -> Result<(), MemoryExhausted> {
+        if self.try_hold(bytes) { Ok(()) } else { Err(self.reject()) }
     }
 
     /// Like [`MemoryCharge::hold`], but may exceed the limit by an eighth. For memory that cannot be
     /// spilled: a sort fills the whole budget before it spills, and must still be able to emit rows.
-    pub fn hold_with_reserve(&mut self, bytes: usize) -> Result<(), MemoryRefused> {
+    pub fn hold_with_reserve(&mut self, bytes: usize) -> Result<(), MemoryExhausted> {
         let (before, limit) = (self.bytes, self.budget.bytes_max);
         self.hold_anyway(bytes);
         if bytes <= before || self.budget.used() <= limit.saturating_add(limit / 8) {
             return Ok(());
         }
         self.hold_anyway(before);
-        Err(self.refuse())
+        Err(self.reject())
     }
 
     /// Counts a rejection and returns its error.
-    pub fn refuse(&self) -> MemoryRefused {
+    pub fn reject(&self) -> MemoryExhausted {
         let budget = &self.budget;
-        budget.share(self.user).map(|share| share.refused.fetch_add(1, Ordering::Relaxed));
-        MemoryRefused { used: budget.used(), bytes_max: budget.bytes_max }
+        budget.share(self.user).map(|share| share.rejected.fetch_add(1, Ordering::Relaxed));
+        MemoryExhausted { used: budget.used(), bytes_max: budget.bytes_max }
     }
 
     /// Resizes the charge regardless of the limit. For memory that is already allocated, or so
     /// small that rejecting it would only lock out an administrator.
     pub fn hold_anyway(&mut self, bytes: usize) {
         self.budget.take_anyway(self.user, bytes.saturating_sub(self.bytes));
-        self.budget.give_back(self.user, self.bytes.saturating_sub(bytes));
+        self.budget.release(self.user, self.bytes.saturating_sub(bytes));
         self.bytes = bytes;
     }
 }
 
 impl Drop for MemoryCharge {
     fn drop(&mut self) {
-        self.budget.give_back(self.user, self.bytes);
+        self.budget.release(self.user, self.bytes);
     }
 }
 
 /// Error returned when the request memory budget is exhausted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct MemoryRefused {
+pub struct MemoryExhausted {
     used: usize,
     bytes_max: usize,
 }
 
-impl fmt::Display for MemoryRefused {
+impl fmt::Display for MemoryExhausted {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let MemoryRefused { used, bytes_max } = self;
+        let MemoryExhausted { used, bytes_max } = self;
         write!(
             out,
             "request memory limit reached: {used} of {bytes_max} bytes in use \
@@ -268,10 +268,10 @@ impl fmt::Display for MemoryRefused {
     }
 }
 
-impl From<MemoryRefused> for CommandError {
+impl From<MemoryExhausted> for CommandError {
     /// The rejected request has had no effect, so the error is labelled retryable.
-    fn from(refused: MemoryRefused) -> CommandError {
-        CommandError::new(Code::IngressRequestRateLimitExceeded, refused.to_string())
+    fn from(rejected: MemoryExhausted) -> CommandError {
+        CommandError::new(Code::IngressRequestRateLimitExceeded, rejected.to_string())
             .with_label("SystemOverloadedError")
             .with_label("RetryableError")
     }
@@ -311,8 +311,8 @@ mod tests {
         let error = quire_errors::CommandError::from(new.hold(usize::MAX).unwrap_err());
         assert_eq!(error.labels(), ["SystemOverloadedError", "RetryableError"]);
         assert_eq!((new.bytes(), budget.used()), (10, 100));
-        let refused: Vec<u64> = budget.shares().map(|share| share.refused).collect();
-        assert_eq!(refused, [0, 1, 0, 0, 0, 0]);
+        let rejected: Vec<u64> = budget.shares().map(|share| share.rejected).collect();
+        assert_eq!(rejected, [0, 1, 0, 0, 0, 0]);
         new.hold_anyway(50);
         assert_eq!(budget.used(), 140, "a forced charge must count beyond the limit");
         assert!(!old.try_hold(91) && old.try_hold(80), "shrinking must always succeed");

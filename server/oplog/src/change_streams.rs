@@ -8,7 +8,6 @@
 //! log ─► ChangeFeed: reads each entry once ─► ChangeStream: scope, start, images ─► stages ─► cursor
 //! ```
 
-mod call_round;
 mod catch_up;
 mod change;
 mod ddl;
@@ -22,12 +21,13 @@ mod resumption;
 mod scope;
 mod stream;
 mod update_description;
+mod wake_round;
 mod watchers;
 
 pub use feed::ChangeFeed;
 pub use large_events::LargeEvents;
 pub use options::{PostImage, PreImage, StreamOptions, StreamStart};
-pub use resume_token::{EventPlace, ResumeToken};
+pub use resume_token::{EventPosition, ResumeToken};
 pub use scope::StreamScope;
 pub use stream::ChangeStream;
 
@@ -37,7 +37,7 @@ use quire_bson::RawDoc;
 pub const STAGE: &str = "$changeStream";
 
 /// Returns whether a pipeline starts with `$changeStream`.
-pub fn are_watched(stages: RawDoc<'_>) -> bool {
+pub fn is_change_stream(stages: RawDoc<'_>) -> bool {
     let first = stages.nth(0).and_then(|stage| stage.value().as_document());
     first.and_then(|stage| stage.nth(0)).is_some_and(|stage| stage.key() == STAGE)
 }

@@ -6,7 +6,7 @@
 mod bounds;
 mod modification;
 mod operation;
-mod walk;
+mod scan;
 
 use quire_consensus::Retention;
 use quire_groups::GroupRouter;
@@ -14,7 +14,7 @@ use quire_groups::GroupRouter;
 pub use bounds::OplogBounds;
 pub use modification::Modification;
 pub(crate) use operation::{command_of, effects_of, identity_of, time_of};
-pub use walk::{OplogDirection, Walker};
+pub use scan::{OplogDirection, OplogScan};
 
 pub const DATABASE: &str = "local";
 pub const NAME: &str = "oplog.rs";
@@ -28,7 +28,7 @@ pub struct OplogStats {
 }
 
 /// Returns the oplog statistics, or `None` on a standalone server.
-pub fn figures(groups: &GroupRouter) -> Option<OplogStats> {
+pub fn stats(groups: &GroupRouter) -> Option<OplogStats> {
     groups.replica_set()?;
     let replica = groups.replicated().replica();
     let log = replica.log();

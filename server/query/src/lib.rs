@@ -32,7 +32,7 @@ pub mod update;
 pub use collation::collation;
 pub use context::clock::TickingClock;
 pub use context::constants::{Constants, StageOrigin};
-pub use context::details::{AskedDetails, RowDetail};
+pub use context::metadata::{MetadataKind, RequestedMetadata};
 pub use context::random::RandomStream;
 pub use context::scripts;
 pub use context::variable_scope::VariableScope;

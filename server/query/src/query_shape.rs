@@ -30,12 +30,12 @@ enum ShapePart {
     /// A document whose names are kept and whose values become placeholders.
     Variables,
     /// Unchanged.
-    Kept,
+    Verbatim,
     /// A type placeholder, omitted if the value is the default (null, false or zero).
     Literal,
 }
 
-use ShapePart::{Conditions, Fields, Kept, Literal, Stages, Variables};
+use ShapePart::{Conditions, Fields, Literal, Stages, Variables, Verbatim};
 
 /// The arguments that belong to each command's shape, in output order.
 const COMMANDS: &[(&str, &[(&str, ShapePart)])] = &[
@@ -43,7 +43,7 @@ const COMMANDS: &[(&str, &[(&str, ShapePart)])] = &[
         "find",
         &[
             ("filter", Conditions),
-            ("sort", Kept),
+            ("sort", Verbatim),
             ("projection", Fields),
             ("skip", Literal),
             ("limit", Literal),
@@ -58,12 +58,12 @@ const COMMANDS: &[(&str, &[(&str, ShapePart)])] = &[
         ],
     ),
     ("aggregate", &[("pipeline", Stages), ("allowDiskUse", Literal)]),
-    ("distinct", &[("key", Kept), ("query", Conditions)]),
+    ("distinct", &[("key", Verbatim), ("query", Conditions)]),
     ("count", &[("query", Conditions), ("skip", Literal), ("limit", Literal)]),
 ];
 
 /// The shape arguments common to all commands.
-const OF_ALL: &[(&str, ShapePart)] = &[("let", Variables), ("collation", Kept)];
+const COMMON_ARGUMENTS: &[(&str, ShapePart)] = &[("let", Variables), ("collation", Verbatim)];
 
 /// The collection name reported for a database-level aggregation.
 const DATABASE_TARGET: &str = "$cmd.aggregate";
@@ -80,9 +80,9 @@ impl QueryShape {
         };
         let mut document =
             doc! { "cmdNs": { "db": database, "coll": collection }, "command": *name };
-        for (argument, part) in OF_ALL.iter().chain(*parts) {
-            if let Some(told) = part.of(command.get(argument)) {
-                document.insert(*argument, told);
+        for (argument, part) in COMMON_ARGUMENTS.iter().chain(*parts) {
+            if let Some(shaped) = part.of(command.get(argument)) {
+                document.insert(*argument, shaped);
             }
         }
         let digest = Sha256::digest(DocBuf::from(&document).as_bytes());
@@ -102,13 +102,13 @@ impl QueryShape {
 }
 
 impl ShapePart {
-    fn of(self, given: Option<RawValue<'_>>) -> Option<Bson> {
-        let document = given.and_then(RawValue::as_document).unwrap_or(RawDoc::EMPTY);
-        match (self, given) {
+    fn of(self, argument_value: Option<RawValue<'_>>) -> Option<Bson> {
+        let document = argument_value.and_then(RawValue::as_document).unwrap_or(RawDoc::EMPTY);
+        match (self, argument_value) {
             // A filter or pipeline is always part of the shape, even if omitted.
             (Conditions, _) => Some(conditions::filter(document).into()),
             (Stages, _) => {
-                let stages = given.and_then(RawValue::as_array).unwrap_or(RawDoc::EMPTY);
+                let stages = argument_value.and_then(RawValue::as_array).unwrap_or(RawDoc::EMPTY);
                 Some(stages::pipeline(stages))
             }
             (Fields | Variables, _) if document.is_empty() => None,
@@ -118,9 +118,9 @@ impl ShapePart {
                 let each = each.map(|it| (it.key().to_owned(), placeholder(it.value())));
                 Some(Bson::Document(each.collect()))
             }
-            (Kept | Literal, None | Some(RawValue::Null)) => None,
-            (Kept, Some(RawValue::Document(kept))) if kept.is_empty() => None,
-            (Kept, Some(kept)) => Some(kept.to_bson()),
+            (Verbatim | Literal, None | Some(RawValue::Null)) => None,
+            (Verbatim, Some(RawValue::Document(verbatim))) if verbatim.is_empty() => None,
+            (Verbatim, Some(verbatim)) => Some(verbatim.to_bson()),
             (Literal, Some(RawValue::Boolean(false) | RawValue::Int32(0) | RawValue::Int64(0))) => {
                 None
             }

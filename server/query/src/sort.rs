@@ -8,7 +8,9 @@
 //! under the same array use the same element, as in a compound index.
 
 use crate::Constants;
-use crate::context::details::{AskedDetails, DISTANCE, RANDOM_VALUE, RowDetail, TEXT_SCORE};
+use crate::context::metadata::{
+    DISTANCE, MetadataKind, RANDOM_VALUE, RequestedMetadata, TEXT_SCORE,
+};
 use crate::document::field_set::FieldSet;
 use crate::document::path::FieldPath;
 use crate::document::row::PipelineRow;
@@ -50,7 +52,7 @@ impl SortPattern {
 
     /// Parses a pattern that may also sort by `$meta`.
     pub fn parse_with(pattern: RawDoc<'_>, constants: &Constants) -> Result<SortPattern> {
-        SortPattern::read(pattern, &constants.order, Some(&constants.details), split_path)
+        SortPattern::read(pattern, &constants.order, Some(&constants.metadata), split_path)
     }
 
     /// Parses a pattern for sorting array elements, whose field names may start with `$`.
@@ -65,7 +67,7 @@ impl SortPattern {
     fn read(
         pattern: RawDoc<'_>,
         order: &ValueOrder,
-        details: Option<&AskedDetails>,
+        details: Option<&RequestedMetadata>,
         split_path: impl Fn(&str) -> Result<Vec<String>>,
     ) -> Result<SortPattern> {
         let mut sort = SortPattern::unsorted(order);
@@ -75,7 +77,7 @@ impl SortPattern {
             }
             let path = element.key();
             if let RawValue::Document(spec) = element.value() {
-                let name = details.and_then(|details| asked_metadata(spec, details));
+                let name = details.and_then(|details| resolve_metadata(spec, details));
                 // Every `$meta` sort is descending, even by distance.
                 sort.push_metadata(name.ok_or_else(|| meta_error(spec))?, -1);
                 continue;
@@ -227,16 +229,16 @@ fn direction(path: &str, value: RawValue<'_>) -> Result<i32> {
 
 /// Resolves a `{$meta: …}` sort to its metadata name if the query provides it, and records that it
 /// is needed.
-fn asked_metadata(spec: RawDoc<'_>, details: &AskedDetails) -> Option<&'static str> {
+fn resolve_metadata(spec: RawDoc<'_>, details: &RequestedMetadata) -> Option<&'static str> {
     let name = spec.get("$meta").and_then(RawValue::as_str).filter(|_| spec.count() == 1)?;
     if name == RANDOM_VALUE {
-        details.add(RowDetail::RandomValue);
+        details.add(MetadataKind::RandomValue);
         return Some(RANDOM_VALUE);
     }
-    let known = [(TEXT_SCORE, RowDetail::TextScore), (DISTANCE, RowDetail::Distance)];
-    let (known, giver) = known.into_iter().find(|(known, _)| *known == name)?;
-    details.has(giver).then(|| {
-        details.add(RowDetail::FilterKnows);
+    let known = [(TEXT_SCORE, MetadataKind::TextScore), (DISTANCE, MetadataKind::Distance)];
+    let (known, source) = known.into_iter().find(|(known, _)| *known == name)?;
+    details.has(source).then(|| {
+        details.add(MetadataKind::FilterMetadata);
         known
     })
 }

@@ -4,14 +4,14 @@
 //! numbers in error messages, and the content of diagnostic replies. The id mapping is learned
 //! during the comparison.
 
-use crate::correspondence::{Correspondence, MadeName};
-use crate::exchange::{Answered, name_of};
+use crate::exchange::{ExchangeOutcome, name_of};
+use crate::id_mapping::{GeneratedId, IdMapping};
 use crate::run_time::RunTime;
 use quire_bson::{Bson, DocBuf, Document, RawValue, shell_value};
 use std::mem::discriminant;
 
 /// Reply metadata fields, which are not compared.
-const BESIDE_THE_ANSWER: &[&str] = &[
+const REPLY_METADATA_FIELDS: &[&str] = &[
     "$clusterTime",
     "$configTime",
     "$gleStats",
@@ -26,7 +26,7 @@ const BESIDE_THE_ANSWER: &[&str] = &[
 
 /// Diagnostic commands whose replies describe the server or its host. Only success or the error
 /// code is compared.
-const ABOUT_THE_SERVER: &[&str] = &[
+const DIAGNOSTIC_COMMANDS: &[&str] = &[
     "buildInfo",
     "collStats",
     "connPoolStats",
@@ -57,7 +57,7 @@ const ABOUT_THE_SERVER: &[&str] = &[
 
 /// Diagnostic aggregation stages. For pipelines that start with one, only success or the error code
 /// is compared.
-const SOURCES_ABOUT_THE_SERVER: &[&str] = &[
+const DIAGNOSTIC_STAGES: &[&str] = &[
     "$collStats",
     "$currentOp",
     "$indexStats",
@@ -75,51 +75,51 @@ const SHOWN_CHARS_MAX: usize = 160;
 
 /// The first difference between two replies.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct AnswerDifference {
+pub struct ReplyDifference {
     /// The field path in the reply; empty for the whole reply.
-    pub place: String,
+    pub location: String,
     pub expected: String,
     pub found: String,
 }
 
-impl AnswerDifference {
-    fn new(expected: String, found: String) -> AnswerDifference {
-        AnswerDifference { place: String::new(), expected, found }
+impl ReplyDifference {
+    fn new(expected: String, found: String) -> ReplyDifference {
+        ReplyDifference { location: String::new(), expected, found }
     }
 
-    fn within(mut self, field: &str) -> AnswerDifference {
-        self.place = match self.place.is_empty() {
+    fn within(mut self, field: &str) -> ReplyDifference {
+        self.location = match self.location.is_empty() {
             true => field.to_owned(),
-            false => [field, ".", &self.place].concat(),
+            false => [field, ".", &self.location].concat(),
         };
         self
     }
 }
 
-type Compared = Result<(), AnswerDifference>;
+type Compared = Result<(), ReplyDifference>;
 
 /// The state for comparing two servers: their id mapping and their run times, the expected server
 /// first.
 pub(crate) struct Comparison<'a> {
-    pub(crate) names: &'a mut Correspondence,
+    pub(crate) names: &'a mut IdMapping,
     pub(crate) runs: [RunTime; 2],
 }
 
 impl Comparison<'_> {
     /// Compares two responses to a command.
-    pub(crate) fn answers(
+    pub(crate) fn responses(
         &mut self,
         command: &Document,
-        expected: &Answered<Document>,
-        found: &Answered<Document>,
+        expected: &ExchangeOutcome<Document>,
+        found: &ExchangeOutcome<Document>,
     ) -> Compared {
         match (expected, found) {
-            (Answered::Reply(expected), Answered::Reply(found)) => {
+            (ExchangeOutcome::Reply(expected), ExchangeOutcome::Reply(found)) => {
                 self.replies(command, expected, found)
             }
-            (Answered::Silence, _) | (_, Answered::Silence) => Ok(()),
-            (Answered::HangUp, Answered::HangUp) => Ok(()),
-            _ => Err(AnswerDifference::new(outcome(expected), outcome(found))),
+            (ExchangeOutcome::NoReply, _) | (_, ExchangeOutcome::NoReply) => Ok(()),
+            (ExchangeOutcome::HangUp, ExchangeOutcome::HangUp) => Ok(()),
+            _ => Err(ReplyDifference::new(outcome(expected), outcome(found))),
         }
     }
 
@@ -132,17 +132,17 @@ impl Comparison<'_> {
     fn replies(&mut self, command: &Document, expected: &Document, found: &Document) -> Compared {
         self.learn_beforehand(expected, found);
         if code(expected) != code(found) {
-            let [expected, found] = [expected, found].map(told);
-            return Err(AnswerDifference::new(expected, found));
+            let [expected, found] = [expected, found].map(summarise);
+            return Err(ReplyDifference::new(expected, found));
         }
-        if is_about_the_server(command) {
+        if is_diagnostic(command) {
             return Ok(());
         }
         if name_of(command).eq_ignore_ascii_case("listDatabases") {
             let [expected, found] = [expected, found].map(without_sizes);
-            return self.documents(&expected, &found, BESIDE_THE_ANSWER);
+            return self.documents(&expected, &found, REPLY_METADATA_FIELDS);
         }
-        self.documents(expected, found, BESIDE_THE_ANSWER)
+        self.documents(expected, found, REPLY_METADATA_FIELDS)
     }
 
     /// Learns the cursor id and operation time first, since later commands need them even if the
@@ -152,27 +152,27 @@ impl Comparison<'_> {
             reply.get_document("cursor").and_then(|cursor| cursor.get_i64("id")).unwrap_or(0)
         });
         if own != 0 && other != 0 {
-            self.names.agree(MadeName::Cursor(own), MadeName::Cursor(other));
+            self.names.match_or_insert(GeneratedId::Cursor(own), GeneratedId::Cursor(other));
         }
         let [own, other] = [expected, found].map(|reply| reply.get_timestamp("operationTime"));
         if let (Ok(own), Ok(other)) = (own, other) {
-            self.names.note_time(own, other);
+            self.names.insert_time(own, other);
         }
     }
 
     /// Compares fields by name. Scalars go before nested values, because they give clearer
     /// differences and contain the ids.
-    fn documents(&mut self, expected: &Document, found: &Document, beside: &[&str]) -> Compared {
-        let counts = |field: &str| !beside.contains(&field);
-        for holds_more in [false, true] {
+    fn documents(&mut self, expected: &Document, found: &Document, ignored: &[&str]) -> Compared {
+        let counts = |field: &str| !ignored.contains(&field);
+        for nested in [false, true] {
             let fields = expected.iter().filter(|(field, value)| {
                 let is_nested = matches!(value, Bson::Document(_) | Bson::Array(_));
-                is_nested == holds_more && counts(field)
+                is_nested == nested && counts(field)
             });
             for (field, value) in fields {
                 let compared = match found.get(field) {
                     Some(other) => self.values(field, value, other),
-                    None => Err(AnswerDifference::new(shown(value), "nothing".to_owned())),
+                    None => Err(ReplyDifference::new(display_value(value), "nothing".to_owned())),
                 };
                 compared.map_err(|difference| difference.within(field))?;
             }
@@ -181,7 +181,7 @@ impl Comparison<'_> {
         match more {
             None => Ok(()),
             Some((field, value)) => {
-                Err(AnswerDifference::new("nothing".to_owned(), shown(value)).within(field))
+                Err(ReplyDifference::new("nothing".to_owned(), display_value(value)).within(field))
             }
         }
     }
@@ -201,16 +201,16 @@ impl Comparison<'_> {
                 self.same_time(expected.timestamp_millis(), found.timestamp_millis())
             }
             (Bson::Timestamp(expected), Bson::Timestamp(found)) => {
-                self.names.note_time(*expected, *found);
+                self.names.insert_time(*expected, *found);
                 let millis = |seconds: u32| i64::from(seconds) * 1000;
                 self.same_time(millis(expected.time), millis(found.time))
             }
             (Bson::Double(expected), Bson::Double(found)) => {
                 expected == found || expected.to_bits() == found.to_bits()
             }
-            _ => self.same_name(field, expected, found),
+            _ => self.same_id(field, expected, found),
         };
-        if is_same { Ok(()) } else { Err(told_apart(expected, found)) }
+        if is_same { Ok(()) } else { Err(describe_difference(expected, found)) }
     }
 
     fn arrays(&mut self, field: &str, expected: &[Bson], found: &[Bson]) -> Compared {
@@ -219,11 +219,11 @@ impl Comparison<'_> {
                 1 => "1 item".to_owned(),
                 count => format!("{count} items"),
             });
-            return Err(AnswerDifference::new(expected, found));
+            return Err(ReplyDifference::new(expected, found));
         }
-        for (place, (expected, found)) in expected.iter().zip(found).enumerate() {
+        for (location, (expected, found)) in expected.iter().zip(found).enumerate() {
             let compared = self.values(field, expected, found);
-            compared.map_err(|difference| difference.within(&place.to_string()))?;
+            compared.map_err(|difference| difference.within(&location.to_string()))?;
         }
         Ok(())
     }
@@ -233,32 +233,32 @@ impl Comparison<'_> {
         own.matches(expected, other, found)
     }
 
-    fn same_name(&mut self, field: &str, expected: &Bson, found: &Bson) -> bool {
-        match (MadeName::of(field, expected), MadeName::of(field, found)) {
+    fn same_id(&mut self, field: &str, expected: &Bson, found: &Bson) -> bool {
+        match (GeneratedId::of(field, expected), GeneratedId::of(field, found)) {
             // Most 64-bit integers are not cursor ids, so no mapping is learned here.
-            (Some(own @ MadeName::Cursor(_)), Some(other @ MadeName::Cursor(_))) => {
-                own == other || self.names.knows(&own, &other)
+            (Some(own @ GeneratedId::Cursor(_)), Some(other @ GeneratedId::Cursor(_))) => {
+                own == other || self.names.contains_pair(&own, &other)
             }
-            (Some(own @ MadeName::Token(_)), Some(other @ MadeName::Token(_))) => {
-                self.names.note(own, other);
+            (Some(own @ GeneratedId::Token(_)), Some(other @ GeneratedId::Token(_))) => {
+                self.names.insert_alias(own, other);
                 true
             }
             (Some(own), Some(other)) => {
-                discriminant(&own) == discriminant(&other) && self.names.agree(own, other)
+                discriminant(&own) == discriminant(&other) && self.names.match_or_insert(own, other)
             }
             _ => expected == found,
         }
     }
 }
 
-fn is_about_the_server(command: &Document) -> bool {
+fn is_diagnostic(command: &Document) -> bool {
     let name = name_of(command);
-    if ABOUT_THE_SERVER.iter().any(|known| known.eq_ignore_ascii_case(name)) {
+    if DIAGNOSTIC_COMMANDS.iter().any(|known| known.eq_ignore_ascii_case(name)) {
         return true;
     }
     let stages = command.get_array("pipeline").ok();
     let first = stages.and_then(|stages| stages.first()?.as_document());
-    first.is_some_and(|stage| SOURCES_ABOUT_THE_SERVER.contains(&name_of(stage)))
+    first.is_some_and(|stage| DIAGNOSTIC_STAGES.contains(&name_of(stage)))
 }
 
 fn without_sizes(reply: &Document) -> Document {
@@ -292,37 +292,41 @@ fn code(reply: &Document) -> Option<i32> {
 }
 
 /// Summarises a reply as "ok" or as its error.
-fn told(reply: &Document) -> String {
+fn summarise(reply: &Document) -> String {
     match code(reply) {
         None => "ok".to_owned(),
-        Some(code) => cut(format!("error {code}: {}", reply.get_str("errmsg").unwrap_or_default())),
+        Some(code) => {
+            truncate_text(format!("error {code}: {}", reply.get_str("errmsg").unwrap_or_default()))
+        }
     }
 }
 
-fn outcome(answered: &Answered<Document>) -> String {
+fn outcome(answered: &ExchangeOutcome<Document>) -> String {
     match answered {
-        Answered::Reply(reply) => told(reply),
-        Answered::Silence | Answered::HangUp => "no reply".to_owned(),
+        ExchangeOutcome::Reply(reply) => summarise(reply),
+        ExchangeOutcome::NoReply | ExchangeOutcome::HangUp => "no reply".to_owned(),
     }
 }
 
 /// Describes two unequal values, adding their types if they print identically.
-fn told_apart(expected: &Bson, found: &Bson) -> AnswerDifference {
-    let [was, is] = [expected, found].map(shown);
+fn describe_difference(expected: &Bson, found: &Bson) -> ReplyDifference {
+    let [was, is] = [expected, found].map(display_value);
     if was != is {
-        return AnswerDifference::new(was, is);
+        return ReplyDifference::new(was, is);
     }
     let with_type = |value: &Bson| format!("{was} ({:?})", value.element_type());
-    AnswerDifference::new(with_type(expected), with_type(found))
+    ReplyDifference::new(with_type(expected), with_type(found))
 }
 
 /// Formats a value in shell syntax, truncated if it is long.
-fn shown(value: &Bson) -> String {
+fn display_value(value: &Bson) -> String {
     let value = DocBuf::of_value(value);
-    cut(shell_value(value.as_raw().nth(0).map_or(RawValue::Null, |element| element.value())))
+    truncate_text(shell_value(
+        value.as_raw().nth(0).map_or(RawValue::Null, |element| element.value()),
+    ))
 }
 
-pub(crate) fn cut(mut text: String) -> String {
+pub(crate) fn truncate_text(mut text: String) -> String {
     if let Some((end, _)) = text.char_indices().nth(SHOWN_CHARS_MAX) {
         text.truncate(end);
         text.push('…');

@@ -22,23 +22,23 @@
 use quire_bson::{DocBuf, DocBuilder, Document, RawDoc, RawValue, doc};
 use quire_protocol::Request;
 
-const FORM: i32 = 1;
+const FORMAT_VERSION: i32 = 1;
 
 /// Message-level fields that are not recorded. `$clusterTime` contains a signature made with a key.
-const OF_THE_MESSAGE: &[&str] = &["$clusterTime", "$db"];
+const MESSAGE_FIELDS: &[&str] = &["$clusterTime", "$db"];
 
 /// The header of a recording.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct RecordingStart {
+pub struct RecordingHeader {
     /// The emulated version, such as `8.0`.
     pub version: String,
     pub at_millis: i64,
 }
 
-impl RecordingStart {
+impl RecordingHeader {
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut start = DocBuilder::new();
-        start.append_i32("quireRecording", FORM);
+        start.append_i32("quireRecording", FORMAT_VERSION);
         start.append_str("version", &self.version);
         start.append("at", RawValue::DateTime(self.at_millis));
         start.finish().into_bytes()
@@ -46,27 +46,29 @@ impl RecordingStart {
 
     /// Parses the header. Returns the format version as an error if it is unsupported, and `None`
     /// if the file is not a recording.
-    pub(crate) fn read(first: RawDoc<'_>) -> Option<Result<RecordingStart, i32>> {
-        let Some(RawValue::Int32(form)) = first.get("quireRecording") else { return None };
-        if form != FORM {
-            return Some(Err(form));
+    pub(crate) fn read(first: RawDoc<'_>) -> Option<Result<RecordingHeader, i32>> {
+        let Some(RawValue::Int32(format_version)) = first.get("quireRecording") else {
+            return None;
+        };
+        if format_version != FORMAT_VERSION {
+            return Some(Err(format_version));
         }
         let version = first.get("version")?.as_str()?.to_owned();
-        Some(Ok(RecordingStart { version, at_millis: at(first)? }))
+        Some(Ok(RecordingHeader { version, at_millis: at(first)? }))
     }
 }
 
 /// Returns the marker that ends a recording which reached its size limit.
-pub fn full_mark() -> Vec<u8> {
+pub fn full_marker() -> Vec<u8> {
     DocBuf::from(&doc! { "full": true }).into_bytes()
 }
 
 /// The outcome of a request.
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Answered<T> {
+pub enum ExchangeOutcome<T> {
     Reply(T),
     /// The client requested no reply (`moreToCome`).
-    Silence,
+    NoReply,
     /// The server closed the connection instead of replying.
     HangUp,
 }
@@ -78,7 +80,7 @@ pub struct ServedExchange<'a> {
     pub connection: i64,
     pub application: Option<&'a str>,
     pub request: &'a Request,
-    pub answered: Answered<RawDoc<'a>>,
+    pub outcome: ExchangeOutcome<RawDoc<'a>>,
 }
 
 impl ServedExchange<'_> {
@@ -101,22 +103,22 @@ impl ServedExchange<'_> {
                 });
             }
         });
-        match self.answered {
-            Answered::Reply(reply) => {
+        match self.outcome {
+            ExchangeOutcome::Reply(reply) => {
                 exchange.append_with("reply", |own| copy(reply, own));
             }
-            Answered::Silence => {
+            ExchangeOutcome::NoReply => {
                 exchange.append_bool("silent", true);
             }
-            Answered::HangUp => {}
+            ExchangeOutcome::HangUp => {}
         }
         exchange.finish_buffer()
     }
 }
 
-fn copy(said: RawDoc<'_>, out: &mut DocBuilder) {
-    for field in said {
-        if !OF_THE_MESSAGE.contains(&field.key()) {
+fn copy(source: RawDoc<'_>, out: &mut DocBuilder) {
+    for field in source {
+        if !MESSAGE_FIELDS.contains(&field.key()) {
             out.append_element(field);
         }
     }
@@ -129,16 +131,16 @@ pub struct Exchange {
     pub application: Option<String>,
     pub database: String,
     pub command: Document,
-    pub answered: Answered<Document>,
+    pub outcome: ExchangeOutcome<Document>,
 }
 
 impl Exchange {
     pub(crate) fn read(exchange: RawDoc<'_>) -> Option<Exchange> {
         let reply = exchange.get("reply").and_then(RawValue::as_document);
-        let answered = match (reply, exchange.get("silent")) {
-            (Some(reply), _) => Answered::Reply(reply.to_document()),
-            (None, Some(_)) => Answered::Silence,
-            (None, None) => Answered::HangUp,
+        let outcome = match (reply, exchange.get("silent")) {
+            (Some(reply), _) => ExchangeOutcome::Reply(reply.to_document()),
+            (None, Some(_)) => ExchangeOutcome::NoReply,
+            (None, None) => ExchangeOutcome::HangUp,
         };
         let application = exchange.get("application").and_then(RawValue::as_str);
         Some(Exchange {
@@ -146,7 +148,7 @@ impl Exchange {
             application: application.map(str::to_owned),
             database: exchange.get("database")?.as_str()?.to_owned(),
             command: exchange.get("command")?.as_document()?.to_document(),
-            answered,
+            outcome,
         })
     }
 

@@ -1,8 +1,8 @@
 //! The differences found by a replay, grouped by query shape so that each is reported once.
 
-use crate::comparison::AnswerDifference;
+use crate::comparison::ReplyDifference;
 use crate::exchange::Exchange;
-use crate::question;
+use crate::request_shape;
 use std::collections::HashMap;
 use std::fmt::Write;
 
@@ -13,7 +13,7 @@ pub struct Finding {
     /// How many requests of this shape had a different reply.
     pub times: u64,
     /// The difference at the first occurrence.
-    pub difference: AnswerDifference,
+    pub difference: ReplyDifference,
 }
 
 /// The number of replayed requests and the differences found, in request order.
@@ -21,18 +21,19 @@ pub struct Finding {
 pub struct Findings {
     pub asked: u64,
     found: Vec<Finding>,
-    places: HashMap<String, usize>,
+    positions: HashMap<String, usize>,
 }
 
 impl Findings {
-    pub(crate) fn note(&mut self, exchange: &Exchange, compared: Result<(), AnswerDifference>) {
+    pub(crate) fn record(&mut self, exchange: &Exchange, compared: Result<(), ReplyDifference>) {
         self.asked = self.asked.saturating_add(1);
         let Err(difference) = compared else { return };
-        let place = *self.places.entry(question::outline(exchange)).or_insert(self.found.len());
+        let place =
+            *self.positions.entry(request_shape::shape(exchange)).or_insert(self.found.len());
         match self.found.get_mut(place) {
             Some(known) => known.times = known.times.saturating_add(1),
             None => {
-                let question = question::text(exchange);
+                let question = request_shape::text(exchange);
                 self.found.push(Finding { question, times: 1, difference });
             }
         }
@@ -43,7 +44,7 @@ impl Findings {
     }
 
     /// Formats a report. `expected` and `found` are the names of the two servers.
-    pub fn tell(&self, expected: &str, found: &str) -> String {
+    pub fn report(&self, expected: &str, found: &str) -> String {
         let asked = self.asked;
         let differ: u64 = self.found.iter().map(|finding| finding.times).sum();
         if differ == 0 {
@@ -53,7 +54,7 @@ impl Findings {
             format!("{found} differs from {expected} on {differ} of {asked} requests:\n");
         for Finding { question, times, difference } in &self.found {
             let often = if *times == 1 { String::new() } else { format!("  ({times} times)") };
-            let place = match difference.place.as_str() {
+            let place = match difference.location.as_str() {
                 "" => "reply",
                 place => place,
             };
@@ -68,8 +69,8 @@ impl Findings {
 #[cfg(test)]
 mod tests {
     use super::Findings;
-    use crate::comparison::AnswerDifference;
-    use crate::exchange::{Answered, Exchange};
+    use crate::comparison::ReplyDifference;
+    use crate::exchange::{Exchange, ExchangeOutcome};
     use quire_bson::doc;
 
     #[test]
@@ -80,20 +81,20 @@ mod tests {
             application: None,
             database: "shop".to_owned(),
             command: doc! { "find": "orders", "filter": { "sheets": sheets } },
-            answered: Answered::Silence,
+            outcome: ExchangeOutcome::NoReply,
         };
-        findings.note(&exchange(1), Ok(()));
-        assert_eq!(findings.tell("8.0", "9.0"), "9.0 matches 8.0 on all 1 requests.\n");
+        findings.record(&exchange(1), Ok(()));
+        assert_eq!(findings.report("8.0", "9.0"), "9.0 matches 8.0 on all 1 requests.\n");
         for sheets in [2, 3] {
-            let difference = AnswerDifference {
-                place: "cursor.firstBatch".to_owned(),
+            let difference = ReplyDifference {
+                location: "cursor.firstBatch".to_owned(),
                 expected: format!("{sheets} items"),
                 found: "0 items".to_owned(),
             };
-            findings.note(&exchange(sheets), Err(difference));
+            findings.record(&exchange(sheets), Err(difference));
         }
         assert_eq!(
-            findings.tell("8.0", "9.0"),
+            findings.report("8.0", "9.0"),
             "9.0 differs from 8.0 on 2 of 3 requests:\n  shop.orders find { filter: { sheets: 2 } }  (2 times)\n    cursor.firstBatch: 2 items from 8.0, 0 items from 9.0\n"
         );
     }

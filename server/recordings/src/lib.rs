@@ -12,18 +12,18 @@
 //! ```
 
 mod comparison;
-mod correspondence;
 mod exchange;
 mod findings;
+mod id_mapping;
 mod play;
-mod question;
 mod reader;
+mod request_shape;
 mod run_time;
 mod sockets;
 
-pub use comparison::AnswerDifference;
-pub use exchange::{Answered, Exchange, RecordingStart, ServedExchange, full_mark};
+pub use comparison::ReplyDifference;
+pub use exchange::{Exchange, ExchangeOutcome, RecordingHeader, ServedExchange, full_marker};
 pub use findings::{Finding, Findings};
-pub use play::{AnsweringServer, Player, compare_servers, replay};
-pub use reader::{RecordingFault, RecordingReader};
+pub use play::{Player, ReplayTarget, compare_servers, replay};
+pub use reader::{RecordingError, RecordingReader};
 pub use sockets::SocketServer;

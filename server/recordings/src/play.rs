@@ -3,11 +3,11 @@
 //! Requests from all connections are sent one at a time, in the order of their recorded replies. A
 //! request that waited for another one therefore comes after it and does not block.
 
-use crate::comparison::{AnswerDifference, Comparison};
-use crate::correspondence::Correspondence;
-use crate::exchange::{Answered, Exchange};
+use crate::comparison::{Comparison, ReplyDifference};
+use crate::exchange::{Exchange, ExchangeOutcome};
 use crate::findings::Findings;
-use crate::reader::{RecordingFault, RecordingReader};
+use crate::id_mapping::IdMapping;
+use crate::reader::{RecordingError, RecordingReader};
 use crate::run_time::RunTime;
 use quire_bson::Document;
 use std::io::{self, Read};
@@ -15,21 +15,21 @@ use std::panic::resume_unwind;
 use std::time::SystemTime;
 
 /// A server that a recording can be replayed against.
-pub trait AnsweringServer {
+pub trait ReplayTarget {
     /// Sends a command and returns its outcome. Fails only if the server is unreachable or violates
     /// the protocol.
-    fn ask(
+    fn send_command(
         &mut self,
         application: Option<&str>,
         database: &str,
         command: &Document,
-    ) -> io::Result<Answered<Document>>;
+    ) -> io::Result<ExchangeOutcome<Document>>;
 }
 
 /// Replays one recording against one server, translating ids.
 pub struct Player<S> {
     server: S,
-    names: Correspondence,
+    names: IdMapping,
     salt: u64,
     began: i64,
 }
@@ -37,19 +37,19 @@ pub struct Player<S> {
 /// A replayed command, with the target server's ids, and its outcome.
 struct Played {
     command: Document,
-    answered: Answered<Document>,
+    answered: ExchangeOutcome<Document>,
     run: RunTime,
     /// The comparison with the recorded reply.
-    difference: Result<(), AnswerDifference>,
+    difference: Result<(), ReplyDifference>,
 }
 
-impl<S: AnsweringServer> Player<S> {
+impl<S: ReplayTarget> Player<S> {
     /// Creates a player. `salt` is mixed into session ids and must differ between replays.
     pub fn new(server: S, salt: u64) -> Player<S> {
-        Player { server, names: Correspondence::default(), salt, began: now_millis() }
+        Player { server, names: IdMapping::default(), salt, began: now_millis() }
     }
 
-    fn play(&mut self, exchange: &Exchange, recorded_since: i64) -> Result<Played, RecordingFault> {
+    fn play(&mut self, exchange: &Exchange, recorded_since: i64) -> Result<Played, RecordingError> {
         let mut own = exchange.command.clone();
         if let Ok(concern) = own.get_document_mut("readConcern") {
             // Replay is sequential, so causal consistency already holds.
@@ -59,37 +59,37 @@ impl<S: AnsweringServer> Player<S> {
         let mut command = own.clone();
         self.names.translate(&mut command);
         let application = exchange.application.as_deref();
-        let answered = self.server.ask(application, &exchange.database, &command);
-        let answered = answered.map_err(RecordingFault::ServerGone)?;
+        let answered = self.server.send_command(application, &exchange.database, &command);
+        let answered = answered.map_err(RecordingError::ServerGone)?;
         let run = RunTime { began: self.began, now: now_millis() };
         let recorded = RunTime { began: recorded_since, now: exchange.at_millis };
         let mut comparison = Comparison { names: &mut self.names, runs: [recorded, run] };
         comparison.learn(&own, &command);
-        let difference = comparison.answers(&command, &exchange.answered, &answered);
+        let difference = comparison.responses(&command, &exchange.outcome, &answered);
         Ok(Played { command, answered, run, difference })
     }
 }
 
 /// Replays a recording against a server and compares its replies with the recorded ones.
-pub fn replay<S: AnsweringServer>(
+pub fn replay<S: ReplayTarget>(
     recording: &mut RecordingReader<impl Read>,
     player: &mut Player<S>,
-) -> Result<Findings, RecordingFault> {
+) -> Result<Findings, RecordingError> {
     let mut findings = Findings::default();
     while let Some(exchange) = next_played(recording)? {
         let played = player.play(&exchange, recording.start.at_millis)?;
-        findings.note(&exchange, played.difference);
+        findings.record(&exchange, played.difference);
     }
     Ok(findings)
 }
 
 /// Replays a recording against several servers in lockstep, and returns the differences of each
 /// from the first. The recorded replies are used only to translate ids.
-pub fn compare_servers<S: AnsweringServer + Send>(
+pub fn compare_servers<S: ReplayTarget + Send>(
     recording: &mut RecordingReader<impl Read>,
     players: &mut [Player<S>],
-) -> Result<Vec<Findings>, RecordingFault> {
-    let mut compared: Vec<(Correspondence, Findings)> = Vec::new();
+) -> Result<Vec<Findings>, RecordingError> {
+    let mut compared: Vec<(IdMapping, Findings)> = Vec::new();
     compared.resize_with(players.len().saturating_sub(1), Default::default);
     while let Some(exchange) = next_played(recording)? {
         let played = play_to_all(players, &exchange, recording.start.at_millis)?;
@@ -98,18 +98,18 @@ pub fn compare_servers<S: AnsweringServer + Send>(
             let mut comparison = Comparison { names, runs: [expected.run, found.run] };
             comparison.learn(&expected.command, &found.command);
             let (command, answered) = (&found.command, &expected.answered);
-            findings.note(&exchange, comparison.answers(command, answered, &found.answered));
+            findings.record(&exchange, comparison.responses(command, answered, &found.answered));
         }
     }
     Ok(compared.into_iter().map(|(_, findings)| findings).collect())
 }
 
 /// Sends one request to all servers concurrently, so that slow requests overlap.
-fn play_to_all<S: AnsweringServer + Send>(
+fn play_to_all<S: ReplayTarget + Send>(
     players: &mut [Player<S>],
     exchange: &Exchange,
     recorded_since: i64,
-) -> Result<Vec<Played>, RecordingFault> {
+) -> Result<Vec<Played>, RecordingError> {
     std::thread::scope(|scope| {
         let playing = players.iter_mut();
         let playing = playing.map(|one| scope.spawn(move || one.play(exchange, recorded_since)));
@@ -121,10 +121,10 @@ fn play_to_all<S: AnsweringServer + Send>(
 
 fn next_played(
     recording: &mut RecordingReader<impl Read>,
-) -> Result<Option<Exchange>, RecordingFault> {
+) -> Result<Option<Exchange>, RecordingError> {
     loop {
         match recording.next_exchange()? {
-            Some(exchange) if steers_the_server(exchange.name()) => {}
+            Some(exchange) if is_disruptive(exchange.name()) => {}
             next => return Ok(next),
         }
     }
@@ -132,7 +132,7 @@ fn next_played(
 
 /// Returns whether a command could stop or reconfigure a server or replica set. Such commands are
 /// not replayed.
-fn steers_the_server(command: &str) -> bool {
+fn is_disruptive(command: &str) -> bool {
     command.eq_ignore_ascii_case("shutdown") || command.starts_with("replSet")
 }
 

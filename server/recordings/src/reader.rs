@@ -2,7 +2,7 @@
 //!
 //! An incomplete last exchange, as left by a killed server, is treated as the end of the file.
 
-use crate::exchange::{Exchange, RecordingStart};
+use crate::exchange::{Exchange, RecordingHeader};
 use quire_bson::validate::DEPTH_MAX;
 use quire_bson::{DocumentLimits, validate};
 use quire_protocol::MESSAGE_BYTES_MAX;
@@ -16,13 +16,13 @@ const LIMITS: DocumentLimits =
 
 /// An error while reading or replaying a recording.
 #[derive(Debug, thiserror::Error)]
-pub enum RecordingFault {
+pub enum RecordingError {
     #[error("the file is not a recording")]
-    Foreign,
+    NotARecording,
     #[error("unsupported recording format version {0}; use a newer quired")]
     Newer(i32),
     #[error("the recording is corrupt")]
-    Damaged,
+    Corrupt,
     #[error("cannot read the recording: {0}")]
     Unreadable(io::Error),
     #[error("lost the connection to the target server: {0}")]
@@ -33,28 +33,28 @@ pub enum RecordingFault {
 #[derive(Debug)]
 pub struct RecordingReader<R> {
     input: R,
-    pub start: RecordingStart,
+    pub start: RecordingHeader,
     /// Number of malformed exchanges that were skipped.
-    pub left_out: u64,
+    pub skipped: u64,
     /// Whether recording stopped early at the size limit.
     pub is_full: bool,
 }
 
 impl<R: Read> RecordingReader<R> {
-    pub fn open(mut input: R) -> Result<RecordingReader<R>, RecordingFault> {
+    pub fn open(mut input: R) -> Result<RecordingReader<R>, RecordingError> {
         let first = match next_document(&mut input) {
-            Err(RecordingFault::Damaged) | Ok(None) => return Err(RecordingFault::Foreign),
+            Err(RecordingError::Corrupt) | Ok(None) => return Err(RecordingError::NotARecording),
             Ok(Some(first)) => first,
             Err(fault) => return Err(fault),
         };
-        let first = validate(&first, LIMITS).map_err(|_| RecordingFault::Foreign)?;
-        let start = RecordingStart::read(first).ok_or(RecordingFault::Foreign)?;
-        let start = start.map_err(RecordingFault::Newer)?;
-        Ok(RecordingReader { input, start, left_out: 0, is_full: false })
+        let first = validate(&first, LIMITS).map_err(|_| RecordingError::NotARecording)?;
+        let start = RecordingHeader::read(first).ok_or(RecordingError::NotARecording)?;
+        let start = start.map_err(RecordingError::Newer)?;
+        Ok(RecordingReader { input, start, skipped: 0, is_full: false })
     }
 
     /// Returns the next exchange, or `None` at the end.
-    pub fn next_exchange(&mut self) -> Result<Option<Exchange>, RecordingFault> {
+    pub fn next_exchange(&mut self) -> Result<Option<Exchange>, RecordingError> {
         while let Some(bytes) = next_document(&mut self.input)? {
             let document = validate(&bytes, LIMITS).ok();
             if document.is_some_and(|document| document.get("full").is_some()) {
@@ -63,7 +63,7 @@ impl<R: Read> RecordingReader<R> {
             }
             match document.and_then(Exchange::read) {
                 Some(exchange) => return Ok(Some(exchange)),
-                None => self.left_out = self.left_out.saturating_add(1),
+                None => self.skipped = self.skipped.saturating_add(1),
             }
         }
         Ok(None)
@@ -71,28 +71,28 @@ impl<R: Read> RecordingReader<R> {
 }
 
 /// Reads the next BSON document. Returns `None` if the file ends first.
-fn next_document(input: &mut impl Read) -> Result<Option<Vec<u8>>, RecordingFault> {
+fn next_document(input: &mut impl Read) -> Result<Option<Vec<u8>>, RecordingError> {
     let mut bytes = Vec::new();
-    input.by_ref().take(4).read_to_end(&mut bytes).map_err(RecordingFault::Unreadable)?;
+    input.by_ref().take(4).read_to_end(&mut bytes).map_err(RecordingError::Unreadable)?;
     let Some(length) = bytes.first_chunk::<4>() else { return Ok(None) };
     let length = usize::try_from(i32::from_le_bytes(*length)).unwrap_or(0);
     if !(5..=EXCHANGE_BYTES_MAX).contains(&length) {
-        return Err(RecordingFault::Damaged);
+        return Err(RecordingError::Corrupt);
     }
     let rest = (length - 4) as u64;
-    input.by_ref().take(rest).read_to_end(&mut bytes).map_err(RecordingFault::Unreadable)?;
+    input.by_ref().take(rest).read_to_end(&mut bytes).map_err(RecordingError::Unreadable)?;
     Ok(Some(bytes).filter(|bytes| bytes.len() == length))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{RecordingFault, RecordingReader};
-    use crate::exchange::{Answered, RecordingStart, ServedExchange, full_mark};
+    use super::{RecordingError, RecordingReader};
+    use crate::exchange::{ExchangeOutcome, RecordingHeader, ServedExchange, full_marker};
     use quire_bson::{DocBuf, Document, RawDoc, doc};
     use quire_protocol::{DecodeLimits, MessageFlags, MsgRequest, Request, decode};
 
-    fn start() -> RecordingStart {
-        RecordingStart { version: "8.0".to_owned(), at_millis: 7 }
+    fn start() -> RecordingHeader {
+        RecordingHeader { version: "8.0".to_owned(), at_millis: 7 }
     }
 
     fn request(body: &Document, sequences: &[(&str, &[RawDoc<'_>])]) -> Request {
@@ -103,7 +103,7 @@ mod tests {
         decode(message, DecodeLimits::default()).unwrap()
     }
 
-    fn written(answered: Answered<RawDoc<'_>>) -> Vec<u8> {
+    fn written(outcome: ExchangeOutcome<RawDoc<'_>>) -> Vec<u8> {
         let documents = [1, 2].map(|id| DocBuf::from(&doc! { "_id": id }));
         let documents = [documents[0].as_raw(), documents[1].as_raw()];
         let body = doc! { "insert": "c", "$db": "shop", "$clusterTime": { "signature": "s" } };
@@ -113,7 +113,7 @@ mod tests {
             connection: 3,
             application: Some("till"),
             request: &request,
-            answered,
+            outcome,
         };
         exchange.write(Vec::new())
     }
@@ -121,17 +121,24 @@ mod tests {
     #[test]
     fn exchanges_round_trip_without_message_fields() {
         let reply = DocBuf::from(&doc! { "n": 2, "$clusterTime": { "signature": "s" }, "ok": 1.0 });
-        let answers = [Answered::Reply(reply.as_raw()), Answered::Silence, Answered::HangUp];
+        let answers = [
+            ExchangeOutcome::Reply(reply.as_raw()),
+            ExchangeOutcome::NoReply,
+            ExchangeOutcome::HangUp,
+        ];
         let file =
-            [vec![start().to_bytes()], answers.map(written).to_vec(), vec![full_mark()]].concat();
+            [vec![start().to_bytes()], answers.map(written).to_vec(), vec![full_marker()]].concat();
         let file = file.concat();
         let mut reader = RecordingReader::open(file.as_slice()).unwrap();
         assert_eq!(reader.start, start());
-        let expected =
-            [Answered::Reply(doc! { "n": 2, "ok": 1.0 }), Answered::Silence, Answered::HangUp];
+        let expected = [
+            ExchangeOutcome::Reply(doc! { "n": 2, "ok": 1.0 }),
+            ExchangeOutcome::NoReply,
+            ExchangeOutcome::HangUp,
+        ];
         for answered in expected {
             let exchange = reader.next_exchange().unwrap().unwrap();
-            assert_eq!(exchange.answered, answered);
+            assert_eq!(exchange.outcome, answered);
             assert_eq!(
                 exchange.command,
                 doc! { "insert": "c", "documents": [{"_id": 1}, {"_id": 2}] }
@@ -144,7 +151,7 @@ mod tests {
 
     #[test]
     fn truncated_corrupt_and_foreign_files_are_handled() {
-        let whole = [start().to_bytes(), written(Answered::HangUp)].concat();
+        let whole = [start().to_bytes(), written(ExchangeOutcome::HangUp)].concat();
         for cut in [whole.len() - 1, start().to_bytes().len() + 2, start().to_bytes().len()] {
             let mut reader = RecordingReader::open(&whole[..cut]).unwrap();
             assert!(reader.next_exchange().unwrap().is_none(), "{cut}");
@@ -152,15 +159,15 @@ mod tests {
         let mut strange = start().to_bytes();
         strange.extend(DocBuf::from(&doc! { "at": 1 }).as_bytes());
         let mut reader = RecordingReader::open(strange.as_slice()).unwrap();
-        assert!(reader.next_exchange().unwrap().is_none() && reader.left_out == 1);
+        assert!(reader.next_exchange().unwrap().is_none() && reader.skipped == 1);
         let damaged = [start().to_bytes(), vec![0; 9]].concat();
         let mut reader = RecordingReader::open(damaged.as_slice()).unwrap();
-        assert!(matches!(reader.next_exchange(), Err(RecordingFault::Damaged)));
+        assert!(matches!(reader.next_exchange(), Err(RecordingError::Corrupt)));
 
         let newer = DocBuf::from(&doc! { "quireRecording": 2 });
-        assert!(matches!(RecordingReader::open(newer.as_bytes()), Err(RecordingFault::Newer(2))));
+        assert!(matches!(RecordingReader::open(newer.as_bytes()), Err(RecordingError::Newer(2))));
         for other in [&b""[..], b"text", b"a text that is longer", DocBuf::new().as_bytes()] {
-            assert!(matches!(RecordingReader::open(other), Err(RecordingFault::Foreign)));
+            assert!(matches!(RecordingReader::open(other), Err(RecordingError::NotARecording)));
         }
     }
 }

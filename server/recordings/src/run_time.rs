@@ -2,7 +2,7 @@
 //! during its run.
 
 /// Tolerance, since a clock is read slightly before or after the event that it dates.
-const LENIENCE_MILLIS: u64 = 1000;
+const TOLERANCE_MILLIS: u64 = 1000;
 
 /// The start and current time of a run, in milliseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug)]
@@ -19,11 +19,11 @@ impl RunTime {
             return true;
         }
         let longest = [self, other].map(|run| run.now.abs_diff(run.began)).into_iter().max();
-        let longest = longest.unwrap_or(0).saturating_add(LENIENCE_MILLIS);
+        let longest = longest.unwrap_or(0).saturating_add(TOLERANCE_MILLIS);
         let since = |run: RunTime, time: i64| time.saturating_sub(run.began);
         let (since_own, since_other) = (since(self, own), since(other, time));
-        let are_of_the_runs = since_own.min(since_other) >= -(LENIENCE_MILLIS.cast_signed());
-        are_of_the_runs
+        let are_after_start = since_own.min(since_other) >= -(TOLERANCE_MILLIS.cast_signed());
+        are_after_start
             && (since_own.abs_diff(since_other) <= longest || own.abs_diff(time) <= longest)
     }
 }

@@ -4,8 +4,8 @@
 //! name. Like drivers, it sends documents as OP_MSG document sequences, because a batch can exceed
 //! the maximum document size.
 
-use crate::exchange::Answered;
-use crate::play::AnsweringServer;
+use crate::exchange::ExchangeOutcome;
+use crate::play::ReplayTarget;
 use quire_bson::{Bson, DocBuf, DocBuilder, Document, RawDoc, doc};
 use quire_protocol::{
     ClientReply, DecodeLimits, HEADER_BYTES, Header, MESSAGE_BYTES_MAX, MessageFlags, MsgRequest,
@@ -22,7 +22,7 @@ const SEQUENCES: &[&str] = &["deletes", "documents", "nsInfo", "ops", "updates"]
 const CONNECTIONS_MAX: usize = 100;
 
 /// Socket read and write timeout.
-const PATIENCE: Duration = Duration::from_secs(60);
+const IO_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A replay target that is reached over TCP.
 #[derive(Debug)]
@@ -38,13 +38,13 @@ impl SocketServer {
     }
 }
 
-impl AnsweringServer for SocketServer {
-    fn ask(
+impl ReplayTarget for SocketServer {
+    fn send_command(
         &mut self,
         application: Option<&str>,
         database: &str,
         command: &Document,
-    ) -> io::Result<Answered<Document>> {
+    ) -> io::Result<ExchangeOutcome<Document>> {
         let key = application.map(str::to_owned);
         let mut socket = match self.connections.remove(&key) {
             Some(socket) => socket,
@@ -56,11 +56,11 @@ impl AnsweringServer for SocketServer {
                     self.connections.clear();
                 }
                 self.connections.insert(key, socket);
-                Ok(Answered::Reply(reply))
+                Ok(ExchangeOutcome::Reply(reply))
             }
             Err(error) if error.kind() == io::ErrorKind::InvalidData => Err(error),
             // If the server is down, the next connection attempt reports it.
-            Err(_) => Ok(Answered::HangUp),
+            Err(_) => Ok(ExchangeOutcome::HangUp),
         }
     }
 }
@@ -73,8 +73,8 @@ impl ServerSocket {
     fn open(address: &str, application: Option<&str>) -> io::Result<ServerSocket> {
         let stream = TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
-        stream.set_write_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(IO_TIMEOUT))?;
+        stream.set_write_timeout(Some(IO_TIMEOUT))?;
         let mut socket = ServerSocket(stream);
         let driver = doc! { "name": "quired", "version": env!("CARGO_PKG_VERSION") };
         let mut client = doc! { "driver": driver, "os": { "type": std::env::consts::OS } };
@@ -146,8 +146,8 @@ fn invalid(error: impl ToString) -> io::Error {
 #[cfg(test)]
 mod tests {
     use super::{SocketServer, message};
-    use crate::exchange::Answered;
-    use crate::play::AnsweringServer;
+    use crate::exchange::ExchangeOutcome;
+    use crate::play::ReplayTarget;
     use quire_bson::doc;
     use quire_protocol::{
         DecodeLimits, FrameBuffer, MESSAGE_BYTES_MAX, ReplyTo, decode, write_reply,
@@ -188,7 +188,7 @@ mod tests {
             }
             let read = stream.read(&mut part).unwrap();
             assert_ne!(read, 0, "the client stays connected");
-            frames.room().extend_from_slice(&part[..read]);
+            frames.read_buffer().extend_from_slice(&part[..read]);
         }
     }
 
@@ -203,13 +203,17 @@ mod tests {
         });
         for _ in 0..2 {
             for name in ["ping", "find"] {
-                let answered = server.ask(Some("till"), "shop", &doc! { name: 1 }).unwrap();
-                assert_eq!(answered, Answered::Reply(doc! { "heard": name }));
+                let answered =
+                    server.send_command(Some("till"), "shop", &doc! { name: 1 }).unwrap();
+                assert_eq!(answered, ExchangeOutcome::Reply(doc! { "heard": name }));
             }
-            let answered = server.ask(Some("till"), "shop", &doc! { "last": 1 }).unwrap();
-            assert_eq!(answered, Answered::HangUp);
+            let answered = server.send_command(Some("till"), "shop", &doc! { "last": 1 }).unwrap();
+            assert_eq!(answered, ExchangeOutcome::HangUp);
         }
         serving.join().unwrap();
-        assert!(server.ask(None, "shop", &doc! { "ping": 1 }).is_err(), "the listener is closed");
+        assert!(
+            server.send_command(None, "shop", &doc! { "ping": 1 }).is_err(),
+            "the listener is closed"
+        );
     }
 }

@@ -4,16 +4,16 @@
 //! See [`validate`] for validity rules and [`reconfig`] for allowed changes.
 
 pub mod initiate;
-mod itself;
 mod member;
 mod modes;
 pub mod reconfig;
+mod self_lookup;
 mod settings;
 mod validate;
 
-pub use itself::{NO_LONGER_MEMBER, find_self, find_self_electable};
 pub use member::{MemberConfig, MemberId, SplitHorizon, Tag};
 pub use modes::{Constraint, WriteMode};
+pub use self_lookup::{NO_LONGER_MEMBER, find_self, find_self_electable};
 pub use settings::{ELECTION_TIMEOUT_MILLIS, ReplicaSetSettings};
 pub use validate::{MEMBERS_MAX, VOTERS_MAX, validate};
 

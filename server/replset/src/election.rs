@@ -20,7 +20,7 @@ const RANK_STEP_PERCENT: u64 = 25;
 
 /// After this many failed elections, unelectable voters also stand, because one of them may be the
 /// only member with the newest entries.
-pub const FAILED_ELECTIONS_BEFORE_SILENT: u32 = 2;
+pub const FAILED_ELECTIONS_BEFORE_FALLBACK: u32 = 2;
 
 /// The reason for an election, as reported in `electionCandidateMetrics`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,11 +58,11 @@ pub struct CandidateStatus<'a> {
 
 /// The purpose for which a member stands for election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Stand {
+pub enum CandidacyMode {
     /// To become primary.
-    Openly,
+    AsPrimary,
     /// Only to replicate its entries and then hand over. Clients never see it as primary.
-    Silently,
+    ForHandover,
 }
 
 /// Why a member does not stand for election.
@@ -84,7 +84,7 @@ pub enum Abstention {
 
 impl CandidateStatus<'_> {
     /// Decides whether the member stands for election now, and for what purpose.
-    pub fn decide(&self) -> Result<Stand, Abstention> {
+    pub fn decide(&self) -> Result<CandidacyMode, Abstention> {
         if !self.own.is_voter() {
             return Err(Abstention::NoVote);
         }
@@ -108,10 +108,10 @@ impl CandidateStatus<'_> {
         } else if self.own.effective_priority() == 0.0 {
             Abstention::NoPriority
         } else {
-            return Ok(Stand::Openly);
+            return Ok(CandidacyMode::AsPrimary);
         };
-        if self.failed_elections >= FAILED_ELECTIONS_BEFORE_SILENT {
-            Ok(Stand::Silently)
+        if self.failed_elections >= FAILED_ELECTIONS_BEFORE_FALLBACK {
+            Ok(CandidacyMode::ForHandover)
         } else {
             Err(unfit)
         }
@@ -153,8 +153,8 @@ pub fn takeover_delay_millis(
         return None;
     }
     let base = u64::try_from(config.settings.election_timeout_millis).unwrap_or(1);
-    let turns = u64::from(rank(config, own, |_| true)).saturating_add(1);
-    Some(base.saturating_mul(turns))
+    let timeouts = u64::from(rank(config, own, |_| true)).saturating_add(1);
+    Some(base.saturating_mul(timeouts))
 }
 
 /// The primary's view of another member, for choosing a successor.

@@ -11,7 +11,7 @@ use quire_bson::{Bson, DateTime, DocBuilder, ObjectId, RawValue};
 
 /// Whether the command was `hello` or the legacy `isMaster`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum HelloSpelling {
+pub enum HelloVariant {
     Hello,
     IsMaster,
 }
@@ -42,7 +42,7 @@ pub struct HelloMember<'a> {
     pub term: Option<i64>,
     pub last_write: LastWrite,
     /// The TLS server name (SNI) that the client used, which selects the split horizon.
-    pub called: Option<&'a str>,
+    pub tls_server_name: Option<&'a str>,
 }
 
 /// The `lastWrite` field: the last applied and the last majority-committed operation.
@@ -66,28 +66,28 @@ pub fn election_id(term: i64) -> ObjectId {
 }
 
 /// Appends the replica set fields to a `hello` reply.
-pub fn append(b: &mut DocBuilder, hello: &Hello<'_>, spelling: HelloSpelling) {
+pub fn append(b: &mut DocBuilder, hello: &Hello<'_>, variant: HelloVariant) {
     match hello {
         Hello::NoConfig => {
-            append_role(b, spelling, false, false);
+            append_role(b, variant, false, false);
             b.append_str("info", "Does not have a valid replica set config");
             b.append_bool("isreplicaset", true);
         }
-        Hello::Member(member) => member.append(b, spelling),
+        Hello::Member(member) => member.append(b, variant),
     }
 }
 
-fn append_role(b: &mut DocBuilder, spelling: HelloSpelling, is_writable: bool, is_secondary: bool) {
-    let name = match spelling {
-        HelloSpelling::Hello => "isWritablePrimary",
-        HelloSpelling::IsMaster => "ismaster",
+fn append_role(b: &mut DocBuilder, variant: HelloVariant, is_writable: bool, is_secondary: bool) {
+    let name = match variant {
+        HelloVariant::Hello => "isWritablePrimary",
+        HelloVariant::IsMaster => "ismaster",
     };
     b.append_bool(name, is_writable);
     b.append_bool("secondary", is_secondary);
 }
 
 impl HelloMember<'_> {
-    fn append(&self, b: &mut DocBuilder, spelling: HelloSpelling) {
+    fn append(&self, b: &mut DocBuilder, variant: HelloVariant) {
         self.append_members(b);
         b.append_str("setName", &self.config.name);
         if self.term.is_some() {
@@ -97,13 +97,13 @@ impl HelloMember<'_> {
         let is_writable = is_primary && self.is_writable;
         // A leader that is not yet writable reports itself as a secondary, so that drivers wait.
         let is_secondary = self.state == MemberState::Secondary || is_primary && !self.is_writable;
-        append_role(b, spelling, is_writable, is_secondary);
+        append_role(b, variant, is_writable, is_secondary);
         let primary = self.primary.and_then(|position| self.config.members.get(position));
         if let Some(primary) = primary {
             b.append_str("primary", &self.address_of(primary));
         }
         if let Some(own) = self.config.members.get(self.own) {
-            append_own(b, own, spelling);
+            append_own(b, own, variant);
             b.append_str("me", &self.address_of(own));
         }
         if let Some(term) = self.term.filter(|_| is_writable) {
@@ -114,8 +114,8 @@ impl HelloMember<'_> {
 
     /// Appends the `hosts`, `passives` and `arbiters` lists, omitting hidden and delayed members.
     fn append_members(&self, b: &mut DocBuilder) {
-        let shown = self.config.members.iter().filter(|m| !m.hidden && m.delay_secs == 0);
-        let of = |kind: Kind| shown.clone().filter(move |m| Kind::of(m) == kind);
+        let visible = self.config.members.iter().filter(|m| !m.hidden && m.delay_secs == 0);
+        let of = |kind: Kind| visible.clone().filter(move |m| Kind::of(m) == kind);
         for (name, kind) in
             [("hosts", Kind::Host), ("passives", Kind::Passive), ("arbiters", Kind::Arbiter)]
         {
@@ -129,9 +129,10 @@ impl HelloMember<'_> {
 
     /// Returns the name of the split horizon that matches the client's TLS server name.
     fn horizon(&self) -> Option<&str> {
-        let called = self.called?;
+        let tls_server_name = self.tls_server_name?;
         let own = self.config.members.get(self.own)?;
-        let seen = own.horizons.iter().find(|h| h.address.host().eq_ignore_ascii_case(called))?;
+        let seen =
+            own.horizons.iter().find(|h| h.address.host().eq_ignore_ascii_case(tls_server_name))?;
         Some(&seen.name)
     }
 
@@ -163,7 +164,7 @@ impl Kind {
     }
 }
 
-fn append_own(b: &mut DocBuilder, own: &MemberConfig, spelling: HelloSpelling) {
+fn append_own(b: &mut DocBuilder, own: &MemberConfig, variant: HelloVariant) {
     if own.arbiter_only {
         b.append_bool("arbiterOnly", true);
     } else if !own.is_electable() {
@@ -176,9 +177,9 @@ fn append_own(b: &mut DocBuilder, own: &MemberConfig, spelling: HelloSpelling) {
         b.append_bool("buildIndexes", false);
     }
     if own.delay_secs > 0 {
-        let name = match spelling {
-            HelloSpelling::Hello => "secondaryDelaySecs",
-            HelloSpelling::IsMaster => "slaveDelay",
+        let name = match variant {
+            HelloVariant::Hello => "secondaryDelaySecs",
+            HelloVariant::IsMaster => "slaveDelay",
         };
         b.append_i64(name, own.delay_secs);
     }

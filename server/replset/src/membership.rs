@@ -50,7 +50,7 @@ impl BoundConfig {
     /// Creates a binding, dropping nodes whose member is not in the configuration.
     pub fn new(config: ReplicaSetConfig, nodes: BTreeMap<MemberId, RaftId>) -> BoundConfig {
         let mut detail = BoundConfig { config, nodes };
-        detail.forget_strangers();
+        detail.drop_removed_members();
         detail
     }
 
@@ -94,19 +94,19 @@ impl BoundConfig {
     }
 
     /// Returns whether the node's member has `votes: 1`, even if it is still `newlyAdded`.
-    fn is_promised(&self, node: RaftId) -> bool {
+    fn has_configured_vote(&self, node: RaftId) -> bool {
         self.member_of(node).is_some_and(|member| member.has_vote)
     }
 
     /// Returns the voters and learners once all nodes have caught up. `newlyAdded` members remain
     /// learners.
-    pub fn settled_sets(&self) -> RaftSets {
+    pub fn target_sets(&self) -> RaftSets {
         let is_voter = |node| self.member_of(node).is_some_and(MemberConfig::is_voter);
         self.split(is_voter)
     }
 
     /// Returns the initial sets, in which only the initiating node votes.
-    pub fn founding_sets(&self, initiator: RaftId) -> RaftSets {
+    pub fn initial_sets(&self, initiator: RaftId) -> RaftSets {
         self.split(|node| node == initiator)
     }
 
@@ -141,7 +141,7 @@ impl BoundConfig {
             .nodes
             .values()
             .copied()
-            .filter(|node| self.is_promised(*node) && !voters.contains(node))
+            .filter(|node| self.has_configured_vote(*node) && !voters.contains(node))
             .filter(|node| has_caught_up(*node))
             .collect();
         if promoted.is_empty() {
@@ -156,7 +156,7 @@ impl BoundConfig {
             }
         }
         if is_changed {
-            next.grow_version();
+            next.increment_version();
         }
         let voters: BTreeSet<RaftId> = voters.union(&promoted).copied().collect();
         let sets = next.sets_after(&voters);
@@ -182,7 +182,7 @@ impl BoundConfig {
         let config = next.config.member_mut(member).ok_or(BindError::NoSuchMember(member))?;
         if self.nodes.contains_key(&member) && config.has_vote && !config.arbiter_only {
             config.newly_added = true;
-            next.grow_version();
+            next.increment_version();
         }
         next.nodes.insert(member, node);
         let sets = next.sets_after(voters);
@@ -198,12 +198,12 @@ impl BoundConfig {
         BoundConfig::new(config, self.nodes.clone())
     }
 
-    fn forget_strangers(&mut self) {
+    fn drop_removed_members(&mut self) {
         let config = &self.config;
         self.nodes.retain(|member, _| config.member(*member).is_some());
     }
 
-    fn grow_version(&mut self) {
+    fn increment_version(&mut self) {
         self.config.version = self.config.version.saturating_add(1).min(i64::from(i32::MAX));
     }
 }
@@ -214,7 +214,10 @@ fn decode_nodes(doc: RawDoc<'_>) -> Result<BTreeMap<MemberId, RaftId>, BadBoundC
             let member = element.key().parse::<MemberId>().ok();
             match (member, element.value()) {
                 (Some(member), RawValue::Int64(node)) => Ok((member, node.cast_unsigned())),
-                _ => Err(BadBoundConfig(format!("nodes.{} is not a valid member binding", element.key()))),
+                _ => Err(BadBoundConfig(format!(
+                    "nodes.{} is not a valid member binding",
+                    element.key()
+                ))),
             }
         })
         .collect()

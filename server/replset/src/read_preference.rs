@@ -60,7 +60,7 @@ impl ReadPreference {
         let conflict =
             conflicts.iter().find(|(is_set, _)| mode == ReadPreferenceMode::Primary && *is_set);
         match conflict {
-            Some((_, why)) => Err(CommandError::bad_value(*why)),
+            Some((_, message)) => Err(CommandError::bad_value(*message)),
             None => Ok(ReadPreference { mode }),
         }
     }
@@ -90,7 +90,7 @@ fn wrong_type(name: &str, value: RawValue<'_>, expected: &str) -> CommandError {
 /// Validates the tag sets. Returns false if they are all empty and so match every member.
 fn check_tags(value: RawValue<'_>) -> Result<bool> {
     let sets = value.as_array().ok_or_else(|| wrong_type("tags", value, "array"))?;
-    let mut asks = false;
+    let mut is_restrictive = false;
     for element in sets {
         let Some(set) = element.value().as_document() else {
             return Err(CommandError::type_mismatch(format!(
@@ -105,9 +105,9 @@ fn check_tags(value: RawValue<'_>) -> Result<bool> {
                 odd.value().type_name()
             )));
         }
-        asks |= !set.is_empty();
+        is_restrictive |= !set.is_empty();
     }
-    Ok(asks)
+    Ok(is_restrictive)
 }
 
 fn check_staleness(value: RawValue<'_>) -> Result<bool> {
@@ -138,7 +138,7 @@ fn check_hedge(value: RawValue<'_>) -> Result<bool> {
 
 /// The member states in which a command may run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum CommandPlace {
+pub enum MemberRequirement {
     /// Only on a writable primary.
     Primary,
     /// Also on a secondary, if the read preference allows it.
@@ -152,25 +152,27 @@ pub enum CommandPlace {
 /// Rejects a command that this member may not serve in its current state. `is_writable` is true on
 /// a primary that accepts writes.
 pub fn check_may_serve(
-    place: CommandPlace,
+    requirement: MemberRequirement,
     preference: ReadPreference,
     state: MemberState,
     is_writable: bool,
 ) -> Result<()> {
-    if is_writable || place == CommandPlace::Anywhere {
+    if is_writable || requirement == MemberRequirement::Anywhere {
         return Ok(());
     }
-    match place {
-        CommandPlace::Primary => {
+    match requirement {
+        MemberRequirement::Primary => {
             return Err(CommandError::new(Code::NotWritablePrimary, "not primary"));
         }
-        CommandPlace::SecondaryIfAllowed if !preference.allows_secondary() => {
+        MemberRequirement::SecondaryIfAllowed if !preference.allows_secondary() => {
             return Err(CommandError::new(
                 Code::NotPrimaryNoSecondaryOk,
                 "not primary and secondaryOk=false",
             ));
         }
-        CommandPlace::SecondaryIfAllowed | CommandPlace::DataBearing | CommandPlace::Anywhere => {}
+        MemberRequirement::SecondaryIfAllowed
+        | MemberRequirement::DataBearing
+        | MemberRequirement::Anywhere => {}
     }
     // A primary that is not yet writable can serve the same reads as a secondary.
     if state.is_readable() {

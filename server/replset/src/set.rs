@@ -4,29 +4,29 @@
 //! flags. It is driven by notifications from the replica, by commands and by a periodic task.
 //! Safety is enforced by the Raft replica, not here.
 
-mod advice;
 mod auto_initiate;
-mod duties;
+mod cluster_time;
 mod gossip;
-mod initiating;
+mod info_message;
+mod initiate;
 mod local_status;
-mod lone;
 mod notices;
+mod periodic;
 mod quorum_check;
-mod reconfiguring;
+mod reconfigure;
 mod reporting;
+mod single_node;
 mod stats;
-mod stepping;
-mod time;
-mod waiting;
+mod step_down;
+mod wait;
 
-pub use duties::BEAT_EVERY;
-pub use initiating::Initiated;
+pub use initiate::Initiated;
 pub use local_status::LocalStatus;
-pub use lone::Advertised;
-pub use notices::{Notice, SessionUse, SessionUses};
+pub use notices::{PeerNotice, SessionUse, SessionUses};
+pub use periodic::PERIODIC_TASK_INTERVAL;
+pub use single_node::AdvertisedAddress;
 pub use stats::{MemberStats, ReplicaSetStats};
-pub use stepping::StepDownOptions;
+pub use step_down::StepDownOptions;
 
 use crate::election::CandidateOrder;
 use crate::{BoundConfig, HostPort, OpTime, RaftId};
@@ -61,17 +61,17 @@ pub trait ReplicaSetHost: Send + Sync {
     fn probe(
         &self,
         host: &HostPort,
-        patience: Duration,
+        timeout: Duration,
     ) -> BoxedFuture<'static, Result<PeerIdentity, String>>;
 
     /// Sets this member's own address and the node ids and addresses of its peers.
     fn set_members(&self, own: Option<&HostPort>, others: Vec<(RaftId, HostPort)>);
 
     /// Sends a best-effort gossip message to a peer.
-    fn tell(&self, node: RaftId, bytes: Vec<u8>);
+    fn send_gossip(&self, node: RaftId, bytes: Vec<u8>);
 
     /// Returns the current connection error for a peer, if any.
-    fn trouble_with(&self, node: RaftId) -> Option<String>;
+    fn connection_error(&self, node: RaftId) -> Option<String>;
 
     /// Returns whether the host environment allows this member to stand for election.
     fn allows_standing(&self) -> bool {
@@ -87,7 +87,7 @@ pub trait ReplicaSetHost: Send + Sync {
 }
 
 /// Receives replica set events that affect clients.
-pub trait Listener: Send + Sync {
+pub trait ReplicaSetListener: Send + Sync {
     /// Called when the topology reported by `hello` changes.
     fn changed(&self);
 
@@ -98,12 +98,12 @@ pub trait Listener: Send + Sync {
     fn deposed(&self);
 
     /// Called with a notice from a peer about its clients.
-    fn told(&self, notice: Notice);
+    fn notice_received(&self, notice: PeerNotice);
 }
 
 /// The fixed identity and startup options of a member.
 #[derive(Clone, Debug)]
-pub struct Founding {
+pub struct MemberStartup {
     pub name: String,
     pub seeds: Vec<HostPort>,
     /// This server's own listening address.
@@ -114,24 +114,24 @@ pub struct Founding {
 
 /// A running replica set member.
 pub struct ReplicaSet {
-    founding: Founding,
-    outside: Arc<dyn ReplicaSetHost>,
+    startup: MemberStartup,
+    host_env: Arc<dyn ReplicaSetHost>,
     started: Instant,
     parts: OnceLock<Parts>,
-    listener: OnceLock<Arc<dyn Listener>>,
+    listener: OnceLock<Arc<dyn ReplicaSetListener>>,
     inner: Mutex<Inner>,
     /// Signalled on any state or progress change that a task may be waiting for.
     pub progressed: Signal,
     /// The highest cluster time seen.
     seen_time: AtomicU64,
     /// The highest cluster time reported by a client that is not authorised to advance it.
-    rumoured_time: AtomicU64,
+    unverified_time: AtomicU64,
     has_default_concern: AtomicBool,
     /// The advertised address policy of a standalone server; `None` for a replica set member.
-    advertised: Option<Advertised>,
+    advertised: Option<AdvertisedAddress>,
     /// Whether this standalone server's data never belonged to a replica set, so that its terms
     /// mean nothing to clients.
-    begins_anew: bool,
+    has_ephemeral_terms: bool,
 }
 
 /// Components attached after construction, because the replica needs the `ReplicaSet` as its
@@ -144,8 +144,8 @@ struct Parts {
 #[derive(Default)]
 struct Inner {
     view: MemberView,
-    detail: Option<Arc<BoundConfig>>,
-    heard: BTreeMap<RaftId, Heard>,
+    bound_config: Option<Arc<BoundConfig>>,
+    peer_gossip: BTreeMap<RaftId, PeerGossip>,
     frozen_until: Option<Instant>,
     maintenance: u32,
     /// Whether a requested step-down is in progress.
@@ -162,20 +162,20 @@ struct Inner {
     last_gossip: Option<Instant>,
     gossip_is_due: bool,
     /// The frozen or maintenance status last gossiped to the peers.
-    told_to_keep_out: bool,
+    gossiped_ineligible: bool,
     /// When the peers were last notified of snapshot reads.
-    told_of_reads: Option<Instant>,
+    last_snapshot_notice: Option<Instant>,
     last_probe: Option<Instant>,
     /// Since when a higher-priority member has been ready to take over.
     takeover_since: Option<Instant>,
     /// Since when this member has known no leader.
     leaderless_since: Option<Instant>,
     failed_elections: u32,
-    copy_began: Option<(Instant, i64)>,
+    initial_sync_start: Option<(Instant, i64)>,
 }
 
 /// The last gossip received from a peer.
-struct Heard {
+struct PeerGossip {
     gossip: Gossip,
     at: Instant,
     at_millis: i64,
@@ -192,20 +192,20 @@ struct Elected {
 }
 
 impl ReplicaSet {
-    pub fn new(founding: Founding, outside: Arc<dyn ReplicaSetHost>) -> ReplicaSet {
+    pub fn new(startup: MemberStartup, host_env: Arc<dyn ReplicaSetHost>) -> ReplicaSet {
         ReplicaSet {
-            founding,
-            outside,
+            startup,
+            host_env,
             started: Instant::now(),
             parts: OnceLock::new(),
             listener: OnceLock::new(),
             inner: Mutex::new(Inner::default()),
             progressed: Signal::default(),
             seen_time: AtomicU64::new(0),
-            rumoured_time: AtomicU64::new(0),
+            unverified_time: AtomicU64::new(0),
             has_default_concern: AtomicBool::new(false),
             advertised: None,
-            begins_anew: false,
+            has_ephemeral_terms: false,
         }
     }
 
@@ -215,33 +215,33 @@ impl ReplicaSet {
         // retry lost requests.
         replica.set_tick(local_status::tick(crate::config::ELECTION_TIMEOUT_MILLIS));
         let _ = self.parts.set(Parts { replica, sequencer });
-        self.note_view();
+        self.refresh_view();
         // The replica may have reported its configuration before it was attached, so apply that
         // now.
-        self.tell_addresses(&self.local_status());
+        self.apply_member_config(&self.local_status());
     }
 
-    pub fn listen(&self, listener: Arc<dyn Listener>) {
+    pub fn listen(&self, listener: Arc<dyn ReplicaSetListener>) {
         let _ = self.listener.set(listener);
     }
 
     pub fn name(&self) -> &str {
-        &self.founding.name
+        &self.startup.name
     }
 
     /// Returns this node's Raft id.
     pub fn node(&self) -> RaftId {
-        self.founding.node
+        self.startup.node
     }
 
     /// Returns this server's own listening address.
     pub fn address(&self) -> &HostPort {
-        &self.founding.address
+        &self.startup.address
     }
 
     /// Returns the current configuration with its node bindings.
-    pub fn detail(&self) -> Option<Arc<BoundConfig>> {
-        self.inner.lock().detail.clone()
+    pub fn bound_config(&self) -> Option<Arc<BoundConfig>> {
+        self.inner.lock().bound_config.clone()
     }
 
     fn parts(&self) -> quire_errors::Result<&Parts> {
@@ -249,9 +249,9 @@ impl ReplicaSet {
     }
 
     /// Waits for a state change after generation `seen`, or until the timeout.
-    async fn changed_or(&self, seen: u64, patience: Duration) {
+    async fn wait_for_change(&self, seen: u64, timeout: Duration) {
         let changed = self.progressed.changed_since(seen);
-        let _ = quire_execution::wait::race(changed, self.outside.sleep(patience)).await;
+        let _ = quire_execution::wait::race(changed, self.host_env.sleep(timeout)).await;
     }
 
     fn seen(&self) -> u64 {

@@ -76,7 +76,7 @@ mod tests {
 
     #[test]
     fn numbers_and_names_match_mongodb() {
-        let shown: Vec<(i32, &str)> =
+        let actual: Vec<(i32, &str)> =
             STATES.iter().map(|(state, _, _)| (state.number(), state.name())).collect();
         let known = [
             (0, "STARTUP"),
@@ -90,7 +90,7 @@ mod tests {
             (9, "ROLLBACK"),
             (10, "REMOVED"),
         ];
-        assert_eq!(shown, known);
+        assert_eq!(actual, known);
     }
 
     #[test]

@@ -5,7 +5,7 @@ mod member;
 mod metrics;
 
 pub use initial_sync::{Attempt, InitialSync};
-pub use member::{LastHeard, MemberStatus, Own};
+pub use member::{LastHeard, MemberStatus, SelfStatus};
 pub use metrics::{CandidateMetrics, ParticipantMetrics};
 
 use crate::config::{MemberConfig, MemberId, NO_LONGER_MEMBER, ReplicaSetConfig};
@@ -64,32 +64,32 @@ pub struct Status<'a> {
 
 impl Status<'_> {
     pub fn to_document(&self) -> Document {
-        let mut shown = doc! {
+        let mut reply = doc! {
             "set": &self.config.name,
             "date": date(self.now_millis),
             "myState": self.state.number(),
             "term": self.term,
         };
-        append_source(&mut shown, self.source);
-        shown.insert("heartbeatIntervalMillis", self.config.settings.heartbeat_interval_millis);
-        shown.extend(count_fields(self.config));
-        shown.insert("optimes", self.points.to_document());
-        shown.insert("lastStableRecoveryTimestamp", self.points.recovered_from);
+        append_source(&mut reply, self.source);
+        reply.insert("heartbeatIntervalMillis", self.config.settings.heartbeat_interval_millis);
+        reply.extend(count_fields(self.config));
+        reply.insert("optimes", self.points.to_document());
+        reply.insert("lastStableRecoveryTimestamp", self.points.recovered_from);
         if let Some(initial_sync) = &self.initial_sync {
-            shown.insert("initialSyncStatus", initial_sync.to_document());
+            reply.insert("initialSyncStatus", initial_sync.to_document());
         }
         if let Some(candidate) = &self.candidate {
-            shown.insert("electionCandidateMetrics", candidate.to_document(self.config));
+            reply.insert("electionCandidateMetrics", candidate.to_document(self.config));
         }
         if let Some(participant) = &self.participant {
-            shown.insert("electionParticipantMetrics", participant.to_document());
+            reply.insert("electionParticipantMetrics", participant.to_document());
         }
         let members = self.members.iter().map(|member| Bson::Document(member.to_document(self)));
-        shown.insert("members", members.collect::<Vec<Bson>>());
+        reply.insert("members", members.collect::<Vec<Bson>>());
         // Quire extension: unlike in MongoDB, the actual voters can differ from the configured
         // ones.
-        shown.insert("quire", doc! { "voters": &self.voters });
-        shown
+        reply.insert("quire", doc! { "voters": &self.voters });
+        reply
     }
 }
 
@@ -115,9 +115,9 @@ fn date(millis: i64) -> DateTime {
     DateTime::from_millis(millis)
 }
 
-fn append_source(shown: &mut Document, source: Option<&MemberConfig>) {
-    shown.insert("syncSourceHost", source.map_or(String::new(), |m| m.host.to_string()));
-    shown.insert("syncSourceId", source.map_or(-1, |m| m.id));
+fn append_source(reply: &mut Document, source: Option<&MemberConfig>) {
+    reply.insert("syncSourceHost", source.map_or(String::new(), |m| m.host.to_string()));
+    reply.insert("syncSourceId", source.map_or(-1, |m| m.id));
 }
 
 /// Returns the error for a server started without `--replSet`.

@@ -1,6 +1,6 @@
 //! Reads the arguments of a command, and converts argument values as MongoDB does.
 
-use crate::generic::is_generic_key;
+use crate::generic_arguments::is_generic_key;
 use quire_bson::{FieldReader, Number, RawDoc, RawValue};
 use quire_errors::Result;
 

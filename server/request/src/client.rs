@@ -1,8 +1,8 @@
 //! Per-connection state visible to commands: client metadata, authentication, TLS and negotiated
 //! options.
 
-use crate::encryption::ClientTls;
 use crate::last_outcome::LastOutcome;
+use crate::tls::ClientTls;
 use parking_lot::Mutex;
 use quire_access::{LoginState, PresentedCertificate, RoleName};
 use quire_bson::{DocBuf, RawDoc, RawValue};
@@ -34,13 +34,13 @@ pub struct Client {
     /// The client's verified X.509 certificate.
     pub certificate: OnceLock<PresentedCertificate>,
     /// The local address that the client connected to; `None` for a Unix socket.
-    pub reached: Option<SocketAddr>,
+    pub local_address: Option<SocketAddr>,
     metadata: OnceLock<DocBuf>,
     compressors: Mutex<Vec<&'static str>>,
     /// The topology version last sent by a streaming `hello` on this connection.
     streamed: Mutex<Option<i64>>,
     /// Whether the connection has closed.
-    left: AtomicBool,
+    closed: AtomicBool,
     remote_end: OnceLock<Box<dyn RemoteEnd>>,
     /// TLS handshake details; unset for unencrypted connections.
     tls: OnceLock<Box<ClientTls>>,
@@ -61,11 +61,11 @@ impl Client {
             remote,
             login: LoginState::default(),
             certificate: OnceLock::new(),
-            reached: None,
+            local_address: None,
             metadata: OnceLock::new(),
             compressors: Mutex::new(Vec::new()),
             streamed: Mutex::new(None),
-            left: AtomicBool::new(false),
+            closed: AtomicBool::new(false),
             remote_end: OnceLock::new(),
             tls: OnceLock::new(),
             declared: Default::default(),
@@ -77,17 +77,17 @@ impl Client {
 
     /// Sets the local address that the client connected to.
     #[must_use]
-    pub fn reached_at(self, address: Option<SocketAddr>) -> Client {
-        Client { reached: address, ..self }
+    pub fn with_local_address(self, address: Option<SocketAddr>) -> Client {
+        Client { local_address: address, ..self }
     }
 
     /// Marks the connection as closed.
-    pub fn leave(&self) {
-        self.left.store(true, Ordering::SeqCst);
+    pub fn mark_closed(&self) {
+        self.closed.store(true, Ordering::SeqCst);
     }
 
-    pub fn has_left(&self) -> bool {
-        self.left.load(Ordering::SeqCst)
+    pub fn is_closed(&self) -> bool {
+        self.closed.load(Ordering::SeqCst)
     }
 
     /// Installs the disconnect check used by long-running commands.
@@ -149,8 +149,9 @@ impl Client {
     pub fn app_name_at<'a>(&'a self, command: RawDoc<'a>) -> Option<&'a str> {
         self.app_name().or_else(|| {
             let name = command.nth(0)?.key();
-            let greets = ["hello", "isMaster"].iter().any(|own| own.eq_ignore_ascii_case(name));
-            app_name_in(command.get("client").filter(|_| greets)?.as_document()?)
+            let is_handshake =
+                ["hello", "isMaster"].iter().any(|own| own.eq_ignore_ascii_case(name));
+            app_name_in(command.get("client").filter(|_| is_handshake)?.as_document()?)
         })
     }
 
@@ -216,15 +217,15 @@ impl Client {
     }
 
     /// Passes the outcome of the last command to `visit`.
-    pub fn with_outcome<T>(&self, show: impl FnOnce(&LastOutcome) -> T) -> T {
+    pub fn with_outcome<T>(&self, visit: impl FnOnce(&LastOutcome) -> T) -> T {
         match self.outcome.lock().as_deref() {
-            Some(outcome) => show(outcome),
-            None => show(&LastOutcome::default()),
+            Some(outcome) => visit(outcome),
+            None => visit(&LastOutcome::default()),
         }
     }
 
     /// Records the negotiated wire compressors.
-    pub fn agree_on(&self, compressors: Vec<&'static str>) {
+    pub fn set_compressors(&self, compressors: Vec<&'static str>) {
         *self.compressors.lock() = compressors;
     }
 }

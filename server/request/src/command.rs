@@ -11,8 +11,8 @@ mod properties;
 mod read_level;
 
 pub use authorization::{
-    AccessRequest, AccessTarget, Authorization, Demands, PrivilegeAction, RequestDemands, Resource,
-    own_things,
+    AccessRequest, AccessTarget, Authorization, PrivilegeAction, PrivilegeResolver,
+    RequiredPrivileges, Resource, own_resources,
 };
 pub use classes::{LatencyClass, OperationClass};
 pub use data_use::{DataUse, ReadLevels};

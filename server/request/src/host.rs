@@ -3,9 +3,9 @@
 //! [`Host`] provides clocks, timers, logging, networking and shutdown, so that commands do not
 //! depend on an async runtime or the operating system.
 
+use crate::adjustable_clock::ClockSetting;
 use crate::client::Client;
-use crate::clock_dial::ClockSetting;
-use crate::encryption::TlsHost;
+use crate::tls::TlsHost;
 use quire_bson::{DocBuf, Document};
 use quire_consensus::Retention;
 use quire_execution::wait::BoxedFuture;
@@ -43,16 +43,16 @@ pub struct NetworkCounts {
 
 /// Bytes into and out of a codec.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Recoded {
-    pub given: u64,
-    pub made: u64,
+pub struct CodecBytes {
+    pub bytes_in: u64,
+    pub bytes_out: u64,
 }
 
 /// Statistics of one wire compressor.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CompressionCounts {
-    pub compressed: Recoded,
-    pub decompressed: Recoded,
+    pub compressed: CodecBytes,
+    pub decompressed: CodecBytes,
 }
 
 /// Resource usage of this process since startup.
@@ -122,7 +122,11 @@ pub trait Host: Send + Sync {
 
     /// Sends a command to another member as a client and returns its reply, including error
     /// replies.
-    fn ask(&self, host: String, command: DocBuf) -> BoxedFuture<'static, Result<DocBuf, String>>;
+    fn send_command(
+        &self,
+        host: String,
+        command: DocBuf,
+    ) -> BoxedFuture<'static, Result<DocBuf, String>>;
 
     /// Fetches a URL. HTTPS servers are verified against the system's trusted CAs.
     fn fetch(&self, address: String) -> BoxedFuture<'static, Result<Vec<u8>, String>>;
@@ -147,7 +151,7 @@ pub trait Host: Send + Sync {
 
     fn memory(&self) -> MemoryUse;
 
-    fn process_use(&self) -> HostProcessUsage;
+    fn process_usage(&self) -> HostProcessUsage;
 
     /// Returns how many tasks have been aborted by an internal bug.
     fn defects(&self) -> u64;
@@ -159,10 +163,10 @@ pub trait Host: Send + Sync {
     fn disk(&self) -> Option<DiskSpace>;
 
     /// Runs blocking work, such as disk I/O, on a thread where it delays no other request.
-    fn beside(&self, work: Box<dyn FnOnce() + Send>) -> BoxedFuture<'static, ()>;
+    fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>) -> BoxedFuture<'static, ()>;
 
     /// Persists the log retention setting across restarts. Blocks on disk I/O.
-    fn keep_retention(&self, retention: Retention) -> Result<(), String>;
+    fn persist_retention(&self, retention: Retention) -> Result<(), String>;
 
     /// Returns static information about the machine for `hostInfo`.
     fn host_info(&self) -> Document;

@@ -4,10 +4,9 @@
 //! Excess load is rejected before any work is done, with error labels that make drivers back off
 //! and retry. Configured address ranges are exempt.
 
-mod bucket;
+mod token_bucket;
 
 use crate::client::Client;
-use bucket::{TakenToken, TokenBucket};
 use quire_bson::DocBuilder;
 use quire_compat::parameters::{Parameters, TokenRate};
 use quire_errors::{Code, CommandError, Result};
@@ -15,21 +14,22 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
+use token_bucket::{TakenToken, TokenBucket};
 
 /// A server's ingress rate limiters and their statistics.
 #[derive(Debug, Default)]
 pub struct Ingress {
-    connections: Door,
+    connections: RateLimiter,
     /// Connections waiting for admission.
     queued: Arc<AtomicU64>,
-    requests: Door,
+    requests: RateLimiter,
     in_flight: Arc<AtomicU64>,
-    crowded_out: AtomicU64,
+    in_flight_rejected: AtomicU64,
 }
 
 /// A token-bucket rate limiter with admission counters.
 #[derive(Debug, Default)]
-struct Door {
+struct RateLimiter {
     bucket: TokenBucket,
     admitted: AtomicU64,
     rejected: AtomicU64,
@@ -42,15 +42,15 @@ struct Door {
 pub enum ConnectionVerdict {
     Open,
     /// The connection is admitted after a delay.
-    Queued(QueueTurn),
+    Queued(QueuedConnection),
     /// The connection must be closed without a reply.
-    Refused,
+    Rejected,
 }
 
 /// A slot in the connection queue, released on drop, and the time to wait.
 #[derive(Debug)]
-pub struct QueueTurn {
-    _place: Option<ConnectionSlot>,
+pub struct QueuedConnection {
+    _slot: Option<ConnectionSlot>,
     pub after: Duration,
 }
 
@@ -60,10 +60,10 @@ pub struct ConnectionSlot(Arc<AtomicU64>);
 
 impl ConnectionSlot {
     /// Takes a slot, unless `max` are already taken.
-    fn take(places: &Arc<AtomicU64>, max: u64) -> Option<ConnectionSlot> {
-        let taken = places.fetch_add(1, Ordering::Relaxed);
-        let place = ConnectionSlot(places.clone());
-        (taken < max).then_some(place)
+    fn take(slots: &Arc<AtomicU64>, max: u64) -> Option<ConnectionSlot> {
+        let taken = slots.fetch_add(1, Ordering::Relaxed);
+        let slot = ConnectionSlot(slots.clone());
+        (taken < max).then_some(slot)
     }
 }
 
@@ -78,7 +78,7 @@ fn count(counter: &AtomicU64) {
 }
 
 /// Reads a counter as a BSON long.
-fn shown(counter: &AtomicU64) -> i64 {
+fn load_i64(counter: &AtomicU64) -> i64 {
     i64::try_from(counter.load(Ordering::Relaxed)).unwrap_or(i64::MAX)
 }
 
@@ -89,25 +89,25 @@ impl Ingress {
         if !parameters.limits_connections() {
             return ConnectionVerdict::Open;
         }
-        let door = &self.connections;
-        if remote.is_none_or(|remote| parameters.connection_exemptions().contain(remote)) {
-            count(&door.exempted);
+        let limiter = &self.connections;
+        if remote.is_none_or(|remote| parameters.connection_exemptions().contains(remote)) {
+            count(&limiter.exempted);
             return ConnectionVerdict::Open;
         }
-        let place = ConnectionSlot::take(&self.queued, parameters.connection_queue_max());
-        match door.bucket.take(parameters.connection_pace(), Instant::now(), place.is_some()) {
+        let slot = ConnectionSlot::take(&self.queued, parameters.connection_queue_max());
+        match limiter.bucket.take(parameters.connection_rate(), Instant::now(), slot.is_some()) {
             TakenToken::Now => {
-                count(&door.admitted);
+                count(&limiter.admitted);
                 ConnectionVerdict::Open
             }
             TakenToken::After(after) => {
-                count(&door.admitted);
-                count(&door.queued);
-                ConnectionVerdict::Queued(QueueTurn { _place: place, after })
+                count(&limiter.admitted);
+                count(&limiter.queued);
+                ConnectionVerdict::Queued(QueuedConnection { _slot: slot, after })
             }
             TakenToken::Nothing => {
-                count(&door.rejected);
-                ConnectionVerdict::Refused
+                count(&limiter.rejected);
+                ConnectionVerdict::Rejected
             }
         }
     }
@@ -119,21 +119,21 @@ impl Ingress {
         client: &Client,
     ) -> Result<Option<ConnectionSlot>> {
         let in_flight_max = parameters.requests_in_flight_max();
-        let is_paced = parameters.limits_requests();
-        if in_flight_max == 0 && !is_paced {
+        let is_rate_limited = parameters.limits_requests();
+        if in_flight_max == 0 && !is_rate_limited {
             return Ok(None);
         }
-        let door = &self.requests;
+        let limiter = &self.requests;
         let remote = client.remote.map(|remote| remote.ip());
-        if remote.is_none_or(|remote| parameters.request_exemptions().contain(remote)) {
-            count(&door.exempted);
+        if remote.is_none_or(|remote| parameters.request_exemptions().contains(remote)) {
+            count(&limiter.exempted);
             return Ok(None);
         }
-        if is_paced {
-            match door.bucket.take(parameters.request_pace(), Instant::now(), false) {
-                TakenToken::Now => count(&door.admitted),
+        if is_rate_limited {
+            match limiter.bucket.take(parameters.request_rate(), Instant::now(), false) {
+                TakenToken::Now => count(&limiter.admitted),
                 TakenToken::After(_) | TakenToken::Nothing => {
-                    count(&door.rejected);
+                    count(&limiter.rejected);
                     return Err(overloaded(
                         "Rate limiter 'ingressRequestRateLimiter' rate exceeded",
                     ));
@@ -143,13 +143,15 @@ impl Ingress {
         if in_flight_max == 0 {
             return Ok(None);
         }
-        let place = ConnectionSlot::take(&self.in_flight, in_flight_max);
-        if place.is_none() {
-            count(&self.crowded_out);
-            return Err(overloaded(format!("too many requests in flight (quireRequestsInFlightMax is {in_flight_max}); retry \
-                 later")));
+        let slot = ConnectionSlot::take(&self.in_flight, in_flight_max);
+        if slot.is_none() {
+            count(&self.in_flight_rejected);
+            return Err(overloaded(format!(
+                "too many requests in flight (quireRequestsInFlightMax is {in_flight_max}); retry \
+                 later"
+            )));
         }
-        Ok(place)
+        Ok(slot)
     }
 
     /// Admits a request that is exempt from the limits, such as a handshake.
@@ -161,60 +163,60 @@ impl Ingress {
     }
 
     /// Returns the number of connections rejected by the rate limit.
-    pub fn connections_refused(&self) -> u64 {
+    pub fn connections_rejected(&self) -> u64 {
         self.connections.rejected.load(Ordering::Relaxed)
     }
 
     /// Returns the number of requests rejected by the rate limit.
-    pub fn requests_refused(&self) -> u64 {
+    pub fn requests_rejected(&self) -> u64 {
         self.requests.rejected.load(Ordering::Relaxed)
     }
 
     /// Returns the number of requests rejected by the in-flight limit.
-    pub fn requests_crowded_out(&self) -> u64 {
-        self.crowded_out.load(Ordering::Relaxed)
+    pub fn requests_over_in_flight_limit(&self) -> u64 {
+        self.in_flight_rejected.load(Ordering::Relaxed)
     }
 }
 
 /// Admission statistics for `serverStatus`.
 impl Ingress {
     pub fn append_to_connections(&self, b: &mut DocBuilder) {
-        b.append_i64("queuedForEstablishment", shown(&self.queued));
+        b.append_i64("queuedForEstablishment", load_i64(&self.queued));
         b.append_with("establishmentRateLimit", |b| {
-            b.append_i64("rejected", shown(&self.connections.rejected));
-            b.append_i64("exempted", shown(&self.connections.exempted));
+            b.append_i64("rejected", load_i64(&self.connections.rejected));
+            b.append_i64("exempted", load_i64(&self.connections.exempted));
         });
     }
 
     pub fn append_to_network(&self, b: &mut DocBuilder, parameters: &Parameters) {
         b.append_with("ingressRequestRateLimiter", |b| {
-            self.requests.append(b, parameters.request_pace());
+            self.requests.append(b, parameters.request_rate());
         });
         b.append_with("requestsInFlight", |b| {
-            b.append_i64("current", shown(&self.in_flight));
-            b.append_i64("rejected", shown(&self.crowded_out));
+            b.append_i64("current", load_i64(&self.in_flight));
+            b.append_i64("rejected", load_i64(&self.in_flight_rejected));
         });
     }
 
     pub fn append_queues(&self, b: &mut DocBuilder, parameters: &Parameters) {
         b.append_with("ingressSessionEstablishment", |b| {
-            b.append_i64("addedToQueue", shown(&self.connections.queued));
-            let waiting = shown(&self.queued);
-            let removed = shown(&self.connections.queued).saturating_sub(waiting);
+            b.append_i64("addedToQueue", load_i64(&self.connections.queued));
+            let waiting = load_i64(&self.queued);
+            let removed = load_i64(&self.connections.queued).saturating_sub(waiting);
             b.append_i64("removedFromQueue", removed.max(0));
-            self.connections.append(b, parameters.connection_pace());
+            self.connections.append(b, parameters.connection_rate());
         });
     }
 }
 
-impl Door {
-    fn append(&self, b: &mut DocBuilder, pace: TokenRate) {
-        let (admitted, rejected) = (shown(&self.admitted), shown(&self.rejected));
+impl RateLimiter {
+    fn append(&self, b: &mut DocBuilder, rate: TokenRate) {
+        let (admitted, rejected) = (load_i64(&self.admitted), load_i64(&self.rejected));
         b.append_i64("attemptedAdmissions", admitted.saturating_add(rejected));
         b.append_i64("successfulAdmissions", admitted);
         b.append_i64("rejectedAdmissions", rejected);
-        b.append_i64("exemptedAdmissions", shown(&self.exempted));
-        b.append_f64("totalAvailableTokens", self.bucket.left(pace, Instant::now()));
+        b.append_i64("exemptedAdmissions", load_i64(&self.exempted));
+        b.append_f64("totalAvailableTokens", self.bucket.available(rate, Instant::now()));
     }
 }
 
@@ -229,15 +231,15 @@ fn overloaded(message: impl Into<String>) -> CommandError {
 mod tests {
     use super::{ConnectionVerdict, Ingress};
     use crate::client::Client;
+    use quire_compat::emulated_version::EmulatedVersion;
     use quire_compat::parameters::Parameters;
-    use quire_compat::persona::Persona;
     use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
     const SOMEBODY: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
 
     fn parameters(given: &[(&str, &str)]) -> Parameters {
         let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
-        Parameters::new(Persona::default(), &given.iter().map(owned).collect()).unwrap()
+        Parameters::new(EmulatedVersion::default(), &given.iter().map(owned).collect()).unwrap()
     }
 
     /// The limiter settings of the drivers' tests: a burst of two connections and a queue of one.
@@ -259,8 +261,8 @@ mod tests {
         assert!(matches!(connect(), ConnectionVerdict::Open));
         let ConnectionVerdict::Queued(turn) = connect() else { panic!("not queued") };
         assert!(turn.after.as_millis() > 400, "{:?}", turn.after);
-        assert!(matches!(connect(), ConnectionVerdict::Refused));
-        assert_eq!(ingress.connections_refused(), 1);
+        assert!(matches!(connect(), ConnectionVerdict::Rejected));
+        assert_eq!(ingress.connections_rejected(), 1);
         drop(turn);
         assert!(matches!(connect(), ConnectionVerdict::Queued(_)));
     }
@@ -293,7 +295,7 @@ mod tests {
         let second = admit().unwrap();
         let refused = admit().unwrap_err();
         assert_eq!(refused.labels(), ["SystemOverloadedError", "RetryableError"]);
-        assert_eq!(ingress.requests_crowded_out(), 1);
+        assert_eq!(ingress.requests_over_in_flight_limit(), 1);
         drop(first);
         assert!(admit().is_ok());
         drop(second);

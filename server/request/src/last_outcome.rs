@@ -63,8 +63,8 @@ fn first<'a>(reply: RawDoc<'a>, list: &str) -> Option<RawDoc<'a>> {
     reply.get(list)?.as_array()?.nth(0)?.value().as_document()
 }
 
-fn failure(told: RawDoc<'_>) -> Option<(Code, String)> {
-    let code = told.get("code").and_then(integer).and_then(|code| i32::try_from(code).ok())?;
-    let message = told.get("errmsg").and_then(RawValue::as_str).unwrap_or_default();
+fn failure(error: RawDoc<'_>) -> Option<(Code, String)> {
+    let code = error.get("code").and_then(integer).and_then(|code| i32::try_from(code).ok())?;
+    let message = error.get("errmsg").and_then(RawValue::as_str).unwrap_or_default();
     Some((Code::from_number(code), message.to_owned()))
 }

@@ -7,7 +7,7 @@ use quire_documents::SessionKey;
 use quire_errors::{Code, CommandError, Result};
 
 /// The user digest of unauthenticated sessions: the SHA-256 of the empty string.
-pub const NOBODY: [u8; 32] = [
+pub const ANONYMOUS_UID: [u8; 32] = [
     0xe3, 0xb0, 0xc4, 0x42, 0x98, 0xfc, 0x1c, 0x14, 0x9a, 0xfb, 0xf4, 0xc8, 0x99, 0x6f, 0xb9, 0x24,
     0x27, 0xae, 0x41, 0xe4, 0x64, 0x9b, 0x93, 0x4c, 0xa4, 0x95, 0x99, 0x1b, 0x78, 0x52, 0xb8, 0x55,
 ];
@@ -19,8 +19,8 @@ pub fn session_key(lsid: RawDoc<'_>) -> Result<SessionKey> {
         match element.key_bytes() {
             // Reject duplicates: code that reads only the first could attribute the session to
             // another user.
-            b"id" if id.is_some() => return Err(twice("id")),
-            b"uid" if user.is_some() => return Err(twice("uid")),
+            b"id" if id.is_some() => return Err(duplicate_field("id")),
+            b"uid" if user.is_some() => return Err(duplicate_field("uid")),
             b"id" => id = Some(uuid(element.value())?),
             b"uid" => user = Some(digest(element.value())?),
             b"txnNumber" | b"txnUUID" => {
@@ -37,10 +37,10 @@ pub fn session_key(lsid: RawDoc<'_>) -> Result<SessionKey> {
         }
     }
     let id = id.ok_or_else(|| fields::missing("OperationSessionInfo.lsid.id"))?;
-    Ok(SessionKey { id, user: user.unwrap_or(NOBODY) })
+    Ok(SessionKey { id, user: user.unwrap_or(ANONYMOUS_UID) })
 }
 
-fn twice(name: &str) -> CommandError {
+fn duplicate_field(name: &str) -> CommandError {
     fields::duplicate(&format!("OperationSessionInfo.lsid.{name}"))
 }
 
@@ -97,14 +97,14 @@ pub fn lsid_of(key: &SessionKey) -> Bson {
 }
 
 /// Returns a full session id: `{id, uid}`.
-pub fn whole_of(key: &SessionKey) -> Document {
+pub fn full_lsid(key: &SessionKey) -> Document {
     let id = Binary { subtype: BinarySubtype::Uuid, bytes: key.id.to_vec() };
     let user = Binary { subtype: BinarySubtype::Generic, bytes: key.user.to_vec() };
     doc! { "id": id, "uid": user }
 }
 
 /// Formats a session id as MongoDB's errors do; the two empty parts are for internal sessions.
-pub fn shown(key: &SessionKey) -> String {
+pub fn format_session(key: &SessionKey) -> String {
     format!("{} - {} -  - ", uuid_text(&key.id), STANDARD.encode(key.user))
 }
 

@@ -5,12 +5,12 @@
 
 use crate::client::Client;
 use crate::command::{Admission, CommandProperties};
-use crate::computing::ComputePool;
+use crate::compute_pool::ComputePool;
 use crate::query_settings::QuerySettings;
 use crate::redaction;
-use crate::transaction_facts::TransactionFacts;
+use crate::transaction_info::TransactionInfo;
 use parking_lot::Mutex;
-use quire_access::{AccessRights, Demands};
+use quire_access::{AccessRights, RequiredPrivileges};
 use quire_bson::{Bson, DocBuf, RawDoc};
 use quire_documents::Index;
 use quire_errors::{Code, CommandError, Result};
@@ -55,7 +55,7 @@ pub struct Operation {
     /// commands that need no authentication.
     pub rights: OnceLock<Arc<AccessRights>>,
     /// The privileges that the operation has used so far.
-    pub demands: Mutex<Demands>,
+    pub used_privileges: Mutex<RequiredPrivileges>,
     /// Whether the operation has opened a writer on a user database.
     pub writes_user_data: AtomicBool,
     /// The query settings that apply to the query being run or explained.
@@ -68,15 +68,15 @@ pub struct Operation {
     hangs_up: AtomicBool,
     wrote: AtomicBool,
     /// Set for forwarded and local-group writes, which a step-down does not interrupt.
-    outlasts_step_down: AtomicBool,
+    survives_step_down: AtomicBool,
     /// Set once local execution has finished; the operation may still wait for replication.
-    is_carried_out: AtomicBool,
+    is_executed: AtomicBool,
     /// The pool that runs the operation if it is CPU-intensive.
     pool: Arc<dyn ComputePool>,
     /// The budget that the operation's working memory is charged to.
     pub memory: Option<Arc<MemoryBudget>>,
     /// Statistics for the profiler, the slow query log and `currentOp`.
-    pub figures: OperationStats,
+    pub stats: OperationStats,
 }
 
 /// Execution statistics of an operation.
@@ -99,7 +99,7 @@ pub struct OperationStats {
     /// For `getMore`, the command that opened the cursor.
     pub originating: OnceLock<Arc<DocBuf>>,
     /// For a transaction's statements and commit, the transaction's metadata.
-    pub transaction: OnceLock<Arc<TransactionFacts>>,
+    pub transaction: OnceLock<Arc<TransactionInfo>>,
     /// Time spent waiting at the client's request, as with `awaitData`. Excluded from the
     /// operation's duration.
     waited_micros: AtomicU64,
@@ -123,7 +123,7 @@ impl Operation {
             comment: None,
             lsid: None,
             rights: OnceLock::new(),
-            demands: Mutex::default(),
+            used_privileges: Mutex::default(),
             writes_user_data: AtomicBool::new(false),
             query_settings: OnceLock::new(),
             started: Instant::now(),
@@ -133,11 +133,11 @@ impl Operation {
             stop_signal: Signal::default(),
             hangs_up: AtomicBool::new(false),
             wrote: AtomicBool::new(false),
-            outlasts_step_down: AtomicBool::new(false),
-            is_carried_out: AtomicBool::new(false),
+            survives_step_down: AtomicBool::new(false),
+            is_executed: AtomicBool::new(false),
             pool,
             memory: None,
-            figures: OperationStats::default(),
+            stats: OperationStats::default(),
         }
     }
 
@@ -181,7 +181,7 @@ impl Operation {
 
     /// Interrupts the operation because its client disconnected. A commit or abort still runs,
     /// since others wait for the transaction's locks.
-    fn client_left(&self) {
+    fn on_disconnect(&self) {
         if self.command.admission != Admission::Ahead {
             self.stop(Stop::ClientGone);
         }
@@ -199,8 +199,8 @@ impl Operation {
     }
 
     /// Returns the elapsed time, excluding waits that the client requested.
-    pub fn took(&self) -> Duration {
-        let waited = Duration::from_micros(self.figures.waited_micros.load(Ordering::Relaxed));
+    pub fn duration(&self) -> Duration {
+        let waited = Duration::from_micros(self.stats.waited_micros.load(Ordering::Relaxed));
         self.started.elapsed().saturating_sub(waited)
     }
 
@@ -225,18 +225,18 @@ impl Operation {
 
     /// Exempts the operation from interruption on step-down, because it is forwarded or writes only
     /// to the local group.
-    pub fn outlast_step_down(&self) {
-        self.outlasts_step_down.store(true, Ordering::Relaxed);
+    pub fn survive_step_down(&self) {
+        self.survives_step_down.store(true, Ordering::Relaxed);
     }
 
     /// Returns whether the operation is a write that requires this member to be primary.
     fn needs_primary(&self) -> bool {
-        self.is_write && !self.outlasts_step_down.load(Ordering::Relaxed)
+        self.is_write && !self.survives_step_down.load(Ordering::Relaxed)
     }
 
     /// Returns the overload error for a full compute pool. It is labelled retryable unless the
     /// operation has written or is a `getMore`.
-    fn crowded_out(&self) -> CommandError {
+    fn overload_error(&self) -> CommandError {
         let message = "too many CPU-intensive operations are running; retry later";
         let error = CommandError::new(Code::IngressRequestRateLimitExceeded, message)
             .with_label("SystemOverloadedError");
@@ -264,18 +264,18 @@ impl OperationStats {
     }
 
     /// Records the transaction that the command belongs to.
-    pub fn belongs_to(&self, transaction: &Arc<TransactionFacts>) {
+    pub fn belongs_to(&self, transaction: &Arc<TransactionInfo>) {
         let _ = self.transaction.set(transaction.clone());
     }
 
     /// Awaits something that the client asked to wait for, excluding that time from the operation's
     /// duration.
-    pub async fn wait<T>(&self, news: impl Future<Output = T>) -> T {
+    pub async fn wait<T>(&self, event: impl Future<Output = T>) -> T {
         let began = Instant::now();
-        let came = news.await;
+        let output = event.await;
         let micros = u64::try_from(began.elapsed().as_micros()).unwrap_or(u64::MAX);
         self.waited_micros.fetch_add(micros, Ordering::Relaxed);
-        came
+        output
     }
 }
 
@@ -285,8 +285,8 @@ impl Watch for Operation {
     }
 
     fn examined(&self, keys: u64, docs: u64) {
-        self.figures.keys_examined.fetch_add(keys, Ordering::Relaxed);
-        self.figures.docs_examined.fetch_add(docs, Ordering::Relaxed);
+        self.stats.keys_examined.fetch_add(keys, Ordering::Relaxed);
+        self.stats.docs_examined.fetch_add(docs, Ordering::Relaxed);
     }
 
     fn uses(&self, index: &Index) {
@@ -297,7 +297,7 @@ impl Watch for Operation {
     }
 
     fn planned(&self, summary: Cow<'static, str>) {
-        self.figures.note_plan(summary);
+        self.stats.note_plan(summary);
     }
 
     fn wrote(&self) {
@@ -306,33 +306,33 @@ impl Watch for Operation {
 }
 
 impl Supervisor for Operation {
-    fn begins(&self) -> Result<()> {
-        self.pool.begins();
+    fn on_start(&self) -> Result<()> {
+        self.pool.on_start();
         self.check()
     }
 
-    fn goes_on(&self) -> Result<()> {
+    fn on_tick(&self) -> Result<()> {
         // The connection task cannot poll the socket while the operation computes.
         if self.client.has_hung_up() {
-            self.client_left();
+            self.on_disconnect();
         }
         self.check()?;
-        match self.pool.goes_on(&|| self.check())? {
+        match self.pool.on_tick(&|| self.check())? {
             true => Ok(()),
-            false => Err(self.crowded_out()),
+            false => Err(self.overload_error()),
         }
     }
 
-    fn ends(&self) {
-        self.pool.ends();
+    fn on_end(&self) {
+        self.pool.on_end();
     }
 
     fn blocked(&self) {
         self.pool.blocked();
     }
 
-    fn uses_disk(&self) {
-        self.figures.used_disk.store(true, Ordering::Relaxed);
+    fn on_spill(&self) {
+        self.stats.used_disk.store(true, Ordering::Relaxed);
     }
 
     fn memory(&self) -> Option<&Arc<MemoryBudget>> {
@@ -341,14 +341,14 @@ impl Supervisor for Operation {
 }
 
 /// Maximum size of a command retained for `currentOp` and for its cursor.
-pub const BODY_BYTES_KEPT: usize = 16 << 10;
+pub const RETAINED_BODY_BYTES: usize = 16 << 10;
 
 /// Returns a copy of a command for `currentOp`, with secrets redacted and truncated to the size
 /// limit.
-pub fn kept_body(body: RawDoc<'_>) -> DocBuf {
-    match body.as_bytes().len() <= BODY_BYTES_KEPT && !redaction::has_secrets(body) {
+pub fn retained_body(body: RawDoc<'_>) -> DocBuf {
+    match body.as_bytes().len() <= RETAINED_BODY_BYTES && !redaction::has_secrets(body) {
         true => body.into(),
-        false => DocBuf::from(&redaction::command(body, BODY_BYTES_KEPT)),
+        false => DocBuf::from(&redaction::command(body, RETAINED_BODY_BYTES)),
     }
 }
 
@@ -368,8 +368,8 @@ impl Operations {
         operation.id = self.next.fetch_add(1, Ordering::Relaxed) & i32::MAX;
         let operation = Arc::new(operation);
         self.running.lock().insert(operation.id, operation.clone());
-        if operation.client.has_left() {
-            operation.client_left();
+        if operation.client.is_closed() {
+            operation.on_disconnect();
         }
         Running { operations: self.clone(), operation }
     }
@@ -388,7 +388,7 @@ impl Operations {
 
     /// Returns the number of running operations, excluding monitoring commands such as a streaming
     /// `hello`.
-    pub fn count_at_work(&self) -> usize {
+    pub fn count_active(&self) -> usize {
         let running = self.running.lock();
         let is_work =
             |operation: &&Arc<Operation>| operation.command.admission != Admission::Always;
@@ -396,17 +396,17 @@ impl Operations {
     }
 
     /// Waits until an operation has ended.
-    pub async fn end_of(&self, id: i32) {
-        self.ended_so_far(id, |_| false).await;
+    pub async fn wait_until_ended(&self, id: i32) {
+        self.wait_until(id, |_| false).await;
     }
 
     /// Waits until an operation has finished executing; it may still be waiting for replication.
-    pub async fn work_of(&self, id: i32) {
-        self.ended_so_far(id, |operation| operation.is_carried_out.load(Ordering::SeqCst)).await;
+    pub async fn wait_until_executed(&self, id: i32) {
+        self.wait_until(id, |operation| operation.is_executed.load(Ordering::SeqCst)).await;
     }
 
-    async fn ended_so_far(&self, id: i32, is_enough: fn(&Operation) -> bool) {
-        let _waiting = Waiting::among(&self.waiting);
+    async fn wait_until(&self, id: i32, is_enough: fn(&Operation) -> bool) {
+        let _waiting = WaiterGuard::among(&self.waiting);
         loop {
             let seen = self.ended.generation();
             if self.find(id).is_none_or(|operation| is_enough(&operation)) {
@@ -417,12 +417,12 @@ impl Operations {
     }
 
     /// Marks an operation as executed and now only waiting for replication.
-    pub fn note_carried_out(&self, operation: &Operation) {
-        operation.is_carried_out.store(true, Ordering::SeqCst);
-        self.tell_who_waits();
+    pub fn mark_executed(&self, operation: &Operation) {
+        operation.is_executed.store(true, Ordering::SeqCst);
+        self.notify_waiters();
     }
 
-    fn tell_who_waits(&self) {
+    fn notify_waiters(&self) {
         if self.waiting.load(Ordering::SeqCst) > 0 {
             self.ended.notify();
         }
@@ -440,10 +440,10 @@ impl Operations {
     }
 
     /// Interrupts a disconnected client's operations, including any that are just starting.
-    pub fn client_left(&self, client: &Client) {
-        client.leave();
+    pub fn on_disconnect(&self, client: &Client) {
+        client.mark_closed();
         for operation in self.list().iter().filter(|operation| operation.client.id == client.id) {
-            operation.client_left();
+            operation.on_disconnect();
         }
     }
 
@@ -464,21 +464,21 @@ pub struct Running {
 impl Drop for Running {
     fn drop(&mut self) {
         self.operations.running.lock().remove(&self.operation.id);
-        self.operations.tell_who_waits();
+        self.operations.notify_waiters();
     }
 }
 
 /// Guard that counts a waiting task.
-struct Waiting<'a>(&'a AtomicUsize);
+struct WaiterGuard<'a>(&'a AtomicUsize);
 
-impl<'a> Waiting<'a> {
-    fn among(count: &'a AtomicUsize) -> Waiting<'a> {
+impl<'a> WaiterGuard<'a> {
+    fn among(count: &'a AtomicUsize) -> WaiterGuard<'a> {
         count.fetch_add(1, Ordering::SeqCst);
-        Waiting(count)
+        WaiterGuard(count)
     }
 }
 
-impl Drop for Waiting<'_> {
+impl Drop for WaiterGuard<'_> {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::SeqCst);
     }
@@ -489,7 +489,7 @@ mod tests {
     use super::{Operation, Operations, Running};
     use crate::client::Client;
     use crate::command::{Authorization, CommandProperties, DataUse};
-    use crate::computing::CallersThread;
+    use crate::compute_pool::InlineComputePool;
     use quire_bson::DocBuf;
     use std::pin::pin;
     use std::sync::Arc;
@@ -501,7 +501,7 @@ mod tests {
 
     fn begin(operations: &Arc<Operations>, is_write: bool) -> Running {
         let client = Arc::new(Client::new(1, None));
-        let (pool, body) = (Arc::new(CallersThread), DocBuf::new());
+        let (pool, body) = (Arc::new(InlineComputePool), DocBuf::new());
         let mut operation = Operation::new(pool, client, &ANY, body);
         operation.is_write = is_write;
         operations.begin(operation)
@@ -528,14 +528,14 @@ mod tests {
 
     #[test]
     fn requested_wait_is_excluded_from_duration() {
-        const NEWS_AFTER: Duration = Duration::from_millis(20);
+        const WAIT: Duration = Duration::from_millis(20);
         let operations = Arc::new(Operations::default());
         let running = begin(&operations, false);
         let operation = &running.operation;
-        let news = pin!(operation.figures.wait(async { std::thread::sleep(NEWS_AFTER) }));
-        assert!(news.poll(&mut Context::from_waker(Waker::noop())).is_ready());
-        let took = operation.took();
-        assert!(took + NEWS_AFTER <= operation.started.elapsed());
+        let event = pin!(operation.stats.wait(async { std::thread::sleep(WAIT) }));
+        assert!(event.poll(&mut Context::from_waker(Waker::noop())).is_ready());
+        let duration = operation.duration();
+        assert!(duration + WAIT <= operation.started.elapsed());
     }
 
     #[test]
@@ -544,12 +544,12 @@ mod tests {
         let write = begin(&operations, true);
         let id = write.operation.id;
         let mut cx = Context::from_waker(Waker::noop());
-        let mut work = pin!(operations.work_of(id));
-        let mut end = pin!(operations.end_of(id));
+        let mut work = pin!(operations.wait_until_executed(id));
+        let mut end = pin!(operations.wait_until_ended(id));
         assert!(
             work.as_mut().poll(&mut cx).is_pending() && end.as_mut().poll(&mut cx).is_pending()
         );
-        operations.note_carried_out(&write.operation);
+        operations.mark_executed(&write.operation);
         assert!(work.as_mut().poll(&mut cx).is_ready() && end.as_mut().poll(&mut cx).is_pending());
         drop(write);
         assert!(end.as_mut().poll(&mut cx).is_ready());
@@ -559,7 +559,7 @@ mod tests {
     fn forwarded_write_survives_step_down() {
         let operations = Arc::new(Operations::default());
         let write = begin(&operations, true);
-        write.operation.outlast_step_down();
+        write.operation.survive_step_down();
         operations.stop_writes(false);
         assert_eq!(stopped(&write.operation), (false, None));
     }

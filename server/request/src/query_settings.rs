@@ -25,8 +25,8 @@ impl QuerySettings {
     }
 
     /// Parses the `settings` of a `setQuerySettings` command.
-    pub fn parse(given: RawDoc<'_>) -> Result<QuerySettings> {
-        let mut arguments = FieldReader::arguments("setQuerySettings.settings", given)?;
+    pub fn parse(input: RawDoc<'_>) -> Result<QuerySettings> {
+        let mut arguments = FieldReader::arguments("setQuerySettings.settings", input)?;
         let mut settings = DocBuilder::new();
         if let Some(hints) = arguments.take(HINTS) {
             let hints = match hints {
@@ -64,7 +64,7 @@ impl QuerySettings {
 
     /// Returns these settings overridden by `newer`.
     #[must_use]
-    pub fn changed_by(&self, newer: &QuerySettings) -> QuerySettings {
+    pub fn merged_with(&self, newer: &QuerySettings) -> QuerySettings {
         let mut settings = DocBuilder::new();
         for name in [HINTS, FRAMEWORK, REJECT, COMMENT] {
             if let Some(value) = newer.as_raw().get(name).or(self.as_raw().get(name)) {
@@ -79,7 +79,7 @@ impl QuerySettings {
     }
 
     /// Returns whether the settings are equivalent to the defaults.
-    pub fn changes_nothing(&self) -> bool {
+    pub fn is_default(&self) -> bool {
         self.as_raw().iter().all(|setting| match (setting.key(), setting.value()) {
             (REJECT, RawValue::Boolean(reject)) => !reject,
             (HINTS, RawValue::Array(hints)) => hints.is_empty(),
@@ -99,8 +99,8 @@ impl QuerySettings {
         let hints = self.as_raw().get(HINTS)?.as_array()?;
         let mut hints = hints.iter().filter_map(|hint| hint.value().as_document());
         let hint = hints.find(|hint| {
-            let place = hint.get("ns").and_then(RawValue::as_document).unwrap_or(RawDoc::EMPTY);
-            let part = |name: &str| place.get(name).and_then(RawValue::as_str);
+            let ns = hint.get("ns").and_then(RawValue::as_document).unwrap_or(RawDoc::EMPTY);
+            let part = |name: &str| ns.get(name).and_then(RawValue::as_str);
             part("db") == Some(namespace.database()) && part("coll") == Some(namespace.collection())
         })?;
         hint.get("allowedIndexes")?.as_array()
@@ -108,10 +108,10 @@ impl QuerySettings {
 }
 
 /// Validates index hints and drops those with an empty `allowedIndexes`.
-fn read_hints<'h>(given: impl Iterator<Item = RawValue<'h>>) -> Result<DocBuf> {
+fn read_hints<'h>(input: impl Iterator<Item = RawValue<'h>>) -> Result<DocBuf> {
     let mut hints = ArrayBuilder::detached();
-    let mut places = Vec::new();
-    for hint in given {
+    let mut namespaces = Vec::new();
+    for hint in input {
         let RawValue::Document(hint) = hint else {
             return Err(CommandError::type_mismatch(format!(
                 "BSON field 'setQuerySettings.settings.{HINTS}' has an item of the wrong type '{}', \
@@ -120,14 +120,14 @@ fn read_hints<'h>(given: impl Iterator<Item = RawValue<'h>>) -> Result<DocBuf> {
             )));
         };
         let mut arguments = FieldReader::arguments("indexHints", hint)?;
-        let mut place = FieldReader::arguments("ns", arguments.doc("ns")?)?;
+        let mut ns = FieldReader::arguments("ns", arguments.doc("ns")?)?;
         let mut named = Vec::new();
         for (part, code) in [("db", 8_727_500), ("coll", 8_727_501)] {
             let why = format!("invalid index hint: 'ns.{part}' field is missing");
-            let name = place.optional_str(part)?;
+            let name = ns.optional_str(part)?;
             named.push(name.ok_or_else(|| CommandError::location(code, why))?);
         }
-        place.finish()?;
+        ns.finish()?;
         let allowed = arguments.array("allowedIndexes")?;
         arguments.finish()?;
         for index in allowed {
@@ -147,11 +147,11 @@ fn read_hints<'h>(given: impl Iterator<Item = RawValue<'h>>) -> Result<DocBuf> {
         if allowed.is_empty() {
             continue;
         }
-        if places.contains(&named) {
+        if namespaces.contains(&named) {
             let why = format!("Collection '{}' has already index hints specified", named.join("."));
             return Err(CommandError::location(7_746_608, why));
         }
-        places.push(named);
+        namespaces.push(named);
         hints.push_doc(hint);
     }
     Ok(hints.finish())
@@ -163,9 +163,9 @@ mod tests {
     use quire_bson::{DocBuf, Document, doc};
     use quire_documents::Namespace;
 
-    fn parse(given: &Document) -> Result<QuerySettings, i32> {
-        let given = DocBuf::from(given);
-        QuerySettings::parse(given.as_raw()).map_err(|error| error.code().number())
+    fn parse(input: &Document) -> Result<QuerySettings, i32> {
+        let input = DocBuf::from(input);
+        QuerySettings::parse(input.as_raw()).map_err(|error| error.code().number())
     }
 
     fn hint(coll: &str, indexes: &[&str]) -> Document {
@@ -175,7 +175,7 @@ mod tests {
     #[test]
     fn invalid_settings_are_rejected() {
         let nowhere = doc! {"ns": {"db": "db"}, "allowedIndexes": ["a"]};
-        for (given, code) in [
+        for (input, code) in [
             (doc! {}, 8_727_502),
             (doc! {"queryFramework": "other"}, 2),
             (doc! {"reject": 1}, 14),
@@ -184,7 +184,7 @@ mod tests {
             (doc! {"indexHints": nowhere}, 8_727_501),
             (doc! {"indexHints": [hint("c", &["a"]), hint("c", &["b"])]}, 7_746_608),
         ] {
-            assert_eq!(parse(&given), Err(code), "{given}");
+            assert_eq!(parse(&input), Err(code), "{input}");
         }
         assert!(parse(&doc! {"queryFramework": "classic", "comment": 5}).is_ok());
     }
@@ -193,7 +193,7 @@ mod tests {
     fn update_keeps_unmentioned_settings() {
         let hints = [hint("c", &["a"]), hint("d", &["b"])];
         let older = parse(&doc! {"indexHints": hints.to_vec(), "reject": true}).unwrap();
-        let both = older.changed_by(&parse(&doc! {"reject": false}).unwrap());
+        let both = older.merged_with(&parse(&doc! {"reject": false}).unwrap());
         assert!(older.rejects() && !both.rejects());
         let allowed = |name: &str| {
             let namespace = Namespace::new("db", name).unwrap();
@@ -204,13 +204,13 @@ mod tests {
             [allowed("c"), allowed("d"), allowed("e")],
             [Some("a".to_owned()), Some("b".to_owned()), None]
         );
-        assert!(!both.changes_nothing());
+        assert!(!both.is_default());
         for nothing in [
             doc! {"reject": false, "comment": "c"},
             doc! {"indexHints": hint("c", &[])},
             doc! {"indexHints": [hint("c", &[])]},
         ] {
-            assert!(parse(&nothing).unwrap().changes_nothing(), "{nothing}");
+            assert!(parse(&nothing).unwrap().is_default(), "{nothing}");
         }
     }
 }

@@ -54,28 +54,28 @@ fn is_secret(command: &str) -> bool {
 pub fn command(body: RawDoc<'_>, bytes_max: usize) -> Document {
     let name = body.nth(0).map_or("", |element| element.key());
     let secret = is_secret(name);
-    let mut room = bytes_max;
-    let mut shown = Document::new();
+    let mut budget = bytes_max;
+    let mut redacted = Document::new();
     for (n, element) in body.iter().enumerate() {
         let key = element.key();
         let hidden = (secret && n > 0 && key != "$db") || SECRET_FIELDS.contains(&key);
         let value = if hidden {
             Bson::from(REDACTED)
         } else {
-            value(element.value(), &mut room, DEPTH_MAX)
+            value(element.value(), &mut budget, DEPTH_MAX)
         };
-        spend(&mut room, key.len().saturating_add(8));
-        if room == 0 {
+        spend(&mut budget, key.len().saturating_add(8));
+        if budget == 0 {
             break;
         }
-        shown.insert(key, value);
+        redacted.insert(key, value);
     }
-    shown
+    redacted
 }
 
 /// Replaces every value in a command with a placeholder, for `redactClientLogData`.
-pub fn without_values(shown: &Document) -> Document {
-    shown.iter().map(|(key, value)| (key.clone(), hidden(value))).collect()
+pub fn without_values(redacted: &Document) -> Document {
+    redacted.iter().map(|(key, value)| (key.clone(), hidden(value))).collect()
 }
 
 fn hidden(value: &Bson) -> Bson {
@@ -86,63 +86,63 @@ fn hidden(value: &Bson) -> Bson {
     }
 }
 
-fn spend(room: &mut usize, bytes: usize) {
-    *room = room.saturating_sub(bytes);
+fn spend(budget: &mut usize, bytes: usize) {
+    *budget = budget.saturating_sub(bytes);
 }
 
-fn value(raw: RawValue<'_>, room: &mut usize, depth: usize) -> Bson {
+fn value(raw: RawValue<'_>, budget: &mut usize, depth: usize) -> Bson {
     match raw {
-        RawValue::Document(doc) => Bson::Document(document(doc, room, depth)),
-        RawValue::Array(items) => Bson::Array(array(items, room, depth)),
-        RawValue::String(text) => Bson::String(beginning(text, room)),
+        RawValue::Document(doc) => Bson::Document(document(doc, budget, depth)),
+        RawValue::Array(items) => Bson::Array(array(items, budget, depth)),
+        RawValue::String(text) => Bson::String(truncate_text(text, budget)),
         RawValue::Binary { bytes, .. } if bytes.len() > TEXT_BYTES_MAX => {
-            spend(room, 32);
+            spend(budget, 32);
             Bson::String(format!("<{} bytes>", bytes.len()))
         }
         other => {
-            spend(room, 16);
+            spend(budget, 16);
             other.to_bson()
         }
     }
 }
 
-fn document(doc: RawDoc<'_>, room: &mut usize, depth: usize) -> Document {
-    let mut shown = Document::new();
+fn document(doc: RawDoc<'_>, budget: &mut usize, depth: usize) -> Document {
+    let mut redacted = Document::new();
     for element in doc {
         let key = element.key();
-        spend(room, key.len().saturating_add(8));
-        if *room == 0 || depth == 0 {
+        spend(budget, key.len().saturating_add(8));
+        if *budget == 0 || depth == 0 {
             break;
         }
         let shown_value = if SECRET_FIELDS.contains(&key) {
             Bson::from(REDACTED)
         } else {
-            value(element.value(), room, depth.saturating_sub(1))
+            value(element.value(), budget, depth.saturating_sub(1))
         };
-        shown.insert(key, shown_value);
+        redacted.insert(key, shown_value);
     }
-    shown
+    redacted
 }
 
-fn array(items: RawDoc<'_>, room: &mut usize, depth: usize) -> Vec<Bson> {
-    let mut shown = Vec::new();
+fn array(items: RawDoc<'_>, budget: &mut usize, depth: usize) -> Vec<Bson> {
+    let mut redacted = Vec::new();
     for item in items {
-        spend(room, 8);
-        if *room == 0 || depth == 0 {
+        spend(budget, 8);
+        if *budget == 0 || depth == 0 {
             break;
         }
-        shown.push(value(item.value(), room, depth.saturating_sub(1)));
+        redacted.push(value(item.value(), budget, depth.saturating_sub(1)));
     }
-    shown
+    redacted
 }
 
-fn beginning(text: &str, room: &mut usize) -> String {
-    let most = TEXT_BYTES_MAX.min(*room);
-    spend(room, text.len().min(most).saturating_add(8));
-    if text.len() <= most {
+fn truncate_text(text: &str, budget: &mut usize) -> String {
+    let limit = TEXT_BYTES_MAX.min(*budget);
+    spend(budget, text.len().min(limit).saturating_add(8));
+    if text.len() <= limit {
         return text.to_owned();
     }
-    format!("{}...", text.get(..text.floor_char_boundary(most)).unwrap_or_default())
+    format!("{}...", text.get(..text.floor_char_boundary(limit)).unwrap_or_default())
 }
 
 #[cfg(test)]
@@ -153,21 +153,21 @@ mod tests {
     };
     use quire_bson::{DocBuf, Document, doc};
 
-    fn shown(body: Document, bytes_max: usize) -> Document {
+    fn redacted(body: Document, bytes_max: usize) -> Document {
         command(DocBuf::from(&body).as_raw(), bytes_max)
     }
 
     #[test]
     fn secrets_are_redacted() {
         assert_eq!(
-            shown(doc! {"saslStart": 1, "mechanism": "m", "payload": "p", "$db": "admin"}, 1000),
+            redacted(doc! {"saslStart": 1, "mechanism": "m", "payload": "p", "$db": "admin"}, 1000),
             doc! {"saslStart": 1, "mechanism": "xxx", "payload": "xxx", "$db": "admin"}
         );
         assert_eq!(
-            shown(doc! {"createUser": "u", "pwd": "secret"}, 1000),
+            redacted(doc! {"createUser": "u", "pwd": "secret"}, 1000),
             doc! {"createUser": "u", "pwd": "xxx"}
         );
-        let hello = shown(doc! {"hello": 1, "speculativeAuthenticate": {"payload": "p"}}, 1000);
+        let hello = redacted(doc! {"hello": 1, "speculativeAuthenticate": {"payload": "p"}}, 1000);
         assert_eq!(hello, doc! {"hello": 1, "speculativeAuthenticate": "xxx"});
     }
 
@@ -201,12 +201,12 @@ mod tests {
     fn truncated_command_stays_valid() {
         let items: Vec<Document> = (0..1000).map(|n| doc! {"n": n}).collect();
         let body = doc! {"insert": "c", "documents": items, "text": "x".repeat(5000)};
-        let cut = shown(body.clone(), 500);
+        let cut = redacted(body.clone(), 500);
         assert_eq!(cut.get_str("insert").unwrap(), "c");
         let bytes = DocBuf::from(&cut).as_bytes().len();
         assert!(bytes < 1000, "{bytes}");
-        let text = shown(doc! {"find": "ä".repeat(2000)}, 10_000);
+        let text = redacted(doc! {"find": "ä".repeat(2000)}, 10_000);
         assert!(text.get_str("find").unwrap().ends_with("ä..."));
-        assert_eq!(shown(doc! {"find": "c"}, 500), doc! {"find": "c"});
+        assert_eq!(redacted(doc! {"find": "c"}, 500), doc! {"find": "c"});
     }
 }

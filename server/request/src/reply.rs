@@ -4,16 +4,16 @@
 
 use crate::reply_memory::ReplyMemory;
 use quire_bson::{DocBuf, DocBuilder, Document, RawDoc};
-use quire_compat::persona::{Persona, wording};
+use quire_compat::emulated_version::{EmulatedVersion, error_wording};
 use quire_errors::CommandError;
 
 pub const WRITE_CONCERN_ERROR: &str = "writeConcernError";
 
 /// Initial buffer capacity, enough for a typical short reply.
-const USUAL_BYTES: usize = 512;
+const INITIAL_CAPACITY: usize = 512;
 
 /// A complete reply, ready to send.
-pub struct Answer {
+pub struct FinishedReply {
     pub body: DocBuf,
     /// Whether another reply follows (`moreToCome`), for which the request is run again.
     pub more: bool,
@@ -21,10 +21,10 @@ pub struct Answer {
     pub memory: ReplyMemory,
 }
 
-impl Answer {
+impl FinishedReply {
     /// Wraps a single reply that has no memory charge.
-    pub fn of(body: DocBuf) -> Answer {
-        Answer { body, more: false, memory: ReplyMemory::default() }
+    pub fn of(body: DocBuf) -> FinishedReply {
+        FinishedReply { body, more: false, memory: ReplyMemory::default() }
     }
 }
 
@@ -45,11 +45,11 @@ pub struct Reply {
 impl Reply {
     /// Returns an empty reply, which is sent as `{ok: 1}`.
     pub fn ok() -> Reply {
-        Reply::begun(DocBuilder::in_buffer(Vec::with_capacity(USUAL_BYTES)))
+        Reply::from_builder(DocBuilder::in_buffer(Vec::with_capacity(INITIAL_CAPACITY)))
     }
 
     /// Creates a reply from fields that are already built.
-    pub fn begun(builder: DocBuilder) -> Reply {
+    pub fn from_builder(builder: DocBuilder) -> Reply {
         Reply {
             builder,
             more: false,
@@ -90,10 +90,10 @@ impl Reply {
 }
 
 /// Appends `code`, `codeName`, `errmsg` and the error's extra fields.
-pub fn append_error(builder: &mut DocBuilder, persona: Persona, error: &CommandError) {
+pub fn append_error(builder: &mut DocBuilder, version: EmulatedVersion, error: &CommandError) {
     builder.append_i32("code", error.code().number());
-    builder.append_str("codeName", &wording::code_name(persona, error.code()));
-    builder.append_str("errmsg", &wording::message(persona, error));
+    builder.append_str("codeName", &error_wording::code_name(version, error.code()));
+    builder.append_str("errmsg", &error_wording::message(version, error));
     append_extra(builder, error);
 }
 
@@ -106,12 +106,12 @@ fn append_extra(builder: &mut DocBuilder, error: &CommandError) {
 /// Attaches a `writeConcernError` to a command error.
 pub fn with_write_concern_error(
     error: CommandError,
-    persona: Persona,
+    version: EmulatedVersion,
     unmet: &CommandError,
 ) -> CommandError {
     let mut extra = DocBuilder::new();
     append_extra(&mut extra, &error);
-    extra.append_with(WRITE_CONCERN_ERROR, |b| append_error(b, persona, unmet));
+    extra.append_with(WRITE_CONCERN_ERROR, |b| append_error(b, version, unmet));
     error.with_extra(extra.finish().into_bytes())
 }
 
@@ -119,17 +119,17 @@ pub fn with_write_concern_error(
 /// the server.
 pub fn error_reply(error: &CommandError) -> DocBuf {
     let mut builder = DocBuilder::new();
-    append_failure(&mut builder, Persona::default(), error);
+    append_failure(&mut builder, EmulatedVersion::default(), error);
     append_labels(&mut builder, error.labels());
     builder.finish()
 }
 
 /// Appends `ok: 0` and the error's fields.
-pub fn append_failure(builder: &mut DocBuilder, persona: Persona, error: &CommandError) {
+pub fn append_failure(builder: &mut DocBuilder, version: EmulatedVersion, error: &CommandError) {
     builder.append_f64("ok", 0.0);
-    builder.append_str("errmsg", &wording::message(persona, error));
+    builder.append_str("errmsg", &error_wording::message(version, error));
     builder.append_i32("code", error.code().number());
-    builder.append_str("codeName", &wording::code_name(persona, error.code()));
+    builder.append_str("codeName", &error_wording::code_name(version, error.code()));
     append_extra(builder, error);
 }
 

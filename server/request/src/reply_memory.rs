@@ -4,7 +4,7 @@
 //! when memory is short.
 
 use quire_errors::Result;
-use quire_memory::{MemoryBudget, MemoryCharge, MemoryRefused, MemoryUser};
+use quire_memory::{MemoryBudget, MemoryCharge, MemoryExhausted, MemoryUser};
 use std::sync::Arc;
 
 /// Replies up to this size are not charged.
@@ -43,14 +43,14 @@ impl ReplyMemory {
             return Ok(());
         }
         if !has_written {
-            return Err(ReplyMemory::refusal(budget).into());
+            return Err(ReplyMemory::limit_error(budget).into());
         }
         self.0.iter_mut().for_each(|charge| charge.hold_anyway(bytes));
         Ok(())
     }
 
     /// Returns the error for a reply that exceeds the memory limit.
-    pub fn refusal(budget: &Arc<MemoryBudget>) -> MemoryRefused {
-        MemoryCharge::new(budget, MemoryUser::Replies).refuse()
+    pub fn limit_error(budget: &Arc<MemoryBudget>) -> MemoryExhausted {
+        MemoryCharge::new(budget, MemoryUser::Replies).reject()
     }
 }

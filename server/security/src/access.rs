@@ -20,30 +20,32 @@
 //! | `cluster_time` | who sets the time that a set goes by |
 
 mod attempts;
-mod authorizing;
+mod authorization;
 mod certificate;
 mod cluster_time;
 mod control;
 mod first_user;
+mod http_auth;
 mod impersonation;
-mod own;
+mod oidc;
+mod ownership;
+mod pre_auth;
 mod provider_keys;
-mod readers;
 mod rights;
 mod sasl;
-mod strangers;
-mod tokens;
 
-pub use authorizing::{authorize, limits_of, may, may_go_on, refusal, rights_of};
-pub use certificate::enter_by_certificate;
-pub use cluster_time::hear_time;
+pub use authorization::{
+    authorize, enforced_rights, is_allowed, is_still_allowed, rights_of, unauthorized_error,
+};
+pub use certificate::log_in_with_certificate;
+pub use cluster_time::observe_cluster_time;
 pub use control::AccessControl;
 pub use first_user::{expect_first_user, lacks_first_user};
+pub use http_auth::authorize_http_request;
 pub use impersonation::{IMPERSONATION_ARGUMENT, Impersonation, append_impersonation, impersonate};
-pub use own::{adopt_session, is_own, own_digest, owner, session_of};
+pub use oidc::{await_keys, key_refresh_tasks};
+pub use ownership::{adopt_session, is_owner, own_digest, owner, session_of};
+pub use pre_auth::{PreAuthLimits, is_login, pre_auth_limits};
 pub use provider_keys::ProviderKeys;
-pub use readers::admit_reader;
 pub use rights::{read_role, read_user};
 pub use sasl::{SaslMessage, SaslReply, begin, mechanisms_of, proceed, salt};
-pub use strangers::{StrangerBounds, is_login, stranger_bounds};
-pub use tokens::{await_keys, keep_provider_keys};

@@ -3,11 +3,11 @@
 //! Records use MongoDB's format and can be filtered. A record is written before the client receives
 //! the reply, so every acknowledged change is in the log.
 
-mod by_hand;
 mod commands;
-mod filter_text;
-mod replaced;
-mod telling;
+mod database_replacement;
+mod direct_auth_mutation;
+mod filter_parser;
+mod record;
 
 pub use commands::{AuditContext, AuditedCommand};
 
@@ -62,7 +62,7 @@ impl AuditLog {
         let filter = match filter {
             None => None,
             Some(text) => {
-                let condition = filter_text::read(text).map_err(CommandError::failed_to_parse)?;
+                let condition = filter_parser::read(text).map_err(CommandError::failed_to_parse)?;
                 Some(ProfileFilter::parse(DocBuf::from(&condition).as_raw(), &Arc::default())?)
             }
         };

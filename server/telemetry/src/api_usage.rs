@@ -2,23 +2,23 @@
 
 use parking_lot::Mutex;
 use quire_bson::{DocBuilder, RawValue};
-use quire_compat::stable_api::{ApiVersion, Declared};
+use quire_compat::stable_api::{ApiParameters, ApiVersion};
 use quire_request::client::Client;
 use std::collections::BTreeMap;
 
 /// How long a use is reported.
-const KEPT_MILLIS: i64 = 24 * 60 * 60 * 1000;
+const RETENTION_MILLIS: i64 = 24 * 60 * 60 * 1000;
 
 /// Maximum number of tracked applications. New ones are ignored until an entry expires.
 const APPLICATIONS_MAX: usize = 1_000;
 
 /// Minimum interval between recordings for one connection.
-const NOTED_MILLIS: i64 = 60 * 1000;
+const RECORD_INTERVAL_MILLIS: i64 = 60 * 1000;
 
 /// When an application last used each API version: none, 1 and 2.
 type LastSeen = [Option<i64>; 3];
 
-const SHOWN: [&str; 3] = ["default", "1", "2"];
+const VERSION_NAMES: [&str; 3] = ["default", "1", "2"];
 
 /// The data for `serverStatus.metrics.apiVersions`.
 #[derive(Debug, Default)]
@@ -28,7 +28,7 @@ pub struct ApiUsage {
 
 impl ApiUsage {
     /// Records the API version of a client's command.
-    pub fn note(&self, client: &Client, declared: &Declared, now: i64) {
+    pub fn note(&self, client: &Client, declared: &ApiParameters, now: i64) {
         let version = match declared.version() {
             None => 0,
             Some(ApiVersion::One) => 1,
@@ -37,7 +37,7 @@ impl ApiUsage {
         };
         // Rate-limited, to avoid searching the client metadata for the application name on every
         // command.
-        if client.metadata().is_none() || !client.is_due(version, now, NOTED_MILLIS) {
+        if client.metadata().is_none() || !client.is_due(version, now, RECORD_INTERVAL_MILLIS) {
             return;
         }
         // The name becomes a BSON field name, which cannot contain NUL.
@@ -58,7 +58,8 @@ impl ApiUsage {
 
     pub fn append(&self, b: &mut DocBuilder, now: i64) {
         for (name, seen) in self.applications.lock().iter() {
-            let versions = SHOWN.iter().zip(seen).filter(|(_, seen)| is_recent(**seen, now));
+            let versions =
+                VERSION_NAMES.iter().zip(seen).filter(|(_, seen)| is_recent(**seen, now));
             let versions: Vec<&str> = versions.map(|(shown, _)| *shown).collect();
             if versions.is_empty() {
                 continue;
@@ -73,14 +74,14 @@ impl ApiUsage {
 }
 
 fn is_recent(seen: Option<i64>, now: i64) -> bool {
-    seen.is_some_and(|seen| now.saturating_sub(seen) < KEPT_MILLIS)
+    seen.is_some_and(|seen| now.saturating_sub(seen) < RETENTION_MILLIS)
 }
 
 #[cfg(test)]
 mod tests {
     use super::ApiUsage;
     use quire_bson::{DocBuf, DocBuilder, Document, RawValue, doc};
-    use quire_compat::stable_api::Declared;
+    use quire_compat::stable_api::ApiParameters;
     use quire_request::client::Client;
 
     fn named(name: &str) -> Client {
@@ -100,8 +101,8 @@ mod tests {
         b.finish().as_raw().to_document()
     }
 
-    fn first_version() -> Declared {
-        let mut declared = Declared::default();
+    fn first_version() -> ApiParameters {
+        let mut declared = ApiParameters::default();
         declared.read("apiVersion", RawValue::String("1")).unwrap();
         declared
     }
@@ -111,8 +112,8 @@ mod tests {
         const HOUR: i64 = 3_600_000;
         let usage = ApiUsage::default();
         usage.note(&named("a"), &first_version(), HOUR);
-        usage.note(&named("a"), &Declared::default(), 3 * HOUR);
-        usage.note(&named("zero\0byte"), &Declared::default(), 3 * HOUR);
+        usage.note(&named("a"), &ApiParameters::default(), 3 * HOUR);
+        usage.note(&named("zero\0byte"), &ApiParameters::default(), 3 * HOUR);
         assert_eq!(shown(&usage, 4 * HOUR), doc! {"a": ["default", "1"]});
         assert_eq!(shown(&usage, 26 * HOUR), doc! {"a": ["default"]});
         assert_eq!(shown(&usage, 28 * HOUR), doc! {});

@@ -2,9 +2,9 @@
 
 pub mod api_usage;
 pub mod counters;
+pub mod operation_report;
 pub mod profiling;
 pub mod query_stats;
 pub mod recording;
-pub mod reported;
-pub mod slow;
+pub mod slow_query_log;
 pub mod top;

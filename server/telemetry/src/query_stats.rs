@@ -3,17 +3,17 @@
 //! A limited number of queries per second is recorded: all of them on a quiet server, and a cheap
 //! sample on a busy one.
 
-mod disguise;
-mod figures;
+mod identifier_hasher;
 mod key;
+mod metrics;
 mod record;
 
-pub use disguise::Disguise;
-pub use figures::QueryRun;
+pub use identifier_hasher::IdentifierHasher;
 pub use key::QueryKey;
+pub use metrics::QueryRun;
 pub use record::QueryRecord;
 
-use figures::{QueryExecution, QueryFigures};
+use metrics::{QueryExecution, QueryShapeMetrics};
 use parking_lot::Mutex;
 use quire_bson::{DateTime, DocBuf, doc};
 use std::collections::HashMap;
@@ -35,7 +35,7 @@ pub struct QueryStats {
 #[derive(Debug)]
 struct QueryStatsEntry {
     key: Arc<QueryKey>,
-    figures: QueryFigures,
+    metrics: QueryShapeMetrics,
 }
 
 impl QueryStats {
@@ -52,31 +52,31 @@ impl QueryStats {
     fn note(&self, key: &Arc<QueryKey>, execution: &QueryExecution) {
         let mut entries = self.entries.lock();
         if entries.len() >= ENTRIES_MAX && !entries.contains_key(key.hash()) {
-            let oldest = entries.iter().min_by_key(|(_, entry)| entry.figures.seen());
+            let oldest = entries.iter().min_by_key(|(_, entry)| entry.metrics.seen());
             if let Some(oldest) = oldest.map(|(hash, _)| hash.clone()) {
                 entries.remove(&oldest);
             }
         }
         let entry = entries.entry(key.hash().to_owned()).or_insert_with(|| QueryStatsEntry {
             key: key.clone(),
-            figures: QueryFigures::default(),
+            metrics: QueryShapeMetrics::default(),
         });
-        entry.figures.add(execution);
+        entry.metrics.add(execution);
     }
 
     /// Returns the output of `$queryStats`, optionally with identifiers hashed.
-    pub fn documents(&self, now_millis: i64, disguise: Option<&Disguise>) -> Vec<DocBuf> {
+    pub fn documents(&self, now_millis: i64, hasher: Option<&IdentifierHasher>) -> Vec<DocBuf> {
         let entries = self.entries.lock();
-        let shown = |entry: &QueryStatsEntry| {
+        let describe = |entry: &QueryStatsEntry| {
             DocBuf::from(&doc! {
-                "key": entry.key.document(disguise),
+                "key": entry.key.document(hasher),
                 "keyHash": entry.key.hash(),
                 "queryShapeHash": entry.key.shape_hash(),
-                "metrics": entry.figures.document(),
+                "metrics": entry.metrics.document(),
                 "asOf": DateTime::from_millis(now_millis),
             })
         };
-        entries.values().map(shown).collect()
+        entries.values().map(describe).collect()
     }
 }
 
@@ -107,10 +107,10 @@ mod tests {
         for n in 0..ENTRIES_MAX + 5 {
             run(&stats, &format!("f{n}"), i64::try_from(n).unwrap());
         }
-        let told = stats.documents(0, None);
-        assert_eq!(told.len(), ENTRIES_MAX);
+        let entries = stats.documents(0, None);
+        assert_eq!(entries.len(), ENTRIES_MAX);
         let has = |field: &str| {
-            told.iter().any(|entry| {
+            entries.iter().any(|entry| {
                 let entry = entry.as_raw().to_document();
                 let shape = entry.get_document("key").unwrap().get_document("queryShape").unwrap();
                 shape.get_document("filter").unwrap().contains_key(field)

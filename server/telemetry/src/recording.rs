@@ -1,6 +1,6 @@
 //! The format of a record in `system.profile`.
 
-use crate::reported::Reported;
+use crate::operation_report::OperationReport;
 use quire_bson::{DocBuf, DocBuilder, RawValue};
 use quire_request::client::Client;
 use quire_request::redaction;
@@ -9,7 +9,7 @@ use quire_request::redaction;
 const COMMAND_BYTES_MAX: usize = 50_000;
 
 /// Builds the profiler record of an operation.
-pub fn record(client: &Client, reported: &Reported<'_>, now_millis: i64) -> DocBuf {
+pub fn record(client: &Client, reported: &OperationReport<'_>, now_millis: i64) -> DocBuf {
     let mut b = DocBuilder::new();
     b.append_str("op", reported.operation);
     b.append_str("ns", &reported.namespace);

@@ -27,12 +27,12 @@ impl OperationUsage {
 
 /// Operation totals with a latency histogram.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct SpreadUsage {
+pub struct LatencyUsage {
     pub all: OperationUsage,
     pub buckets: [u64; LATENCY_BUCKETS],
 }
 
-impl SpreadUsage {
+impl LatencyUsage {
     fn add(&mut self, micros: u64) {
         self.all.add(micros);
         if let Some(bucket) = self.buckets.get_mut(latency_bucket(micros)) {
@@ -46,9 +46,9 @@ impl SpreadUsage {
 pub struct CollectionUsage {
     pub total: OperationUsage,
     /// Usage by latency class: reads, writes and other commands.
-    pub reads: SpreadUsage,
-    pub writes: SpreadUsage,
-    pub others: SpreadUsage,
+    pub reads: LatencyUsage,
+    pub writes: LatencyUsage,
+    pub others: LatencyUsage,
     /// Usage by operation type.
     pub queries: OperationUsage,
     pub get_more: OperationUsage,
@@ -113,12 +113,12 @@ impl Top {
     }
 
     /// Removes the counters of a dropped collection or view.
-    pub fn forget(&self, namespace: &str) {
+    pub fn remove_collection(&self, namespace: &str) {
         self.collections.lock().remove(namespace);
     }
 
     /// Removes the counters of all collections in a database.
-    pub fn forget_database(&self, database: &str) {
+    pub fn remove_database(&self, database: &str) {
         let is_of = |namespace: &str| namespace.split('.').next() == Some(database);
         self.collections.lock().retain(|namespace, _| !is_of(namespace));
     }

@@ -16,7 +16,7 @@ use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::Signal;
 use quire_execution::{CommitDeadline, ProposedPosition, Sequencer};
 use quire_replset::write_concern::timed_out;
-use quire_request::lsid::shown;
+use quire_request::lsid::format_session;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -26,7 +26,7 @@ const IDLE_MAX: usize = 65_536;
 
 /// What a transaction number (`txnNumber`) is used for.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum NumberedUse {
+pub enum TxnNumberUse {
     #[default]
     RetryableWrite,
     Transaction,
@@ -41,18 +41,18 @@ struct Slot {
     /// The highest transaction number started on this member.
     number: Option<i64>,
     /// Set if the last command ended without knowing the outcome of its proposals.
-    unsure: Option<Unsure>,
+    unresolved: Option<UnresolvedProposals>,
     /// The open transaction, between its commands.
     transaction: Option<Box<SessionTransaction>>,
     /// The highest transaction numbers with which a transaction was started and committed.
-    begun: Option<i64>,
+    started: Option<i64>,
     committed: Option<i64>,
 }
 
 /// Proposals of unknown outcome: their transaction number and the latest position that they may
 /// occupy.
 #[derive(Clone, Copy, Debug)]
-struct Unsure {
+struct UnresolvedProposals {
     number: i64,
     reach: ProposedPosition,
 }
@@ -71,9 +71,9 @@ pub struct CheckedOutSession<'a> {
     session: SessionKey,
     number: i64,
     /// If a transaction with this number was started earlier, whether it committed.
-    fate: Option<bool>,
+    prior_outcome: Option<bool>,
     /// Whether the command may have made a proposal whose outcome is unknown.
-    is_unsure: bool,
+    is_unresolved: bool,
 }
 
 impl Checkouts {
@@ -82,32 +82,42 @@ impl Checkouts {
     pub async fn take<'a>(
         &'a self,
         sequencer: &'a Sequencer,
-        (session, number, wanted): (SessionKey, i64, NumberedUse),
+        (session, number, wanted): (SessionKey, i64, TxnNumberUse),
         deadline: &CommitDeadline,
     ) -> Result<CheckedOutSession<'a>> {
-        let (unsure, fate) = loop {
+        let (unresolved, prior_outcome) = loop {
             let (freed, generation) = {
                 let mut slots = self.slots.lock();
                 let slot = slots.entry(session).or_default();
                 if let Some(newer) = slot.number.filter(|newer| *newer > number) {
-                    let newer = (newer, slot.begun == Some(newer));
+                    let newer = (newer, slot.started == Some(newer));
                     return Err(too_old(&session, (number, wanted), newer));
                 }
                 if !slot.held {
                     slot.held = true;
                     let is_committed = slot.committed == Some(number);
-                    break (slot.unsure, (slot.begun == Some(number)).then_some(is_committed));
+                    break (
+                        slot.unresolved,
+                        (slot.started == Some(number)).then_some(is_committed),
+                    );
                 }
                 let freed = slot.freed.get_or_insert_with(Arc::default);
                 (freed.clone(), freed.generation())
             };
             freed.changed_since(generation).await;
         };
-        let (checkouts, is_unsure) = (self, false);
-        let held = CheckedOutSession { checkouts, sequencer, session, number, fate, is_unsure };
-        if let Some(unsure) = unsure.filter(|unsure| unsure.number >= number) {
-            deadline.wait(sequencer.passed(unsure.reach)).await.ok_or_else(timed_out)?;
-            held.change(|slot| slot.unsure = None);
+        let (checkouts, is_unresolved) = (self, false);
+        let held = CheckedOutSession {
+            checkouts,
+            sequencer,
+            session,
+            number,
+            prior_outcome,
+            is_unresolved,
+        };
+        if let Some(unresolved) = unresolved.filter(|unresolved| unresolved.number >= number) {
+            deadline.wait(sequencer.passed(unresolved.reach)).await.ok_or_else(timed_out)?;
+            held.change(|slot| slot.unresolved = None);
         }
         Ok(held)
     }
@@ -138,9 +148,9 @@ impl Checkouts {
     }
 
     /// Visits every open transaction that is not running a command.
-    pub fn for_each_transaction(&self, mut show: impl FnMut(&SessionKey, &SessionTransaction)) {
+    pub fn for_each_transaction(&self, mut visit: impl FnMut(&SessionKey, &SessionTransaction)) {
         for (session, slot) in self.slots.lock().iter() {
-            slot.transaction.iter().for_each(|open| show(session, open));
+            slot.transaction.iter().for_each(|open| visit(session, open));
         }
     }
 }
@@ -149,9 +159,9 @@ impl CheckedOutSession<'_> {
     /// Starts a write with this transaction number. Returns the previously open transaction, if
     /// any, which the write supersedes.
     pub fn begin(&mut self) -> Option<Box<SessionTransaction>> {
-        self.is_unsure = true;
+        self.is_unresolved = true;
         let number = Some(self.number);
-        self.ask(|slot| {
+        self.with_slot(|slot| {
             slot.number = slot.number.max(number);
             slot.transaction.take()
         })
@@ -160,7 +170,7 @@ impl CheckedOutSession<'_> {
     /// Records that a transaction starts with this transaction number.
     pub fn begin_transaction(&self) {
         let number = Some(self.number);
-        self.change(|slot| (slot.number, slot.begun) = (slot.number.max(number), number));
+        self.change(|slot| (slot.number, slot.started) = (slot.number.max(number), number));
     }
 
     /// Records that the transaction with this number has committed.
@@ -170,18 +180,18 @@ impl CheckedOutSession<'_> {
 
     /// Returns the highest transaction number started in the session.
     pub fn newest(&self) -> Option<i64> {
-        self.ask(|slot| slot.number)
+        self.with_slot(|slot| slot.number)
     }
 
     /// Returns whether an earlier transaction with this number committed on this member, or `None`
     /// if there was none.
-    pub fn fate(&self) -> Option<bool> {
-        self.fate
+    pub fn prior_outcome(&self) -> Option<bool> {
+        self.prior_outcome
     }
 
     /// Takes ownership of the session's open transaction.
     pub fn take_transaction(&self) -> Option<Box<SessionTransaction>> {
-        self.ask(|slot| slot.transaction.take())
+        self.with_slot(|slot| slot.transaction.take())
     }
 
     /// Keeps a transaction open for the next command.
@@ -189,13 +199,13 @@ impl CheckedOutSession<'_> {
         self.change(|slot| slot.transaction = Some(transaction));
     }
 
-    fn ask<T>(&self, ask: impl FnOnce(&mut Slot) -> Option<T>) -> Option<T> {
-        self.checkouts.slots.lock().get_mut(&self.session).and_then(ask)
+    fn with_slot<T>(&self, with_slot: impl FnOnce(&mut Slot) -> Option<T>) -> Option<T> {
+        self.checkouts.slots.lock().get_mut(&self.session).and_then(with_slot)
     }
 
     /// Checks the session in after the outcome of all its writes has become known.
-    pub fn settled(mut self) {
-        self.is_unsure = false;
+    pub fn resolve(mut self) {
+        self.is_unresolved = false;
     }
 
     fn change(&self, change: impl FnOnce(&mut Slot)) {
@@ -207,21 +217,24 @@ impl CheckedOutSession<'_> {
 
 impl Drop for CheckedOutSession<'_> {
     fn drop(&mut self) {
-        let unsure =
-            self.is_unsure.then(|| Unsure { number: self.number, reach: self.sequencer.horizon() });
+        let unresolved = self.is_unresolved.then(|| UnresolvedProposals {
+            number: self.number,
+            reach: self.sequencer.proposed_position(),
+        });
         let mut slots = self.checkouts.slots.lock();
         if let Some(slot) = slots.get_mut(&self.session) {
             slot.held = false;
-            slot.unsure = unsure.or(slot.unsure);
+            slot.unresolved = unresolved.or(slot.unresolved);
             if let Some(freed) = slot.freed.take() {
                 freed.notify();
             }
         }
         if slots.len() > IDLE_MAX {
-            let is_unsure = |slot: &Slot| {
-                slot.unsure.is_some_and(|unsure| !self.sequencer.has_passed(unsure.reach))
+            let is_unresolved = |slot: &Slot| {
+                slot.unresolved
+                    .is_some_and(|unresolved| !self.sequencer.has_passed(unresolved.reach))
             };
-            slots.retain(|_, slot| slot.held || slot.transaction.is_some() || is_unsure(slot));
+            slots.retain(|_, slot| slot.held || slot.transaction.is_some() || is_unresolved(slot));
         }
     }
 }
@@ -229,17 +242,17 @@ impl Drop for CheckedOutSession<'_> {
 /// Returns the `TransactionTooOld` error for a transaction number below the session's current one.
 pub fn too_old(
     session: &SessionKey,
-    (number, wanted): (i64, NumberedUse),
+    (number, wanted): (i64, TxnNumberUse),
     (newer, is_transaction): (i64, bool),
 ) -> CommandError {
     let (session, newest) =
-        (shown(session), if is_transaction { "transaction" } else { "retryable write" });
+        (format_session(session), if is_transaction { "transaction" } else { "retryable write" });
     let message = match wanted {
-        NumberedUse::RetryableWrite => format!(
+        TxnNumberUse::RetryableWrite => format!(
             "Retryable write with txnNumber {number} is prohibited on session {session} because a newer \
              {newest} with txnNumber {newer} has already started on this session."
         ),
-        NumberedUse::Transaction => format!(
+        TxnNumberUse::Transaction => format!(
             "Cannot start transaction with {{ txnNumber: {number} }} on session {session} because a newer \
              {newest} with txnNumberAndRetryCounter {{ txnNumber: {newer}, txnRetryCounter: 0 }} has \
              already started on this session."

@@ -13,7 +13,7 @@ mod write;
 pub use defaults::{Defaults, Provenance, SETTING as DEFAULTS, implicit_write_concern};
 pub use read::ReadConcern;
 
-use crate::labels::TransactionRole;
+use crate::error_labels::TransactionRole;
 use crate::{SessionContext, TransactionManager};
 use quire_bson::RawDoc;
 use quire_documents::ReadView;
@@ -22,14 +22,14 @@ use quire_execution::{CommitDeadline, ReadSnapshot};
 use quire_groups::{GroupRouter, RaftGroup};
 use quire_replset::write_concern::WriteConcern;
 use quire_request::command::CommandProperties;
-use quire_request::generic::GenericArguments;
+use quire_request::generic_arguments::GenericArguments;
 use std::sync::{Arc, OnceLock};
 
 /// The read and write concern of one request. Empty on a standalone server, which never has to
 /// wait.
 #[derive(Default)]
 pub struct Concerns {
-    write: Option<write::Chosen>,
+    write: Option<write::EffectiveWriteConcern>,
     deadline: CommitDeadline,
     read: ReadConcern,
     /// The snapshot that the command reads; chosen before it runs, or inherited from its cursor.
@@ -57,15 +57,15 @@ impl Concerns {
         }
         let write = generic.write_concern.as_ref().map(|concern| concern.as_raw());
         let read = generic.read_concern.as_ref().map(|concern| concern.as_raw());
-        let given = write.map(WriteConcern::parse).transpose()?;
+        let requested = write.map(WriteConcern::parse).transpose()?;
         let read = ReadConcern::read(command, body, read)?;
         let Some(set) = manager.groups.replica_set() else {
-            given.map_or(Ok(()), |given| standalone::check_write_concern(&given))?;
+            requested.map_or(Ok(()), |requested| standalone::check_write_concern(&requested))?;
             standalone::check_read_concern(read)?;
             return Ok(Concerns::default());
         };
         let write = match is_write && command.data_use.takes_write_concern() {
-            true => write::choose(manager, set, given)?,
+            true => write::choose(manager, set, requested)?,
             false => None,
         };
         let deadline = write.as_ref().map(|chosen| chosen.deadline(manager)).unwrap_or_default();
@@ -92,46 +92,46 @@ impl Concerns {
     }
 
     /// Makes the command read from this snapshot, such as the one its cursor was opened with.
-    pub fn stay_at(&self, snapshot: Option<Arc<ReadSnapshot>>) {
+    pub fn set_snapshot(&self, snapshot: Option<Arc<ReadSnapshot>>) {
         if let Some(snapshot) = snapshot {
             let _ = self.snapshot.set(snapshot);
         }
     }
 
     /// Returns whether the command must wait for a concern before or after it runs.
-    pub fn need_waiting(&self, groups: &GroupRouter) -> bool {
+    pub fn needs_wait(&self, groups: &GroupRouter) -> bool {
         let set = groups.replica_set();
         let write = set.zip(self.write.as_ref());
-        self.need_waiting_first()
-            || write.is_some_and(|(set, chosen)| chosen.asks_for_more_than_commit(set))
+        self.needs_wait_before()
+            || write.is_some_and(|(set, chosen)| chosen.needs_more_than_commit(set))
     }
 
     /// Returns whether the read concern requires a wait before the command runs.
-    pub fn need_waiting_first(&self) -> bool {
+    pub fn needs_wait_before(&self) -> bool {
         self.read.needs_waiting()
     }
 }
 
 /// Waits until this member can satisfy the read concern, and selects the snapshot if one is needed.
-pub async fn before(context: &SessionContext<'_>) -> Result<()> {
+pub async fn wait_for_read_concern(context: &SessionContext<'_>) -> Result<()> {
     let Some(set) = context.manager.groups.replica_set() else { return Ok(()) };
     let read = context.concerns.read;
     read.wait(set).await?;
-    if read.is_of_snapshot() {
-        if context.manager.groups.keeps_for_itself(context.request.database()) {
+    if read.is_snapshot() {
+        if context.manager.groups.is_unreplicated(context.request.database()) {
             let message = "readConcern level snapshot is not supported on the 'local' database, which is \
                  not replicated";
             return Err(CommandError::new(Code::InvalidOptions, message));
         }
         let snapshot = snapshot::choose(context.manager, set, read.at()).await?;
-        context.concerns.stay_at(Some(snapshot));
+        context.concerns.set_snapshot(Some(snapshot));
     }
     Ok(())
 }
 
 /// Whether a finished command may have written anything.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Left {
+pub enum WriteActivity {
     /// The command may have written.
     Writes,
     /// The command failed before writing, so its write concern is only checked for satisfiability.
@@ -140,10 +140,13 @@ pub enum Left {
 
 /// Waits for the write concern. An error is reported as `writeConcernError` and does not undo the
 /// write; if the deadline passed before the commit, the outcome is unknown.
-pub async fn after(context: &SessionContext<'_>, left: Left) -> Result<()> {
+pub async fn wait_for_write_concern(
+    context: &SessionContext<'_>,
+    activity: WriteActivity,
+) -> Result<()> {
     let Concerns { write, deadline, .. } = context.concerns;
     match context.manager.groups.replica_set().zip(write.as_ref()) {
-        Some((set, chosen)) => chosen.wait(set, deadline, left).await,
+        Some((set, chosen)) => chosen.wait(set, deadline, activity).await,
         None => Ok(()),
     }
 }

@@ -3,8 +3,8 @@
 
 pub mod checkouts;
 pub mod concerns;
-pub mod labels;
-pub mod retrying;
+pub mod error_labels;
+pub mod retryable_writes;
 pub mod sessions;
 mod state;
 pub mod transactions;

@@ -6,13 +6,13 @@
 mod collection;
 mod listing;
 mod refresh;
+mod refresh_lock;
 mod stats;
-mod turn;
 
 pub use collection::namespace as collection_namespace;
-pub use listing::{Listing, SessionEntry};
+pub use listing::{SessionEntry, SessionListing};
 pub use refresh::SessionUpkeep;
-pub use stats::{Job, SessionStats};
+pub use stats::{SessionJobStats, SessionStats};
 
 use hashbrown::HashMap;
 use parking_lot::Mutex;
@@ -20,29 +20,29 @@ use quire_documents::SessionKey;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::Signal;
 use quire_replset::set::SessionUses;
-use quire_request::lsid::shown;
+use quire_request::lsid::format_session;
+use refresh_lock::RefreshLock;
 use std::collections::HashSet;
-use turn::SessionTurn;
 
 #[derive(Clone, Copy, Debug)]
 struct Session {
     last_use_millis: i64,
     /// Whether the session was used since the last refresh.
-    is_fresh: bool,
+    is_dirty: bool,
 }
 
 /// Session changes not yet written to `config.system.sessions`.
 #[derive(Debug, Default)]
-pub struct Changes {
+pub struct SessionChanges {
     pub used: Vec<SessionEntry>,
     pub ended: Vec<SessionKey>,
 }
 
-impl From<SessionUses> for Changes {
-    fn from(uses: SessionUses) -> Changes {
+impl From<SessionUses> for SessionChanges {
+    fn from(uses: SessionUses) -> SessionChanges {
         let used = uses.used.iter();
         let used = used.map(|u| SessionEntry { key: u.session, last_use_millis: u.at_millis });
-        Changes { used: used.collect(), ended: uses.ended }
+        SessionChanges { used: used.collect(), ended: uses.ended }
     }
 }
 
@@ -53,18 +53,18 @@ pub struct Sessions {
     /// Sessions ended since the last refresh. `remote_uses` holds the uses that other members
     /// reported.
     ended: Mutex<HashSet<SessionKey>>,
-    told: Mutex<HashMap<SessionKey, i64>>,
+    remote_uses: Mutex<HashMap<SessionKey, i64>>,
     /// Notified when another member reports its sessions.
-    pub told_of: Signal,
+    pub remote_reported: Signal,
     /// Serialises refreshes.
-    turn: SessionTurn,
-    pub figures: SessionStats,
+    refresh_lock: RefreshLock,
+    pub stats: SessionStats,
 }
 
 impl Sessions {
     /// Records a use of a session. Fails if the session is new and `sessions_max` is reached.
     pub fn touch(&self, key: &SessionKey, now_millis: i64, sessions_max: usize) -> Result<()> {
-        let used = Session { last_use_millis: now_millis, is_fresh: true };
+        let used = Session { last_use_millis: now_millis, is_dirty: true };
         let mut sessions = self.sessions.lock();
         if let Some(session) = sessions.get_mut(key) {
             *session = used;
@@ -76,7 +76,7 @@ impl Sessions {
                 format!(
                     "Unable to add session ID {} into the cache because the number of active \
                      sessions is too high",
-                    shown(key)
+                    format_session(key)
                 ),
             ));
         }
@@ -92,11 +92,11 @@ impl Sessions {
         }
         drop(sessions);
         let mut ended = self.ended.lock();
-        let room = sessions_max.saturating_sub(ended.len());
-        ended.extend(keys.iter().take(room));
+        let capacity = sessions_max.saturating_sub(ended.len());
+        ended.extend(keys.iter().take(capacity));
     }
 
-    pub fn is_known(&self, key: &SessionKey) -> bool {
+    pub fn contains(&self, key: &SessionKey) -> bool {
         self.sessions.lock().contains_key(key)
     }
 
@@ -108,7 +108,7 @@ impl Sessions {
     }
 
     /// Evicts a session unless it has been used since `before_millis`.
-    pub fn forget_idle(&self, key: &SessionKey, before_millis: i64) {
+    pub fn evict_idle(&self, key: &SessionKey, before_millis: i64) {
         let mut sessions = self.sessions.lock();
         if sessions.get(key).is_some_and(|session| session.last_use_millis < before_millis) {
             sessions.remove(key);
@@ -118,7 +118,7 @@ impl Sessions {
     /// Refreshes a session that has a running command.
     fn still_used(&self, key: &SessionKey, now_millis: i64) {
         if let Some(session) = self.sessions.lock().get_mut(key) {
-            *session = Session { last_use_millis: now_millis, is_fresh: true };
+            *session = Session { last_use_millis: now_millis, is_dirty: true };
         }
     }
 
@@ -130,54 +130,56 @@ impl Sessions {
     }
 
     /// Queues the session changes reported by another member for the next refresh.
-    pub fn hear(&self, changes: &Changes, sessions_max: usize) {
-        let mut told = self.told.lock();
-        let room = sessions_max.saturating_sub(told.len());
-        told.extend(changes.used.iter().take(room).map(|used| (used.key, used.last_use_millis)));
-        drop(told);
+    pub fn merge_remote(&self, changes: &SessionChanges, sessions_max: usize) {
+        let mut remote_uses = self.remote_uses.lock();
+        let capacity = sessions_max.saturating_sub(remote_uses.len());
+        remote_uses.extend(
+            changes.used.iter().take(capacity).map(|used| (used.key, used.last_use_millis)),
+        );
+        drop(remote_uses);
         self.end(&changes.ended, sessions_max);
-        self.told_of.notify();
+        self.remote_reported.notify();
     }
 
     /// Takes the pending changes. If storing them fails, the caller must put them back.
-    pub fn take_changes(&self) -> Changes {
+    pub fn take_changes(&self) -> SessionChanges {
         // Deduplicate: one batch must not write a session twice.
-        let mut used = std::mem::take(&mut *self.told.lock());
-        for (key, session) in self.sessions.lock().iter_mut().filter(|(_, s)| s.is_fresh) {
-            session.is_fresh = false;
+        let mut used = std::mem::take(&mut *self.remote_uses.lock());
+        for (key, session) in self.sessions.lock().iter_mut().filter(|(_, s)| s.is_dirty) {
+            session.is_dirty = false;
             let last = used.entry(*key).or_insert(session.last_use_millis);
             *last = session.last_use_millis.max(*last);
         }
         let used = used.into_iter();
         let used = used.map(|(key, last_use_millis)| SessionEntry { key, last_use_millis });
         let ended = self.ended.lock().drain().collect();
-        Changes { used: used.collect(), ended }
+        SessionChanges { used: used.collect(), ended }
     }
 
     /// Requeues changes that could not be stored.
-    pub fn put_back(&self, changes: Changes, sessions_max: usize) {
+    pub fn put_back(&self, changes: SessionChanges, sessions_max: usize) {
         let mut elsewhere = Vec::new();
         {
             let mut sessions = self.sessions.lock();
             for used in changes.used {
                 match sessions.get_mut(&used.key) {
-                    Some(session) => session.is_fresh = true,
+                    Some(session) => session.is_dirty = true,
                     None => elsewhere.push((used.key, used.last_use_millis)),
                 }
             }
         }
-        let mut told = self.told.lock();
-        let room = sessions_max.saturating_sub(told.len());
-        told.extend(elsewhere.into_iter().take(room));
-        drop(told);
+        let mut remote_uses = self.remote_uses.lock();
+        let capacity = sessions_max.saturating_sub(remote_uses.len());
+        remote_uses.extend(elsewhere.into_iter().take(capacity));
+        drop(remote_uses);
         let mut ended = self.ended.lock();
-        let room = sessions_max.saturating_sub(ended.len());
-        ended.extend(changes.ended.into_iter().take(room));
+        let capacity = sessions_max.saturating_sub(ended.len());
+        ended.extend(changes.ended.into_iter().take(capacity));
     }
 
     /// Evicts sessions that have been stored and not used since, except those in `kept`.
-    fn forget_stored(&self, kept: &HashSet<SessionKey>) {
-        self.sessions.lock().retain(|key, session| session.is_fresh || kept.contains(key));
+    fn evict_stored(&self, kept: &HashSet<SessionKey>) {
+        self.sessions.lock().retain(|key, session| session.is_dirty || kept.contains(key));
     }
 
     pub fn count(&self) -> usize {

@@ -8,7 +8,7 @@ use quire_groups::{GroupRouter, RaftGroup};
 use quire_memory::MemoryBudget;
 use quire_protocol::Request;
 use quire_request::client::Client;
-use quire_request::generic::GenericArguments;
+use quire_request::generic_arguments::GenericArguments;
 use quire_request::host::Host;
 use quire_request::operations::Operation;
 use quire_telemetry::counters::Counters;
@@ -59,7 +59,7 @@ impl TransactionManager {
     /// Aborts expired transactions to release their locks, or all transactions if this member no
     /// longer accepts writes.
     pub fn expire_transactions(&self) {
-        let (now, takes_writes) = (self.host.now_millis(), self.groups.takes_writes());
+        let (now, takes_writes) = (self.host.now_millis(), self.groups.accepts_writes());
         let ended =
             self.end_transactions(|_, transaction| !takes_writes || transaction.is_over(now));
         if ended > 0 {

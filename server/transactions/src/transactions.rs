@@ -12,7 +12,7 @@
 
 use crate::SessionContext;
 use crate::checkouts::{
-    CheckedOutSession, NumberedUse, SessionTransaction, TransactionStatement, too_old,
+    CheckedOutSession, SessionTransaction, TransactionStatement, TxnNumberUse, too_old,
 };
 use quire_bson::Timestamp;
 use quire_documents::SessionKey;
@@ -22,16 +22,16 @@ use quire_groups::GroupRouter;
 use quire_log::StateMachine;
 use quire_memory::{MemoryCharge, MemoryUser};
 use quire_request::lsid::session_key;
-use quire_request::transaction_facts::TransactionFacts;
+use quire_request::transaction_info::TransactionInfo;
 use std::sync::atomic::Ordering;
 
 /// Maximum number of open transactions. Each pins a snapshot and buffers its writes.
 const OPEN_MAX: u64 = 10_000;
 
 /// Identifies a transaction: its session and transaction number.
-type TransactionName = (SessionKey, i64);
+type SessionTxnId = (SessionKey, i64);
 
-fn name_of(context: &SessionContext<'_>) -> Result<TransactionName> {
+fn transaction_id(context: &SessionContext<'_>) -> Result<SessionTxnId> {
     let generic = context.generic;
     match (&generic.lsid, generic.transaction_number.filter(|_| generic.in_transaction)) {
         (Some(lsid), Some(number)) => Ok((session_key(lsid.as_raw())?, number)),
@@ -44,23 +44,23 @@ fn name_of(context: &SessionContext<'_>) -> Result<TransactionName> {
 }
 
 /// Checks out the session, waiting for any other command that uses it.
-async fn take<'a>(
+async fn check_out<'a>(
     context: &SessionContext<'a>,
-    (session, number): TransactionName,
+    (session, number): SessionTxnId,
     deadline: &CommitDeadline,
 ) -> Result<CheckedOutSession<'a>> {
     let manager = context.manager;
-    let name = (session, number, NumberedUse::Transaction);
+    let name = (session, number, TxnNumberUse::Transaction);
     manager.checkouts.take(&manager.groups.replicated().sequencer, name, deadline).await
 }
 
 /// Starts or joins the command's transaction. The session stays checked out until the result is
 /// dropped.
 pub async fn join<'a>(context: &SessionContext<'a>) -> Result<TransactionStatement<'a>> {
-    let name = name_of(context)?;
-    let session = take(context, name, &CommitDeadline::endless()).await?;
+    let name = transaction_id(context)?;
+    let session = check_out(context, name, &CommitDeadline::unlimited()).await?;
     if context.generic.starts_transaction {
-        context.group().sequencer.past_long_turns().await;
+        context.group().sequencer.wait_for_long_hold().await;
     }
     let transaction = match context.generic.starts_transaction {
         true => Box::new(begin(context, &session, name)?),
@@ -72,16 +72,17 @@ pub async fn join<'a>(context: &SessionContext<'a>) -> Result<TransactionStateme
 fn begin(
     context: &SessionContext<'_>,
     session: &CheckedOutSession<'_>,
-    (key, number): TransactionName,
+    (key, number): SessionTxnId,
 ) -> Result<SessionTransaction> {
     let manager = context.manager;
     let sequencer = &manager.groups.replicated().sequencer;
     let SessionStatus { epoch, header } = sequencer.session_status(&key)?;
-    if let Some(newer) = header.as_ref().filter(|header| header.number > number) {
-        let newer = (newer.number, newer.is_of_transaction());
-        return Err(too_old(&key, (number, NumberedUse::Transaction), newer));
+    if let Some(newer) = header.as_ref().filter(|header| header.txn_number > number) {
+        let newer = (newer.txn_number, newer.is_transaction());
+        return Err(too_old(&key, (number, TxnNumberUse::Transaction), newer));
     }
-    if session.newest() == Some(number) || header.is_some_and(|header| header.number == number) {
+    if session.newest() == Some(number) || header.is_some_and(|header| header.txn_number == number)
+    {
         return Err(CommandError::new(
             Code::ConflictingOperationInProgress,
             "Only servers in a sharded cluster can start a new transaction at the active transaction \
@@ -92,15 +93,17 @@ fn begin(
     drop(session.take_transaction());
     let stats = &manager.checkouts.transactions;
     if stats.open.load(Ordering::Relaxed) >= OPEN_MAX {
-        let message = format!("too many open transactions (limit {OPEN_MAX}); commit or abort some and retry");
+        let message = format!(
+            "too many open transactions (limit {OPEN_MAX}); commit or abort some and retry"
+        );
         return Err(CommandError::new(Code::IngressRequestRateLimitExceeded, message)
             .with_label("SystemOverloadedError")
             .with_label("RetryableError"));
     }
     let memory = MemoryCharge::new(&manager.memory, MemoryUser::Transactions);
     // Read the applied position before taking the view, so that the view is known to include it.
-    let is_of_now = context.concerns.snapshot().is_none();
-    let through = is_of_now.then(|| manager.groups.replicated().documents.applied());
+    let reads_latest = context.concerns.snapshot().is_none();
+    let through = reads_latest.then(|| manager.groups.replicated().documents.applied());
     let view = context.concerns.view(context.group())?;
     let open = OpenTransaction::begin(sequencer, (&view, through), (key, number), epoch, memory)?;
     session.begin_transaction();
@@ -109,23 +112,23 @@ fn begin(
     let times = (now, now.saturating_add(lifetime.unwrap_or(i64::MAX)));
     let at = open.read_at();
     let read_at = Timestamp { time: at.seconds(), increment: at.increment() };
-    let facts = TransactionFacts::new(context.generic.read_concern.clone(), read_at, times);
-    let transaction = SessionTransaction::new((number, open), facts, context.client, stats);
-    context.operation.figures.belongs_to(&transaction.facts);
+    let info = TransactionInfo::new(context.generic.read_concern.clone(), read_at, times);
+    let transaction = SessionTransaction::new((number, open), info, context.client, stats);
+    context.operation.stats.belongs_to(&transaction.info);
     Ok(transaction)
 }
 
 fn find(
     context: &SessionContext<'_>,
     session: &CheckedOutSession<'_>,
-    name: TransactionName,
+    name: SessionTxnId,
 ) -> Result<Box<SessionTransaction>> {
     match session.take_transaction() {
         Some(mut open)
             if open.number == name.1 && !open.is_over(context.manager.host.now_millis()) =>
         {
             open.client = context.client.clone();
-            context.operation.figures.belongs_to(&open.facts);
+            context.operation.stats.belongs_to(&open.info);
             Ok(open)
         }
         // An unknown transaction number does not affect the open transaction.
@@ -135,16 +138,16 @@ fn find(
             Err(unknown(name.1, Some(active)))
         }
         Some(_) => Err(aborted(name.1)),
-        None => match fate(context, session, name)? {
-            TransactionFate::Committed => Err(committed(name.1)),
-            TransactionFate::Aborted => Err(aborted(name.1)),
-            TransactionFate::Unknown(active) => Err(unknown(name.1, active)),
+        None => match outcome(context, session, name)? {
+            SessionTxnOutcome::Committed => Err(committed(name.1)),
+            SessionTxnOutcome::Aborted => Err(aborted(name.1)),
+            SessionTxnOutcome::Unknown(active) => Err(unknown(name.1, active)),
         },
     }
 }
 
 /// The outcome of a transaction that is not open.
-enum TransactionFate {
+enum SessionTxnOutcome {
     Committed,
     Aborted,
     /// The transaction never ran here and has no commit record. Holds the session's current
@@ -154,19 +157,22 @@ enum TransactionFate {
 
 /// Looks up a transaction's outcome in memory and in the session record, which also covers commits
 /// on other primaries.
-fn fate(
+fn outcome(
     context: &SessionContext<'_>,
     session: &CheckedOutSession<'_>,
-    (key, number): TransactionName,
-) -> Result<TransactionFate> {
+    (key, number): SessionTxnId,
+) -> Result<SessionTxnOutcome> {
     let header = context.group().sequencer.session_status(&key)?.header;
-    let is_recorded =
-        header.as_ref().is_some_and(|header| header.number == number && header.is_of_transaction());
-    Ok(match session.fate() {
-        Some(true) => TransactionFate::Committed,
-        _ if is_recorded => TransactionFate::Committed,
-        Some(false) => TransactionFate::Aborted,
-        None => TransactionFate::Unknown(session.newest().max(header.map(|header| header.number))),
+    let is_recorded = header
+        .as_ref()
+        .is_some_and(|header| header.txn_number == number && header.is_transaction());
+    Ok(match session.prior_outcome() {
+        Some(true) => SessionTxnOutcome::Committed,
+        _ if is_recorded => SessionTxnOutcome::Committed,
+        Some(false) => SessionTxnOutcome::Aborted,
+        None => {
+            SessionTxnOutcome::Unknown(session.newest().max(header.map(|header| header.txn_number)))
+        }
     })
 }
 
@@ -176,9 +182,9 @@ pub async fn commit(
     context: &SessionContext<'_>,
     may_write: fn(&GroupRouter) -> Result<()>,
 ) -> Result<()> {
-    let name = name_of(context)?;
+    let name = transaction_id(context)?;
     let deadline = context.concerns.deadline();
-    let mut session = take(context, name, deadline).await?;
+    let mut session = check_out(context, name, deadline).await?;
     let transaction = match find(context, &session, name) {
         Ok(transaction) => transaction,
         Err(error) => return committed_before(context, &session, name, error).await,
@@ -188,14 +194,14 @@ pub async fn commit(
         may_write(&manager.groups)?;
     }
     drop(session.begin());
-    transaction.facts.commits(transaction.open.made_collections());
+    transaction.info.record_commit(transaction.open.created_collections());
     transaction.open.commit(context.operation, deadline).await?;
     manager.checkouts.transactions.committed.fetch_add(1, Ordering::Relaxed);
     manager.counters.session_records.fetch_add(u64::from(has_written), Ordering::Relaxed);
     // After a timeout the outcome is unknown; a retry waits for it and looks it up.
-    if !deadline.is_over() {
+    if !deadline.has_expired() {
         session.note_committed();
-        session.settled();
+        session.resolve();
     }
     Ok(())
 }
@@ -204,7 +210,7 @@ pub async fn commit(
 async fn committed_before(
     context: &SessionContext<'_>,
     session: &CheckedOutSession<'_>,
-    name: TransactionName,
+    name: SessionTxnId,
     error: CommandError,
 ) -> Result<()> {
     if error.code() == Code::TransactionCommitted {
@@ -212,11 +218,11 @@ async fn committed_before(
     }
     // A stale primary may not know of the commit, and the client would rerun the transaction.
     // Confirm leadership first.
-    if session.fate().is_none()
+    if session.prior_outcome().is_none()
         && let Some(set) = context.manager.groups.replica_set()
     {
         set.read_barrier().await?;
-        if matches!(fate(context, session, name)?, TransactionFate::Committed) {
+        if matches!(outcome(context, session, name)?, SessionTxnOutcome::Committed) {
             return Ok(());
         }
     }
@@ -225,8 +231,8 @@ async fn committed_before(
 
 /// Aborts the command's transaction.
 pub async fn abort(context: &SessionContext<'_>) -> Result<()> {
-    let name = name_of(context)?;
-    let session = take(context, name, context.concerns.deadline()).await?;
+    let name = transaction_id(context)?;
+    let session = check_out(context, name, context.concerns.deadline()).await?;
     find(context, &session, name).map(drop)
 }
 
@@ -263,7 +269,7 @@ pub fn check_written(command: &str, database: &str, collection: &str) -> Result<
 
 /// Maps the error that aborts a transaction. An overload error becomes `WriteConflict`, so that the
 /// client restarts the transaction instead of resending the statement.
-pub fn ended_by(error: CommandError) -> CommandError {
+pub fn abort_error(error: CommandError) -> CommandError {
     match error.code() {
         Code::IngressRequestRateLimitExceeded => {
             CommandError::new(Code::WriteConflict, error.message())
@@ -273,7 +279,7 @@ pub fn ended_by(error: CommandError) -> CommandError {
 }
 
 /// Returns the error for a transaction that expires while a command is running.
-pub fn lived_too_long() -> CommandError {
+pub fn lifetime_exceeded() -> CommandError {
     CommandError::new(
         Code::TransactionExceededLifetimeLimitSeconds,
         "operation was interrupted: the transaction exceeded transactionLifetimeLimitSeconds",

@@ -24,7 +24,7 @@ pub enum CollationError {
     #[error("'backwards' is not supported for locale '{0}' by this server")]
     Backwards(String),
     #[error("incomplete collation specification")]
-    Form,
+    Incomplete,
 }
 
 /// A locale-aware string order.
@@ -50,9 +50,9 @@ impl std::fmt::Debug for Collation {
 impl Collation {
     pub fn new(settings: CollationSettings) -> Result<Collation, CollationError> {
         let name = || settings.locale.clone();
-        let parts = locale::parse(&settings.locale).map_err(|refusal| match refusal {
+        let parts = locale::parse(&settings.locale).map_err(|error| match error {
             locale::LocaleError::Unknown => CollationError::Locale(name()),
-            locale::LocaleError::Missing => CollationError::Variant(name()),
+            locale::LocaleError::Unsupported => CollationError::Variant(name()),
         })?;
         let parts = match (settings.backwards, parts.backwards()) {
             (true, false) => {
@@ -83,7 +83,7 @@ impl Collation {
         if doc.get("locale").and_then(RawValue::as_str) == Some("simple") {
             return Ok(None);
         }
-        let settings = CollationSettings::from_document(doc).ok_or(CollationError::Form)?;
+        let settings = CollationSettings::from_document(doc).ok_or(CollationError::Incomplete)?;
         Ok(Some(Arc::new(Collation::new(settings)?)))
     }
 
@@ -127,7 +127,7 @@ impl Collation {
     }
 
     /// Returns whether a collation can affect comparisons with this value.
-    pub fn concerns(value: RawValue<'_>) -> bool {
+    pub fn affects(value: RawValue<'_>) -> bool {
         // Strings, documents and arrays.
         matches!(canonical_type(value), 15 | 20 | 25)
     }

@@ -73,18 +73,18 @@ impl Collation {
 
     /// Passes the collation key of a nested value to a callback. Values beyond the depth limit,
     /// which validation excludes, are passed unchanged.
-    fn with_key(&self, value: RawValue<'_>, depth: usize, hand_on: impl FnOnce(RawValue<'_>)) {
+    fn with_key(&self, value: RawValue<'_>, depth: usize, consume: impl FnOnce(RawValue<'_>)) {
         match value {
             RawValue::String(text) | RawValue::Symbol(text) => {
-                hand_on(RawValue::String(&self.text_key(text)));
+                consume(RawValue::String(&self.text_key(text)));
             }
             RawValue::Document(doc) if depth < DEPTH_MAX => {
-                hand_on(RawValue::Document(self.document(doc, depth + 1).as_raw()));
+                consume(RawValue::Document(self.document(doc, depth + 1).as_raw()));
             }
             RawValue::Array(items) if depth < DEPTH_MAX => {
-                hand_on(RawValue::Array(self.array(items, depth + 1).as_raw()));
+                consume(RawValue::Array(self.array(items, depth + 1).as_raw()));
             }
-            other => hand_on(other),
+            other => consume(other),
         }
     }
 }

@@ -50,7 +50,7 @@ pub enum LocaleError {
     /// The locale is unknown or misspelled.
     Unknown,
     /// The collation variant is valid but not supported by Quire.
-    Missing,
+    Unsupported,
 }
 
 /// A parsed locale name.
@@ -104,13 +104,13 @@ fn table_of(language: &str, keywords: &str) -> Result<Option<&'static str>, Loca
     match variant {
         "standard" => return Ok(None),
         // ICU has a `search` variant, meant for substring matching, for every language.
-        "search" => return Err(LocaleError::Missing),
+        "search" => return Err(LocaleError::Unsupported),
         _ => {}
     }
     let known = VARIANTS.iter().find(|(of, name, _)| *of == language && *name == variant);
     match known {
         Some((_, _, Some(table))) => Ok(Some(table)),
-        Some((_, _, None)) => Err(LocaleError::Missing),
+        Some((_, _, None)) => Err(LocaleError::Unsupported),
         None => Err(LocaleError::Unknown),
     }
 }
@@ -218,7 +218,7 @@ mod tests {
             assert_eq!(parse(name), Err(LocaleError::Unknown), "{name}");
         }
         for name in ["de@collation=search", "zh@collation=big5han"] {
-            assert_eq!(parse(name), Err(LocaleError::Missing), "{name}");
+            assert_eq!(parse(name), Err(LocaleError::Unsupported), "{name}");
         }
     }
 }

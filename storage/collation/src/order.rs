@@ -24,8 +24,8 @@ impl ValueOrder {
     /// Returns this order, or the cheaper binary order if a collation cannot affect comparisons
     /// with `value`.
     #[must_use]
-    pub fn around(&self, value: RawValue<'_>) -> ValueOrder {
-        if Collation::concerns(value) { self.clone() } else { ValueOrder::BYTES }
+    pub fn for_operand(&self, value: RawValue<'_>) -> ValueOrder {
+        if Collation::affects(value) { self.clone() } else { ValueOrder::BYTES }
     }
 
     #[inline]

@@ -4,28 +4,28 @@
 //! the version that matches its snapshot. A database exists while it has a collection. The state
 //! machine persists the catalog.
 
-mod arrivals;
 mod change;
 mod collection;
 mod derived;
-mod forking;
+mod forks;
 mod index;
 mod index_uses;
-mod merging;
+mod insertion_order;
+mod layer_merge;
+mod named_snapshot;
 mod record;
-mod saved;
 #[cfg(test)]
 mod tests;
 mod time_series;
 
-pub use arrivals::Arrivals;
 pub use change::CatalogError;
 pub use collection::{Capped, Collection, Layout, id_row_key};
-pub use derived::Derived;
-pub use index::{Index, IndexPlace, IndexState};
+pub use derived::DerivedCache;
+pub use index::{Index, IndexState, IndexStorage};
 pub use index_uses::IndexUses;
-pub(crate) use merging::LayerMerge;
-pub use saved::{SavedCollection, SavedState};
+pub use insertion_order::InsertionOrderState;
+pub(crate) use layer_merge::LayerMerge;
+pub use named_snapshot::{NamedSnapshot, SnapshotCollection};
 pub use time_series::TimeSeries;
 
 use crate::layers::{KeyLayer, LayerMap};
@@ -40,11 +40,11 @@ pub struct Catalog {
     /// The collections by id, which is how writes look them up.
     by_id: BTreeMap<CollectionId, Arc<Collection>>,
     ids: NextIds,
-    saved: BTreeMap<Arc<str>, Arc<SavedState>>,
+    snapshots: BTreeMap<Arc<str>, Arc<NamedSnapshot>>,
     /// The layer stacks, if any collection is stored outside its own key range.
     layers: Option<Arc<LayerMap>>,
     /// The layers of time series collections, whose rows are stored in column blocks.
-    packed: Arc<BTreeSet<KeyLayer>>,
+    block_layers: Arc<BTreeSet<KeyLayer>>,
 }
 
 /// The collections of one database, by name. Shared between catalog versions.
@@ -117,49 +117,49 @@ impl Catalog {
     }
 
     /// Looks up a named snapshot.
-    pub fn saved_state(&self, name: &str) -> Option<&Arc<SavedState>> {
-        self.saved.get(name)
+    pub fn named_snapshot(&self, name: &str) -> Option<&Arc<NamedSnapshot>> {
+        self.snapshots.get(name)
     }
 
     /// Returns all named snapshots, sorted by name.
-    pub fn saved_states(&self) -> impl Iterator<Item = (&str, &Arc<SavedState>)> {
-        self.saved.iter().map(|(name, state)| (name.as_ref(), state))
+    pub fn named_snapshots(&self) -> impl Iterator<Item = (&str, &Arc<NamedSnapshot>)> {
+        self.snapshots.iter().map(|(name, state)| (name.as_ref(), state))
     }
 
     pub(crate) fn layers(&self) -> Option<&Arc<LayerMap>> {
         self.layers.as_ref()
     }
 
-    pub(crate) fn packed_layers(&self) -> &Arc<BTreeSet<KeyLayer>> {
-        &self.packed
+    pub(crate) fn column_block_layers(&self) -> &Arc<BTreeSet<KeyLayer>> {
+        &self.block_layers
     }
 
     /// Recomputes the layer map. Call after creating or dropping a named snapshot, and after
     /// changing collections while layers exist.
-    pub(crate) fn find_layers(&mut self) {
-        let saved = self.saved.values().flat_map(|state| &state.collections);
-        let saved = saved.map(|saved| &saved.collection);
+    pub(crate) fn rebuild_layer_map(&mut self) {
+        let snapshots = self.snapshots.values().flat_map(|state| &state.collections);
+        let snapshots = snapshots.map(|snapshots| &snapshots.collection);
         let live_layers = self.by_id.values().map(|collection| &collection.layers);
-        let saved_layers = saved.clone().map(|collection| &collection.layers);
+        let saved_layers = snapshots.clone().map(|collection| &collection.layers);
         self.layers = LayerMap::of(live_layers, saved_layers).map(Arc::new);
-        let all = self.by_id.values().chain(saved);
+        let all = self.by_id.values().chain(snapshots);
         let series = all.filter(|collection| collection.time_series().is_some());
-        self.packed = Arc::new(series.flat_map(|series| series.all_layers()).collect());
+        self.block_layers = Arc::new(series.flat_map(|series| series.all_layers()).collect());
     }
 
     /// Updates the set of time series layers after a collection changes. If layers are shared, a
     /// full recomputation must follow.
-    fn note_packed(&mut self, before: Option<&Collection>, now: Option<&Collection>) {
+    fn update_block_layers(&mut self, before: Option<&Collection>, now: Option<&Collection>) {
         let is_series = |collection: &&Collection| collection.time_series().is_some();
         let (before, now) = (before.filter(is_series), now.filter(is_series));
         if before.is_none() && now.is_none() {
             return;
         }
-        let packed = Arc::make_mut(&mut self.packed);
+        let block_layers = Arc::make_mut(&mut self.block_layers);
         for layer in before.into_iter().flat_map(Collection::all_layers) {
-            packed.remove(&layer);
+            block_layers.remove(&layer);
         }
-        packed.extend(now.into_iter().flat_map(Collection::all_layers));
+        block_layers.extend(now.into_iter().flat_map(Collection::all_layers));
     }
 
     fn insert(&mut self, collection: Arc<Collection>) {
@@ -168,7 +168,7 @@ impl Catalog {
         let name = namespace.collection().into();
         Arc::make_mut(database).collections.insert(name, Arc::clone(&collection));
         let before = self.by_id.insert(collection.id, Arc::clone(&collection));
-        self.note_packed(before.as_deref(), Some(&collection));
+        self.update_block_layers(before.as_deref(), Some(&collection));
     }
 
     fn remove(&mut self, id: CollectionId) -> Option<Arc<Collection>> {
@@ -179,7 +179,7 @@ impl Catalog {
         if database.collections.is_empty() {
             self.databases.remove(namespace.database());
         }
-        self.note_packed(Some(&removed), None);
+        self.update_block_layers(Some(&removed), None);
         Some(removed)
     }
 }

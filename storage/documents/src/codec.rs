@@ -18,11 +18,11 @@ use quire_log::Timestamp;
 
 /// Why a stored record or log entry could not be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Malformed {
+pub enum MalformedRecord {
     #[error("unexpected end of data")]
-    Short,
+    Truncated,
     #[error("unexpected trailing bytes")]
-    Long,
+    TrailingData,
     #[error("unsupported format version {0}")]
     Format(u8),
     #[error("checksum mismatch")]
@@ -43,18 +43,18 @@ pub enum Malformed {
 
 /// Appends encoded values to a buffer.
 #[derive(Default)]
-pub(crate) struct ShapeWriter {
+pub(crate) struct BinaryWriter {
     bytes: Vec<u8>,
 }
 
-impl ShapeWriter {
-    pub(crate) fn with_capacity(capacity: usize) -> ShapeWriter {
-        ShapeWriter { bytes: Vec::with_capacity(capacity) }
+impl BinaryWriter {
+    pub(crate) fn with_capacity(capacity: usize) -> BinaryWriter {
+        BinaryWriter { bytes: Vec::with_capacity(capacity) }
     }
 
     /// Runs `write` with a writer that appends to `buffer`.
-    pub(crate) fn append(buffer: &mut Vec<u8>, write: impl FnOnce(&mut ShapeWriter)) {
-        let mut out = ShapeWriter { bytes: std::mem::take(buffer) };
+    pub(crate) fn append(buffer: &mut Vec<u8>, write: impl FnOnce(&mut BinaryWriter)) {
+        let mut out = BinaryWriter { bytes: std::mem::take(buffer) };
         write(&mut out);
         *buffer = out.bytes;
     }
@@ -64,7 +64,7 @@ impl ShapeWriter {
     }
 
     /// Appends the CRC-32C of the contents and returns the buffer.
-    pub(crate) fn seal(mut self) -> Vec<u8> {
+    pub(crate) fn finish_with_checksum(mut self) -> Vec<u8> {
         self.u32(crc32c::crc32c(&self.bytes));
         self.bytes
     }
@@ -136,29 +136,30 @@ impl ShapeWriter {
 }
 
 /// Decodes values from the front of a slice.
-pub(crate) struct ShapeReader<'a> {
+pub(crate) struct BinaryReader<'a> {
     rest: &'a [u8],
     /// The checksum was verified, so documents need no validation.
-    is_sealed: bool,
+    is_checksummed: bool,
 }
 
-impl<'a> ShapeReader<'a> {
-    pub(crate) fn new(bytes: &'a [u8]) -> ShapeReader<'a> {
-        ShapeReader { rest: bytes, is_sealed: false }
+impl<'a> BinaryReader<'a> {
+    pub(crate) fn new(bytes: &'a [u8]) -> BinaryReader<'a> {
+        BinaryReader { rest: bytes, is_checksummed: false }
     }
 
     /// Verifies the trailing CRC-32C and returns a reader over the content.
-    pub(crate) fn of_sealed(bytes: &'a [u8]) -> Result<ShapeReader<'a>, Malformed> {
-        let (content, checksum) = bytes.split_last_chunk::<4>().ok_or(Malformed::Short)?;
+    pub(crate) fn with_checksum(bytes: &'a [u8]) -> Result<BinaryReader<'a>, MalformedRecord> {
+        let (content, checksum) =
+            bytes.split_last_chunk::<4>().ok_or(MalformedRecord::Truncated)?;
         if u32::from_le_bytes(*checksum) != crc32c::crc32c(content) {
-            return Err(Malformed::Checksum);
+            return Err(MalformedRecord::Checksum);
         }
-        Ok(ShapeReader { rest: content, is_sealed: true })
+        Ok(BinaryReader { rest: content, is_checksummed: true })
     }
 
     /// Fails if unread bytes remain.
-    pub(crate) fn end(&self) -> Result<(), Malformed> {
-        if self.rest.is_empty() { Ok(()) } else { Err(Malformed::Long) }
+    pub(crate) fn end(&self) -> Result<(), MalformedRecord> {
+        if self.rest.is_empty() { Ok(()) } else { Err(MalformedRecord::TrailingData) }
     }
 
     /// Consumes and returns the remaining bytes.
@@ -166,44 +167,44 @@ impl<'a> ShapeReader<'a> {
         std::mem::take(&mut self.rest)
     }
 
-    pub(crate) fn raw(&mut self, n: usize) -> Result<&'a [u8], Malformed> {
-        let (taken, rest) = self.rest.split_at_checked(n).ok_or(Malformed::Short)?;
+    pub(crate) fn raw(&mut self, n: usize) -> Result<&'a [u8], MalformedRecord> {
+        let (taken, rest) = self.rest.split_at_checked(n).ok_or(MalformedRecord::Truncated)?;
         self.rest = rest;
         Ok(taken)
     }
 
-    pub(crate) fn array<const N: usize>(&mut self) -> Result<[u8; N], Malformed> {
-        let (taken, rest) = self.rest.split_first_chunk::<N>().ok_or(Malformed::Short)?;
+    pub(crate) fn array<const N: usize>(&mut self) -> Result<[u8; N], MalformedRecord> {
+        let (taken, rest) = self.rest.split_first_chunk::<N>().ok_or(MalformedRecord::Truncated)?;
         self.rest = rest;
         Ok(*taken)
     }
 
-    pub(crate) fn u8(&mut self) -> Result<u8, Malformed> {
+    pub(crate) fn u8(&mut self) -> Result<u8, MalformedRecord> {
         let [n] = self.array::<1>()?;
         Ok(n)
     }
 
-    pub(crate) fn flag(&mut self) -> Result<bool, Malformed> {
+    pub(crate) fn flag(&mut self) -> Result<bool, MalformedRecord> {
         match self.u8()? {
             0 => Ok(false),
             1 => Ok(true),
-            other => Err(Malformed::Tag(other)),
+            other => Err(MalformedRecord::Tag(other)),
         }
     }
 
-    pub(crate) fn u32(&mut self) -> Result<u32, Malformed> {
+    pub(crate) fn u32(&mut self) -> Result<u32, MalformedRecord> {
         Ok(u32::from_le_bytes(self.array()?))
     }
 
-    pub(crate) fn u64(&mut self) -> Result<u64, Malformed> {
+    pub(crate) fn u64(&mut self) -> Result<u64, MalformedRecord> {
         Ok(u64::from_le_bytes(self.array()?))
     }
 
-    pub(crate) fn i64(&mut self) -> Result<i64, Malformed> {
+    pub(crate) fn i64(&mut self) -> Result<i64, MalformedRecord> {
         Ok(i64::from_le_bytes(self.array()?))
     }
 
-    pub(crate) fn len(&mut self) -> Result<usize, Malformed> {
+    pub(crate) fn len(&mut self) -> Result<usize, MalformedRecord> {
         let mut n: u64 = 0;
         for shift in [0, 7, 14, 21, 28] {
             let byte = self.u8()?;
@@ -211,59 +212,61 @@ impl<'a> ShapeReader<'a> {
             if byte & 0x80 == 0 {
                 // Reject padded varints, so that equal effects have equal bytes.
                 let padded = byte == 0 && shift > 0;
-                let n = u32::try_from(n).map_err(|_| Malformed::Number)?;
-                return if padded { Err(Malformed::Number) } else { Ok(n as usize) };
+                let n = u32::try_from(n).map_err(|_| MalformedRecord::Number)?;
+                return if padded { Err(MalformedRecord::Number) } else { Ok(n as usize) };
             }
         }
-        Err(Malformed::Number)
+        Err(MalformedRecord::Number)
     }
 
     /// Reads an item count and checks that the input can hold that many items of at least `least`
     /// bytes.
-    pub(crate) fn count(&mut self, least: usize) -> Result<usize, Malformed> {
+    pub(crate) fn count(&mut self, least: usize) -> Result<usize, MalformedRecord> {
         let n = self.len()?;
         let enough = n.checked_mul(least).is_some_and(|needed| needed <= self.rest.len());
-        if enough { Ok(n) } else { Err(Malformed::Short) }
+        if enough { Ok(n) } else { Err(MalformedRecord::Truncated) }
     }
 
-    pub(crate) fn bytes(&mut self) -> Result<&'a [u8], Malformed> {
+    pub(crate) fn bytes(&mut self) -> Result<&'a [u8], MalformedRecord> {
         let n = self.len()?;
         self.raw(n)
     }
 
-    pub(crate) fn text(&mut self) -> Result<&'a str, Malformed> {
-        std::str::from_utf8(self.bytes()?).map_err(|_| Malformed::Text)
+    pub(crate) fn text(&mut self) -> Result<&'a str, MalformedRecord> {
+        std::str::from_utf8(self.bytes()?).map_err(|_| MalformedRecord::Text)
     }
 
-    pub(crate) fn doc(&mut self) -> Result<DocBuf, Malformed> {
+    pub(crate) fn doc(&mut self) -> Result<DocBuf, MalformedRecord> {
         self.doc_bytes().map(|bytes| DocBuf::from_validated(bytes.to_vec()))
     }
 
     /// Reads a BSON document without copying it.
-    pub(crate) fn doc_bytes(&mut self) -> Result<&'a [u8], Malformed> {
-        let prefix = self.rest.first_chunk::<4>().ok_or(Malformed::Short)?;
-        let len = usize::try_from(i32::from_le_bytes(*prefix)).map_err(|_| Malformed::Document)?;
+    pub(crate) fn doc_bytes(&mut self) -> Result<&'a [u8], MalformedRecord> {
+        let prefix = self.rest.first_chunk::<4>().ok_or(MalformedRecord::Truncated)?;
+        let len =
+            usize::try_from(i32::from_le_bytes(*prefix)).map_err(|_| MalformedRecord::Document)?;
         let bytes = self.raw(len)?;
-        let is_known = self.is_sealed && RawDoc::from_validated(bytes).as_bytes().len() == len;
-        if is_known || is_document(bytes) { Ok(bytes) } else { Err(Malformed::Document) }
+        let is_trusted =
+            self.is_checksummed && RawDoc::from_validated(bytes).as_bytes().len() == len;
+        if is_trusted || is_document(bytes) { Ok(bytes) } else { Err(MalformedRecord::Document) }
     }
 
-    pub(crate) fn collection(&mut self) -> Result<CollectionId, Malformed> {
+    pub(crate) fn collection(&mut self) -> Result<CollectionId, MalformedRecord> {
         self.u32().map(CollectionId)
     }
 
-    pub(crate) fn index(&mut self) -> Result<IndexId, Malformed> {
+    pub(crate) fn index(&mut self) -> Result<IndexId, MalformedRecord> {
         self.u32().map(IndexId)
     }
 
-    pub(crate) fn revision(&mut self) -> Result<Timestamp, Malformed> {
+    pub(crate) fn revision(&mut self) -> Result<Timestamp, MalformedRecord> {
         self.u64().map(Timestamp)
     }
 
-    pub(crate) fn namespace(&mut self) -> Result<Namespace, Malformed> {
+    pub(crate) fn namespace(&mut self) -> Result<Namespace, MalformedRecord> {
         let database = self.text()?;
         let collection = self.text()?;
-        Namespace::new(database, collection).map_err(|_| Malformed::Namespace)
+        Namespace::new(database, collection).map_err(|_| MalformedRecord::Namespace)
     }
 }
 

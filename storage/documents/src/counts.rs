@@ -2,10 +2,10 @@
 //!
 //! They are written in the same batch as the rows, so they are exact in every snapshot.
 
-use crate::codec::{Malformed, ShapeReader, ShapeWriter};
+use crate::codec::{BinaryReader, BinaryWriter, MalformedRecord};
 
 const FORMAT: u8 = 1;
-const FORMAT_WITH_UNNOTED: u8 = 2;
+const FORMAT_WITH_UNINDEXED: u8 = 2;
 
 /// The size of one collection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -14,7 +14,7 @@ pub struct CollectionCounts {
     /// The total size of the documents, reported as `size` by `collStats`.
     pub bytes: u64,
     /// The number of documents missing from the insertion-order index, if there is one.
-    pub unnoted: u64,
+    pub unindexed: u64,
 }
 
 impl CollectionCounts {
@@ -30,24 +30,24 @@ impl CollectionCounts {
         Some(())
     }
 
-    pub(crate) fn write(self, out: &mut ShapeWriter) {
-        out.u8(if self.unnoted > 0 { FORMAT_WITH_UNNOTED } else { FORMAT });
+    pub(crate) fn write(self, out: &mut BinaryWriter) {
+        out.u8(if self.unindexed > 0 { FORMAT_WITH_UNINDEXED } else { FORMAT });
         out.u64(self.documents);
         out.u64(self.bytes);
-        if self.unnoted > 0 {
-            out.u64(self.unnoted);
+        if self.unindexed > 0 {
+            out.u64(self.unindexed);
         }
     }
 
-    pub(crate) fn decode(bytes: &[u8]) -> Result<CollectionCounts, Malformed> {
-        let mut input = ShapeReader::new(bytes);
+    pub(crate) fn decode(bytes: &[u8]) -> Result<CollectionCounts, MalformedRecord> {
+        let mut input = BinaryReader::new(bytes);
         let format = input.u8()?;
-        if ![FORMAT, FORMAT_WITH_UNNOTED].contains(&format) {
-            return Err(Malformed::Format(format));
+        if ![FORMAT, FORMAT_WITH_UNINDEXED].contains(&format) {
+            return Err(MalformedRecord::Format(format));
         }
         let (documents, bytes) = (input.u64()?, input.u64()?);
-        let unnoted = if format == FORMAT_WITH_UNNOTED { input.u64()? } else { 0 };
-        let counts = CollectionCounts { documents, bytes, unnoted };
+        let unindexed = if format == FORMAT_WITH_UNINDEXED { input.u64()? } else { 0 };
+        let counts = CollectionCounts { documents, bytes, unindexed };
         input.end()?;
         Ok(counts)
     }

@@ -21,12 +21,12 @@
 mod decode;
 mod document;
 mod encode;
-mod forked;
+mod fork;
 mod names;
 mod part;
+mod row_update;
 #[cfg(test)]
 mod tests;
-mod updating;
 
 use crate::session::{SessionKey, Statements, is_commit};
 use crate::{CollectionId, IndexId, Layout, Namespace, NextIds};
@@ -34,12 +34,12 @@ use quire_bson::{DocBuf, RawDoc};
 use quire_log::Timestamp;
 use std::sync::Arc;
 
-pub use crate::codec::Malformed;
+pub use crate::codec::MalformedRecord;
 pub use document::SharedDoc;
-pub use forked::ForkedCollection;
+pub use fork::ForkedCollection;
 pub use names::{CollectionName, EntryNames};
 pub use part::TransactionPart;
-pub use updating::{LeftOutFrom, RowDifference, UpdatedRow, id_alone};
+pub use row_update::{DiffOnlyThreshold, RowDifference, UpdatedRow, id_document};
 
 /// The payload of an entry of kind [`quire_log::EntryKind::Effects`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -55,8 +55,8 @@ impl Effects {
     /// Returns the session and transaction number, if this entry commits a transaction.
     pub fn commits(&self) -> Option<(&SessionKey, i64)> {
         match self.effects.last()? {
-            Effect::RecordStatements { session, number, statements, .. } => {
-                is_commit(statements).then_some((session, *number))
+            Effect::RecordStatements { session, txn_number, statements, .. } => {
+                is_commit(statements).then_some((session, *txn_number))
             }
             _ => None,
         }
@@ -73,18 +73,18 @@ impl Effects {
     /// Returns the pre-image logged for the effect at `position`, if any.
     pub fn image_before(&self, position: usize) -> Option<RawDoc<'_>> {
         match self.effects.get(position.checked_sub(1)?)? {
-            Effect::KeepImage { doc, .. } => Some(doc.as_raw()),
+            Effect::PreImage { doc, .. } => Some(doc.as_raw()),
             _ => None,
         }
     }
 
     /// Returns whether the entry creates, forks or drops a named snapshot. Such an entry writes no
     /// rows, since a snapshot captures only data stored before it.
-    pub fn changes_states(&self) -> bool {
+    pub fn changes_snapshots(&self) -> bool {
         let writes_no_rows = |effect: &Effect| {
             effect.changes_catalog() || matches!(effect, Effect::DropDatabase { .. })
         };
-        self.effects.last().is_some_and(Effect::changes_states)
+        self.effects.last().is_some_and(Effect::changes_snapshots)
             && self.effects.iter().all(writes_no_rows)
     }
 
@@ -104,7 +104,7 @@ impl Effects {
 pub struct PriorRow {
     /// The size of the previous document.
     pub bytes: usize,
-    pub arrival: Timestamp,
+    pub inserted_at: Timestamp,
 }
 
 /// One change in a log entry. `partial` lists the partial indexes whose filter the new document
@@ -147,7 +147,7 @@ pub enum Effect {
     },
     /// The pre-image for the next effect, or for `collMod` the request and the previous options.
     /// Changes no data; it exists in the log for change streams.
-    KeepImage {
+    PreImage {
         collection: CollectionId,
         doc: SharedDoc,
     },
@@ -155,11 +155,11 @@ pub enum Effect {
     /// out-of-order insert. `earlier` lists the existing rows to index, with their insertion
     /// timestamps; the optional key range covers those left unindexed. Repeated with the same
     /// `since`, it backfills the end of that range.
-    NoteArrivals {
+    IndexInsertionOrder {
         collection: CollectionId,
         since: Timestamp,
         earlier: Vec<(Vec<u8>, Timestamp)>,
-        unnoted: Option<(Vec<u8>, Vec<u8>)>,
+        unindexed: Option<(Vec<u8>, Vec<u8>)>,
     },
     /// Creates a collection or view. `id_index` is the id of its `_id` index, unused for views.
     CreateCollection {
@@ -221,7 +221,7 @@ pub enum Effect {
     /// transaction number replaces the session's previous record.
     RecordStatements {
         session: SessionKey,
-        number: i64,
+        txn_number: i64,
         /// The revision of the last write.
         revision: Timestamp,
         statements: Vec<Statements>,
@@ -235,13 +235,13 @@ pub enum Effect {
         parts: u32,
     },
     /// Removes a session record, unless it was written after `revision`.
-    ForgetSession {
+    RemoveSession {
         session: SessionKey,
         revision: Timestamp,
     },
     /// Creates a named snapshot of collections. The name must be unused. Later writes go to new
     /// layers with ids starting at `free`.
-    SaveState {
+    CreateSnapshot {
         name: Arc<str>,
         collections: Vec<CollectionId>,
         free: NextIds,
@@ -249,7 +249,7 @@ pub enum Effect {
     /// Creates a collection as a copy-on-write fork of one in a named snapshot.
     ForkCollection(ForkedCollection),
     /// Drops a named snapshot.
-    ForgetState {
+    DropSnapshot {
         name: Arc<str>,
     },
     /// Changes nothing. Provides a log position to wait for, or an oplog note.
@@ -266,8 +266,8 @@ impl Effect {
             | Effect::ReplaceRow { collection, .. }
             | Effect::UpdateRow { collection, .. }
             | Effect::DeleteRow { collection, .. }
-            | Effect::KeepImage { collection, .. }
-            | Effect::NoteArrivals { collection, .. }
+            | Effect::PreImage { collection, .. }
+            | Effect::IndexInsertionOrder { collection, .. }
             | Effect::CreateIndex { collection, .. }
             | Effect::IndexRows { collection, .. }
             | Effect::IndexReady { collection, .. }
@@ -282,19 +282,19 @@ impl Effect {
             | Effect::RecordStatements { .. }
             | Effect::StagePart(_)
             | Effect::PublishParts { .. }
-            | Effect::ForgetSession { .. }
-            | Effect::SaveState { .. }
-            | Effect::ForgetState { .. }
+            | Effect::RemoveSession { .. }
+            | Effect::CreateSnapshot { .. }
+            | Effect::DropSnapshot { .. }
             | Effect::Noop { .. } => None,
         }
     }
 
     /// Returns whether the effect creates, forks or drops a named snapshot. An entry with such an
     /// effect ends with one, and is applied in its own batch.
-    pub fn changes_states(&self) -> bool {
+    pub fn changes_snapshots(&self) -> bool {
         matches!(
             self,
-            Effect::SaveState { .. } | Effect::ForkCollection(_) | Effect::ForgetState { .. }
+            Effect::CreateSnapshot { .. } | Effect::ForkCollection(_) | Effect::DropSnapshot { .. }
         )
     }
 
@@ -324,17 +324,17 @@ impl Effect {
     }
 
     /// Returns whether the effect is part of freeing disk space, and itself needs very little.
-    pub fn gives_space(&self) -> bool {
+    pub fn frees_space(&self) -> bool {
         matches!(
             self,
             Effect::DeleteRow { .. }
-                | Effect::KeepImage { .. }
+                | Effect::PreImage { .. }
                 | Effect::DropCollection { .. }
                 | Effect::DropDatabase { .. }
                 | Effect::DropIndex { .. }
                 | Effect::RecordStatements { .. }
-                | Effect::ForgetSession { .. }
-                | Effect::ForgetState { .. }
+                | Effect::RemoveSession { .. }
+                | Effect::DropSnapshot { .. }
         )
     }
 
@@ -349,21 +349,21 @@ impl Effect {
             | Effect::IndexReady { .. }
             | Effect::DropIndex { .. }
             | Effect::ModifyIndex { .. }
-            | Effect::SaveState { .. }
+            | Effect::CreateSnapshot { .. }
             | Effect::ForkCollection(_)
-            | Effect::ForgetState { .. } => true,
+            | Effect::DropSnapshot { .. } => true,
             Effect::InsertRow { .. }
             | Effect::ReplaceRow { .. }
             | Effect::UpdateRow { .. }
             | Effect::DeleteRow { .. }
-            | Effect::KeepImage { .. }
+            | Effect::PreImage { .. }
             | Effect::DropDatabase { .. }
-            | Effect::NoteArrivals { .. }
+            | Effect::IndexInsertionOrder { .. }
             | Effect::IndexRows { .. }
             | Effect::RecordStatements { .. }
             | Effect::StagePart(_)
             | Effect::PublishParts { .. }
-            | Effect::ForgetSession { .. }
+            | Effect::RemoveSession { .. }
             | Effect::Noop { .. } => false,
         }
     }

@@ -10,11 +10,11 @@
 //! | text | one term and its score |
 //! | 2dsphere, 2d | one cell that covers a geometry |
 
-mod beside;
 mod budget;
-mod expand;
+mod compound;
+mod expansion;
+mod geospatial;
 mod path;
-mod place;
 #[cfg(test)]
 mod tests;
 mod text;
@@ -53,21 +53,21 @@ pub enum KeyError {
     HashedArray { path: String },
     /// A non-text field of a compound text index holds an array. Code 201.
     #[error("Field '{path}' of text index contains an array in document")]
-    ArrayBesideText { path: String },
+    ArrayInTextIndex { path: String },
     #[error(transparent)]
     Text(#[from] TextError),
     /// A value is not a valid geometry for a 2dsphere index. Code 16755.
     #[error("Can't extract geo keys: {0}")]
-    NoPlace(GeometryError),
+    InvalidGeometry(GeometryError),
     /// A value is not a valid coordinate pair for a 2d index. Code 13026.
     #[error("geo values must be 'legacy coordinate pairs' for 2d indexes: {0}")]
-    NoPair(GeometryError),
+    InvalidCoordinatePair(GeometryError),
     /// Code 16804.
     #[error("location object expected, location array not in correct format")]
-    NoPairs,
+    InvalidLocationArray,
     /// A point is outside the bounds of a 2d index. Code 13027.
-    #[error("point not in interval of {ends}")]
-    PlaceBeyond { ends: String },
+    #[error("point not in interval of {bounds}")]
+    PointOutOfBounds { bounds: String },
     /// Code 388.
     #[error(
         "the index entries of one document must not exceed {} MiB across all indexes; each entry \
@@ -121,7 +121,7 @@ impl IndexKeys {
         &self.bytes[self.types.0..self.types.1]
     }
 
-    fn note_types(&mut self, types: impl Iterator<Item = u8>) {
+    fn record_types(&mut self, types: impl Iterator<Item = u8>) {
         let start = self.bytes.len();
         self.bytes.extend(types);
         self.types = (start, self.bytes.len());
@@ -169,14 +169,16 @@ fn add_keys(
     budget: &mut KeyBudget,
 ) -> Result<(), KeyError> {
     match &spec.kind {
-        IndexKind::Plain => expand::expand(spec, doc, keys, budget),
+        IndexKind::Plain => expansion::expand(spec, doc, keys, budget),
         IndexKind::Wildcard(scope) => wildcard::add(spec, scope, doc, keys, budget),
         IndexKind::Text(rules) => text::add(spec, rules, doc, keys, budget),
-        IndexKind::Sphere => place::add(spec, &place::on_sphere, doc, keys, budget),
+        IndexKind::Sphere => {
+            geospatial::add(spec, &geospatial::add_sphere_cells, doc, keys, budget)
+        }
         IndexKind::Plane(grid) => {
-            let cells: &place::AddCells<'_> =
-                &|value, cells, budget| place::on_plane(grid, value, cells, budget);
-            place::add(spec, cells, doc, keys, budget)
+            let cells: &geospatial::AddCells<'_> =
+                &|value, cells, budget| geospatial::add_plane_cells(grid, value, cells, budget);
+            geospatial::add(spec, cells, doc, keys, budget)
         }
         IndexKind::Unknown => Ok(()),
     }
@@ -185,7 +187,7 @@ fn add_keys(
 /// Returns the field values, named by path, that produce `key` for `doc`. For an array this is the
 /// matching element. Returns `None` if `doc` has no such key.
 pub fn values_of(index: &Index, doc: RawDoc<'_>, key: &[u8]) -> Option<DocBuf> {
-    expand::values(&index.spec, doc, key)
+    expansion::values(&index.spec, doc, key)
 }
 
 /// Splits an index entry (without the index id) into its encoded fields and its row reference.

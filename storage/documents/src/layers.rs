@@ -15,14 +15,14 @@
 //! Without named snapshots there is no [`LayerMap`], and reads and writes go directly to the
 //! engine.
 
-mod placing;
+mod merge_scan;
 mod reader;
 #[cfg(test)]
 mod tests;
-mod walk;
+mod writer;
 
-pub(crate) use placing::place;
 pub(crate) use reader::LayeredReader;
+pub(crate) use writer::route_to_layers;
 
 use crate::engine_keys::space;
 use quire_engine::Space;
@@ -31,7 +31,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The tombstone value that hides a key in lower layers. No row or index entry has a one-byte
 /// value.
-pub(crate) const DELETED: &[u8] = &[0];
+pub(crate) const TOMBSTONE: &[u8] = &[0];
 
 /// A layer: the key range of one collection id or index id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -122,7 +122,7 @@ impl LayerMap {
     }
 
     /// Returns the layer stack of a logical id.
-    pub(crate) fn behind(&self, own: KeyLayer) -> Vec<KeyLayer> {
+    pub(crate) fn stack(&self, own: KeyLayer) -> Vec<KeyLayer> {
         self.layers.get(&own).cloned().unwrap_or_else(|| vec![own])
     }
 }

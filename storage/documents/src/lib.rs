@@ -9,17 +9,16 @@
 
 mod catalog;
 mod codec;
+mod column_blocks;
 mod counts;
 mod effect;
 mod engine_keys;
-mod fingerprint;
 mod ids;
 mod index;
 mod layers;
 mod machine;
 mod namespace;
 mod open;
-mod packs;
 mod read;
 mod row;
 mod row_reference;
@@ -27,18 +26,19 @@ mod session;
 mod snapshot;
 mod snapshot_mark;
 mod staged;
+mod state_hash;
 mod validate;
 
 pub use catalog::{
-    Arrivals, Capped, Catalog, CatalogError, Collection, Derived, Index, IndexPlace, IndexState,
-    IndexUses, Layout, NextIds, SavedCollection, SavedState, TimeSeries, id_row_key,
+    Capped, Catalog, CatalogError, Collection, DerivedCache, Index, IndexState, IndexStorage,
+    IndexUses, InsertionOrderState, Layout, NamedSnapshot, NextIds, SnapshotCollection, TimeSeries,
+    id_row_key,
 };
 pub use counts::CollectionCounts;
 pub use effect::{
-    CollectionName, Effect, Effects, EntryNames, ForkedCollection, LeftOutFrom, Malformed,
-    PriorRow, RowDifference, TransactionPart, UpdatedRow, id_alone,
+    CollectionName, DiffOnlyThreshold, Effect, Effects, EntryNames, ForkedCollection,
+    MalformedRecord, PriorRow, RowDifference, TransactionPart, UpdatedRow, id_document,
 };
-pub use fingerprint::Fingerprint;
 pub use ids::{CollectionId, IndexId};
 pub use index::{IndexKeys, KEY_COST_MAX, KeyError, KeyGenerator, keys_of, values_of};
 pub use machine::{Documents, StoredBytes, UncommittedState};
@@ -46,10 +46,11 @@ pub use namespace::{
     DATABASE_BYTES_MAX, NAMESPACE_BYTES_MAX, Namespace, NamespaceError, check_database,
 };
 pub use open::OpenError;
-pub use read::{IndexEntry, ReadView, SessionRecord, VisitEntry, VisitPassed, VisitRow};
+pub use read::{IndexEntry, ReadView, SessionRecord, VisitEntry, VisitRow, VisitSkipped};
 pub use row::Row;
-pub use row_reference::{arrival_at, place_beside};
-pub use session::{SessionHeader, SessionKey, ShownChange, StatementResult, Statements};
+pub use row_reference::{insertion_timestamp_at, resume_position_after};
+pub use session::{FindAndModifyChange, SessionHeader, SessionKey, StatementResult, Statements};
+pub use state_hash::StateHash;
 pub use validate::{PartialIndexTest, ValidationReport};
 
 pub use quire_engine::{Direction, EngineError, EngineStats};

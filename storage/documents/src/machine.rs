@@ -20,14 +20,14 @@ pub use sizes::StoredBytes;
 pub use uncommitted::UncommittedState;
 
 use crate::catalog::{Catalog, Collection};
+use crate::column_blocks::{ColumnBlockReader, DecodedBlockCache, StoredKeys, compress_batch};
 use crate::counts::CollectionCounts;
 use crate::effect::Effects;
 use crate::engine_keys::{key_range, space};
-use crate::layers::{KeyLayer, LayeredReader, place};
-use crate::open::{OpenError, StoreState, Stored, check_format, decode_applied};
-use crate::packs::{PackReader, RecentPacks, StoredKeys, pack};
-use crate::session::{RecentSessions, WrittenSessions};
-use crate::snapshot::InstalledSoFar;
+use crate::layers::{KeyLayer, LayeredReader, route_to_layers};
+use crate::open::{OpenError, StoreMetadata, StoreState, check_format, decode_applied};
+use crate::session::{SessionHeaderCache, WrittenSessions};
+use crate::snapshot::SnapshotInstallState;
 use crate::{CollectionId, EngineStats, ReadView, SessionHeader, SessionKey};
 use parking_lot::{Mutex, RwLock};
 use proposed::ProposedEffects;
@@ -50,36 +50,36 @@ const BATCH_BYTES_MAX: usize = 16 << 20;
 /// The replicated document store.
 pub struct Documents {
     engine: Arc<dyn Engine>,
-    shown: RwLock<ShownState>,
+    visible: RwLock<VisibleState>,
     store_state: RwLock<StoreState>,
     /// Document counts, matching the engine's contents. Locked while applying.
     counts: Mutex<BTreeMap<CollectionId, CollectionCounts>>,
     /// The progress of the Raft snapshot being installed.
-    arrival: Mutex<Option<InstalledSoFar>>,
+    installation: Mutex<Option<SnapshotInstallState>>,
     /// Incremented when the catalog or an `admin.system.*` collection changes.
     server_data_version: AtomicU64,
     written_bytes: AtomicU64,
     /// Set after a failed write, which may nevertheless have taken effect.
-    doubtful: AtomicBool,
+    is_write_uncertain: AtomicBool,
     /// The applied index at the start of the current attempt, retained while failed entries are
     /// retried.
-    tried_from: Mutex<Option<LogIndex>>,
+    retry_from: Mutex<Option<LogIndex>>,
     proposed: ProposedEffects,
-    recent_packs: Arc<RecentPacks>,
-    recent_sessions: RecentSessions,
+    recent_blocks: Arc<DecodedBlockCache>,
+    recent_sessions: SessionHeaderCache,
 }
 
 /// The state that readers see.
-struct ShownState {
+struct VisibleState {
     catalog: Arc<Catalog>,
     /// The snapshot that matches `catalog` while a large catalog-changing batch is being written.
     /// Otherwise readers use the engine directly.
     before: Option<Arc<dyn Read>>,
 }
 
-impl ShownState {
-    fn of(catalog: Arc<Catalog>) -> ShownState {
-        ShownState { catalog, before: None }
+impl VisibleState {
+    fn of(catalog: Arc<Catalog>) -> VisibleState {
+        VisibleState { catalog, before: None }
     }
 }
 
@@ -94,39 +94,39 @@ impl Documents {
     /// empty engine.
     pub fn open(engine: Arc<dyn Engine>) -> Result<Documents, OpenError> {
         check_format(engine.as_ref())?;
-        let stored = Stored::load(engine.as_ref())?;
+        let stored = StoreMetadata::load(engine.as_ref())?;
         Ok(Documents::from_stored(engine, stored))
     }
 
-    pub(crate) fn from_stored(engine: Arc<dyn Engine>, stored: Stored) -> Documents {
+    pub(crate) fn from_stored(engine: Arc<dyn Engine>, stored: StoreMetadata) -> Documents {
         Documents {
             engine,
-            shown: RwLock::new(ShownState::of(Arc::new(stored.catalog))),
+            visible: RwLock::new(VisibleState::of(Arc::new(stored.catalog))),
             store_state: RwLock::new(stored.store_state),
             counts: Mutex::new(stored.counts),
-            arrival: Mutex::new(None),
+            installation: Mutex::new(None),
             server_data_version: AtomicU64::new(0),
             written_bytes: AtomicU64::new(0),
-            doubtful: AtomicBool::new(false),
-            tried_from: Mutex::new(None),
+            is_write_uncertain: AtomicBool::new(false),
+            retry_from: Mutex::new(None),
             proposed: ProposedEffects::default(),
-            recent_packs: Arc::default(),
-            recent_sessions: RecentSessions::default(),
+            recent_blocks: Arc::default(),
+            recent_sessions: SessionHeaderCache::default(),
         }
     }
 
     /// Caches the effects of a proposed entry, so that applying it need not decode the payload.
-    pub fn keep_proposed(&self, timestamp: Timestamp, payload: Bytes, effects: Effects) {
-        self.proposed.keep(timestamp, payload, effects);
+    pub fn cache_proposed(&self, timestamp: Timestamp, payload: Bytes, effects: Effects) {
+        self.proposed.insert(timestamp, payload, effects);
     }
 
     /// Returns a snapshot of the current state.
     pub fn view(&self) -> ReadView {
-        let shown = self.shown.read();
+        let visible = self.visible.read();
         // The lock blocks catalog-changing batches, so the snapshot matches the catalog.
-        let reader = shown.before.as_ref().map_or_else(|| self.engine.snapshot(), Arc::clone);
-        let reader = self.as_shown(StoredKeys::Still(reader), &shown.catalog);
-        ReadView::new(reader, Arc::clone(&shown.catalog))
+        let reader = visible.before.as_ref().map_or_else(|| self.engine.snapshot(), Arc::clone);
+        let reader = self.logical_reader(StoredKeys::Snapshot(reader), &visible.catalog);
+        ReadView::new(reader, Arc::clone(&visible.catalog))
     }
 
     /// Returns a view that reads the latest state on each call, with the current catalog. Cheaper
@@ -134,7 +134,7 @@ impl Documents {
     /// different states.
     pub fn live(&self) -> ReadView {
         let catalog = self.catalog();
-        ReadView::new(self.as_shown(self.live_keys(), &catalog), catalog)
+        ReadView::new(self.logical_reader(self.live_keys(), &catalog), catalog)
     }
 
     fn live_keys(&self) -> StoredKeys {
@@ -142,8 +142,8 @@ impl Documents {
     }
 
     /// Wraps the engine in a reader that resolves layers and column blocks.
-    fn as_shown(&self, stored: StoredKeys, catalog: &Catalog) -> Arc<dyn Read> {
-        let reader = self.unpacked(stored, catalog);
+    fn logical_reader(&self, stored: StoredKeys, catalog: &Catalog) -> Arc<dyn Read> {
+        let reader = self.block_reader(stored, catalog);
         match catalog.layers() {
             Some(layers) => Arc::new(LayeredReader::new(reader, Arc::clone(layers))),
             None => reader,
@@ -152,25 +152,25 @@ impl Documents {
 
     /// Wraps the engine in a reader that expands time series column blocks, without resolving
     /// layers.
-    fn unpacked(&self, stored: StoredKeys, catalog: &Catalog) -> Arc<dyn Read> {
-        let packed = catalog.packed_layers();
+    fn block_reader(&self, stored: StoredKeys, catalog: &Catalog) -> Arc<dyn Read> {
+        let packed = catalog.column_block_layers();
         match packed.is_empty() {
             true => stored.into_reader(),
             false => {
-                let recent = Arc::clone(&self.recent_packs);
-                Arc::new(PackReader::new(stored, Arc::clone(packed), recent))
+                let recent = Arc::clone(&self.recent_blocks);
+                Arc::new(ColumnBlockReader::new(stored, Arc::clone(packed), recent))
             }
         }
     }
 
     pub fn catalog(&self) -> Arc<Catalog> {
-        Arc::clone(&self.shown.read().catalog)
+        Arc::clone(&self.visible.read().catalog)
     }
 
     /// Runs a short closure on the catalog without cloning its `Arc`. It holds a read lock, so the
     /// closure must not call back into this store.
-    pub fn look_in_catalog<T>(&self, look: impl FnOnce(&Catalog) -> T) -> T {
-        look(&self.shown.read().catalog)
+    pub fn with_catalog<T>(&self, f: impl FnOnce(&Catalog) -> T) -> T {
+        f(&self.visible.read().catalog)
     }
 
     /// Returns the current header of a session's record.
@@ -191,7 +191,7 @@ impl Documents {
     }
 
     /// Increments the server data version. Call only after the change is visible.
-    fn note_server_data(&self) {
+    fn bump_server_data_version(&self) {
         self.server_data_version.fetch_add(1, Ordering::Release);
     }
 
@@ -204,9 +204,9 @@ impl Documents {
     }
 
     /// Returns the layer stack of a logical id.
-    fn layers_behind(&self, own: KeyLayer) -> Vec<KeyLayer> {
-        self.look_in_catalog(|catalog| match catalog.layers() {
-            Some(layers) => layers.behind(own),
+    fn layer_stack(&self, own: KeyLayer) -> Vec<KeyLayer> {
+        self.with_catalog(|catalog| match catalog.layers() {
+            Some(layers) => layers.stack(own),
             None => vec![own],
         })
     }
@@ -224,8 +224,8 @@ impl Documents {
         self.engine.as_ref()
     }
 
-    pub(crate) fn arrival(&self) -> &Mutex<Option<InstalledSoFar>> {
-        &self.arrival
+    pub(crate) fn installation(&self) -> &Mutex<Option<SnapshotInstallState>> {
+        &self.installation
     }
 
     pub(crate) fn store_state(&self) -> StoreState {
@@ -237,42 +237,46 @@ impl Documents {
     }
 
     /// Writes a batch that replaces the whole state, and publishes the new state.
-    pub(crate) fn exchange(
+    pub(crate) fn replace_state(
         &self,
-        stored: Stored,
+        stored: StoreMetadata,
         batch: &Batch,
         durability: Durability,
     ) -> Result<(), Fatal> {
         let mut counts = self.counts.lock();
-        let mut shown = self.shown.write();
+        let mut visible = self.visible.write();
         self.engine.write(batch, durability).map_err(fatal)?;
-        self.show(stored, &mut counts, &mut shown);
-        self.doubtful.store(false, Ordering::Relaxed);
-        *self.tried_from.lock() = None;
+        self.publish_loaded(stored, &mut counts, &mut visible);
+        self.is_write_uncertain.store(false, Ordering::Relaxed);
+        *self.retry_from.lock() = None;
         Ok(())
     }
 
     /// Reloads the state after a failed write. If that fails too, marks the store as incomplete.
-    pub(crate) fn look_again(&self) {
+    pub(crate) fn reload_after_failure(&self) {
         let mut counts = self.counts.lock();
-        self.doubtful.store(true, Ordering::Relaxed);
-        if self.settle(&mut counts).is_err() {
-            self.show(Stored::arriving(), &mut counts, &mut self.shown.write());
+        self.is_write_uncertain.store(true, Ordering::Relaxed);
+        if self.reload_if_uncertain(&mut counts).is_err() {
+            self.publish_loaded(
+                StoreMetadata::while_installing(),
+                &mut counts,
+                &mut self.visible.write(),
+            );
         }
     }
 
     /// Publishes a freshly loaded state to readers.
-    fn show(
+    fn publish_loaded(
         &self,
-        stored: Stored,
+        stored: StoreMetadata,
         counts: &mut BTreeMap<CollectionId, CollectionCounts>,
-        shown: &mut ShownState,
+        visible: &mut VisibleState,
     ) {
-        self.recent_sessions.forget();
+        self.recent_sessions.clear();
         *counts = stored.counts;
-        *shown = ShownState::of(Arc::new(stored.catalog));
+        *visible = VisibleState::of(Arc::new(stored.catalog));
         *self.store_state.write() = stored.store_state;
-        self.note_server_data();
+        self.bump_server_data_version();
     }
 
     /// Writes the outcome of a step and makes it visible.
@@ -284,16 +288,16 @@ impl Documents {
             }
             Some(changed) if outcome.batch.bytes() > BATCH_BYTES_MAX => {
                 let before = self.engine.snapshot();
-                self.shown.write().before = Some(before);
+                self.visible.write().before = Some(before);
                 self.write(&outcome.batch, outcome.sessions)?;
-                let mut shown = self.shown.write();
-                *shown = ShownState::of(changed);
+                let mut visible = self.visible.write();
+                *visible = VisibleState::of(changed);
                 *self.store_state.write() = after;
             }
             Some(changed) => {
-                let mut shown = self.shown.write();
+                let mut visible = self.visible.write();
                 self.write(&outcome.batch, outcome.sessions)?;
-                shown.catalog = changed;
+                visible.catalog = changed;
                 *self.store_state.write() = after;
             }
         }
@@ -304,30 +308,33 @@ impl Documents {
     /// visible.
     fn write(&self, batch: &Batch, sessions: WrittenSessions) -> Result<(), Fatal> {
         if let Err(error) = self.engine.write(batch, Durability::Unsynced) {
-            self.recent_sessions.forget();
-            self.doubtful.store(true, Ordering::Relaxed);
+            self.recent_sessions.clear();
+            self.is_write_uncertain.store(true, Ordering::Relaxed);
             return Err(fatal(error));
         }
-        self.recent_sessions.note(sessions);
+        self.recent_sessions.update(sessions);
         self.written_bytes.fetch_add(batch.bytes() as u64, Ordering::Relaxed);
         Ok(())
     }
 
     /// Advances the applied position over `entries`, applying or skipping their effects.
-    fn advance(&self, entries: &[Entry], manner: Manner) -> Result<(), Fatal> {
+    fn advance(&self, entries: &[Entry], mode: ApplyMode) -> Result<(), Fatal> {
         let mut counts = self.counts.lock();
-        let first = *self.tried_from.lock().get_or_insert(self.applied().index);
-        self.settle(&mut counts)?;
+        let first = *self.retry_from.lock().get_or_insert(self.applied().index);
+        self.reload_if_uncertain(&mut counts)?;
         let store_state = self.store_state();
-        if store_state.completeness != Completeness::Whole {
+        if store_state.completeness != Completeness::Complete {
             // Until the log is reset to follow the installed snapshot, a restart would discard
             // these entries.
-            return Err(stopped("cannot apply entries: the installed snapshot is not active yet".to_owned()));
+            return Err(retryable_error(
+                "cannot apply entries: the installed snapshot is not active yet".to_owned(),
+            ));
         }
-        if store_state.no_data && manner == Manner::CarryOut {
-            return Err(stopped(
+        if store_state.no_data && mode == ApplyMode::Apply {
+            return Err(retryable_error(
                 "cannot apply entries: earlier effects were skipped, so an initial sync is \
-                 required".to_owned(),
+                 required"
+                    .to_owned(),
             ));
         }
         let position = store_state.applied.index;
@@ -335,13 +342,13 @@ impl Documents {
         let done = |entry: &&Entry| entry.index > first && entry.index <= position;
         let skipped = entries.iter().take_while(done).count();
         let left = &entries[skipped..];
-        let payloads = self.decode(left, manner, position)?;
+        let payloads = self.decode(left, mode, position)?;
         let mut written = 0;
         while let Some(left @ [_, ..]) = left.get(written..) {
             let payloads = &payloads[written..];
-            written += self.write_first(left, payloads, manner, &mut counts)?;
+            written += self.apply_batch(left, payloads, mode, &mut counts)?;
         }
-        *self.tried_from.lock() = None;
+        *self.retry_from.lock() = None;
         Ok(())
     }
 
@@ -350,21 +357,21 @@ impl Documents {
     fn decode(
         &self,
         entries: &[Entry],
-        manner: Manner,
+        mode: ApplyMode,
         mut position: LogIndex,
     ) -> Result<Vec<Effects>, Fatal> {
         let mut payloads = Vec::with_capacity(entries.len());
         for entry in entries {
             if entry.index != position.next() {
                 let (next, last) = (entry.index, position);
-                return Err(stopped(format!("entry {next} does not follow entry {last}")));
+                return Err(retryable_error(format!("entry {next} does not follow entry {last}")));
             }
             position = entry.index;
-            payloads.push(match (entry.kind, manner) {
-                (EntryKind::Effects, Manner::CarryOut) => match self.proposed.take(entry) {
+            payloads.push(match (entry.kind, mode) {
+                (EntryKind::Effects, ApplyMode::Apply) => match self.proposed.take(entry) {
                     Some(effects) => effects,
                     None => Effects::decode(&entry.payload)
-                        .map_err(|why| stopped(format!("entry {}: {why}", entry.index)))?,
+                        .map_err(|why| retryable_error(format!("entry {}: {why}", entry.index)))?,
                 },
                 _ => Effects::default(),
             });
@@ -373,35 +380,36 @@ impl Documents {
     }
 
     /// Applies and publishes as many leading entries as fit one batch. Returns their number.
-    fn write_first(
+    fn apply_batch(
         &self,
         entries: &[Entry],
         payloads: &[Effects],
-        manner: Manner,
+        mode: ApplyMode,
         counts: &mut BTreeMap<CollectionId, CollectionCounts>,
     ) -> Result<usize, Fatal> {
         let mut after = self.store_state();
         let (known, had_no_data) = (after.configuration.clone(), after.no_data);
         let bytes = payload_bytes(entries).saturating_add(after.published_by(payloads.first()));
         let catalog = self.catalog();
-        let shown = self.as_shown(self.live_keys(), &catalog);
-        let step = Step::new(shown.as_ref(), Arc::clone(&catalog), counts, bytes);
-        let mut step = step.over(&*self.engine).knowing(&self.recent_sessions);
-        let (mut written, mut is_apart) = (0, false);
+        let visible = self.logical_reader(self.live_keys(), &catalog);
+        let step = Step::new(visible.as_ref(), Arc::clone(&catalog), counts, bytes);
+        let mut step =
+            step.with_physical_reader(&*self.engine).with_session_cache(&self.recent_sessions);
+        let (mut written, mut is_isolated) = (0, false);
         for (entry, content) in entries.iter().zip(payloads) {
             // A commit reads its staged parts from the engine, so they must be written first.
             let reads_staged = content.published_parts().is_some() && written > 0;
             // A named snapshot entry needs its own batch: it captures stored data, and later writes
             // go to other layers.
-            let is_between = written > 0 && (is_apart || content.changes_states());
+            let is_between = written > 0 && (is_isolated || content.changes_snapshots());
             if reads_staged || is_between || step.bytes() > BATCH_BYTES_MAX {
                 break;
             }
-            is_apart = content.changes_states();
-            step.stand_apart(is_apart);
-            after.follow(entry, manner);
-            step.enter(EntryOrigin { term: entry.term, wall_millis: content.wall_millis });
-            step.carry_out(entry, content, &mut after.staged).map_err(|error| {
+            is_isolated = content.changes_snapshots();
+            step.set_isolated(is_isolated);
+            after.advance_to(entry, mode);
+            step.set_origin(EntryOrigin { term: entry.term, wall_millis: content.wall_millis });
+            step.apply_entry(entry, content, &mut after.staged).map_err(|error| {
                 let Fatal { reason, kind } = fatal(error);
                 Fatal { reason: format!("entry {}: {reason}", entry.index), kind }
             })?;
@@ -411,10 +419,10 @@ impl Documents {
             step.set_configuration(after.configuration.clone());
         }
         if after.no_data && !had_no_data {
-            step.leave_out();
+            step.mark_effects_skipped();
         }
         let merged =
-            is_apart.then(|| step.merge_layers(&*self.unpacked(self.live_keys(), &catalog)));
+            is_isolated.then(|| step.merge_layers(&*self.block_reader(self.live_keys(), &catalog)));
         let merged = merged.transpose().map_err(fatal)?;
         let mut outcome = step.finish(after.applied);
         let layers_before = catalog.layers();
@@ -422,22 +430,22 @@ impl Documents {
         if layers_before.is_some() || layers_after.is_some() {
             let layers = (layers_before, layers_after);
             let batch = std::mem::take(&mut outcome.batch);
-            let placed = place(batch, layers, (&*self.engine, is_apart));
-            outcome.batch = placed.map_err(fatal)?;
+            let routed = route_to_layers(batch, layers, (&*self.engine, is_isolated));
+            outcome.batch = routed.map_err(fatal)?;
         }
         if let Some(merged) = merged {
             outcome.batch.append(&merged);
         }
-        let packed = outcome.catalog.as_ref().unwrap_or(&catalog).packed_layers();
+        let packed = outcome.catalog.as_ref().unwrap_or(&catalog).column_block_layers();
         if !packed.is_empty() {
             let batch = std::mem::take(&mut outcome.batch);
-            outcome.batch = pack(batch, packed, &*self.engine).map_err(fatal)?;
+            outcome.batch = compress_batch(batch, packed, &*self.engine).map_err(fatal)?;
         }
         let changed_counts = std::mem::take(&mut outcome.counts);
         let changes_server_data = outcome.changes_server_data;
         self.publish(outcome, after)?;
         if changes_server_data {
-            self.note_server_data();
+            self.bump_server_data_version();
         }
         for (collection, changed) in changed_counts {
             match changed {
@@ -449,15 +457,19 @@ impl Documents {
     }
 
     /// Reloads the state if a write failed, so that a retried entry is not counted twice.
-    fn settle(&self, counts: &mut BTreeMap<CollectionId, CollectionCounts>) -> Result<(), Fatal> {
-        if self.doubtful.load(Ordering::Relaxed) {
-            let mut shown = self.shown.write();
-            let stored = Stored::load(self.engine.as_ref()).map_err(|error| match error {
-                OpenError::Engine(error) => fatal(error),
-                other => stopped(other.to_string()),
-            })?;
-            self.show(stored, counts, &mut shown);
-            self.doubtful.store(false, Ordering::Relaxed);
+    fn reload_if_uncertain(
+        &self,
+        counts: &mut BTreeMap<CollectionId, CollectionCounts>,
+    ) -> Result<(), Fatal> {
+        if self.is_write_uncertain.load(Ordering::Relaxed) {
+            let mut visible = self.visible.write();
+            let stored =
+                StoreMetadata::load(self.engine.as_ref()).map_err(|error| match error {
+                    OpenError::Engine(error) => fatal(error),
+                    other => retryable_error(other.to_string()),
+                })?;
+            self.publish_loaded(stored, counts, &mut visible);
+            self.is_write_uncertain.store(false, Ordering::Relaxed);
         }
         Ok(())
     }
@@ -465,9 +477,9 @@ impl Documents {
 
 /// Whether the effects of entries are applied or skipped.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Manner {
-    CarryOut,
-    LeaveOut,
+enum ApplyMode {
+    Apply,
+    Skip,
 }
 
 /// Returns the total payload size of the entries.
@@ -483,9 +495,9 @@ impl StoreState {
     }
 
     /// Updates the applied position and the configuration for an entry.
-    fn follow(&mut self, entry: &Entry, manner: Manner) {
+    fn advance_to(&mut self, entry: &Entry, mode: ApplyMode) {
         match entry.kind {
-            EntryKind::Effects => self.no_data |= manner == Manner::LeaveOut,
+            EntryKind::Effects => self.no_data |= mode == ApplyMode::Skip,
             EntryKind::Configuration => {
                 self.configuration = Some(Arc::from(&entry.payload[..]));
             }
@@ -529,11 +541,11 @@ impl StateMachine for Documents {
     }
 
     fn apply(&self, entries: &[Entry]) -> Result<(), Fatal> {
-        self.advance(entries, Manner::CarryOut)
+        self.advance(entries, ApplyMode::Apply)
     }
 
-    fn pass(&self, entries: &[Entry]) -> Result<(), Fatal> {
-        self.advance(entries, Manner::LeaveOut)
+    fn skip_entries(&self, entries: &[Entry]) -> Result<(), Fatal> {
+        self.advance(entries, ApplyMode::Skip)
     }
 
     fn has_no_data(&self) -> bool {
@@ -557,7 +569,7 @@ impl StateMachine for Documents {
     }
 
     fn export_position(&self) -> Result<Box<dyn SnapshotExport>, Fatal> {
-        Ok(Box::new(self.start_export_of_position()?))
+        Ok(Box::new(self.start_position_export()?))
     }
 
     fn begin_install(&self) -> Result<(), Fatal> {
@@ -565,7 +577,7 @@ impl StateMachine for Documents {
     }
 
     fn install_chunk(&self, chunk: &[u8]) -> Result<(), Fatal> {
-        self.take_chunk(chunk)
+        self.receive_chunk(chunk)
     }
 
     fn finish_install(&self) -> Result<AppliedPosition, Fatal> {
@@ -573,11 +585,11 @@ impl StateMachine for Documents {
     }
 
     fn log_restarted(&self) -> Result<(), Fatal> {
-        self.put_to_use()
+        self.activate_snapshot()
     }
 }
 
-pub(crate) fn stopped(reason: String) -> Fatal {
+pub(crate) fn retryable_error(reason: String) -> Fatal {
     Fatal::retryable(reason)
 }
 

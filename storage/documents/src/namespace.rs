@@ -30,7 +30,7 @@ pub enum NamespaceError {
 
 impl Namespace {
     pub fn new(database: &str, collection: &str) -> Result<Namespace, NamespaceError> {
-        let namespace = Namespace::sought(database, collection)?;
+        let namespace = Namespace::for_lookup(database, collection)?;
         match collection.contains('$') {
             true => Err(NamespaceError::Collection(namespace.to_string())),
             false => Ok(namespace),
@@ -39,7 +39,7 @@ impl Namespace {
 
     /// Validates a name for looking up an existing collection. Unlike [`Namespace::new`] it allows
     /// `$`; such a name simply matches nothing.
-    pub fn sought(database: &str, collection: &str) -> Result<Namespace, NamespaceError> {
+    pub fn for_lookup(database: &str, collection: &str) -> Result<Namespace, NamespaceError> {
         check_database(database)?;
         if !is_collection_name(collection) {
             return Err(NamespaceError::Collection(format!("{database}.{collection}")));
@@ -149,8 +149,8 @@ mod tests {
             let error = Namespace::new("a", collection).unwrap_err();
             assert!(matches!(error, NamespaceError::Collection(_)), "{collection}");
         }
-        assert!(Namespace::sought("a", "a$b").is_ok());
-        assert!(Namespace::sought("a", ".a").is_err());
+        assert!(Namespace::for_lookup("a", "a$b").is_ok());
+        assert!(Namespace::for_lookup("a", ".a").is_err());
         assert!(Namespace::new("a", &"x".repeat(253)).is_ok());
         let error = Namespace::new("a", &"x".repeat(254)).unwrap_err();
         assert!(matches!(error, NamespaceError::TooLong(_)));

@@ -2,8 +2,8 @@
 //! left untouched.
 
 use crate::CollectionId;
-use crate::catalog::{Catalog, Collection, NextIds, SavedState};
-use crate::codec::{Malformed, ShapeReader, ShapeWriter};
+use crate::catalog::{Catalog, Collection, NamedSnapshot, NextIds};
+use crate::codec::{BinaryReader, BinaryWriter, MalformedRecord};
 use crate::counts::CollectionCounts;
 use crate::engine_keys::{key_range, space};
 use crate::snapshot_mark::read_mark;
@@ -27,8 +27,10 @@ pub enum OpenError {
     )]
     Newer { found: u32 },
     #[error("the data directory is corrupt: {what}: {why}")]
-    Damaged { what: String, why: Malformed },
-    #[error("the data directory is not empty and has no format version; check that it belongs to Quire")]
+    Corrupt { what: String, why: MalformedRecord },
+    #[error(
+        "the data directory is not empty and has no format version; check that it belongs to Quire"
+    )]
     Foreign,
     #[error(transparent)]
     Engine(#[from] EngineError),
@@ -36,7 +38,7 @@ pub enum OpenError {
 
 /// The metadata of a store: everything except rows, index entries and sessions.
 #[derive(Default)]
-pub(crate) struct Stored {
+pub(crate) struct StoreMetadata {
     pub(crate) catalog: Catalog,
     pub(crate) counts: BTreeMap<CollectionId, CollectionCounts>,
     pub(crate) store_state: StoreState,
@@ -55,29 +57,29 @@ pub(crate) struct StoreState {
     pub(crate) staged: Option<StagedEntries>,
 }
 
-impl Stored {
-    pub(crate) fn load(reader: &dyn Read) -> Result<Stored, OpenError> {
+impl StoreMetadata {
+    pub(crate) fn load(reader: &dyn Read) -> Result<StoreMetadata, OpenError> {
         match read_mark(reader)? {
-            Completeness::Partial => Ok(Stored::arriving()),
-            completeness => Stored::load_as(reader, completeness),
+            Completeness::Partial => Ok(StoreMetadata::while_installing()),
+            completeness => StoreMetadata::load_as(reader, completeness),
         }
     }
 
     /// Returns the empty state that a store exposes while a Raft snapshot is being installed.
-    pub(crate) fn arriving() -> Stored {
+    pub(crate) fn while_installing() -> StoreMetadata {
         let store_state =
             StoreState { completeness: Completeness::Partial, ..StoreState::default() };
-        Stored { store_state, ..Stored::default() }
+        StoreMetadata { store_state, ..StoreMetadata::default() }
     }
 
     /// Loads the metadata, ignoring the snapshot installation marker.
     pub(crate) fn load_as(
         reader: &dyn Read,
         completeness: Completeness,
-    ) -> Result<Stored, OpenError> {
+    ) -> Result<StoreMetadata, OpenError> {
         let configuration = reader.get(space(KeySpace::Meta), &Key::Configuration.encode())?;
         let no_data = reader.get(space(KeySpace::Meta), &Key::NoData.encode())?.is_some();
-        Ok(Stored {
+        Ok(StoreMetadata {
             catalog: load_catalog(reader)?,
             counts: load_counts(reader)?,
             store_state: StoreState {
@@ -97,11 +99,11 @@ pub(crate) fn check_format(engine: &dyn Engine) -> Result<(), OpenError> {
     let meta = space(KeySpace::Meta);
     let key = Key::FormatVersion.encode();
     if let Some(bytes) = engine.get(meta, &key)? {
-        let mut input = ShapeReader::new(&bytes);
-        let found = input.u32().map_err(|why| damaged("format version", why))?;
+        let mut input = BinaryReader::new(&bytes);
+        let found = input.u32().map_err(|why| corrupt("format version", why))?;
         return match found {
             FORMAT_VERSION => Ok(()),
-            ..FORMAT_VERSION => Err(damaged("format version", Malformed::Number)),
+            ..FORMAT_VERSION => Err(corrupt("format version", MalformedRecord::Number)),
             _ => Err(OpenError::Newer { found }),
         };
     }
@@ -115,7 +117,7 @@ pub(crate) fn check_format(engine: &dyn Engine) -> Result<(), OpenError> {
     if !empty {
         return Err(OpenError::Foreign);
     }
-    let mut out = ShapeWriter::default();
+    let mut out = BinaryWriter::default();
     out.u32(FORMAT_VERSION);
     let mut batch = Batch::new();
     batch.put(meta, &key, &out.finish());
@@ -126,32 +128,36 @@ pub(crate) fn check_format(engine: &dyn Engine) -> Result<(), OpenError> {
 
 fn load_catalog(reader: &dyn Read) -> Result<Catalog, OpenError> {
     let ids = match reader.get(space(KeySpace::Meta), &Key::Counters.encode())? {
-        Some(bytes) => NextIds::decode(&bytes).map_err(|why| damaged("next collection and index ids", why))?,
+        Some(bytes) => {
+            NextIds::decode(&bytes).map_err(|why| corrupt("next collection and index ids", why))?
+        }
         None => NextIds::default(),
     };
     let mut collections = Vec::new();
     for (key, value) in scan_meta(reader, &Key::all_collections())? {
         let what = format!("catalog record {key:02x?}");
-        let collection = Collection::decode(&value).map_err(|why| damaged(&what, why))?;
+        let collection = Collection::decode(&value).map_err(|why| corrupt(&what, why))?;
         if Key::decode(KeySpace::Meta, &key)
             != Some(Key::Collection { collection: collection.id.0 })
         {
-            return Err(damaged(&what, Malformed::Number));
+            return Err(corrupt(&what, MalformedRecord::Number));
         }
         collections.push(collection);
     }
-    Ok(Catalog::from_records(ids, collections, load_states(reader)?))
+    Ok(Catalog::from_records(ids, collections, load_named_snapshots(reader)?))
 }
 
-fn load_states(reader: &dyn Read) -> Result<BTreeMap<Arc<str>, Arc<SavedState>>, OpenError> {
+fn load_named_snapshots(
+    reader: &dyn Read,
+) -> Result<BTreeMap<Arc<str>, Arc<NamedSnapshot>>, OpenError> {
     let mut states = BTreeMap::new();
-    for (key, value) in scan_meta(reader, &Key::all_states())? {
+    for (key, value) in scan_meta(reader, &Key::all_named_snapshots())? {
         let what = format!("named snapshot {key:02x?}");
-        let Some(Key::SavedState { name }) = Key::decode(KeySpace::Meta, &key) else {
-            return Err(damaged(&what, Malformed::Short));
+        let Some(Key::NamedSnapshot { name }) = Key::decode(KeySpace::Meta, &key) else {
+            return Err(corrupt(&what, MalformedRecord::Truncated));
         };
-        let name = std::str::from_utf8(name).map_err(|_| damaged(&what, Malformed::Text))?;
-        let state = SavedState::decode(&value).map_err(|why| damaged(&what, why))?;
+        let name = std::str::from_utf8(name).map_err(|_| corrupt(&what, MalformedRecord::Text))?;
+        let state = NamedSnapshot::decode(&value).map_err(|why| corrupt(&what, why))?;
         states.insert(name.into(), Arc::new(state));
     }
     Ok(states)
@@ -160,8 +166,8 @@ fn load_states(reader: &dyn Read) -> Result<BTreeMap<Arc<str>, Arc<SavedState>>,
 fn load_counts(reader: &dyn Read) -> Result<BTreeMap<CollectionId, CollectionCounts>, OpenError> {
     let mut all = BTreeMap::new();
     for (key, value) in scan_meta(reader, &Key::all_counts())? {
-        let counts = CollectionCounts::decode(&value)
-            .map_err(|why| damaged("collection counts", why))?;
+        let counts =
+            CollectionCounts::decode(&value).map_err(|why| corrupt("collection counts", why))?;
         if let Some(Key::Counts { collection }) = Key::decode(KeySpace::Meta, &key) {
             all.insert(CollectionId(collection), counts);
         }
@@ -192,27 +198,29 @@ pub(crate) fn read_applied(reader: &dyn Read) -> Result<AppliedPosition, EngineE
 
 /// Adds the applied log position to a batch.
 pub(crate) fn put_applied(batch: &mut Batch, applied: AppliedPosition) {
-    let write = |out: &mut ShapeWriter| {
+    let write = |out: &mut BinaryWriter| {
         out.u64(applied.index.0);
         out.u64(applied.term.0);
         out.u64(applied.timestamp.0);
     };
     let key = |out: &mut Vec<u8>| Key::Applied.encode_into(out);
-    batch.put_with(space(KeySpace::Meta), key, |out| ShapeWriter::append(out, write));
+    batch.put_with(space(KeySpace::Meta), key, |out| BinaryWriter::append(out, write));
 }
 
 pub(crate) fn decode_applied(bytes: &[u8]) -> Result<AppliedPosition, EngineError> {
     let read = || {
-        let mut input = ShapeReader::new(bytes);
+        let mut input = BinaryReader::new(bytes);
         let index = LogIndex(input.u64()?);
         let term = Term(input.u64()?);
         let timestamp = Timestamp(input.u64()?);
         input.end()?;
         Ok(AppliedPosition { index, term, timestamp })
     };
-    read().map_err(|why: Malformed| EngineError::Corruption(format!("corrupt applied position: {why}")))
+    read().map_err(|why: MalformedRecord| {
+        EngineError::Corruption(format!("corrupt applied position: {why}"))
+    })
 }
 
-fn damaged(what: &str, why: Malformed) -> OpenError {
-    OpenError::Damaged { what: what.to_owned(), why }
+fn corrupt(what: &str, why: MalformedRecord) -> OpenError {
+    OpenError::Corrupt { what: what.to_owned(), why }
 }

@@ -8,13 +8,13 @@ mod sessions;
 pub use sessions::SessionRecord;
 
 use crate::CollectionId;
-use crate::catalog::{Catalog, Index, IndexPlace};
+use crate::catalog::{Catalog, Index, IndexStorage};
 use crate::counts::CollectionCounts;
 use crate::engine_keys::{key_range, space};
 use crate::index::split_entry;
 use crate::open::read_applied;
 use crate::row::Row;
-use quire_engine::{Direction, EngineError, EntryVisitor, KeyRange, PassingVisitor, Read};
+use quire_engine::{Direction, EngineError, EntryVisitor, KeyRange, Read, ScanProgressVisitor};
 use quire_keys::{Key, KeySpace, Range};
 use quire_log::AppliedPosition;
 use std::ops::{Bound, ControlFlow};
@@ -48,7 +48,7 @@ pub type VisitEntry<'v> = dyn FnMut(IndexEntry<'_>) -> ControlFlow<()> + 'v;
 
 /// A callback that a scan invokes periodically while skipping layer tombstones, with a key it can
 /// resume after. It can stop the scan.
-pub type VisitPassed<'v> = dyn FnMut(&[u8]) -> ControlFlow<()> + 'v;
+pub type VisitSkipped<'v> = dyn FnMut(&[u8]) -> ControlFlow<()> + 'v;
 
 impl ReadView {
     pub(crate) fn new(reader: Arc<dyn Read>, catalog: Arc<Catalog>) -> ReadView {
@@ -79,7 +79,7 @@ impl ReadView {
                 &key,
                 &mut |value| match Row::decode(value) {
                     Some(row) => visit(row),
-                    None => outcome = Err(damaged_row(collection, row_key)),
+                    None => outcome = Err(corrupt_row(collection, row_key)),
                 },
             )?;
         outcome.map(|()| found)
@@ -98,8 +98,8 @@ impl ReadView {
         }
         let mut rest = full.as_slice();
         let mut next = |row_key: &&[u8]| {
-            let (key, behind) = rest.split_at(4 + row_key.len());
-            rest = behind;
+            let (key, tail) = rest.split_at(4 + row_key.len());
+            rest = tail;
             key
         };
         let keys: Vec<&[u8]> = row_keys.iter().map(&mut next).collect();
@@ -108,7 +108,7 @@ impl ReadView {
             None => visit(n, None),
             Some(value) => match Row::decode(value) {
                 Some(row) => visit(n, Some(row)),
-                None => outcome = Err(damaged_row(collection, row_keys[n])),
+                None => outcome = Err(corrupt_row(collection, row_keys[n])),
             },
         })?;
         outcome
@@ -122,34 +122,36 @@ impl ReadView {
         direction: Direction,
         visit: &mut VisitRow<'_>,
     ) -> Result<(), EngineError> {
-        self.scan_rows_past(collection, range, direction, visit, &mut |_| ControlFlow::Continue(()))
+        self.scan_rows_yielding(collection, range, direction, visit, &mut |_| {
+            ControlFlow::Continue(())
+        })
     }
 
     /// Scans rows, also calling `pass` while skipping tombstones so that the caller can yield.
     /// Generic over the visitor, so that the per-row call is inlined.
-    pub fn scan_rows_past(
+    pub fn scan_rows_yielding(
         &self,
         collection: CollectionId,
         range: &Range,
         direction: Direction,
         visit: &mut (impl FnMut(&[u8], Row<'_>) -> ControlFlow<()> + ?Sized),
-        pass: &mut VisitPassed<'_>,
+        pass: &mut VisitSkipped<'_>,
     ) -> Result<(), EngineError> {
-        let full = within(Key::rows_of(collection.0), collection.0, range);
+        let full = prefixed_range(Key::rows_of(collection.0), collection.0, range);
         let mut outcome = Ok(());
         let mut visit_stored = |key: &[u8], value: &[u8]| {
             let row_key = without_id(key);
             match Row::decode(value) {
                 Some(row) => visit(row_key, row),
                 None => {
-                    outcome = Err(damaged_row(collection, row_key));
+                    outcome = Err(corrupt_row(collection, row_key));
                     ControlFlow::Break(())
                 }
             }
         };
         let (rows, full) = (space(KeySpace::Rows), key_range(&full));
-        let pass: &mut PassingVisitor<'_> = &mut |key| pass(without_id(key));
-        self.reader.scan_past(rows, full, direction, &mut visit_stored, pass)?;
+        let pass: &mut ScanProgressVisitor<'_> = &mut |key| pass(without_id(key));
+        self.reader.scan_with_progress(rows, full, direction, &mut visit_stored, pass)?;
         outcome
     }
 
@@ -160,7 +162,7 @@ impl ReadView {
         range: &Range,
         visit: &mut EntryVisitor<'_>,
     ) -> Result<(), EngineError> {
-        let full = within(Key::rows_of(collection.0), collection.0, range);
+        let full = prefixed_range(Key::rows_of(collection.0), collection.0, range);
         let rows = space(KeySpace::Rows);
         self.reader.scan(rows, key_range(&full), Direction::Forward, &mut |key, value| {
             visit(without_id(key), value)
@@ -188,32 +190,41 @@ impl ReadView {
         visit: &mut VisitEntry<'_>,
     ) -> Result<(), EngineError> {
         let ranges = std::slice::from_ref(range);
-        self.scan_index_past(index, ranges, direction, visit, &mut |_| ControlFlow::Continue(()))
+        self.scan_index_yielding(
+            index,
+            ranges,
+            direction,
+            visit,
+            &mut |_| ControlFlow::Continue(()),
+        )
     }
 
     /// Scans several index ranges, which must be ordered in `direction`. Calls `pass` while
     /// skipping tombstones so that the caller can yield.
-    pub fn scan_index_past(
+    pub fn scan_index_yielding(
         &self,
         index: &Index,
         ranges: &[Range],
         direction: Direction,
         visit: &mut VisitEntry<'_>,
-        pass: &mut VisitPassed<'_>,
+        pass: &mut VisitSkipped<'_>,
     ) -> Result<(), EngineError> {
-        let pass: &mut PassingVisitor<'_> = &mut |key| pass(without_id(key));
-        match index.place {
-            IndexPlace::Nowhere => Ok(()),
-            IndexPlace::Rows => {
+        let pass: &mut ScanProgressVisitor<'_> = &mut |key| pass(without_id(key));
+        match index.storage {
+            IndexStorage::NotStored => Ok(()),
+            IndexStorage::Rows => {
                 let id = index.collection.0;
-                let full = ranges.iter().map(|range| within(Key::rows_of(id), id, range)).collect();
+                let full = ranges
+                    .iter()
+                    .map(|range| prefixed_range(Key::rows_of(id), id, range))
+                    .collect();
                 let mut visit_row = |key: &[u8], _: &[u8]| {
                     let row_key = without_id(key);
                     visit(IndexEntry { key: row_key, fields: row_key, row_key, types: &[] })
                 };
                 self.scan_full(KeySpace::Rows, full, direction, &mut visit_row, pass)
             }
-            IndexPlace::Entries => self.scan_entries(index, ranges, direction, visit, pass),
+            IndexStorage::Entries => self.scan_entries(index, ranges, direction, visit, pass),
         }
     }
 
@@ -223,10 +234,11 @@ impl ReadView {
         ranges: &[Range],
         direction: Direction,
         visit: &mut VisitEntry<'_>,
-        pass: &mut PassingVisitor<'_>,
+        pass: &mut ScanProgressVisitor<'_>,
     ) -> Result<(), EngineError> {
         let id = index.id.0;
-        let full = ranges.iter().map(|range| within(Key::entries_of(id), id, range)).collect();
+        let full =
+            ranges.iter().map(|range| prefixed_range(Key::entries_of(id), id, range)).collect();
         let mut outcome = Ok(());
         let mut visit_stored = |key: &[u8], types: &[u8]| {
             let key = without_id(key);
@@ -253,7 +265,7 @@ impl ReadView {
         ranges: Vec<Range>,
         direction: Direction,
         visit: &mut EntryVisitor<'_>,
-        pass: &mut PassingVisitor<'_>,
+        pass: &mut ScanProgressVisitor<'_>,
     ) -> Result<(), EngineError> {
         let ranges: Vec<KeyRange<'_>> = ranges.iter().map(key_range).collect();
         self.reader.scan_ranges(space(keys), &ranges, direction, visit, pass)
@@ -261,13 +273,13 @@ impl ReadView {
 
     /// Returns the key of a row other than `except` that has the index key `key`. Used for unique
     /// checks.
-    pub fn holder_of(
+    pub fn find_row_with_key(
         &self,
         index: &Index,
         key: &[u8],
         except: Option<&[u8]>,
     ) -> Result<Option<Vec<u8>>, EngineError> {
-        if index.place == IndexPlace::Rows {
+        if index.storage == IndexStorage::Rows {
             let held = except != Some(key) && self.get_row(index.collection, key, &mut |_| {})?;
             return Ok(held.then(|| key.to_vec()));
         }
@@ -288,7 +300,9 @@ impl ReadView {
         let key = Key::Counts { collection: collection.0 }.encode();
         match self.reader.get(space(KeySpace::Meta), &key)? {
             Some(bytes) => CollectionCounts::decode(&bytes).map_err(|why| {
-                EngineError::Corruption(format!("corrupt counts for collection {collection}: {why}"))
+                EngineError::Corruption(format!(
+                    "corrupt counts for collection {collection}: {why}"
+                ))
             }),
             None => Ok(CollectionCounts::default()),
         }
@@ -296,7 +310,7 @@ impl ReadView {
 }
 
 /// Converts a range of row or entry keys to full keys by prefixing `id`.
-pub(crate) fn within(all: Range, id: u32, range: &Range) -> Range {
+pub(crate) fn prefixed_range(all: Range, id: u32, range: &Range) -> Range {
     let prefixed = |bound: &Bound<Vec<u8>>, open: Bound<Vec<u8>>| match bound {
         Bound::Included(key) => Bound::Included([&id.to_be_bytes(), key.as_slice()].concat()),
         Bound::Excluded(key) => Bound::Excluded([&id.to_be_bytes(), key.as_slice()].concat()),
@@ -310,6 +324,6 @@ fn without_id(key: &[u8]) -> &[u8] {
     key.get(4..).unwrap_or_default()
 }
 
-fn damaged_row(collection: CollectionId, row_key: &[u8]) -> EngineError {
+fn corrupt_row(collection: CollectionId, row_key: &[u8]) -> EngineError {
     EngineError::Corruption(format!("corrupt row in collection {collection}: key {row_key:02x?}"))
 }

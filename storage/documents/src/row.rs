@@ -14,7 +14,7 @@ use quire_bson::RawDoc;
 use quire_log::Timestamp;
 
 const AS_INSERTED: u8 = 1;
-const WRITTEN_AGAIN: u8 = 2;
+const UPDATED: u8 = 2;
 const HEADER_BYTES_MAX: usize = 17;
 
 /// A stored document with its revision and insertion timestamp.
@@ -23,7 +23,7 @@ pub struct Row<'a> {
     /// The timestamp of the row's last write, identical on all members.
     pub revision: Timestamp,
     /// The revision that inserted the row.
-    pub arrival: Timestamp,
+    pub inserted_at: Timestamp,
     pub doc: RawDoc<'a>,
 }
 
@@ -31,11 +31,11 @@ impl<'a> Row<'a> {
     pub(crate) fn encode_into(&self, out: &mut Vec<u8>) {
         let doc = self.doc.as_bytes();
         out.reserve(HEADER_BYTES_MAX + doc.len());
-        let is_new = self.arrival == self.revision;
-        out.push(if is_new { AS_INSERTED } else { WRITTEN_AGAIN });
+        let is_new = self.inserted_at == self.revision;
+        out.push(if is_new { AS_INSERTED } else { UPDATED });
         out.extend_from_slice(&self.revision.0.to_le_bytes());
         if !is_new {
-            out.extend_from_slice(&self.arrival.0.to_le_bytes());
+            out.extend_from_slice(&self.inserted_at.0.to_le_bytes());
         }
         out.extend_from_slice(doc);
     }
@@ -44,16 +44,16 @@ impl<'a> Row<'a> {
     pub(crate) fn decode(bytes: &'a [u8]) -> Option<Row<'a>> {
         let (&format, rest) = bytes.split_first()?;
         let (revision, rest) = split_time(rest)?;
-        let (arrival, doc) = match format {
+        let (inserted_at, doc) = match format {
             AS_INSERTED => (revision, rest),
-            WRITTEN_AGAIN => split_time(rest)?,
+            UPDATED => split_time(rest)?,
             _ => return None,
         };
         let parsed = RawDoc::from_validated(doc);
         // `from_validated` substitutes a static empty document for bad framing, so compare the
         // pointers.
         let whole = std::ptr::eq(parsed.as_bytes(), doc);
-        whole.then_some(Row { revision, arrival, doc: parsed })
+        whole.then_some(Row { revision, inserted_at, doc: parsed })
     }
 }
 
@@ -80,8 +80,8 @@ mod tests {
     fn row_round_trips() {
         let doc = DocBuf::from(&doc! { "_id": 1, "a": "b" });
         let revision = Timestamp::new(7, 3);
-        for (arrival, header) in [(revision, 9), (Timestamp::new(6, 9), 17)] {
-            let row = Row { revision, arrival, doc: doc.as_raw() };
+        for (inserted_at, header) in [(revision, 9), (Timestamp::new(6, 9), 17)] {
+            let row = Row { revision, inserted_at, doc: doc.as_raw() };
             let mut bytes = Vec::new();
             row.encode_into(&mut bytes);
             assert_eq!(Row::decode(&bytes), Some(row));
@@ -92,9 +92,9 @@ mod tests {
     #[test]
     fn truncated_or_unknown_format_is_rejected() {
         let doc = DocBuf::from(&doc! { "_id": 1 });
-        for arrival in [Timestamp(2), Timestamp(1)] {
+        for inserted_at in [Timestamp(2), Timestamp(1)] {
             let mut bytes = Vec::new();
-            Row { revision: Timestamp(2), arrival, doc: doc.as_raw() }.encode_into(&mut bytes);
+            Row { revision: Timestamp(2), inserted_at, doc: doc.as_raw() }.encode_into(&mut bytes);
             for end in 0..bytes.len() {
                 assert_eq!(Row::decode(&bytes[..end]), None, "cut at {end}");
             }

@@ -12,67 +12,73 @@
 use quire_engine::Direction;
 use quire_log::Timestamp;
 
-const NOTED: u8 = 0xFF;
+const TIMESTAMP_MARKER: u8 = 0xFF;
 const HEAD_BYTES: usize = 9;
 
 /// The reference from an index entry to its row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct RowReference<'k> {
-    pub(crate) arrival: Option<Timestamp>,
+    pub(crate) inserted_at: Option<Timestamp>,
     pub(crate) row_key: &'k [u8],
 }
 
 impl<'k> RowReference<'k> {
     pub(crate) fn encode_into(self, out: &mut Vec<u8>) {
-        if let Some(arrival) = self.arrival {
-            out.push(NOTED);
-            out.extend_from_slice(&arrival.0.to_be_bytes());
+        if let Some(inserted_at) = self.inserted_at {
+            out.push(TIMESTAMP_MARKER);
+            out.extend_from_slice(&inserted_at.0.to_be_bytes());
         }
         out.extend_from_slice(self.row_key);
     }
 
     pub(crate) fn decode(bytes: &'k [u8]) -> RowReference<'k> {
-        if bytes.first() == Some(&NOTED)
+        if bytes.first() == Some(&TIMESTAMP_MARKER)
             && let Some((head, row_key)) = bytes.split_first_chunk::<HEAD_BYTES>()
             && !row_key.is_empty()
         {
-            let [_, arrival @ ..] = *head;
-            return RowReference { arrival: Some(Timestamp(u64::from_be_bytes(arrival))), row_key };
+            let [_, inserted_at @ ..] = *head;
+            return RowReference {
+                inserted_at: Some(Timestamp(u64::from_be_bytes(inserted_at))),
+                row_key,
+            };
         }
-        RowReference { arrival: None, row_key: bytes }
+        RowReference { inserted_at: None, row_key: bytes }
     }
 }
 
 /// Returns the position in the insertion-order index at which a scan in `direction` resumes after
 /// the row inserted at the given timestamp.
-pub fn place_beside(arrival: Timestamp, direction: Direction) -> Vec<u8> {
-    let mut place = vec![NOTED];
-    place.extend_from_slice(&arrival.0.to_be_bytes());
+pub fn resume_position_after(inserted_at: Timestamp, direction: Direction) -> Vec<u8> {
+    let mut position = vec![TIMESTAMP_MARKER];
+    position.extend_from_slice(&inserted_at.0.to_be_bytes());
     if direction == Direction::Forward {
-        place.push(NOTED);
+        position.push(TIMESTAMP_MARKER);
     }
-    place
+    position
 }
 
 /// Returns the insertion timestamp at a position in the insertion-order index.
-pub fn arrival_at(place: &[u8]) -> Option<Timestamp> {
-    let ([NOTED, arrival @ ..], _) = place.split_first_chunk::<HEAD_BYTES>()? else { return None };
-    Some(Timestamp(u64::from_be_bytes(*arrival)))
+pub fn insertion_timestamp_at(position: &[u8]) -> Option<Timestamp> {
+    let ([TIMESTAMP_MARKER, inserted_at @ ..], _) = position.split_first_chunk::<HEAD_BYTES>()?
+    else {
+        return None;
+    };
+    Some(Timestamp(u64::from_be_bytes(*inserted_at)))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{RowReference, arrival_at, place_beside};
+    use super::{RowReference, insertion_timestamp_at, resume_position_after};
     use quire_engine::Direction;
     use quire_log::Timestamp;
 
     #[test]
     fn reference_round_trips() {
         let late = u64::MAX.to_be_bytes();
-        for (arrival, row_key) in
+        for (inserted_at, row_key) in
             [(None, &b"\x13key"[..]), (None, &late), (Some(Timestamp(7)), b"\x13"), (None, b"")]
         {
-            let reference = RowReference { arrival, row_key };
+            let reference = RowReference { inserted_at, row_key };
             let mut bytes = Vec::new();
             reference.encode_into(&mut bytes);
             assert_eq!(RowReference::decode(&bytes), reference);
@@ -81,14 +87,17 @@ mod tests {
 
     #[test]
     fn older_rows_sort_before_insertion_order() {
-        let noted = |arrival, row_key| RowReference { arrival: Some(Timestamp(arrival)), row_key };
-        let before = |row_key| RowReference { arrival: None, row_key };
+        let timestamped = |inserted_at, row_key| RowReference {
+            inserted_at: Some(Timestamp(inserted_at)),
+            row_key,
+        };
+        let before = |row_key| RowReference { inserted_at: None, row_key };
         let order = [
             before(b"\x13a"),
             before(b"\x7F"),
-            noted(1, b"\x18z"),
-            noted(2, b"\x04"),
-            noted(256, b"\x18a"),
+            timestamped(1, b"\x18z"),
+            timestamped(2, b"\x04"),
+            timestamped(256, b"\x18a"),
         ];
         let mut bytes: Vec<Vec<u8>> = Vec::new();
         for reference in order {
@@ -97,10 +106,11 @@ mod tests {
         }
         assert!(bytes.is_sorted());
         let (forward, backward) = (Direction::Forward, Direction::Backward);
-        let beside = |direction| place_beside(Timestamp(2), direction);
-        assert!(bytes[3] < beside(forward) && beside(forward) < bytes[4]);
-        assert!(bytes[2] < beside(backward) && beside(backward) < bytes[3]);
-        let at = [&bytes[3], &beside(forward), &beside(backward)].map(|place| arrival_at(place));
+        let resume = |direction| resume_position_after(Timestamp(2), direction);
+        assert!(bytes[3] < resume(forward) && resume(forward) < bytes[4]);
+        assert!(bytes[2] < resume(backward) && resume(backward) < bytes[3]);
+        let at = [&bytes[3], &resume(forward), &resume(backward)]
+            .map(|position| insertion_timestamp_at(position));
         assert_eq!(at, [Some(Timestamp(2)); 3]);
     }
 }

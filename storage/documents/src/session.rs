@@ -16,16 +16,16 @@
 //! A part is a format byte and statements. Statements are a `len`, then for each run the first id
 //! (u32), the count (`len`), the result tag and the result's data.
 
-mod recent;
+mod cache;
 #[cfg(test)]
 mod tests;
 
-use crate::codec::{Malformed, ShapeReader, ShapeWriter};
+use crate::codec::{BinaryReader, BinaryWriter, MalformedRecord};
 use quire_bson::DocBuf;
 use quire_keys::SESSION_BYTES;
 use quire_log::{Term, Timestamp};
 
-pub(crate) use recent::{RecentSessions, WrittenSessions};
+pub(crate) use cache::{SessionHeaderCache, WrittenSessions};
 
 const FORMAT: u8 = 1;
 const ID_BYTES: usize = 16;
@@ -70,8 +70,8 @@ pub enum StatementResult {
     /// The transaction with this number committed. This is the only statement in its record.
     Committed,
     /// A `findAndModify` changed a document; holds the reply.
-    Shown {
-        change: ShownChange,
+    FindAndModify {
+        change: FindAndModifyChange,
         /// Whether the reply holds the post-image rather than the pre-image.
         after: bool,
         reply: DocBuf,
@@ -80,7 +80,7 @@ pub enum StatementResult {
 
 /// What a `findAndModify` did to its document.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ShownChange {
+pub enum FindAndModifyChange {
     Updated,
     Upserted,
     Deleted,
@@ -95,26 +95,26 @@ pub struct Statements {
 }
 
 /// Minimum encoded size of a run: first id, count and tag.
-const LEAST_BYTES: usize = 6;
+const RUN_BYTES_MIN: usize = 6;
 
 mod tag {
     pub(super) const INSERTED: u8 = 1;
     pub(super) const UPDATED: u8 = 2;
     pub(super) const UPSERTED: u8 = 3;
     pub(super) const DELETED: u8 = 4;
-    pub(super) const SHOWN: u8 = 5;
+    pub(super) const FIND_AND_MODIFY: u8 = 5;
     pub(super) const COMMITTED: u8 = 6;
 }
 
-impl ShownChange {
-    const ALL: [ShownChange; 3] =
-        [ShownChange::Updated, ShownChange::Upserted, ShownChange::Deleted];
+impl FindAndModifyChange {
+    const ALL: [FindAndModifyChange; 3] =
+        [FindAndModifyChange::Updated, FindAndModifyChange::Upserted, FindAndModifyChange::Deleted];
 
     fn tag(self) -> u8 {
         match self {
-            ShownChange::Updated => tag::UPDATED,
-            ShownChange::Upserted => tag::UPSERTED,
-            ShownChange::Deleted => tag::DELETED,
+            FindAndModifyChange::Updated => tag::UPDATED,
+            FindAndModifyChange::Upserted => tag::UPSERTED,
+            FindAndModifyChange::Deleted => tag::DELETED,
         }
     }
 }
@@ -133,7 +133,7 @@ impl Statements {
     }
 
     /// Returns the statement list that marks a transaction commit.
-    pub fn of_commit() -> Vec<Statements> {
+    pub fn commit_marker() -> Vec<Statements> {
         vec![Statements { first: 0, count: 1, result: StatementResult::Committed }]
     }
 
@@ -149,7 +149,7 @@ impl Statements {
     /// Estimates the encoded size.
     pub(crate) fn encoded_bytes(&self) -> usize {
         let more = match &self.result {
-            StatementResult::Upserted(doc) | StatementResult::Shown { reply: doc, .. } => {
+            StatementResult::Upserted(doc) | StatementResult::FindAndModify { reply: doc, .. } => {
                 doc.as_bytes().len()
             }
             StatementResult::Inserted
@@ -166,7 +166,7 @@ pub(crate) fn is_commit(statements: &[Statements]) -> bool {
     matches!(statements, [Statements { result: StatementResult::Committed, .. }])
 }
 
-pub(crate) fn write_statements(out: &mut ShapeWriter, statements: &[Statements]) {
+pub(crate) fn write_statements(out: &mut BinaryWriter, statements: &[Statements]) {
     out.len(statements.len());
     for Statements { first, count, result } in statements {
         out.u32(first.cast_unsigned());
@@ -180,8 +180,8 @@ pub(crate) fn write_statements(out: &mut ShapeWriter, statements: &[Statements])
             }
             StatementResult::Deleted => out.u8(tag::DELETED),
             StatementResult::Committed => out.u8(tag::COMMITTED),
-            StatementResult::Shown { change, after, reply } => {
-                out.u8(tag::SHOWN);
+            StatementResult::FindAndModify { change, after, reply } => {
+                out.u8(tag::FIND_AND_MODIFY);
                 out.u8(change.tag());
                 out.flag(*after);
                 out.doc(reply);
@@ -190,27 +190,29 @@ pub(crate) fn write_statements(out: &mut ShapeWriter, statements: &[Statements])
     }
 }
 
-pub(crate) fn read_statements(input: &mut ShapeReader<'_>) -> Result<Vec<Statements>, Malformed> {
-    let count = input.count(LEAST_BYTES)?;
+pub(crate) fn read_statements(
+    input: &mut BinaryReader<'_>,
+) -> Result<Vec<Statements>, MalformedRecord> {
+    let count = input.count(RUN_BYTES_MIN)?;
     (0..count).map(|_| read_one(input)).collect()
 }
 
-fn read_one(input: &mut ShapeReader<'_>) -> Result<Statements, Malformed> {
+fn read_one(input: &mut BinaryReader<'_>) -> Result<Statements, MalformedRecord> {
     let first = input.u32()?.cast_signed();
-    let count = u32::try_from(input.len()?).map_err(|_| Malformed::Number)?;
+    let count = u32::try_from(input.len()?).map_err(|_| MalformedRecord::Number)?;
     let result = match input.u8()? {
         tag::INSERTED => StatementResult::Inserted,
         tag::UPDATED => StatementResult::Updated,
         tag::UPSERTED => StatementResult::Upserted(input.doc()?),
         tag::DELETED => StatementResult::Deleted,
         tag::COMMITTED => StatementResult::Committed,
-        tag::SHOWN => {
+        tag::FIND_AND_MODIFY => {
             let tag = input.u8()?;
-            let change = ShownChange::ALL.into_iter().find(|change| change.tag() == tag);
-            let change = change.ok_or(Malformed::Tag(tag))?;
-            StatementResult::Shown { change, after: input.flag()?, reply: input.doc()? }
+            let change = FindAndModifyChange::ALL.into_iter().find(|change| change.tag() == tag);
+            let change = change.ok_or(MalformedRecord::Tag(tag))?;
+            StatementResult::FindAndModify { change, after: input.flag()?, reply: input.doc()? }
         }
-        unknown => return Err(Malformed::Tag(unknown)),
+        unknown => return Err(MalformedRecord::Tag(unknown)),
     };
     Ok(Statements { first, count, result })
 }
@@ -219,7 +221,7 @@ fn read_one(input: &mut ShapeReader<'_>) -> Result<Statements, Malformed> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionHeader {
     /// The transaction number (`txnNumber`).
-    pub number: i64,
+    pub txn_number: i64,
     /// The revision of the last write.
     pub revision: Timestamp,
     /// The Raft term of the last write.
@@ -233,14 +235,14 @@ pub struct SessionHeader {
 
 impl SessionHeader {
     /// Returns whether the record describes a committed transaction rather than retryable writes.
-    pub fn is_of_transaction(&self) -> bool {
+    pub fn is_transaction(&self) -> bool {
         is_commit(&self.first)
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut out = ShapeWriter::with_capacity(64);
+        let mut out = BinaryWriter::with_capacity(64);
         out.u8(FORMAT);
-        out.i64(self.number);
+        out.i64(self.txn_number);
         out.revision(self.revision);
         out.u64(self.term.0);
         out.i64(self.wall_millis);
@@ -249,11 +251,11 @@ impl SessionHeader {
         out.finish()
     }
 
-    pub(crate) fn decode(bytes: &[u8]) -> Result<SessionHeader, Malformed> {
-        let mut input = ShapeReader::new(bytes);
+    pub(crate) fn decode(bytes: &[u8]) -> Result<SessionHeader, MalformedRecord> {
+        let mut input = BinaryReader::new(bytes);
         check_format(&mut input)?;
         let header = SessionHeader {
-            number: input.i64()?,
+            txn_number: input.i64()?,
             revision: input.revision()?,
             term: Term(input.u64()?),
             wall_millis: input.i64()?,
@@ -266,23 +268,23 @@ impl SessionHeader {
 }
 
 pub(crate) fn encode_part(statements: &[Statements]) -> Vec<u8> {
-    let mut out = ShapeWriter::with_capacity(32);
+    let mut out = BinaryWriter::with_capacity(32);
     out.u8(FORMAT);
     write_statements(&mut out, statements);
     out.finish()
 }
 
-pub(crate) fn decode_part(bytes: &[u8]) -> Result<Vec<Statements>, Malformed> {
-    let mut input = ShapeReader::new(bytes);
+pub(crate) fn decode_part(bytes: &[u8]) -> Result<Vec<Statements>, MalformedRecord> {
+    let mut input = BinaryReader::new(bytes);
     check_format(&mut input)?;
     let statements = read_statements(&mut input)?;
     input.end()?;
     Ok(statements)
 }
 
-fn check_format(input: &mut ShapeReader<'_>) -> Result<(), Malformed> {
+fn check_format(input: &mut BinaryReader<'_>) -> Result<(), MalformedRecord> {
     match input.u8()? {
         FORMAT => Ok(()),
-        other => Err(Malformed::Format(other)),
+        other => Err(MalformedRecord::Format(other)),
     }
 }

@@ -16,12 +16,15 @@ mod install;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use install::InstalledSoFar;
+pub(crate) use install::SnapshotInstallState;
 
 use quire_keys::{Key, KeySpace};
 
 /// Returns whether a key is sent as snapshot data. Store-local keys are not, and the applied
 /// position is sent separately because writing it completes the installation.
-fn travels(space: KeySpace, key: &[u8]) -> bool {
-    !matches!(Key::decode(space, key), Some(Key::FormatVersion | Key::Applied | Key::CopyMark))
+fn is_snapshot_key(space: KeySpace, key: &[u8]) -> bool {
+    !matches!(
+        Key::decode(space, key),
+        Some(Key::FormatVersion | Key::Applied | Key::InstallProgress)
+    )
 }

@@ -1,40 +1,42 @@
 //! The on-disk marker of a Raft snapshot that is being installed or is not yet active.
 
-use crate::codec::{Malformed, ShapeReader, ShapeWriter};
+use crate::codec::{BinaryReader, BinaryWriter, MalformedRecord};
 use crate::engine_keys::space;
 use quire_engine::{Batch, EngineError, Read};
 use quire_keys::{Key, KeySpace};
 use quire_log::Completeness;
 
-const ARRIVING: u8 = 1;
-const ARRIVED: u8 = 2;
+const INSTALLING: u8 = 1;
+const INSTALLED: u8 = 2;
 
 /// Writes the marker for `completeness` to a batch, or deletes it for a complete state.
 pub(crate) fn put_mark(batch: &mut Batch, completeness: Completeness) {
-    let (meta, key) = (space(KeySpace::Meta), Key::CopyMark.encode());
+    let (meta, key) = (space(KeySpace::Meta), Key::InstallProgress.encode());
     let mark = match completeness {
-        Completeness::Whole => return batch.delete(meta, &key),
-        Completeness::Arrived => ARRIVED,
-        Completeness::Partial => ARRIVING,
+        Completeness::Complete => return batch.delete(meta, &key),
+        Completeness::Installed => INSTALLED,
+        Completeness::Partial => INSTALLING,
     };
-    let mut out = ShapeWriter::default();
+    let mut out = BinaryWriter::default();
     out.u8(mark);
     batch.put(meta, &key, &out.finish());
 }
 
 /// Reads the snapshot installation marker.
 pub(crate) fn read_mark(reader: &dyn Read) -> Result<Completeness, EngineError> {
-    let Some(bytes) = reader.get(space(KeySpace::Meta), &Key::CopyMark.encode())? else {
-        return Ok(Completeness::Whole);
+    let Some(bytes) = reader.get(space(KeySpace::Meta), &Key::InstallProgress.encode())? else {
+        return Ok(Completeness::Complete);
     };
     let read = || {
-        let mut input = ShapeReader::new(&bytes);
+        let mut input = BinaryReader::new(&bytes);
         let mark = match input.u8()? {
-            ARRIVING => Completeness::Partial,
-            ARRIVED => Completeness::Arrived,
-            other => return Err(Malformed::Tag(other)),
+            INSTALLING => Completeness::Partial,
+            INSTALLED => Completeness::Installed,
+            other => return Err(MalformedRecord::Tag(other)),
         };
         input.end().map(|()| mark)
     };
-    read().map_err(|why| EngineError::Corruption(format!("corrupt snapshot installation marker: {why}")))
+    read().map_err(|why| {
+        EngineError::Corruption(format!("corrupt snapshot installation marker: {why}"))
+    })
 }

@@ -44,7 +44,7 @@ impl StagedEntries {
     }
 
     /// Returns whether exactly `count` entries are staged and they directly precede `index`.
-    pub(crate) fn are_before(&self, index: LogIndex, count: u32) -> bool {
+    pub(crate) fn directly_precede(&self, index: LogIndex, count: u32) -> bool {
         self.last.checked_add(1) == Some(index.0)
             && index.0.checked_sub(u64::from(count)) == Some(self.first)
     }

@@ -6,13 +6,13 @@
 
 mod entries;
 
-use crate::catalog::{Collection, Index, IndexPlace, IndexState};
+use crate::catalog::{Collection, Index, IndexState, IndexStorage};
 use crate::codec::is_document;
 use crate::engine_keys::space;
 use crate::index::{IndexKeys, KeyGenerator};
 use crate::row::{Row, abbreviated};
 use crate::{CollectionCounts, IndexId, ReadView};
-use entries::{ExpectedEntries, ExpectedEntry, Walked, key_of};
+use entries::{ExpectedEntries, ExpectedEntry, ScannedEntry, key_of};
 use quire_bson::RawDoc;
 use quire_engine::{Direction, EngineError};
 use quire_keys::{KeySpace, Range};
@@ -66,30 +66,33 @@ impl ReadView {
     pub fn validate(
         &self,
         collection: &Collection,
-        member: Option<&PartialIndexTest<'_>>,
+        partial_test: Option<&PartialIndexTest<'_>>,
     ) -> Result<ValidationReport, EngineError> {
         let mut report = ValidationReport::default();
         if collection.is_view() {
             return Ok(report);
         }
-        let matched = self.check_rows(collection, member, &mut report)?;
+        let matched = self.check_rows(collection, partial_test, &mut report)?;
         let counted = self.counts(collection.id)?;
         if counted != report.counts {
             let walked = report.counts;
-            report.add(None, format!("stored counts {counted:?} do not match the scanned rows {walked:?}"));
+            report.add(
+                None,
+                format!("stored counts {counted:?} do not match the scanned rows {walked:?}"),
+            );
         }
         for index in &collection.indexes {
-            let entries = match index.place {
-                IndexPlace::Rows => report.counts.documents,
-                IndexPlace::Nowhere => 0,
-                IndexPlace::Entries => {
-                    self.check_index(collection, index, &matched, member, &mut report)?
+            let entries = match index.storage {
+                IndexStorage::Rows => report.counts.documents,
+                IndexStorage::NotStored => 0,
+                IndexStorage::Entries => {
+                    self.check_index(collection, index, &matched, partial_test, &mut report)?
                 }
             };
             report.keys_per_index.insert(index.spec.name.clone(), entries);
         }
-        if let Some(order) = collection.arrival_index() {
-            self.check_index(collection, &order, &matched, member, &mut report)?;
+        if let Some(order) = collection.insertion_order_index() {
+            self.check_index(collection, &order, &matched, partial_test, &mut report)?;
         }
         Ok(report)
     }
@@ -100,12 +103,12 @@ impl ReadView {
         collection: &Collection,
         index: &Index,
         matched: &MatchedEntries,
-        member: Option<&PartialIndexTest<'_>>,
+        partial_test: Option<&PartialIndexTest<'_>>,
         report: &mut ValidationReport,
     ) -> Result<u64, EngineError> {
         let checked = self.count_entries(index, report).and_then(|entries| {
             if entries > 0 && matched.get(&index.id) != Some(&entries) {
-                self.find_stray_entries(collection, index, member, report)?;
+                self.find_stray_entries(collection, index, partial_test, report)?;
             }
             Ok(entries)
         });
@@ -123,7 +126,7 @@ impl ReadView {
     fn check_rows(
         &self,
         collection: &Collection,
-        member: Option<&PartialIndexTest<'_>>,
+        partial_test: Option<&PartialIndexTest<'_>>,
         report: &mut ValidationReport,
     ) -> Result<MatchedEntries, EngineError> {
         let (mut range, mut matched) = (Range::ALL, MatchedEntries::new());
@@ -132,7 +135,7 @@ impl ReadView {
             let mut last = None;
             let mut rows = 0;
             self.scan_raw_rows(collection.id, &range, &mut |row_key, value| {
-                check_row(collection, row_key, value, member, report, &mut expected);
+                check_row(collection, row_key, value, partial_test, report, &mut expected);
                 rows += 1;
                 if rows < CHUNK && expected.bytes < CHUNK_BYTES {
                     return ControlFlow::Continue(());
@@ -162,11 +165,13 @@ impl ReadView {
                 *matched.entry(*index).or_default() += u64::from(stored.is_some());
                 let why = match stored {
                     None if *is_required => "missing index entry",
-                    Some(stored) if *stored != **types => "index entry has other types than its row",
+                    Some(stored) if *stored != **types => {
+                        "index entry has other types than its row"
+                    }
                     _ => return,
                 };
-                let is_arrival = expected.is_arrival(&chunk[n]);
-                let index = collection.index(*index).filter(|_| !is_arrival);
+                let is_insertion_order = expected.is_insertion_order(&chunk[n]);
+                let index = collection.index(*index).filter(|_| !is_insertion_order);
                 report.add(index.map(AsRef::as_ref), format!("{why}: {}", abbreviated(key)));
             })?;
         }
@@ -200,14 +205,14 @@ impl ReadView {
         &self,
         collection: &Collection,
         index: &Index,
-        member: Option<&PartialIndexTest<'_>>,
+        partial_test: Option<&PartialIndexTest<'_>>,
         report: &mut ValidationReport,
     ) -> Result<(), EngineError> {
         let mut range = Range::ALL;
         // Cache the last row's keys, since neighbouring entries often refer to the same row.
-        let mut known: Option<(Vec<u8>, Option<IndexKeys>)> = None;
+        let mut cached: Option<(Vec<u8>, Option<IndexKeys>)> = None;
         loop {
-            let (mut chunk, mut bytes) = (Vec::<Walked>::new(), 0);
+            let (mut chunk, mut bytes) = (Vec::<ScannedEntry>::new(), 0);
             self.scan_index(index, &range, Direction::Forward, &mut |entry| {
                 bytes += entry.key.len();
                 chunk.push(entry.into());
@@ -216,17 +221,17 @@ impl ReadView {
             })?;
             let row_keys: Vec<&[u8]> = chunk.iter().map(|entry| entry.row_key.as_slice()).collect();
             self.get_rows(index.collection, &row_keys, &mut |n, row| {
-                let Walked { key, fields, row_key } = &chunk[n];
+                let ScannedEntry { key, fields, row_key } = &chunk[n];
                 let mut has_key = |doc| {
-                    known.take_if(|(known, _)| known != row_key);
+                    cached.take_if(|(cached, _)| cached != row_key);
                     let generate = || KeyGenerator::new(doc, row_key.len()).keys(index).ok();
-                    let (_, keys) = known.get_or_insert_with(|| (row_key.clone(), generate()));
+                    let (_, keys) = cached.get_or_insert_with(|| (row_key.clone(), generate()));
                     keys.as_ref().is_some_and(|keys| keys.contains(fields))
                 };
                 let finding = match row {
                     None => "index entry refers to a missing row",
                     Some(row) if !has_key(row.doc) => "index entry matches no key of the row",
-                    Some(row) if is_wanted(index, row.doc, member) == Some(false) => {
+                    Some(row) if is_wanted(index, row.doc, partial_test) == Some(false) => {
                         "index entry refers to a row that does not match the partial filter"
                     }
                     Some(row)
@@ -250,7 +255,7 @@ fn check_row(
     collection: &Collection,
     row_key: &[u8],
     value: &[u8],
-    member: Option<&PartialIndexTest<'_>>,
+    partial_test: Option<&PartialIndexTest<'_>>,
     report: &mut ValidationReport,
     expected: &mut ExpectedEntries,
 ) {
@@ -264,14 +269,17 @@ fn check_row(
     }
     let by_id = collection.layout == crate::Layout::ById;
     if by_id && collection.row_key(row.doc, row.revision) != row_key {
-        report.add(None, format!("row {} has an _id that does not match its key", abbreviated(row_key)));
+        report.add(
+            None,
+            format!("row {} has an _id that does not match its key", abbreviated(row_key)),
+        );
     }
-    if !expected.add_arrival(collection, row_key, row) {
-        report.counts.unnoted = report.counts.unnoted.saturating_add(1);
+    if !expected.add_insertion_entry(collection, row_key, row) {
+        report.counts.unindexed = report.counts.unindexed.saturating_add(1);
     }
     let mut generator = KeyGenerator::new(row.doc, row_key.len());
     for index in collection.indexes.iter().filter(|index| index.is_maintained()) {
-        let (keys, wanted) = (generator.keys(index), is_wanted(index, row.doc, member));
+        let (keys, wanted) = (generator.keys(index), is_wanted(index, row.doc, partial_test));
         let is_required = wanted == Some(true) && index.state == IndexState::Ready;
         let Some(keys) = keys.ok().filter(|_| wanted != Some(false)) else {
             if is_required {
@@ -282,7 +290,10 @@ fn check_row(
         if is_required && keys.multikey() & !index.multikey != 0 {
             report.add(
                 Some(index),
-                format!("row {} has an array in a field that is not marked multikey", abbreviated(row_key)),
+                format!(
+                    "row {} has an array in a field that is not marked multikey",
+                    abbreviated(row_key)
+                ),
             );
         }
         for fields in keys.iter() {
@@ -298,11 +309,11 @@ fn check_row(
 fn is_wanted(
     index: &Index,
     doc: RawDoc<'_>,
-    member: Option<&PartialIndexTest<'_>>,
+    partial_test: Option<&PartialIndexTest<'_>>,
 ) -> Option<bool> {
-    match member {
+    match partial_test {
         _ if index.spec.partial_filter.is_none() => Some(true),
-        Some(member) => Some(member(index, doc)),
+        Some(partial_test) => Some(partial_test(index, doc)),
         None => None,
     }
 }

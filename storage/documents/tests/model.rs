@@ -11,7 +11,7 @@ use quire_bson::{DocBuf, Document, difference, doc};
 use quire_documents::{
     Catalog, Collection, CollectionId, Direction, Documents, Effect, Effects, Index, IndexId,
     Layout, Namespace, PriorRow, Range, ReadView, SessionKey, StatementResult, Statements,
-    UpdatedRow, id_alone, id_row_key,
+    UpdatedRow, id_document, id_row_key,
 };
 use quire_engine::{Engine, KeyRange, MemoryEngine, Read, Space};
 use quire_keys::KeySpace;
@@ -65,7 +65,7 @@ enum Action {
         record: Option<u8>,
     },
     /// Backfills the last unindexed rows into the insertion-order index.
-    Settle {
+    Backfill {
         collection: usize,
         rows: usize,
     },
@@ -89,7 +89,7 @@ fn action() -> impl Strategy<Value = Action> {
         2 => any::<bool>().prop_map(|ready| Action::Build { ready }),
         3 => (0..3_u8, proptest::option::weighted(0.9, any::<u8>()))
             .prop_map(|(session, record)| Action::Session { session, record }),
-        2 => (n(), 1..9_usize).prop_map(|(collection, rows)| Action::Settle { collection, rows }),
+        2 => (n(), 1..9_usize).prop_map(|(collection, rows)| Action::Backfill { collection, rows }),
     ]
 }
 
@@ -101,13 +101,13 @@ struct Build {
 }
 
 #[derive(Clone, Debug, PartialEq)]
-struct Known {
+struct ModelRow {
     revision: Timestamp,
-    arrival: Timestamp,
+    inserted_at: Timestamp,
     doc: Document,
 }
 
-type Rows = BTreeMap<Vec<u8>, Known>;
+type Rows = BTreeMap<Vec<u8>, ModelRow>;
 
 /// The simulated leader: the model state and the effects proposed so far.
 #[derive(Default)]
@@ -138,7 +138,7 @@ impl Leader {
                     let key = i32::try_from(self.clock).unwrap_or_default();
                     // Insert some rows out of key order.
                     let key = if value % 5 == 0 { -key } else { key };
-                    self.note_arrivals(id, key, *shape);
+                    self.start_insertion_index(id, key, *shape);
                     self.write(id, None, document(key, *shape, *value));
                 }
             }
@@ -151,7 +151,7 @@ impl Leader {
             Action::Delete { row } => {
                 if let Some((collection, row_key, old)) = self.pick_row(*row) {
                     self.rows.entry(collection).or_default().remove(&row_key);
-                    let (revision, before) = (Timestamp(self.clock), self.told_of(&old));
+                    let (revision, before) = (Timestamp(self.clock), self.prior_row(&old));
                     self.propose(Effect::DeleteRow {
                         collection,
                         row_key,
@@ -174,7 +174,7 @@ impl Leader {
             Action::Session { session, record } => {
                 self.record(*session, *record);
             }
-            Action::Settle { collection, rows } => self.settle(*collection, *rows),
+            Action::Backfill { collection, rows } => self.backfill(*collection, *rows),
         }
     }
 
@@ -188,7 +188,7 @@ impl Leader {
         ids.get(n.checked_rem(ids.len())?).copied()
     }
 
-    fn pick_row(&self, n: usize) -> Option<(CollectionId, Vec<u8>, Known)> {
+    fn pick_row(&self, n: usize) -> Option<(CollectionId, Vec<u8>, ModelRow)> {
         let all = self.rows.iter().flat_map(|(id, rows)| rows.iter().map(move |row| (id, row)));
         let all: Vec<_> = all.collect();
         let (id, (key, row)) = all.get(n.checked_rem(all.len())?)?;
@@ -196,32 +196,33 @@ impl Leader {
     }
 
     /// The optional description of the replaced row. It is omitted half of the time, to cover both paths.
-    fn told_of(&self, before: &Known) -> Option<PriorRow> {
-        let (bytes, arrival) = (DocBuf::from(&before.doc).as_bytes().len(), before.arrival);
-        self.clock.is_multiple_of(2).then_some(PriorRow { bytes, arrival })
+    fn prior_row(&self, before: &ModelRow) -> Option<PriorRow> {
+        let (bytes, inserted_at) = (DocBuf::from(&before.doc).as_bytes().len(), before.inserted_at);
+        self.clock.is_multiple_of(2).then_some(PriorRow { bytes, inserted_at })
     }
 
     /// Creates the insertion-order index if the next row would be out of key order.
-    fn note_arrivals(&mut self, id: CollectionId, next: i32, shape: u8) {
+    fn start_insertion_index(&mut self, id: CollectionId, next: i32, shape: u8) {
         let Some(collection) = self.catalog.collection(id) else { return };
         let rows = self.rows.get(&id).into_iter().flatten();
         let last = rows.clone().next_back().map(|(key, _)| key.clone());
         let next = id_row_key(quire_bson::RawValue::Int32(next));
-        let (Some(last), None) = (last.filter(|last| *last > next), &collection.arrivals) else {
+        let (Some(last), None) = (last.filter(|last| *last > next), &collection.insertion_order)
+        else {
             return;
         };
         if collection.layout != Layout::ById {
             return;
         }
-        let (mut earlier, mut unnoted) = (Vec::new(), None);
+        let (mut earlier, mut unindexed) = (Vec::new(), None);
         if shape.is_multiple_of(2) {
-            earlier = rows.map(|(key, row)| (key.clone(), row.arrival)).collect();
+            earlier = rows.map(|(key, row)| (key.clone(), row.inserted_at)).collect();
         } else {
-            unnoted = rows.clone().next().map(|(first, _)| (first.clone(), last));
+            unindexed = rows.clone().next().map(|(first, _)| (first.clone(), last));
         }
         let since = Timestamp(self.clock);
         self.clock += 1;
-        self.propose(Effect::NoteArrivals { collection: id, since, earlier, unnoted });
+        self.propose(Effect::IndexInsertionOrder { collection: id, since, earlier, unindexed });
     }
 
     /// Records a statement under the current or a new transaction number, or removes the session.
@@ -229,7 +230,7 @@ impl Leader {
         let (session, revision) = (session_key(n), Timestamp(self.clock));
         let Some(byte) = record else {
             self.sessions.remove(&n);
-            return self.propose(Effect::ForgetSession { session, revision });
+            return self.propose(Effect::RemoveSession { session, revision });
         };
         let (number, results) = self.sessions.entry(n).or_insert((0, Vec::new()));
         if byte % 5 == 0 {
@@ -244,8 +245,8 @@ impl Leader {
         let first = i32::try_from(results.len()).unwrap();
         results.push(result.clone());
         let statements = vec![Statements { first, count: 1, result }];
-        let number = *number;
-        self.propose(Effect::RecordStatements { session, number, revision, statements });
+        let txn_number = *number;
+        self.propose(Effect::RecordStatements { session, txn_number, revision, statements });
     }
 
     fn create(&mut self, capped: bool) {
@@ -282,8 +283,8 @@ impl Leader {
         let partial: Vec<IndexId> = wanting.map(|index| index.id).collect();
         let key = row_key.clone().unwrap_or_else(|| collection.row_key(bytes.as_raw(), revision));
         let rows = self.rows.entry(id).or_default();
-        let arrival = rows.get(&key).map_or(revision, |before| before.arrival);
-        let before = rows.insert(key, Known { revision, arrival, doc });
+        let inserted_at = rows.get(&key).map_or(revision, |before| before.inserted_at);
+        let before = rows.insert(key, ModelRow { revision, inserted_at, doc });
         self.propose(match row_key.zip(before) {
             None => Effect::InsertRow { collection: id, revision, doc: bytes.into(), partial },
             Some((row_key, before)) => self.change(id, row_key, revision, (before, bytes), partial),
@@ -296,39 +297,50 @@ impl Leader {
         collection: CollectionId,
         row_key: Vec<u8>,
         revision: Timestamp,
-        (before, doc): (Known, DocBuf),
+        (before, doc): (ModelRow, DocBuf),
         partial: Vec<IndexId>,
     ) -> Effect {
         let old = DocBuf::from(&before.doc);
         let difference = difference::between(old.as_raw(), doc.as_raw());
         let row = match self.clock % 3 {
             0 => {
-                let (doc, before) = (doc.into(), self.told_of(&before));
+                let (doc, before) = (doc.into(), self.prior_row(&before));
                 return Effect::ReplaceRow { collection, row_key, revision, doc, partial, before };
             }
             1 => {
-                let (bytes, arrival) = (old.as_bytes().len(), before.arrival);
-                UpdatedRow::Whole { doc: doc.into(), before: PriorRow { bytes, arrival } }
+                let (bytes, inserted_at) = (old.as_bytes().len(), before.inserted_at);
+                UpdatedRow::Whole { doc: doc.into(), before: PriorRow { bytes, inserted_at } }
             }
             _ => {
                 let (seen, bytes) = (before.revision, doc.as_bytes().len());
-                UpdatedRow::Patched { seen, bytes, id: id_alone(doc.as_raw()).unwrap(), made: None }
+                UpdatedRow::Patched {
+                    seen,
+                    bytes,
+                    id: id_document(doc.as_raw()).unwrap(),
+                    result: None,
+                }
             }
         };
         Effect::UpdateRow { collection, row_key, revision, difference, partial, row }
     }
 
-    fn settle(&mut self, collection: usize, count: usize) {
+    fn backfill(&mut self, collection: usize, count: usize) {
         let Some(collection) = self.pick(collection) else { return };
-        let noted = self.catalog.collection(collection).and_then(|c| c.arrivals.clone());
-        let Some(noted) = noted.filter(|noted| noted.unnoted.is_some()) else { return };
+        let order_state =
+            self.catalog.collection(collection).and_then(|c| c.insertion_order.clone());
+        let Some(order_state) = order_state.filter(|order_state| order_state.unindexed.is_some())
+        else {
+            return;
+        };
         let rows = self.rows.get(&collection).into_iter().flatten();
-        let unnoted = rows.filter(|(key, row)| !noted.has_noted(row.arrival, key));
-        let unnoted: Vec<_> = unnoted.map(|(key, row)| (key.clone(), row.arrival)).collect();
-        let (left, earlier) = unnoted.split_at(unnoted.len().saturating_sub(count));
-        let (earlier, since) = (earlier.to_vec(), noted.since);
-        let unnoted = left.first().zip(left.last()).map(|((a, _), (b, _))| (a.clone(), b.clone()));
-        self.propose(Effect::NoteArrivals { collection, since, earlier, unnoted });
+        let unindexed = rows.filter(|(key, row)| !order_state.is_indexed(row.inserted_at, key));
+        let unindexed: Vec<_> =
+            unindexed.map(|(key, row)| (key.clone(), row.inserted_at)).collect();
+        let (left, earlier) = unindexed.split_at(unindexed.len().saturating_sub(count));
+        let (earlier, since) = (earlier.to_vec(), order_state.since);
+        let unindexed =
+            left.first().zip(left.last()).map(|((a, _), (b, _))| (a.clone(), b.clone()));
+        self.propose(Effect::IndexInsertionOrder { collection, since, earlier, unindexed });
     }
 
     fn create_index(&mut self, collection: usize, kind: usize) {
@@ -457,7 +469,7 @@ fn bytes(engine: &MemoryEngine) -> Vec<(u8, Vec<u8>, Vec<u8>)> {
     all
 }
 
-fn agrees(leader: &Leader, documents: &Documents) {
+fn assert_matches_model(leader: &Leader, documents: &Documents) {
     let view = documents.view();
     let names = |catalog: &Catalog| -> Vec<_> {
         catalog.collections().map(|c| (c.id, c.namespace.clone())).collect()
@@ -466,24 +478,25 @@ fn agrees(leader: &Leader, documents: &Documents) {
     for collection in view.catalog().collections() {
         let mut found = Rows::new();
         view.scan_rows(collection.id, &Range::ALL, Direction::Forward, &mut |key, row| {
-            let (revision, arrival, doc) = (row.revision, row.arrival, row.doc.to_document());
-            found.insert(key.to_vec(), Known { revision, arrival, doc });
+            let (revision, inserted_at, doc) =
+                (row.revision, row.inserted_at, row.doc.to_document());
+            found.insert(key.to_vec(), ModelRow { revision, inserted_at, doc });
             ControlFlow::Continue(())
         })
         .unwrap();
         assert_eq!(Some(&found), leader.rows.get(&collection.id));
-        let mut order: Vec<_> = found.iter().map(|(key, row)| (row.arrival, key)).collect();
+        let mut order: Vec<_> = found.iter().map(|(key, row)| (row.inserted_at, key)).collect();
         order.sort();
         let order: Vec<_> = order.into_iter().map(|(_, key)| key.clone()).collect();
-        assert_eq!(as_they_arrived(&view, collection), order);
-        let member = |_: &Index, doc: quire_bson::RawDoc<'_>| doc.get("p").is_some();
-        let report = view.validate(collection, Some(&member)).unwrap();
+        assert_eq!(natural_order(&view, collection), order);
+        let partial_test = |_: &Index, doc: quire_bson::RawDoc<'_>| doc.get("p").is_some();
+        let report = view.validate(collection, Some(&partial_test)).unwrap();
         assert!(report.findings.is_empty(), "{report:?}");
     }
     for (session, (number, results)) in &leader.sessions {
         let header = view.session_header(&session_key(*session)).unwrap().unwrap();
         let record = view.session_record(&session_key(*session), header).unwrap();
-        assert_eq!((record.number, record.is_complete), (*number, true));
+        assert_eq!((record.txn_number, record.is_complete), (*number, true));
         let found = (0..).map_while(|id| record.result(id)).cloned().collect::<Vec<_>>();
         assert_eq!(found, *results);
     }
@@ -497,22 +510,24 @@ fn agrees(leader: &Leader, documents: &Documents) {
 }
 
 /// Returns a collection's row keys in natural order.
-fn as_they_arrived(view: &ReadView, collection: &Collection) -> Vec<Vec<u8>> {
+fn natural_order(view: &ReadView, collection: &Collection) -> Vec<Vec<u8>> {
     let mut keys = Vec::new();
-    let range = match &collection.arrivals {
-        Some(arrivals) => arrivals.unnoted_range(),
+    let range = match &collection.insertion_order {
+        Some(arrivals) => arrivals.unindexed_range(),
         None => Some(Range::ALL),
     };
-    let noted = collection.arrivals.as_ref();
-    let is_noted = |arrival, key: &[u8]| noted.is_some_and(|noted| noted.has_noted(arrival, key));
+    let order_state = collection.insertion_order.as_ref();
+    let is_indexed = |inserted_at, key: &[u8]| {
+        order_state.is_some_and(|order_state| order_state.is_indexed(inserted_at, key))
+    };
     if let Some(range) = range {
         view.scan_rows(collection.id, &range, Direction::Forward, &mut |key, row| {
-            keys.extend((!is_noted(row.arrival, key)).then(|| key.to_vec()));
+            keys.extend((!is_indexed(row.inserted_at, key)).then(|| key.to_vec()));
             ControlFlow::Continue(())
         })
         .unwrap();
     }
-    if let Some(order) = collection.arrival_index() {
+    if let Some(order) = collection.insertion_order_index() {
         view.scan_index(&order, &Range::ALL, Direction::Forward, &mut |entry| {
             keys.push(entry.row_key.to_vec());
             ControlFlow::Continue(())
@@ -548,7 +563,7 @@ proptest! {
         let whole = new_engine();
         let at_once = open(&whole);
         at_once.apply(&entries).unwrap();
-        agrees(&leader, &at_once);
+        assert_matches_model(&leader, &at_once);
 
         // One entry at a time.
         let single = new_engine();
@@ -580,7 +595,7 @@ proptest! {
                 prop_assert!(documents.applied().index >= durable);
             }
         }
-        agrees(&leader, &documents);
+        assert_matches_model(&leader, &documents);
         prop_assert_eq!(bytes(&engine), bytes(&whole));
         prop_assert_eq!(documents.catalog(), at_once.catalog());
 
@@ -595,7 +610,7 @@ proptest! {
         received.apply(&entries[..middle / 2]).unwrap();
         copy(export.as_mut(), &received, chunk_bytes);
         received.apply(&entries[middle..]).unwrap();
-        agrees(&leader, &received);
+        assert_matches_model(&leader, &received);
         prop_assert_eq!(bytes(&receiver), bytes(&whole));
         prop_assert_eq!(received.catalog(), at_once.catalog());
     }

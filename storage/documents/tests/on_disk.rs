@@ -68,7 +68,7 @@ fn after_power_cut(from: &Path, to: &Path) -> Documents {
     open(to)
 }
 
-fn is_sound(documents: &Documents) {
+fn assert_valid(documents: &Documents) {
     let view = documents.view();
     for collection in view.catalog().collections() {
         let report = view.validate(collection, None).unwrap();
@@ -108,16 +108,16 @@ fn installation_is_atomic_under_power_loss() {
     assert_eq!(applied, export.applied());
     let cut = after_power_cut(&path("target"), &path("cut-finished"));
     for documents in [&target, &cut] {
-        assert_eq!(documents.completeness(), Completeness::Arrived);
+        assert_eq!(documents.completeness(), Completeness::Installed);
         assert_eq!((documents.applied(), documents.state_hash().unwrap()), (applied, new));
-        is_sound(documents);
+        assert_valid(documents);
     }
     assert_eq!(earlier.state_hash().unwrap(), old);
     drop(earlier);
 
     target.log_restarted().unwrap();
     let cut = after_power_cut(&path("target"), &path("cut-in-use"));
-    assert_eq!(cut.completeness(), Completeness::Whole);
+    assert_eq!(cut.completeness(), Completeness::Complete);
     assert_eq!(cut.durable().unwrap(), applied.index);
     apply(&cut, vec![Effect::DropCollection { id: COLLECTION }]);
     assert_eq!(cut.state_hash().unwrap(), source.state_hash().unwrap());
@@ -191,5 +191,5 @@ fn time_series_uses_third_of_disk_space() {
     });
     let [(_, series), (rows, ordinary)] = bytes;
     assert!(series * 3 <= rows.min(ordinary), "{bytes:?}");
-    is_sound(&documents);
+    assert_valid(&documents);
 }

@@ -102,13 +102,13 @@ impl Batch {
 
     /// Returns the operations in order.
     pub fn iter(&self) -> impl Iterator<Item = (Space, BatchOperation<'_>)> {
-        (0..self.len()).filter_map(|place| self.get(place))
+        (0..self.len()).filter_map(|index| self.get(index))
     }
 
     /// Returns the operation at a zero-based index.
-    pub fn get(&self, place: usize) -> Option<(Space, BatchOperation<'_>)> {
-        let record = self.records.get(place)?;
-        let before = place.checked_sub(1).and_then(|before| self.records.get(before));
+    pub fn get(&self, index: usize) -> Option<(Space, BatchOperation<'_>)> {
+        let record = self.records.get(index)?;
+        let before = index.checked_sub(1).and_then(|before| self.records.get(before));
         let start = before.map_or(0, |before| before.second_end);
         let first = &self.arena[start..record.first_end];
         let second = &self.arena[record.first_end..record.second_end];

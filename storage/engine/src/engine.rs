@@ -66,7 +66,7 @@ pub type EntryVisitor<'a> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'a;
 
 /// Progress callback that periodically receives the current key while a scan skips hidden entries.
 /// Returning `Break` stops the scan.
-pub type PassingVisitor<'a> = dyn FnMut(&[u8]) -> ControlFlow<()> + 'a;
+pub type ScanProgressVisitor<'a> = dyn FnMut(&[u8]) -> ControlFlow<()> + 'a;
 
 /// Read access to the live engine or to a snapshot of it.
 pub trait Read: Send + Sync {
@@ -99,13 +99,13 @@ pub trait Read: Send + Sync {
     /// Like [`Read::scan`], but interruptible while entries are being skipped. A reader that hides
     /// many stored entries reports its position to the progress callback; all visible entries up to
     /// that position have been visited.
-    fn scan_past(
+    fn scan_with_progress(
         &self,
         space: Space,
         range: KeyRange<'_>,
         direction: Direction,
         visit: &mut EntryVisitor<'_>,
-        _: &mut PassingVisitor<'_>,
+        _: &mut ScanProgressVisitor<'_>,
     ) -> EngineResult<()> {
         self.scan(space, range, direction, visit)
     }
@@ -118,7 +118,7 @@ pub trait Read: Send + Sync {
         ranges: &[KeyRange<'_>],
         direction: Direction,
         visit: &mut EntryVisitor<'_>,
-        pass: &mut PassingVisitor<'_>,
+        on_progress: &mut ScanProgressVisitor<'_>,
     ) -> EngineResult<()> {
         let flow = Cell::new(ControlFlow::Continue(()));
         let noted = |next: ControlFlow<()>| {
@@ -127,7 +127,9 @@ pub trait Read: Send + Sync {
         };
         for range in ranges {
             let visit: &mut EntryVisitor<'_> = &mut |key, value| noted(visit(key, value));
-            self.scan_past(space, *range, direction, visit, &mut |key| noted(pass(key)))?;
+            self.scan_with_progress(space, *range, direction, visit, &mut |key| {
+                noted(on_progress(key))
+            })?;
             if flow.get().is_break() {
                 break;
             }

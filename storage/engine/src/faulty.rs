@@ -38,7 +38,7 @@ pub struct EngineFault {
     /// Which call fails: 1 is the next one of its kind.
     pub nth: u64,
     /// If true, all later calls of this kind also fail until [`FaultyEngine::heal`] is called.
-    pub lasting: bool,
+    pub persistent: bool,
     pub error: EngineError,
     pub effect: FailedCallEffect,
 }
@@ -46,7 +46,7 @@ pub struct EngineFault {
 impl EngineFault {
     /// Returns a fault that fails only the `nth` call of its kind, with no effect on the data.
     pub fn once(call: EngineCall, nth: u64, error: EngineError) -> EngineFault {
-        EngineFault { call, nth, lasting: false, error, effect: FailedCallEffect::Nothing }
+        EngineFault { call, nth, persistent: false, error, effect: FailedCallEffect::Nothing }
     }
 }
 
@@ -88,7 +88,7 @@ impl PlanState {
         }
         let due = self.faults.iter().position(|fault| fault.call == call && fault.nth == 0)?;
         match self.faults.get(due) {
-            Some(fault) if fault.lasting => Some(fault.clone()),
+            Some(fault) if fault.persistent => Some(fault.clone()),
             _ => Some(self.faults.remove(due)),
         }
     }
@@ -276,7 +276,7 @@ mod tests {
     fn persistent_fault_lasts_until_healed() {
         let (_, engine) = engine();
         let once = EngineFault::once(EngineCall::Flush, 1, no_space());
-        engine.fail(EngineFault { lasting: true, ..once });
+        engine.fail(EngineFault { persistent: true, ..once });
         for _ in 0..3 {
             assert!(engine.flush().is_err());
         }

@@ -37,10 +37,10 @@ pub struct MemoryEngine {
 impl MemoryEngine {
     /// Creates an empty store with `spaces` key spaces.
     pub fn new(spaces: usize) -> MemoryEngine {
-        MemoryEngine::holding(Image { spaces: vec![Keys::new_sync(); spaces] })
+        MemoryEngine::from_image(Image { spaces: vec![Keys::new_sync(); spaces] })
     }
 
-    fn holding(image: Image) -> MemoryEngine {
+    fn from_image(image: Image) -> MemoryEngine {
         let image = Arc::new(image);
         let state = State { live: Arc::clone(&image), durable: image, unsynced: Vec::new() };
         MemoryEngine { state: Mutex::new(state) }
@@ -63,7 +63,7 @@ impl MemoryEngine {
                 break;
             }
         }
-        MemoryEngine::holding(image)
+        MemoryEngine::from_image(image)
     }
 
     /// Simulates a power failure, deriving the number of surviving unsynced batches from `seed`.

@@ -5,8 +5,8 @@
 
 use crate::memory::in_range;
 use crate::{
-    Batch, BatchOperation, Direction, EngineResult, EntryVisitor, KeyRange, PassingVisitor, Read,
-    Space,
+    Batch, BatchOperation, Direction, EngineResult, EntryVisitor, KeyRange, Read,
+    ScanProgressVisitor, Space,
 };
 use rpds::RedBlackTreeMapSync;
 use std::collections::BTreeMap;
@@ -25,19 +25,19 @@ const CHANGE_BYTES: usize = 96;
 /// Buffered writes on top of a base state, which must not change while the overlay exists.
 #[derive(Clone)]
 pub struct Overlay {
-    below: Arc<dyn Read>,
+    base: Arc<dyn Read>,
     changes: BTreeMap<Space, Changes>,
     bytes: usize,
 }
 
 impl Overlay {
-    pub fn over(below: Arc<dyn Read>) -> Overlay {
-        Overlay { below, changes: BTreeMap::new(), bytes: 0 }
+    pub fn over(base: Arc<dyn Read>) -> Overlay {
+        Overlay { base, changes: BTreeMap::new(), bytes: 0 }
     }
 
     /// Returns a point-in-time reader, which is the base state itself if no changes are buffered.
     pub fn reader(&self) -> Arc<dyn Read> {
-        if self.changes.is_empty() { Arc::clone(&self.below) } else { Arc::new(self.clone()) }
+        if self.changes.is_empty() { Arc::clone(&self.base) } else { Arc::new(self.clone()) }
     }
 
     pub fn bytes(&self) -> usize {
@@ -45,7 +45,7 @@ impl Overlay {
     }
 
     /// Discards the buffered changes. Existing clones and readers keep them.
-    pub fn forget(&mut self) {
+    pub fn clear(&mut self) {
         self.changes.clear();
         self.bytes = 0;
     }
@@ -94,9 +94,9 @@ impl Overlay {
             Direction::Backward => changed >= key,
         };
         let mut flow = ControlFlow::Continue(());
-        self.below.scan(space, range, direction, &mut |key, value| {
+        self.base.scan(space, range, direction, &mut |key, value| {
             while let Some((changed, now)) = changes.next_if(|(changed, _)| is_due(changed, key)) {
-                flow = show(changed, now, visit);
+                flow = visit_change(changed, now, visit);
                 if flow.is_break() || changed.as_slice() == key {
                     return flow;
                 }
@@ -107,13 +107,13 @@ impl Overlay {
         while flow.is_continue()
             && let Some((changed, now)) = changes.next()
         {
-            flow = show(changed, now, visit);
+            flow = visit_change(changed, now, visit);
         }
         Ok(())
     }
 }
 
-fn show(key: &[u8], changed: &Changed, visit: &mut EntryVisitor<'_>) -> ControlFlow<()> {
+fn visit_change(key: &[u8], changed: &Changed, visit: &mut EntryVisitor<'_>) -> ControlFlow<()> {
     match changed {
         Some(value) => visit(key, value),
         None => ControlFlow::Continue(()),
@@ -128,7 +128,7 @@ impl Read for Overlay {
         visit: &mut dyn FnMut(&[u8]),
     ) -> EngineResult<bool> {
         match self.changes.get(&space).and_then(|changes| changes.get(key)) {
-            None => self.below.get_with(space, key, visit),
+            None => self.base.get_with(space, key, visit),
             Some(None) => Ok(false),
             Some(Some(value)) => {
                 visit(value);
@@ -144,7 +144,7 @@ impl Read for Overlay {
         visit: &mut dyn FnMut(usize, Option<&[u8]>),
     ) -> EngineResult<()> {
         if !self.changes.contains_key(&space) {
-            return self.below.get_many(space, keys, visit);
+            return self.base.get_many(space, keys, visit);
         }
         for (position, key) in keys.iter().enumerate() {
             if !self.get_with(space, key, &mut |value| visit(position, Some(value)))? {
@@ -162,7 +162,7 @@ impl Read for Overlay {
         visit: &mut EntryVisitor<'_>,
     ) -> EngineResult<()> {
         let Some(changes) = self.changes.get(&space) else {
-            return self.below.scan(space, range, direction, visit);
+            return self.base.scan(space, range, direction, visit);
         };
         let (walk, changes) = ((space, range, direction), in_range(changes, range));
         match direction {
@@ -171,19 +171,19 @@ impl Read for Overlay {
         }
     }
 
-    fn scan_past(
+    fn scan_with_progress(
         &self,
         space: Space,
         range: KeyRange<'_>,
         direction: Direction,
         visit: &mut EntryVisitor<'_>,
-        pass: &mut PassingVisitor<'_>,
+        pass: &mut ScanProgressVisitor<'_>,
     ) -> EngineResult<()> {
         match self.changes.contains_key(&space) {
             // Progress cannot be reported: the merge visits a buffered change only after the base
             // scan has yielded a later key.
             true => self.scan(space, range, direction, visit),
-            false => self.below.scan_past(space, range, direction, visit, pass),
+            false => self.base.scan_with_progress(space, range, direction, visit, pass),
         }
     }
 }

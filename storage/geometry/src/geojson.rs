@@ -10,12 +10,12 @@ use quire_bson::{RawDoc, RawValue};
 const STRICT_WINDING: &str = "urn:x-mongodb:crs:strictwinding:EPSG:4326";
 
 /// Names of the default CRS, in which a polygon's interior is the smaller side of its boundary.
-const USUAL: &[&str] = &["urn:ogc:def:crs:OGC:1.3:CRS84", "EPSG:4326"];
+const DEFAULT_CRS_NAMES: &[&str] = &["urn:ogc:def:crs:OGC:1.3:CRS84", "EPSG:4326"];
 
 /// Parses a query geometry, in which the points of multi-point shapes must be arrays. Stored
 /// documents are exempt: stricter parsing would orphan the index entries of existing documents when
 /// they change.
-pub(crate) fn asked_shape(doc: RawDoc<'_>) -> Result<SphereShape> {
+pub(crate) fn query_shape(doc: RawDoc<'_>) -> Result<SphereShape> {
     let shape = shape(doc, &GeometryBudget::default())?;
     check_points(doc)?;
     Ok(shape)
@@ -83,7 +83,9 @@ pub(crate) fn search_point(doc: RawDoc<'_>) -> Result<FlatPoint> {
         Some(_) => return Err(GeometryError::new("a near query requires a GeoJSON \"Point\"")),
     }
     if has_strict_winding(doc)? {
-        return Err(GeometryError::new("a near query does not support the strict winding order CRS"));
+        return Err(GeometryError::new(
+            "a near query does not support the strict winding order CRS",
+        ));
     }
     let found = point(doc.get("coordinates").unwrap_or(RawValue::Null))?;
     if found.is_on_sphere() { Ok(found) } else { Err(out_of_bounds(found)) }
@@ -103,7 +105,9 @@ fn collection(doc: RawDoc<'_>, budget: &GeometryBudget) -> Result<SphereShape> {
         }
         let inner = shape(inner, budget)?;
         if inner.is_strict() {
-            return Err(GeometryError::new("a GeometryCollection cannot contain polygons with the strict winding order CRS"));
+            return Err(GeometryError::new(
+                "a GeometryCollection cannot contain polygons with the strict winding order CRS",
+            ));
         }
         parts.extend(inner.into_parts());
     }
@@ -128,7 +132,7 @@ fn has_strict_winding(doc: RawDoc<'_>) -> Result<bool> {
     let name = properties.and_then(|properties| properties.get("name")?.as_str());
     match name {
         Some(STRICT_WINDING) => Ok(true),
-        Some(name) if USUAL.contains(&name) => Ok(false),
+        Some(name) if DEFAULT_CRS_NAMES.contains(&name) => Ok(false),
         Some(name) => Err(GeometryError::new(format!("Unknown CRS name: {name}"))),
         None => Err(GeometryError::new(
             "GeoJSON CRS must be {type: \"name\", properties: {name: <string>}}",

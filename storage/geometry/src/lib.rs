@@ -10,26 +10,26 @@
 //! This crate has no knowledge of commands or error codes; callers convert its errors.
 
 mod budget;
-mod cell_check;
+mod cell_filter;
 mod cells;
 mod geojson;
 mod location;
 mod near;
 mod plane;
 mod point;
-mod question;
+mod predicate;
 mod sphere;
 #[cfg(test)]
 mod tests;
 
 pub use budget::GeometryBudget;
-pub use cell_check::CellCheck;
+pub use cell_filter::GeoCellFilter;
 pub use cells::CellRange;
 pub use location::Location;
-pub use near::{DistanceMeasure, NearQuestion};
+pub use near::{DistanceMeasure, NearQuery};
 pub use plane::{FlatArea, FlatBounds, PlaneGrid};
 pub use point::FlatPoint;
-pub use question::{GeoQuestion, GeoRelation};
+pub use predicate::{GeoPredicate, GeoRelation};
 pub use sphere::SphereShape;
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -40,8 +40,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 pub struct GeometryError(String);
 
 impl GeometryError {
-    fn new(why: impl Into<String>) -> GeometryError {
-        GeometryError(why.into())
+    fn new(message: impl Into<String>) -> GeometryError {
+        GeometryError(message.into())
     }
 }
 
@@ -49,6 +49,6 @@ type Result<T> = std::result::Result<T, GeometryError>;
 
 /// Runs an S2 computation, returning `None` if it panics. A shape that trips an S2 assertion is
 /// then rejected or unmatched instead of crashing the server.
-fn guarded<T>(compute: impl FnOnce() -> T) -> Option<T> {
+fn catch_panic<T>(compute: impl FnOnce() -> T) -> Option<T> {
     catch_unwind(AssertUnwindSafe(compute)).ok()
 }

@@ -1,15 +1,15 @@
 //! Distance computation and expanding-ring search for `$near`, `$nearSphere` and `$geoNear`.
 
-use crate::cell_check::SphereRing;
+use crate::cell_filter::SphereRing;
 use crate::plane::{FlatArea, FlatBounds, PlaneGrid};
 use crate::sphere::SpherePoint;
 use crate::{
-    CellCheck, CellRange, FlatPoint, GeometryError, Location, Result, SphereShape, geojson,
+    CellRange, FlatPoint, GeoCellFilter, GeometryError, Location, Result, SphereShape, geojson,
 };
 use quire_bson::{RawDoc, RawValue};
 
 /// The Earth's radius in metres.
-const EARTH: f64 = 6_378_100.0;
+const EARTH_RADIUS_METRES: f64 = 6_378_100.0;
 
 /// The unit of a geospatial distance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,7 +27,7 @@ impl DistanceMeasure {
     fn first_step(self) -> f64 {
         match self {
             DistanceMeasure::Plane => 0.001,
-            DistanceMeasure::Radians => 100.0 / EARTH,
+            DistanceMeasure::Radians => 100.0 / EARTH_RADIUS_METRES,
             DistanceMeasure::Metres => 100.0,
         }
     }
@@ -37,69 +37,76 @@ impl DistanceMeasure {
         match self {
             DistanceMeasure::Plane => 1e12,
             DistanceMeasure::Radians => std::f64::consts::PI,
-            DistanceMeasure::Metres => std::f64::consts::PI * EARTH,
+            DistanceMeasure::Metres => std::f64::consts::PI * EARTH_RADIUS_METRES,
         }
     }
 }
 
 /// A proximity query: a centre point with minimum and maximum distances.
 #[derive(Clone, Copy, Debug)]
-pub struct NearQuestion {
+pub struct NearQuery {
     center: FlatPoint,
     measure: DistanceMeasure,
     /// The centre as an S2 point; `None` for planar queries.
     on_sphere: Option<SpherePoint>,
-    least: f64,
-    most: f64,
+    min_distance: f64,
+    max_distance: f64,
 }
 
-impl NearQuestion {
+impl NearQuery {
     /// Creates a query around a GeoJSON point, with distances in metres.
-    pub fn around_geojson(point: RawDoc<'_>) -> Result<NearQuestion> {
-        NearQuestion::around(geojson::search_point(point)?, DistanceMeasure::Metres)
+    pub fn around_geojson(point: RawDoc<'_>) -> Result<NearQuery> {
+        NearQuery::around(geojson::search_point(point)?, DistanceMeasure::Metres)
     }
 
     /// Creates a query around a legacy coordinate pair, with distances in radians if `on_sphere`
     /// and in plane units otherwise.
-    pub fn around_pair(pair: RawDoc<'_>, on_sphere: bool) -> Result<NearQuestion> {
+    pub fn around_pair(pair: RawDoc<'_>, on_sphere: bool) -> Result<NearQuery> {
         let measure = if on_sphere { DistanceMeasure::Radians } else { DistanceMeasure::Plane };
-        NearQuestion::around(FlatPoint::leading(pair)?, measure)
+        NearQuery::around(FlatPoint::leading(pair)?, measure)
     }
 
-    fn around(center: FlatPoint, measure: DistanceMeasure) -> Result<NearQuestion> {
+    fn around(center: FlatPoint, measure: DistanceMeasure) -> Result<NearQuery> {
         let on_sphere = match measure {
             DistanceMeasure::Plane => None,
             DistanceMeasure::Radians | DistanceMeasure::Metres => Some(SpherePoint::new(center)?),
         };
-        Ok(NearQuestion { center, measure, on_sphere, least: 0.0, most: f64::INFINITY })
+        Ok(NearQuery { center, measure, on_sphere, min_distance: 0.0, max_distance: f64::INFINITY })
     }
 
     /// Sets the minimum and maximum distances.
-    pub fn between(self, least: f64, most: f64) -> Result<NearQuestion> {
-        if least.is_nan() || most.is_nan() || least < 0.0 || most < 0.0 {
+    pub fn between(self, min_distance: f64, max_distance: f64) -> Result<NearQuery> {
+        if min_distance.is_nan()
+            || max_distance.is_nan()
+            || min_distance < 0.0
+            || max_distance < 0.0
+        {
             return Err(GeometryError::new("distances must be non-negative numbers"));
         }
-        Ok(NearQuestion { least, most, ..self })
+        Ok(NearQuery { min_distance, max_distance, ..self })
     }
 
     /// Returns the innermost ring of the expanding search.
-    pub fn first_ring(&self) -> NearQuestion {
-        NearQuestion { most: self.most.min(self.least + self.measure.first_step()), ..*self }
+    pub fn first_ring(&self) -> NearQuery {
+        NearQuery {
+            max_distance: self.max_distance.min(self.min_distance + self.measure.first_step()),
+            ..*self
+        }
     }
 
     /// Returns the ring outside `ring`, or `None` after the last. The radius grows faster after an
     /// empty ring.
-    pub fn ring_behind(&self, ring: &NearQuestion, had_places: bool) -> Option<NearQuestion> {
-        if ring.most >= self.most {
+    pub fn next_ring(&self, ring: &NearQuery, had_results: bool) -> Option<NearQuery> {
+        if ring.max_distance >= self.max_distance {
             return None;
         }
-        let step = (ring.most - self.least) * if had_places { 2.0 } else { 8.0 };
-        let end = self.least + step;
+        let step = (ring.max_distance - self.min_distance) * if had_results { 2.0 } else { 8.0 };
+        let end = self.min_distance + step;
         // With a huge minimum distance, the step can be lost to rounding.
-        let is_last = step >= self.measure.last_step() || end <= ring.most;
-        let most = if is_last { self.most } else { self.most.min(end) };
+        let is_last = step >= self.measure.last_step() || end <= ring.max_distance;
+        let max_distance = if is_last { self.max_distance } else { self.max_distance.min(end) };
         // Rings must not overlap.
-        Some(NearQuestion { least: ring.most.next_up(), most, ..*self })
+        Some(NearQuery { min_distance: ring.max_distance.next_up(), max_distance, ..*self })
     }
 
     pub fn center(&self) -> FlatPoint {
@@ -118,16 +125,20 @@ impl NearQuestion {
             None => self.center.distance(location.on_plane()?),
             Some(center) => {
                 let shape = location.on_sphere().ok().filter(|shape| !shape.is_strict())?;
-                let metres = shape.distance(center) * EARTH;
+                let metres = shape.distance(center) * EARTH_RADIUS_METRES;
                 // Convert via metres, to reproduce MongoDB's rounding exactly.
-                if self.measure == DistanceMeasure::Metres { metres } else { metres / EARTH }
+                if self.measure == DistanceMeasure::Metres {
+                    metres
+                } else {
+                    metres / EARTH_RADIUS_METRES
+                }
             }
         })
     }
 
     /// Returns whether `distance` is within the minimum and maximum distances.
-    pub fn has(&self, distance: f64) -> bool {
-        self.least <= distance && distance <= self.most
+    pub fn is_in_range(&self, distance: f64) -> bool {
+        self.min_distance <= distance && distance <= self.max_distance
     }
 
     /// Returns the `2dsphere` index ranges that cover the search area, or `None` if it is
@@ -138,28 +149,29 @@ impl NearQuestion {
 
     /// Returns a filter for `2dsphere` index cells that discards points outside the distance
     /// limits.
-    pub fn cell_check(&self) -> Option<CellCheck> {
+    pub fn cell_filter(&self) -> Option<GeoCellFilter> {
         let within = self.circle().and_then(|circle| circle.widened_circle());
-        let beyond = SphereShape::narrowed_circle(self.on_sphere?, self.in_radians(self.least)?);
-        Some(CellCheck::on_sphere(SphereRing { within, beyond }))
+        let beyond =
+            SphereShape::narrowed_circle(self.on_sphere?, self.in_radians(self.min_distance)?);
+        Some(GeoCellFilter::on_sphere(SphereRing { within, beyond }))
     }
 
     /// Returns a filter for `2d` index cells that discards points outside the search area.
-    pub fn cell_check_on(&self, grid: &PlaneGrid) -> Option<CellCheck> {
+    pub fn cell_filter_on(&self, grid: &PlaneGrid) -> Option<GeoCellFilter> {
         let searched = match self.measure {
-            DistanceMeasure::Plane => grid.ring(self.center, self.least, self.most),
+            DistanceMeasure::Plane => grid.ring(self.center, self.min_distance, self.max_distance),
             DistanceMeasure::Radians | DistanceMeasure::Metres => {
-                grid.searched(&FlatArea::Box(self.bounds()?))
+                grid.region(&FlatArea::Box(self.bounds()?))
             }
         };
-        Some(CellCheck::on_plane(searched))
+        Some(GeoCellFilter::on_plane(searched))
     }
 
     /// Returns a planar bounding box of the search area.
     pub fn bounds(&self) -> Option<FlatBounds> {
         match self.measure {
-            DistanceMeasure::Plane => Some(FlatBounds::around(self.center, self.most)),
-            DistanceMeasure::Radians | DistanceMeasure::Metres => self.circle()?.degrees(),
+            DistanceMeasure::Plane => Some(FlatBounds::around(self.center, self.max_distance)),
+            DistanceMeasure::Radians | DistanceMeasure::Metres => self.circle()?.degree_bounds(),
         }
     }
 
@@ -168,12 +180,12 @@ impl NearQuestion {
         match self.measure {
             DistanceMeasure::Plane => None,
             DistanceMeasure::Radians => Some(distance),
-            DistanceMeasure::Metres => Some(distance / EARTH),
+            DistanceMeasure::Metres => Some(distance / EARTH_RADIUS_METRES),
         }
     }
 
     fn circle(&self) -> Option<SphereShape> {
-        let radius = self.in_radians(self.most)?;
+        let radius = self.in_radians(self.max_distance)?;
         // A radius of pi or more covers the whole sphere.
         let is_everywhere = radius >= std::f64::consts::PI;
         if is_everywhere { None } else { SphereShape::cap(self.center, radius).ok() }

@@ -5,5 +5,5 @@ mod grid;
 
 pub(crate) use area::center_and_radius;
 pub use area::{FlatArea, FlatBounds};
+pub(crate) use grid::GridRegion;
 pub use grid::PlaneGrid;
-pub(crate) use grid::SearchedGrid;

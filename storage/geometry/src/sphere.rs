@@ -5,7 +5,7 @@ mod relation;
 
 use crate::budget::FEW_EDGES;
 use crate::point::out_of_bounds;
-use crate::{FlatPoint, GeometryError, Result, guarded};
+use crate::{FlatPoint, GeometryError, Result, catch_panic};
 use s2rst::s1::Angle;
 use s2rst::s2::crossing_edge_query::CrossingType;
 use s2rst::s2::polyline::Polyline;
@@ -161,7 +161,7 @@ fn ring(points: &[FlatPoint]) -> Result<Loop> {
         return Err(GeometryError::new("Loop must have at least 3 different vertices"));
     }
     check_edges(vertices.iter().zip(vertices.iter().cycle().skip(1)))?;
-    guarded(|| Loop::new(vertices)).ok_or_else(invalid)
+    catch_panic(|| Loop::new(vertices)).ok_or_else(invalid)
 }
 
 /// Rejects edges between antipodal points, which have no unique shortest path.
@@ -174,11 +174,11 @@ fn check_edges<'v>(mut edges: impl Iterator<Item = (&'v Point, &'v Point)>) -> R
 
 /// Builds a polygon, rejecting rings that cross or share an edge.
 fn checked(loops: Vec<Loop>) -> Result<Polygon> {
-    let polygon = guarded(|| Polygon::from_loops(loops)).ok_or_else(invalid)?;
-    if guarded(|| has_excessive_crossings(&polygon)) != Some(false) {
+    let polygon = catch_panic(|| Polygon::from_loops(loops)).ok_or_else(invalid)?;
+    if catch_panic(|| has_excessive_crossings(&polygon)) != Some(false) {
         return Err(GeometryError::new("Polygon isn't valid: its edges cross"));
     }
-    match guarded(|| find_self_intersection(polygon.shape_index())) {
+    match catch_panic(|| find_self_intersection(polygon.shape_index())) {
         Some(None) => Ok(polygon),
         Some(Some(error)) => Err(GeometryError::new(format!("Polygon isn't valid: {error}"))),
         None => Err(invalid()),

@@ -1,14 +1,14 @@
-use crate::{CellRange, GeoQuestion, GeoRelation, Location, NearQuestion};
+use crate::{CellRange, GeoPredicate, GeoRelation, Location, NearQuery};
 use proptest::prelude::*;
 use quire_bson::{Bson, DocBuf, Document, RawValue, doc};
 
-fn with<T>(value: &Bson, ask: impl FnOnce(RawValue<'_>) -> T) -> T {
+fn with<T>(value: &Bson, use_value: impl FnOnce(RawValue<'_>) -> T) -> T {
     let holder = DocBuf::from(&doc! { "": value.clone() });
-    ask(holder.as_raw().get("").unwrap())
+    use_value(holder.as_raw().get("").unwrap())
 }
 
-fn question(relation: GeoRelation, operand: &Document) -> GeoQuestion {
-    GeoQuestion::parse(relation, DocBuf::from(operand).as_raw()).unwrap()
+fn predicate(relation: GeoRelation, operand: &Document) -> GeoPredicate {
+    GeoPredicate::parse(relation, DocBuf::from(operand).as_raw()).unwrap()
 }
 
 fn pairs(points: &[(f64, f64)]) -> Bson {
@@ -31,7 +31,7 @@ fn square(x: f64, y: f64, half: f64) -> Bson {
     geojson("Polygon", Bson::Array(vec![pairs(&ring)]))
 }
 
-fn is_refused(value: &Bson) -> bool {
+fn is_rejected(value: &Bson) -> bool {
     with(value, |value| Location::parse(value).and_then(Location::on_sphere).is_err())
 }
 
@@ -40,7 +40,7 @@ fn invalid_shapes_are_rejected() {
     let ring = |points: &[(f64, f64)]| geojson("Polygon", Bson::Array(vec![pairs(points)]));
     let around = [(-10.0, -10.0), (10.0, -10.0), (10.0, 10.0), (-10.0, 10.0), (-10.0, -10.0)];
     let apart = [(20.0, 20.0), (30.0, 20.0), (30.0, 30.0), (20.0, 20.0)];
-    let refused = [
+    let invalid = [
         point(181.0, 0.0),
         point(0.0, -91.0),
         point(f64::NAN, 0.0),
@@ -56,8 +56,8 @@ fn invalid_shapes_are_rejected() {
         Bson::Array(vec![point(0.0, 0.0)]),
         Bson::Boolean(true),
     ];
-    for value in refused {
-        assert!(is_refused(&value), "{value}");
+    for value in invalid {
+        assert!(is_rejected(&value), "{value}");
     }
     let valid = [
         point(180.0, 90.0),
@@ -70,7 +70,7 @@ fn invalid_shapes_are_rejected() {
         Bson::Document(doc! { "type": "GeometryCollection", "geometries": [point(0.0, 0.0)] }),
     ];
     for value in valid {
-        assert!(!is_refused(&value), "{value}");
+        assert!(!is_rejected(&value), "{value}");
     }
 }
 
@@ -85,27 +85,27 @@ fn hole_count_is_limited_by_budget() {
         let hole = |n: i32| ring(f64::from(n % 100) / 10.0, f64::from(n / 100) / 10.0, 0.01);
         Bson::Array(std::iter::once(ring(5.0, 5.0, 20.0)).chain((0..count).map(hole)).collect())
     };
-    assert!(!is_refused(&geojson("Polygon", with_holes(200))));
-    let refusal = |value: &Bson| {
+    assert!(!is_rejected(&geojson("Polygon", with_holes(200))));
+    let rejection = |value: &Bson| {
         with(value, |value| Location::parse(value).map(|_| ()).unwrap_err().to_string())
     };
     let too_many = "the shape has too many holes";
-    assert_eq!(refusal(&geojson("Polygon", with_holes(8000))), too_many);
+    assert_eq!(rejection(&geojson("Polygon", with_holes(8000))), too_many);
     // The limit applies across all polygons of a MultiPolygon.
     let parts = Bson::Array(vec![with_holes(6000); 2]);
-    assert_eq!(refusal(&geojson("MultiPolygon", parts)), too_many);
+    assert_eq!(rejection(&geojson("MultiPolygon", parts)), too_many);
 }
 
 #[test]
 fn strict_winding_selects_left_side() {
     let points = [(-10.0, -10.0), (-10.0, 10.0), (10.0, 10.0), (10.0, -10.0), (-10.0, -10.0)];
-    let found = |system: Option<&str>, place: Bson| {
+    let found = |system: Option<&str>, geometry: Bson| {
         let mut area = doc! { "type": "Polygon", "coordinates": [pairs(&points)] };
         if let Some(name) = system {
             area.insert("crs", doc! { "type": "name", "properties": { "name": name } });
         }
-        let question = question(GeoRelation::Meeting, &doc! { "$geometry": area });
-        with(&place, |place| question.holds(place, &mut || false))
+        let predicate = predicate(GeoRelation::Intersects, &doc! { "$geometry": area });
+        with(&geometry, |geometry| predicate.matches(geometry, &mut || false))
     };
     let strict = Some("urn:x-mongodb:crs:strictwinding:EPSG:4326");
     assert!(found(None, point(0.0, 0.0)) && !found(None, point(50.0, 50.0)));
@@ -118,8 +118,9 @@ fn within_requires_full_containment() {
     let area = square(0.0, 0.0, 10.0);
     let circle = Bson::Array(vec![Bson::Array(vec![0.into(), 0.into()]), 0.2.into()]);
     for operand in [doc! { "$geometry": area }, doc! { "$centerSphere": circle }] {
-        let within = question(GeoRelation::Within, &operand);
-        let holds = |place: Bson| with(&place, |place| within.holds(place, &mut || false));
+        let within = predicate(GeoRelation::Within, &operand);
+        let holds =
+            |geometry: Bson| with(&geometry, |geometry| within.matches(geometry, &mut || false));
         assert!(holds(point(5.0, 5.0)) && !holds(point(15.0, 15.0)), "{operand}");
         assert!(holds(line(5.0)) && !holds(line(20.0)), "{operand}");
         assert!(holds(square(1.0, 1.0, 2.0)) && !holds(square(9.0, 9.0, 5.0)), "{operand}");
@@ -129,18 +130,18 @@ fn within_requires_full_containment() {
 }
 
 /// Returns the distance to a geometry if it is within the query's limits.
-fn distance(from: &NearQuestion, to: &Bson) -> Option<f64> {
-    with(to, |to| from.distance(to)).filter(|distance| from.has(*distance))
+fn distance(from: &NearQuery, to: &Bson) -> Option<f64> {
+    with(to, |to| from.distance(to)).filter(|distance| from.is_in_range(*distance))
 }
 
 #[test]
 fn distances_use_metres_radians_or_plane_units() {
     let center = DocBuf::from(&doc! { "type": "Point", "coordinates": [0, 0] });
-    let metres = NearQuestion::around_geojson(center.as_raw()).unwrap();
+    let metres = NearQuery::around_geojson(center.as_raw()).unwrap();
     let pair = DocBuf::from(&doc! { "x": 0, "y": 0 });
-    let radians = NearQuestion::around_pair(pair.as_raw(), true).unwrap();
-    let plane = NearQuestion::around_pair(pair.as_raw(), false).unwrap();
-    let distance = |from: &NearQuestion, to: Bson| distance(from, &to);
+    let radians = NearQuery::around_pair(pair.as_raw(), true).unwrap();
+    let plane = NearQuery::around_pair(pair.as_raw(), false).unwrap();
+    let distance = |from: &NearQuery, to: Bson| distance(from, &to);
     assert_eq!(distance(&metres, point(1.0, 0.0)), Some(111_318.845_021_450_34));
     assert_eq!(distance(&radians, point(1.0, 0.0)), Some(1_f64.to_radians()));
     assert_eq!(distance(&plane, Bson::Array(vec![3.into(), 4.into()])), Some(5.0));
@@ -156,17 +157,17 @@ fn search_rings_partition_distance_range() {
     for on_sphere in [true, false] {
         let far = [(1e15, f64::INFINITY), (1e300, f64::INFINITY), (f64::MAX, f64::INFINITY)];
         let near = [(0.0, f64::INFINITY), (0.5, 0.7), (0.0, 0.0), (2.0, 1.0)];
-        for (least, most) in near.into_iter().chain(far) {
-            let whole = NearQuestion::around_pair(pair.as_raw(), on_sphere).unwrap();
-            let whole = whole.between(least, most).unwrap();
+        for (min, max) in near.into_iter().chain(far) {
+            let whole = NearQuery::around_pair(pair.as_raw(), on_sphere).unwrap();
+            let whole = whole.between(min, max).unwrap();
             let mut rings = vec![whole.first_ring()];
-            while let Some(next) = whole.ring_behind(rings.last().unwrap(), rings.len() % 2 == 0) {
+            while let Some(next) = whole.next_ring(rings.last().unwrap(), rings.len() % 2 == 0) {
                 rings.push(next);
             }
             assert!(rings.len() < 50, "{whole:?}: {}", rings.len());
             for x in [0.0, 0.01, 0.6, 1.0, 40.0, 180.0] {
-                let place = Bson::Array(vec![x.into(), 0.into()]);
-                let distance = |ring: &NearQuestion| distance(ring, &place);
+                let geometry = Bson::Array(vec![x.into(), 0.into()]);
+                let distance = |ring: &NearQuery| distance(ring, &geometry);
                 let found: Vec<f64> = rings.iter().filter_map(distance).collect();
                 assert_eq!(found, Vec::from_iter(distance(&whole)), "{whole:?}");
             }
@@ -174,7 +175,7 @@ fn search_rings_partition_distance_range() {
     }
 }
 
-fn place() -> impl Strategy<Value = Bson> {
+fn geometry() -> impl Strategy<Value = Bson> {
     let at = (-179.0..179.0_f64, -85.0..85.0_f64);
     let near = (-2.0..2.0_f64, -2.0..2.0_f64);
     (at, near, 0.001..2.0_f64, 0..4).prop_map(|((x, y), (right, up), size, kind)| match kind {
@@ -191,7 +192,7 @@ fn cells(value: &Bson) -> Vec<i64> {
 }
 
 fn has(ranges: &[CellRange], value: &Bson) -> bool {
-    cells(value).iter().any(|cell| ranges.iter().any(|range| range.has(*cell)))
+    cells(value).iter().any(|cell| ranges.iter().any(|range| range.contains(*cell)))
 }
 
 /// Existing data may contain points written as documents, so they must stay indexable.
@@ -207,15 +208,15 @@ fn object_points_allowed_in_documents_not_queries() {
         let shape = |points: Bson| {
             geojson(kind, if is_polygon { Bson::Array(vec![points]) } else { points })
         };
-        let (by_name, by_place) = (shape(ring(&named)), shape(ring(&pair)));
-        assert_eq!(cells(&by_name), cells(&by_place), "{kind}");
+        let (by_name, by_position) = (shape(ring(&named)), shape(ring(&pair)));
+        assert_eq!(cells(&by_name), cells(&by_position), "{kind}");
         let in_collection =
             |shape: &Bson| doc! { "type": "GeometryCollection", "geometries": [shape.clone()] };
-        for (place, is_asked) in [(by_name, false), (by_place, true)] {
-            for asked in [place.clone(), Bson::Document(in_collection(&place))] {
-                let asked = DocBuf::from(&doc! { "$geometry": asked });
-                let question = GeoQuestion::parse(GeoRelation::Meeting, asked.as_raw());
-                assert_eq!(question.is_ok(), is_asked, "{kind}");
+        for (geometry, is_valid_query) in [(by_name, false), (by_position, true)] {
+            for query in [geometry.clone(), Bson::Document(in_collection(&geometry))] {
+                let query = DocBuf::from(&doc! { "$geometry": query });
+                let predicate = GeoPredicate::parse(GeoRelation::Intersects, query.as_raw());
+                assert_eq!(predicate.is_ok(), is_valid_query, "{kind}");
             }
         }
     }
@@ -225,32 +226,32 @@ fn object_points_allowed_in_documents_not_queries() {
 #[test]
 fn cell_filter_matches_circle_containment() {
     let circle = Bson::Array(vec![Bson::Array(vec![10.into(), 50.into()]), 0.01.into()]);
-    let circle = question(GeoRelation::Within, &doc! { "$centerSphere": circle });
-    let check = circle.cell_check().unwrap();
+    let circle = predicate(GeoRelation::Within, &doc! { "$centerSphere": circle });
+    let check = circle.cell_filter().unwrap();
     let mut found = 0;
     for step in 0..4000_i32 {
         let (x, y) = (f64::from(step % 80) / 40.0, f64::from(step / 80) / 40.0);
-        let place = point(9.0 + x, 49.3 + y);
-        let holds = with(&place, |place| circle.holds(place, &mut || false));
-        let [cell] = cells(&place)[..] else { panic!("a point has one cell") };
-        assert_eq!(check.lets_pass(cell), holds, "{place}");
+        let geometry = point(9.0 + x, 49.3 + y);
+        let holds = with(&geometry, |geometry| circle.matches(geometry, &mut || false));
+        let [cell] = cells(&geometry)[..] else { panic!("a point has one cell") };
+        assert_eq!(check.may_match(cell), holds, "{geometry}");
         found += i32::from(holds);
     }
     assert!((1..4000).contains(&found), "{found}");
     let center = DocBuf::from(&doc! { "x": 10, "y": 50 });
-    let near = NearQuestion::around_pair(center.as_raw(), true).unwrap();
-    let ring = near.between(0.01, 0.02).unwrap().cell_check().unwrap();
-    let passes = |x: f64| ring.lets_pass(cells(&point(x, 50.0))[0]);
+    let near = NearQuery::around_pair(center.as_raw(), true).unwrap();
+    let ring = near.between(0.01, 0.02).unwrap().cell_filter().unwrap();
+    let passes = |x: f64| ring.may_match(cells(&point(x, 50.0))[0]);
     assert_eq!([10.0, 10.8, 11.0, 11.7, 11.9].map(passes), [false, false, true, true, false]);
     // Circles of a hemisphere or more have no cell filter.
-    let most = Bson::Array(vec![Bson::Array(vec![10.into(), 50.into()]), 2.into()]);
-    assert!(question(GeoRelation::Within, &doc! { "$centerSphere": most }).cell_check().is_none());
+    let max = Bson::Array(vec![Bson::Array(vec![10.into(), 50.into()]), 2.into()]);
+    assert!(predicate(GeoRelation::Within, &doc! { "$centerSphere": max }).cell_filter().is_none());
 }
 
 proptest! {
     #[test]
     fn query_ranges_cover_all_matches(
-        places in proptest::collection::vec(place(), 1..20),
+        geometries in proptest::collection::vec(geometry(), 1..20),
         x in -170.0..170.0_f64,
         y in -70.0..70.0_f64,
         size in 0.1..15.0_f64,
@@ -259,33 +260,33 @@ proptest! {
         let center = Bson::Array(vec![x.into(), y.into()]);
         let circle = Bson::Array(vec![center.clone(), size.to_radians().into()]);
         let circle = doc! { "$centerSphere": circle };
-        let asked = [
-            question(GeoRelation::Within, &area),
-            question(GeoRelation::Meeting, &area),
-            question(GeoRelation::Within, &circle),
+        let query = [
+            predicate(GeoRelation::Within, &area),
+            predicate(GeoRelation::Intersects, &area),
+            predicate(GeoRelation::Within, &circle),
         ];
-        for question in asked {
-            let ranges = question.cells().unwrap();
-            for place in &places {
-                if with(place, |place| question.holds(place, &mut || false)) {
-                    prop_assert!(has(&ranges, place), "{:?} misses {}", question, place);
-                    let check = question.cell_check();
-                    let passes = |cell: &i64| check.is_none_or(|check| check.lets_pass(*cell));
-                    prop_assert!(cells(place).iter().any(passes), "{:?} misses {}", question, place);
+        for predicate in query {
+            let ranges = predicate.cells().unwrap();
+            for geometry in &geometries {
+                if with(geometry, |geometry| predicate.matches(geometry, &mut || false)) {
+                    prop_assert!(has(&ranges, geometry), "{:?} misses {}", predicate, geometry);
+                    let check = predicate.cell_filter();
+                    let passes = |cell: &i64| check.is_none_or(|check| check.may_match(*cell));
+                    prop_assert!(cells(geometry).iter().any(passes), "{:?} misses {}", predicate, geometry);
                 }
             }
         }
         let center = DocBuf::from(&doc! { "x": x, "y": y });
-        let near = NearQuestion::around_pair(center.as_raw(), true).unwrap();
+        let near = NearQuery::around_pair(center.as_raw(), true).unwrap();
         let near = near.between(0.0, size.to_radians()).unwrap();
         let ranges = near.cells().unwrap();
-        for place in &places {
-            let Some(distance) = distance(&near, place) else { continue };
-            prop_assert!(has(&ranges, place), "{:?} misses {}", near, place);
-            for (least, most) in [(0.0, distance), (distance, size), (distance, distance)] {
-                let check = near.between(least, most).unwrap().cell_check().unwrap();
-                let has_passed = cells(place).iter().any(|cell| check.lets_pass(*cell));
-                prop_assert!(has_passed, "{:?} from {} to {} misses {}", near, least, most, place);
+        for geometry in &geometries {
+            let Some(distance) = distance(&near, geometry) else { continue };
+            prop_assert!(has(&ranges, geometry), "{:?} misses {}", near, geometry);
+            for (min, max) in [(0.0, distance), (distance, size), (distance, distance)] {
+                let check = near.between(min, max).unwrap().cell_filter().unwrap();
+                let has_passed = cells(geometry).iter().any(|cell| check.may_match(*cell));
+                prop_assert!(has_passed, "{:?} from {} to {} misses {}", near, min, max, geometry);
             }
         }
     }
@@ -297,12 +298,12 @@ fn multi_part_evaluation_is_interruptible() {
         let points: Vec<_> = (0..100).map(|n| (x, f64::from(n) / 10.0)).collect();
         geojson("MultiPoint", pairs(&points))
     };
-    let meets = question(GeoRelation::Meeting, &doc! { "$geometry": points(1.0) });
-    let mut asked = 0;
+    let meets = predicate(GeoRelation::Intersects, &doc! { "$geometry": points(1.0) });
+    let mut query = 0;
     let mut is_stopped = || {
-        asked += 1;
-        asked > 150
+        query += 1;
+        query > 150
     };
-    let _ = with(&points(2.0), |place| meets.holds(place, &mut is_stopped));
-    assert_eq!(asked, 151);
+    let _ = with(&points(2.0), |geometry| meets.matches(geometry, &mut is_stopped));
+    assert_eq!(query, 151);
 }

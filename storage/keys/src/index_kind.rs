@@ -33,7 +33,7 @@ impl IndexKind {
         if has(FieldOrder::Unknown) {
             return IndexKind::Unknown;
         }
-        if has(FieldOrder::Words) {
+        if has(FieldOrder::Terms) {
             return IndexKind::Text(Arc::new(TextRules::of_index(spec)));
         }
         if has(FieldOrder::Sphere) {

@@ -17,7 +17,7 @@ pub const FIELDS_MAX: usize = 32;
 pub const PATH_FIELD: &str = "$_path";
 
 /// Name of the `_id` index.
-const ON_ID: &str = "_id_";
+const ID_INDEX_NAME: &str = "_id_";
 
 /// How one field of an index key is encoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -29,7 +29,7 @@ pub enum FieldOrder {
     Hashed,
     /// The term of a text index. The key has one such field, however many document fields are
     /// indexed.
-    Words,
+    Terms,
     /// The field path in a wildcard index entry; the next key field holds the value.
     Paths,
     /// A `2dsphere` cell id.
@@ -96,7 +96,7 @@ impl IndexSpec {
             kind: IndexKind::of(raw, &fields),
             fields,
             // The `_id` index is implicitly unique.
-            unique: flag("unique") || name == ON_ID,
+            unique: flag("unique") || name == ID_INDEX_NAME,
             prepare_unique: flag("prepareUnique"),
             sparse: flag("sparse"),
             hidden: flag("hidden"),
@@ -117,11 +117,11 @@ impl IndexSpec {
         builder.append_with("key", |key| {
             key.append_i32("_id", 1);
         });
-        builder.append_str("name", ON_ID);
+        builder.append_str("name", ID_INDEX_NAME);
         let fields = vec![IndexField { path: "_id".into(), order: FieldOrder::Ascending }];
         IndexSpec {
             document: builder.finish(),
-            name: ON_ID.to_owned(),
+            name: ID_INDEX_NAME.to_owned(),
             fields,
             kind: IndexKind::Plain,
             unique: true,
@@ -135,7 +135,7 @@ impl IndexSpec {
     }
 
     /// Returns the `_id` index specification for a collection with a default collation.
-    pub fn on_id_by(collation: RawDoc<'_>) -> Result<IndexSpec, SpecError> {
+    pub fn on_id_with_collation(collation: RawDoc<'_>) -> Result<IndexSpec, SpecError> {
         let mut builder = DocBuilder::new();
         for element in IndexSpec::on_id().document.as_raw() {
             builder.append_element(element);
@@ -164,7 +164,7 @@ impl IndexSpec {
     }
 
     pub fn is_on_id(&self) -> bool {
-        self.name == ON_ID
+        self.name == ID_INDEX_NAME
     }
 
     /// Returns the text index options, or `None` for other index types.
@@ -178,7 +178,7 @@ impl IndexSpec {
 
 impl IndexField {
     /// Returns whether this is a `2d` or `2dsphere` field.
-    pub fn is_place(&self) -> bool {
+    pub fn is_geospatial(&self) -> bool {
         matches!(self.order, FieldOrder::Sphere | FieldOrder::Plane)
     }
 
@@ -210,7 +210,7 @@ pub fn encode_field(out: &mut Vec<u8>, order: FieldOrder, value: RawValue<'_>) {
         FieldOrder::Descending => encode_value_descending(out, value),
         FieldOrder::Ascending
         | FieldOrder::Hashed
-        | FieldOrder::Words
+        | FieldOrder::Terms
         | FieldOrder::Paths
         | FieldOrder::Sphere
         | FieldOrder::Plane
@@ -241,7 +241,7 @@ pub fn is_wildcard(name: &str) -> bool {
 fn order_of(value: RawValue<'_>) -> FieldOrder {
     match value {
         RawValue::String("hashed") => FieldOrder::Hashed,
-        RawValue::String("text") => FieldOrder::Words,
+        RawValue::String("text") => FieldOrder::Terms,
         RawValue::String("2dsphere") => FieldOrder::Sphere,
         RawValue::String("2d") => FieldOrder::Plane,
         RawValue::String(_) => FieldOrder::Unknown,
@@ -301,12 +301,12 @@ mod tests {
 
     #[test]
     fn spec_requires_name_and_valid_key() {
-        let refused = |spec: &Document| IndexSpec::parse(DocBuf::from(spec)).unwrap_err();
-        assert_eq!(refused(&doc! { "key": { "a": 1 } }), SpecError::Name);
-        assert_eq!(refused(&doc! { "name": "a" }), SpecError::Key);
-        assert_eq!(refused(&doc! { "name": "a", "key": {} }), SpecError::Key);
+        let rejection = |spec: &Document| IndexSpec::parse(DocBuf::from(spec)).unwrap_err();
+        assert_eq!(rejection(&doc! { "key": { "a": 1 } }), SpecError::Name);
+        assert_eq!(rejection(&doc! { "name": "a" }), SpecError::Key);
+        assert_eq!(rejection(&doc! { "name": "a", "key": {} }), SpecError::Key);
         let many: Document = (0..=FIELDS_MAX).map(|n| (format!("f{n}"), 1.into())).collect();
-        assert_eq!(refused(&doc! { "name": "a", "key": many }), SpecError::Fields);
+        assert_eq!(rejection(&doc! { "name": "a", "key": many }), SpecError::Fields);
     }
 
     #[test]

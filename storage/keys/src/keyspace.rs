@@ -68,10 +68,10 @@ const FORMAT_VERSION: u8 = 0x00;
 const APPLIED: u8 = 0x01;
 const COUNTERS: u8 = 0x02;
 const CONFIGURATION: u8 = 0x03;
-const COPY_MARK: u8 = 0x04;
+const INSTALL_PROGRESS: u8 = 0x04;
 const NO_DATA: u8 = 0x05;
 const STAGED_ENTRY: u8 = 0x06;
-const SAVED_STATE: u8 = 0x07;
+const NAMED_SNAPSHOT: u8 = 0x07;
 const COLLECTION: u8 = 0x10;
 const COUNTS: u8 = 0x11;
 
@@ -85,7 +85,7 @@ pub enum Key<'a> {
     Applied,
     Counters,
     Configuration,
-    CopyMark,
+    InstallProgress,
     /// Marker that is present while the store has skipped effects and so lacks data.
     NoData,
     /// A log entry whose effects are staged until its transaction ends.
@@ -93,7 +93,7 @@ pub enum Key<'a> {
         index: u64,
     },
     /// A named snapshot. `name` is not empty.
-    SavedState {
+    NamedSnapshot {
         name: &'a [u8],
     },
     Collection {
@@ -127,10 +127,10 @@ impl<'a> Key<'a> {
             | Key::Applied
             | Key::Counters
             | Key::Configuration
-            | Key::CopyMark
+            | Key::InstallProgress
             | Key::NoData
             | Key::StagedEntry { .. }
-            | Key::SavedState { .. }
+            | Key::NamedSnapshot { .. }
             | Key::Collection { .. }
             | Key::Counts { .. } => KeySpace::Meta,
             Key::Row { .. } => KeySpace::Rows,
@@ -152,14 +152,14 @@ impl<'a> Key<'a> {
             Key::Applied => out.push(APPLIED),
             Key::Counters => out.push(COUNTERS),
             Key::Configuration => out.push(CONFIGURATION),
-            Key::CopyMark => out.push(COPY_MARK),
+            Key::InstallProgress => out.push(INSTALL_PROGRESS),
             Key::NoData => out.push(NO_DATA),
             Key::StagedEntry { index } => {
                 out.push(STAGED_ENTRY);
                 out.extend_from_slice(&index.to_be_bytes());
             }
-            Key::SavedState { name } => {
-                out.push(SAVED_STATE);
+            Key::NamedSnapshot { name } => {
+                out.push(NAMED_SNAPSHOT);
                 out.extend_from_slice(name);
             }
             Key::Collection { collection } => tagged(out, COLLECTION, collection),
@@ -199,8 +199,8 @@ impl<'a> Key<'a> {
     }
 
     /// Returns the key range of all named snapshots.
-    pub fn all_states() -> Range {
-        Range::of_prefix(&[SAVED_STATE])
+    pub fn all_named_snapshots() -> Range {
+        Range::of_prefix(&[NAMED_SNAPSHOT])
     }
 
     /// Returns the key range of all catalog records.
@@ -253,13 +253,13 @@ fn decode_meta(bytes: &[u8]) -> Option<Key<'_>> {
         APPLIED if rest.is_empty() => Some(Key::Applied),
         COUNTERS if rest.is_empty() => Some(Key::Counters),
         CONFIGURATION if rest.is_empty() => Some(Key::Configuration),
-        COPY_MARK if rest.is_empty() => Some(Key::CopyMark),
+        INSTALL_PROGRESS if rest.is_empty() => Some(Key::InstallProgress),
         NO_DATA if rest.is_empty() => Some(Key::NoData),
         STAGED_ENTRY => {
             let index = rest.try_into().ok().map(u64::from_be_bytes)?;
             Some(Key::StagedEntry { index })
         }
-        SAVED_STATE if !rest.is_empty() => Some(Key::SavedState { name: rest }),
+        NAMED_SNAPSHOT if !rest.is_empty() => Some(Key::NamedSnapshot { name: rest }),
         COLLECTION => Some(Key::Collection { collection: id()? }),
         COUNTS => Some(Key::Counts { collection: id()? }),
         _ => None,
@@ -278,10 +278,10 @@ mod tests {
             (Key::Applied, 0, &[0x01]),
             (Key::Counters, 0, &[0x02]),
             (Key::Configuration, 0, &[0x03]),
-            (Key::CopyMark, 0, &[0x04]),
+            (Key::InstallProgress, 0, &[0x04]),
             (Key::NoData, 0, &[0x05]),
             (Key::StagedEntry { index: 0x0102 }, 0, &[0x06, 0, 0, 0, 0, 0, 0, 1, 2]),
-            (Key::SavedState { name: b"new" }, 0, b"\x07new"),
+            (Key::NamedSnapshot { name: b"new" }, 0, b"\x07new"),
             (Key::Collection { collection: 0x0102 }, 0, &[0x10, 0, 0, 1, 2]),
             (Key::Counts { collection: 7 }, 0, &[0x11, 0, 0, 0, 7]),
             (Key::Row { collection: 7, row_key: b"id" }, 1, &[0, 0, 0, 7, b'i', b'd']),
@@ -329,8 +329,8 @@ mod tests {
 
     #[test]
     fn space_number_matches_list_position() {
-        for (place, space) in KeySpace::ALL.iter().enumerate() {
-            assert_eq!(usize::from(space.number()), place);
+        for (position, space) in KeySpace::ALL.iter().enumerate() {
+            assert_eq!(usize::from(space.number()), position);
         }
     }
 }

@@ -25,12 +25,12 @@ const CHECKSUM_BYTES: usize = 4;
 const CHECKSUM_OFFSET: usize = 18;
 
 /// Size of the header that precedes an entry's payload.
-pub(crate) const HEAD_BYTES: usize = CHECKSUM_OFFSET + CHECKSUM_BYTES;
+pub(crate) const ENTRY_HEADER_BYTES: usize = CHECKSUM_OFFSET + CHECKSUM_BYTES;
 
 /// Why a log record could not be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Unreadable {
-    Damaged(&'static str),
+pub(crate) enum LogDecodeError {
+    Corrupt(&'static str),
     NewerFormat(u8),
 }
 
@@ -50,32 +50,35 @@ pub(crate) fn write_entry(entry: &Entry, out: &mut Vec<u8>) {
     out.extend_from_slice(&entry.payload);
 }
 
-pub(crate) fn read_entry(index: LogIndex, value: &[u8]) -> Result<Entry, Unreadable> {
+pub(crate) fn read_entry(index: LogIndex, value: &[u8]) -> Result<Entry, LogDecodeError> {
     let (kind, term, timestamp, payload) = open_entry(index, value)?;
     Ok(Entry { index, term, timestamp, kind, payload: payload.to_vec().into() })
 }
 
 /// Verifies an entry's checksum and returns its term and timestamp.
-pub(crate) fn check_entry(index: LogIndex, value: &[u8]) -> Result<(Term, Timestamp), Unreadable> {
+pub(crate) fn check_entry(
+    index: LogIndex,
+    value: &[u8],
+) -> Result<(Term, Timestamp), LogDecodeError> {
     open_entry(index, value).map(|(_, term, timestamp, _)| (term, timestamp))
 }
 
 fn open_entry(
     index: LogIndex,
     value: &[u8],
-) -> Result<(EntryKind, Term, Timestamp, &[u8]), Unreadable> {
+) -> Result<(EntryKind, Term, Timestamp, &[u8]), LogDecodeError> {
     check_format(value)?;
-    let too_short = Unreadable::Damaged("record is truncated");
+    let too_short = LogDecodeError::Corrupt("record is truncated");
     let (mut header, rest) = value.split_at_checked(CHECKSUM_OFFSET).ok_or(too_short)?;
     let (stored, payload) = rest.split_first_chunk::<CHECKSUM_BYTES>().ok_or(too_short)?;
     if u32::from_be_bytes(*stored) != checksum(&[&index.0.to_be_bytes(), header, payload]) {
-        return Err(Unreadable::Damaged("checksum mismatch"));
+        return Err(LogDecodeError::Corrupt("checksum mismatch"));
     }
     let kind = match take::<2>(&mut header)?[1] {
         1 => EntryKind::TermStart,
         2 => EntryKind::Effects,
         3 => EntryKind::Configuration,
-        _ => return Err(Unreadable::Damaged("unknown entry kind")),
+        _ => return Err(LogDecodeError::Corrupt("unknown entry kind")),
     };
     let term = Term(u64::from_be_bytes(take(&mut header)?));
     let timestamp = Timestamp(u64::from_be_bytes(take(&mut header)?));
@@ -84,16 +87,17 @@ fn open_entry(
 
 /// Checks the format version. This precedes checksum verification, because a newer format may store
 /// the checksum elsewhere.
-fn check_format(record: &[u8]) -> Result<(), Unreadable> {
+fn check_format(record: &[u8]) -> Result<(), LogDecodeError> {
     match record.first() {
         Some(&FORMAT) => Ok(()),
-        None | Some(0) => Err(Unreadable::Damaged("missing format version")),
-        Some(&newer) => Err(Unreadable::NewerFormat(newer)),
+        None | Some(0) => Err(LogDecodeError::Corrupt("missing format version")),
+        Some(&newer) => Err(LogDecodeError::NewerFormat(newer)),
     }
 }
 
-fn take<const BYTES: usize>(rest: &mut &[u8]) -> Result<[u8; BYTES], Unreadable> {
-    let (bytes, tail) = rest.split_first_chunk().ok_or(Unreadable::Damaged("record is truncated"))?;
+fn take<const BYTES: usize>(rest: &mut &[u8]) -> Result<[u8; BYTES], LogDecodeError> {
+    let (bytes, tail) =
+        rest.split_first_chunk().ok_or(LogDecodeError::Corrupt("record is truncated"))?;
     *rest = tail;
     Ok(*bytes)
 }
@@ -138,28 +142,34 @@ mod tests {
     fn any_bit_flip_is_detected() {
         let good = written(&entry());
         assert_eq!(read_entry(LogIndex(7), &good), Ok(entry()));
-        for place in 0..good.len() {
+        for offset in 0..good.len() {
             for bit in 0..8 {
                 let mut bad = good.clone();
-                bad[place] ^= 1 << bit;
-                assert!(read_entry(LogIndex(7), &bad).is_err(), "byte {place} bit {bit}");
+                bad[offset] ^= 1 << bit;
+                assert!(read_entry(LogIndex(7), &bad).is_err(), "byte {offset} bit {bit}");
             }
         }
         for length in 0..good.len() {
-            assert!(read_entry(LogIndex(7), &good[..length]).is_err(), "truncated to {length} bytes");
+            assert!(
+                read_entry(LogIndex(7), &good[..length]).is_err(),
+                "truncated to {length} bytes"
+            );
         }
-        assert!(read_entry(LogIndex(8), &good).is_err(), "an entry read at the wrong index must be rejected");
+        assert!(
+            read_entry(LogIndex(8), &good).is_err(),
+            "an entry read at the wrong index must be rejected"
+        );
     }
 
     #[test]
     fn newer_format_is_distinguished_from_corruption() {
         let mut newer = written(&entry());
         newer[0] = FORMAT + 1;
-        assert_eq!(read_entry(LogIndex(7), &newer), Err(Unreadable::NewerFormat(FORMAT + 1)));
+        assert_eq!(read_entry(LogIndex(7), &newer), Err(LogDecodeError::NewerFormat(FORMAT + 1)));
         let read = |bytes: &[u8]| read_entry(LogIndex(7), bytes);
-        assert_eq!(read(&[9, 1, 2, 3]), Err(Unreadable::NewerFormat(9)));
-        assert!(matches!(read(&[]), Err(Unreadable::Damaged(_))));
-        assert!(matches!(read(&[0; 5]), Err(Unreadable::Damaged(_))));
+        assert_eq!(read(&[9, 1, 2, 3]), Err(LogDecodeError::NewerFormat(9)));
+        assert!(matches!(read(&[]), Err(LogDecodeError::Corrupt(_))));
+        assert!(matches!(read(&[0; 5]), Err(LogDecodeError::Corrupt(_))));
     }
 
     proptest! {

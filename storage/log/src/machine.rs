@@ -43,9 +43,9 @@ impl Fatal {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Completeness {
     #[default]
-    Whole,
+    Complete,
     /// A snapshot has been fully installed, but the log has not yet been restarted after it.
-    Arrived,
+    Installed,
     /// A snapshot install is in progress or was interrupted. The data is invalid.
     Partial,
 }
@@ -71,7 +71,7 @@ pub trait StateMachine: Send + Sync {
     fn durable(&self) -> Result<LogIndex, Fatal>;
 
     /// Returns whether a follower should pause applying. Polled on every tick.
-    fn is_held(&self) -> bool {
+    fn is_paused(&self) -> bool {
         false
     }
 
@@ -93,7 +93,7 @@ pub trait StateMachine: Send + Sync {
 
     /// Advances the applied position without executing the entries' effects. If any effects are
     /// skipped, the state is durably marked as having no data and cannot apply entries any more.
-    fn pass(&self, _: &[Entry]) -> Result<(), Fatal> {
+    fn skip_entries(&self, _: &[Entry]) -> Result<(), Fatal> {
         Err(Fatal::retryable("this state machine cannot skip effects"))
     }
 
@@ -105,7 +105,7 @@ pub trait StateMachine: Send + Sync {
 
     /// Signals that proposed entries were lost, so that tasks waiting for them to be applied must
     /// recheck.
-    fn lost(&self) {}
+    fn notify_proposals_lost(&self) {}
 
     /// Makes everything applied so far durable.
     fn flush(&self) -> Result<(), Fatal>;

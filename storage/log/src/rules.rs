@@ -43,15 +43,15 @@ pub(crate) fn check_committed_stays(commit: LogIndex, last: LogIndex) -> Result<
 pub(crate) fn check_identity(known: Option<u64>, identity: u64) -> Result<bool, LogError> {
     match known {
         Some(known) if known == identity => Ok(false),
-        Some(known) => {
-            Err(LogError::Io(format!("the log belongs to node {known} and cannot be assigned to node {identity}")))
-        }
+        Some(known) => Err(LogError::Io(format!(
+            "the log belongs to node {known} and cannot be assigned to node {identity}"
+        ))),
         None if identity == 0 => Err(LogError::Io("node id must not be zero".into())),
         None => Ok(true),
     }
 }
 
-pub(crate) fn nothing_to_forget(through: LogIndex) -> LogError {
+pub(crate) fn purge_past_end(through: LogIndex) -> LogError {
     LogError::Io(format!("cannot purge the log through entry {through}: no such entry"))
 }
 

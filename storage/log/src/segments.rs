@@ -29,14 +29,14 @@
 //! position (`acknowledged`), and a log that ends before it opens with a [`Gap`].
 
 mod acknowledged;
+mod chunk_reader;
 mod contents;
 mod files;
 mod format;
+mod handle_cache;
 mod intercepted;
 mod memory;
-mod opened;
-mod preparing;
-mod reading;
+mod preallocator;
 mod recovery;
 mod segment;
 mod state;
@@ -47,17 +47,19 @@ pub use intercepted::{FileInterceptor, InterceptedFiles};
 pub use memory::{FileDamage, FileEffect, FileFault, MemorySegments};
 pub use volatile::{VOLATILE_SEGMENT_BYTES, VolatileFiles};
 
-use crate::encoding::Unreadable;
+use crate::encoding::LogDecodeError;
 use crate::{
     Entry, Gap, HardState, LogError, LogIndex, LogStats, LogStore, Term, Timestamp, rules,
 };
-use acknowledged::Notes;
-use format::{ALIGN, FrameHead, FramePosition, Mark, SECTOR, SegmentHead};
-use opened::OpenFiles;
+use acknowledged::AckFile;
+use format::{ALIGN, FrameHeader, FramePosition, LogMetadata, SECTOR, SegmentHeader};
+use handle_cache::SegmentHandleCache;
 use parking_lot::{Mutex, RwLock};
-use preparing::Preparer;
-use segment::{Newest, SegmentEnd, build_frame, frame_bytes, has_room, newest_time, read_entry};
-use state::{Loaded, Looked, Part, SegmentsState};
+use preallocator::Preallocator;
+use segment::{
+    ActiveSegment, SegmentEnd, build_frame, frame_bytes, has_capacity, newest_time, read_entry,
+};
+use state::{LoadedIndexes, SegmentQueryResult, SegmentRead, SegmentsState};
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -68,24 +70,24 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub const SEGMENT_BYTES: u64 = 16 << 20;
 
 /// Largest frame buffer retained between appends; enough for a thousand 1 KB documents.
-const KEPT_BUFFER_BYTES: usize = 2 << 20;
+const MAX_RETAINED_BUFFER_BYTES: usize = 2 << 20;
 
 /// A log stored in segment files, to which it needs exclusive access.
 pub struct SegmentLog {
-    preparer: Preparer,
-    opened: OpenFiles,
+    preparer: Preallocator,
+    opened: SegmentHandleCache,
     /// Serialises log modifications. Held from before the file write until `state` is updated.
     writer: Mutex<Writer>,
     /// Never held during file I/O.
     state: RwLock<SegmentsState>,
-    notes: Notes,
+    ack_file: AckFile,
     counts: Counts,
 }
 
 struct Writer {
     frame: Vec<u8>,
     /// The last position written to the acknowledgement file.
-    noted: FramePosition,
+    last_recorded: FramePosition,
     /// Offset of the next frame in the active segment.
     end: usize,
     next_frame: u64,
@@ -103,32 +105,36 @@ struct Counts {
 impl SegmentLog {
     /// Opens the log in `files`, creating it if there are no segments.
     pub fn open(files: Arc<dyn SegmentFiles>, segment_bytes: u64) -> Result<SegmentLog, LogError> {
-        debug_assert!(segment_bytes.is_multiple_of(ALIGN as u64), "segment size must be a multiple of the frame alignment");
-        let recovery::Found { older, newest, end, next_frame, next_number, spare, log_end } =
+        debug_assert!(
+            segment_bytes.is_multiple_of(ALIGN as u64),
+            "segment size must be a multiple of the frame alignment"
+        );
+        let recovery::RecoveredLog { older, newest, end, next_frame, next_number, spare, log_end } =
             recovery::open(files.as_ref(), segment_bytes)?;
-        let notes = Notes::in_file(files.apart()?);
-        let (promised, mut gap) = acknowledged::compare(&notes.read()?, log_end)?;
+        let ack_file = AckFile::in_file(files.ack_file()?);
+        let (reconciled, mut gap) = acknowledged::reconcile(&ack_file.read()?, log_end)?;
         let is_copy = files.is_copy()?;
-        if is_copy && promised.mark.identity != 0 {
+        if is_copy && reconciled.mark.identity != 0 {
             gap = Some(Gap::UNKNOWN);
         }
-        let opened = OpenFiles::of(Arc::clone(&files));
-        let preparer = Preparer::start(Arc::clone(&files), spare, next_number, segment_bytes)?;
-        let noted = log_end.last;
-        let writer = Writer { frame: Vec::new(), noted, end, next_frame, tail_unknown: false };
+        let opened = SegmentHandleCache::of(Arc::clone(&files));
+        let preparer = Preallocator::start(Arc::clone(&files), spare, next_number, segment_bytes)?;
+        let last_recorded = log_end.last;
+        let writer =
+            Writer { frame: Vec::new(), last_recorded, end, next_frame, tail_unknown: false };
         let log = SegmentLog {
             preparer,
             opened,
             writer: Mutex::new(writer),
             state: RwLock::new(SegmentsState::new(older, newest, log_end, gap)),
-            notes,
+            ack_file,
             counts: Counts::default(),
         };
-        log.keep_promises(promised)?;
+        log.persist_reconciled_state(reconciled)?;
         if is_copy {
             // Persist the unknown gap before clearing the copy marker.
-            log.notes.sync()?;
-            files.be_original()?;
+            log.ack_file.sync()?;
+            files.mark_original()?;
         }
         Ok(log)
     }
@@ -142,7 +148,7 @@ impl SegmentLog {
     ) -> Result<(), LogError> {
         let mut frame = std::mem::take(&mut writer.frame);
         let outcome = self.write_frame(writer, entries, log_end, &mut frame);
-        if frame.capacity() <= KEPT_BUFFER_BYTES {
+        if frame.capacity() <= MAX_RETAINED_BUFFER_BYTES {
             writer.frame = frame;
         }
         outcome
@@ -155,15 +161,15 @@ impl SegmentLog {
         log_end: SegmentEnd,
         frame: &mut Vec<u8>,
     ) -> Result<(), LogError> {
-        let mark = log_end.mark;
-        let head = FrameHead { number: writer.next_frame, mark, ..FrameHead::default() };
+        let metadata = log_end.mark;
+        let head = FrameHeader { number: writer.next_frame, metadata, ..FrameHeader::default() };
         let (mut file, mut salt, bytes) = {
             let state = self.state.read();
-            let Newest { segment, file, .. } = state.newest();
+            let ActiveSegment { segment, file, .. } = state.newest();
             (Arc::clone(file), segment.head.salt, segment.head.bytes)
         };
         let (frame_bytes, mut offset, mut begun) = (frame_bytes(entries)?, writer.end, None);
-        if !has_room(writer.end, frame_bytes, bytes) {
+        if !has_capacity(writer.end, frame_bytes, bytes) {
             let next = self.begin_segment(writer, self.log_end(), frame_bytes)?;
             (file, salt, offset) = (Arc::clone(&next.file), next.segment.head.salt, SECTOR);
             begun = Some(next);
@@ -171,18 +177,22 @@ impl SegmentLog {
         let at = build_frame((offset, salt), head, entries, frame)?;
         // This also syncs the header of a new segment.
         if let Err(error) = file.write_at(offset as u64, frame).and_then(|()| file.sync()) {
-            return Err(self.failed(writer, begun.as_ref(), error));
+            return Err(self.handle_write_error(writer, begun.as_ref(), error));
         }
         writer.end = offset + frame.len();
         writer.next_frame += 1;
         self.counts.bytes.fetch_add(frame.len() as u64, Ordering::Relaxed);
         let mut state = self.state.write();
-        let before = begun.map(|begun| state.follow(begun));
-        state.wrote(entries.first().map_or(u64::MAX, |first| first.index.0), at, writer.next_frame);
-        state.stand_at(log_end);
+        let before = begun.map(|begun| state.roll_over(begun));
+        state.record_frame(
+            entries.first().map_or(u64::MAX, |first| first.index.0),
+            at,
+            writer.next_frame,
+        );
+        state.set_log_end(log_end);
         drop(state);
         self.keep_open(before);
-        self.note(writer);
+        self.record_acknowledged(writer);
         Ok(())
     }
 
@@ -190,58 +200,67 @@ impl SegmentLog {
     fn begin_segment(
         &self,
         writer: &mut Writer,
-        SegmentEnd { last, mark, time }: SegmentEnd,
+        SegmentEnd { last, mark: metadata, time }: SegmentEnd,
         frame_bytes: usize,
-    ) -> Result<Newest, LogError> {
+    ) -> Result<ActiveSegment, LogError> {
         let (number, file) = self.preparer.take((SECTOR + frame_bytes) as u64)?;
         let bytes = file.bytes()?;
         let newest = self.state.read().newest().segment;
         let (previous, previous_first) = (newest.head.number, newest.first);
         let (frame, salt) = (writer.next_frame, new_salt());
-        let head =
-            SegmentHead { number, previous, previous_first, frame, bytes, salt, last, mark, time };
-        let begun = Newest::begun(head, file);
+        let head = SegmentHeader {
+            number,
+            previous,
+            previous_first,
+            frame,
+            bytes,
+            salt,
+            last,
+            metadata,
+            time,
+        };
+        let begun = ActiveSegment::begun(head, file);
         match begun.file.write_at(0, &head.write()) {
             Ok(()) => Ok(begun),
-            Err(error) => Err(self.failed(writer, Some(&begun), error)),
+            Err(error) => Err(self.handle_write_error(writer, Some(&begun), error)),
         }
     }
 
     /// Handles a failed write or sync by abandoning any segment started for it. That segment may
     /// reappear after a crash, so writes are blocked until a newer one exists.
-    fn failed(
+    fn handle_write_error(
         &self,
         writer: &mut Writer,
-        begun: Option<&Newest>,
+        begun: Option<&ActiveSegment>,
         error: std::io::Error,
     ) -> LogError {
         writer.tail_unknown = true;
         if let Some(begun) = begun {
-            self.preparer.give_up(begun.segment.head.number);
+            self.preparer.remove_now(begun.segment.head.number);
         }
         error.into()
     }
 
     /// Truncates or resets the log by starting a new segment whose header records `log_end`.
-    fn cut(&self, writer: &mut Writer, log_end: SegmentEnd) -> Result<(), LogError> {
+    fn start_segment_at(&self, writer: &mut Writer, log_end: SegmentEnd) -> Result<(), LogError> {
         let begun = self.begin_segment(writer, log_end, 0)?;
         if let Err(error) = begun.file.sync() {
-            return Err(self.failed(writer, Some(&begun), error));
+            return Err(self.handle_write_error(writer, Some(&begun), error));
         }
         let mut state = self.state.write();
-        let before = state.follow(begun);
-        state.stand_at(log_end);
+        let before = state.roll_over(begun);
+        state.set_log_end(log_end);
         drop(state);
         self.keep_open(Some(before));
         (writer.end, writer.tail_unknown) = (SECTOR, false);
-        self.note(writer);
+        self.record_acknowledged(writer);
         Ok(())
     }
 
     /// Caches the handle of a just-closed segment, which tailing readers are likely to need.
     fn keep_open(&self, closed: Option<(u64, Arc<dyn SegmentFile>)>) {
         if let Some((number, file)) = closed {
-            self.opened.keep(number, file);
+            self.opened.insert(number, file);
         }
     }
 
@@ -249,29 +268,29 @@ impl SegmentLog {
     fn drop_segments(&self) {
         let (dropped, oldest) = {
             let mut state = self.state.write();
-            (state.drop_forgotten(), state.oldest())
+            (state.drop_purged(), state.oldest())
         };
-        self.opened.forget_before(oldest);
+        self.opened.evict_before(oldest);
         self.preparer.discard(dropped);
     }
 
     /// Runs a query on the log state, loading the entry index of closed segments on demand.
-    fn look<Found>(
+    fn query_state<Found>(
         &self,
-        wanted: impl Fn(&SegmentsState, &Loaded) -> Result<Looked<Found>, LogError>,
+        query: impl Fn(&SegmentsState, &LoadedIndexes) -> Result<SegmentQueryResult<Found>, LogError>,
     ) -> Result<Found, LogError> {
-        let mut loaded = Loaded::default();
+        let mut loaded = LoadedIndexes::default();
         loop {
-            let unknown = match wanted(&self.state.read(), &loaded)? {
-                Looked::Found(found) => return Ok(found),
-                Looked::Unknown(segment) => segment,
+            let unknown = match query(&self.state.read(), &loaded)? {
+                SegmentQueryResult::Found(found) => return Ok(found),
+                SegmentQueryResult::NeedsIndex(segment) => segment,
             };
             let number = unknown.head.number;
             let contents = self.opened.get(number).and_then(|file| unknown.load(file.as_ref()));
             match contents {
                 Ok(contents) => {
                     let contents = Arc::new(contents);
-                    self.state.write().know(number, Arc::clone(&contents));
+                    self.state.write().cache_index(number, Arc::clone(&contents));
                     loaded.add(number, contents);
                 }
                 Err(error) if self.state.read().has(number) => return Err(error),
@@ -281,13 +300,13 @@ impl SegmentLog {
         }
     }
 
-    fn read_part(&self, part: Part, entries: &mut Vec<Entry>) -> Result<(), LogError> {
-        let Part { head, file, places } = part;
+    fn read_part(&self, part: SegmentRead, entries: &mut Vec<Entry>) -> Result<(), LogError> {
+        let SegmentRead { head, file, locations } = part;
         let file = file.map_or_else(|| self.opened.get(head.number), Ok)?;
         let mut buffer = Vec::new();
-        for (index, location) in places {
-            let place = (LogIndex(index), location);
-            entries.push(read_entry(file.as_ref(), &head, place, &mut buffer)?);
+        for (index, location) in locations {
+            let entry_location = (LogIndex(index), location);
+            entries.push(read_entry(file.as_ref(), &head, entry_location, &mut buffer)?);
         }
         Ok(())
     }
@@ -313,14 +332,14 @@ impl LogStore for SegmentLog {
     }
 
     fn term(&self, index: LogIndex) -> Result<Option<Term>, LogError> {
-        self.look(|state, loaded| state.term_of(index, loaded))
+        self.query_state(|state, loaded| state.term_of(index, loaded))
     }
 
     fn read(&self, range: RangeInclusive<u64>, bytes_max: usize) -> Result<Vec<Entry>, LogError> {
         // Files are read without the lock. This is safe because written frames are immutable.
         'looking: loop {
             let mut entries = Vec::new();
-            for part in self.look(|state, loaded| state.plan(&range, bytes_max, loaded))? {
+            for part in self.query_state(|state, loaded| state.plan(&range, bytes_max, loaded))? {
                 let number = part.head.number;
                 match self.read_part(part, &mut entries) {
                     Ok(()) => {}
@@ -334,14 +353,14 @@ impl LogStore for SegmentLog {
     }
 
     fn first_since(&self, time: Timestamp) -> Result<LogIndex, LogError> {
-        self.look(|state, loaded| Ok(state.first_since(time, loaded)))
+        self.query_state(|state, loaded| Ok(state.first_since(time, loaded)))
     }
 
-    fn first_since_about(&self, time: Timestamp) -> Result<LogIndex, LogError> {
+    fn first_since_lower_bound(&self, time: Timestamp) -> Result<LogIndex, LogError> {
         let state = self.state.read();
-        Ok(match state.first_since(time, &Loaded::default()) {
-            Looked::Found(first) => first,
-            Looked::Unknown(segment) => state.first().max(LogIndex(segment.first)),
+        Ok(match state.first_since(time, &LoadedIndexes::default()) {
+            SegmentQueryResult::Found(first) => first,
+            SegmentQueryResult::NeedsIndex(segment) => state.first().max(LogIndex(segment.first)),
         })
     }
 
@@ -377,7 +396,7 @@ impl LogStore for SegmentLog {
             return Ok(());
         }
         let time = newest_time(entries.iter().map(|entry| entry.timestamp), time);
-        let mark = Mark { hard_state, ..mark };
+        let mark = LogMetadata { hard_state, ..mark };
         self.write(&mut writer, entries, SegmentEnd { last, mark, time })?;
         self.counts.syncs.fetch_add(1, Ordering::Relaxed);
         self.counts.entries.fetch_add(entries.len() as u64, Ordering::Relaxed);
@@ -389,7 +408,7 @@ impl LogStore for SegmentLog {
         writer.check_tail()?;
         let mut log_end = self.log_end();
         if through > log_end.last.0 {
-            return Err(rules::nothing_to_forget(through));
+            return Err(rules::purge_past_end(through));
         }
         // Purge only up to a position whose term is already known, so that the writer never blocks
         // on reading a segment.
@@ -412,7 +431,7 @@ impl LogStore for SegmentLog {
         mark.hard_state.commit = index;
         mark.compacted = (index, term);
         let time = Timestamp::ZERO;
-        self.cut(&mut writer, SegmentEnd { last: (index, term), mark, time })?;
+        self.start_segment_at(&mut writer, SegmentEnd { last: (index, term), mark, time })?;
         self.drop_segments();
         Ok(())
     }
@@ -428,7 +447,7 @@ impl LogStore for SegmentLog {
         let commit = log_end.mark.hard_state.commit;
         log_end.mark.hard_state.commit = commit.min(kept);
         // Start a new segment at the last acknowledged entry, which excludes any failed write.
-        self.cut(&mut writer, log_end)
+        self.start_segment_at(&mut writer, log_end)
     }
 
     fn gap(&self) -> Option<Gap> {
@@ -441,8 +460,8 @@ impl LogStore for SegmentLog {
         if gap == before {
             return Ok(());
         }
-        self.note(&mut writer);
-        self.notes.sync()
+        self.record_acknowledged(&mut writer);
+        self.ack_file.sync()
     }
 
     fn bytes_from(&self, first: LogIndex) -> u64 {
@@ -467,14 +486,14 @@ fn new_salt() -> u64 {
     RandomState::new().build_hasher().finish()
 }
 
-fn damaged(what: String) -> LogError {
+fn corruption(what: String) -> LogError {
     LogError::Corruption(what)
 }
 
-fn unreadable(what: &str, why: Unreadable) -> LogError {
+fn decode_error(what: &str, why: LogDecodeError) -> LogError {
     match why {
-        Unreadable::Damaged(how) => LogError::Corruption(format!("{what}: {how}")),
-        Unreadable::NewerFormat(format) => LogError::Newer(format!(
+        LogDecodeError::Corrupt(how) => LogError::Corruption(format!("{what}: {how}")),
+        LogDecodeError::NewerFormat(format) => LogError::UnsupportedFormat(format!(
             "{what} has format version {format}, which requires a newer version of Quire"
         )),
     }

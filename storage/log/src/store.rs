@@ -15,7 +15,7 @@ pub enum LogError {
     Io(String),
     /// The log is intact but has a format that this version cannot read.
     #[error("unsupported log format: {0}")]
-    Newer(String),
+    UnsupportedFormat(String),
     /// The requested entry precedes the first retained entry.
     #[error("log entry {0} has been purged")]
     Compacted(LogIndex),
@@ -62,7 +62,7 @@ pub trait LogStore: Send + Sync {
     fn first_since(&self, time: Timestamp) -> Result<LogIndex, LogError>;
 
     /// Returns a lower bound on [`LogStore::first_since`] without reading entries.
-    fn first_since_about(&self, time: Timestamp) -> Result<LogIndex, LogError>;
+    fn first_since_lower_bound(&self, time: Timestamp) -> Result<LogIndex, LogError>;
 
     fn hard_state(&self) -> HardState;
 

@@ -5,7 +5,7 @@
 //! other scripts.
 
 /// Inclusive ranges of non-ASCII delimiters, in ascending order.
-const RUNS: &[(char, char)] = &[
+const DELIMITER_RANGES: &[(char, char)] = &[
     ('\u{A1}', '\u{A7}'),
     ('\u{A9}', '\u{A9}'),
     ('\u{AB}', '\u{AC}'),
@@ -60,19 +60,19 @@ pub(crate) fn is_delimiter(c: char, english: bool) -> bool {
     if english && c == '\u{2019}' {
         return false;
     }
-    let behind = RUNS.partition_point(|(first, _)| *first <= c);
-    let run = behind.checked_sub(1).and_then(|at| RUNS.get(at));
+    let after = DELIMITER_RANGES.partition_point(|(first, _)| *first <= c);
+    let run = after.checked_sub(1).and_then(|at| DELIMITER_RANGES.get(at));
     run.is_some_and(|(_, last)| c <= *last) || c.is_whitespace()
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{RUNS, is_delimiter};
+    use super::{DELIMITER_RANGES, is_delimiter};
 
     #[test]
     fn delimiter_ranges_are_sorted_and_disjoint() {
-        assert!(RUNS.iter().all(|(first, last)| first <= last));
-        assert!(RUNS.windows(2).all(|pair| pair[0].1 < pair[1].0));
+        assert!(DELIMITER_RANGES.iter().all(|(first, last)| first <= last));
+        assert!(DELIMITER_RANGES.windows(2).all(|pair| pair[0].1 < pair[1].0));
     }
 
     #[test]

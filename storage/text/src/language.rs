@@ -15,7 +15,7 @@ struct KnownLanguage {
     name: &'static str,
     /// Two-letter language code, accepted as an alias.
     code: &'static str,
-    stems: Algorithm,
+    stemmer: Algorithm,
     /// Name of the language's list in the `stop_words` crate.
     stop_list: &'static str,
     stop_words: OnceLock<HashSet<&'static str>>,
@@ -24,10 +24,10 @@ struct KnownLanguage {
 const fn known(
     name: &'static str,
     code: &'static str,
-    stems: Algorithm,
+    stemmer: Algorithm,
     stop_list: &'static str,
 ) -> KnownLanguage {
-    KnownLanguage { name, code, stems, stop_list, stop_words: OnceLock::new() }
+    KnownLanguage { name, code, stemmer, stop_list, stop_words: OnceLock::new() }
 }
 
 /// Longer words are not stemmed. No language has such words, and the stemmers take time that is
@@ -94,7 +94,7 @@ impl TextLanguage {
 
     /// Returns whether the language distinguishes dotted and dotless `i`, as Turkish does.
     pub(crate) fn has_dotless_i(self) -> bool {
-        self.0.is_some_and(|known| matches!(known.stems, Algorithm::Turkish))
+        self.0.is_some_and(|known| matches!(known.stemmer, Algorithm::Turkish))
     }
 
     /// Returns the stem of a word.
@@ -104,7 +104,7 @@ impl TextLanguage {
         };
         // If a generated stemmer panics, use the word unchanged. This is deterministic on all
         // members and avoids a crash loop.
-        let stem = catch_unwind(|| Stemmer::new(known.stems).stem(word));
+        let stem = catch_unwind(|| Stemmer::new(known.stemmer).stem(word));
         stem.unwrap_or(Cow::Borrowed(word))
     }
 
@@ -198,7 +198,7 @@ mod tests {
         #[test]
         fn stemmers_never_panic(word in "[\\PC]{0,12}|[а-яёα-ωıșțőűåæøß'’e-sy]{0,16}") {
             for known in &KNOWN {
-                let stem = frostem::Stemmer::new(known.stems).stem(&word);
+                let stem = frostem::Stemmer::new(known.stemmer).stem(&word);
                 prop_assert!(stem.len() <= word.len() + 8);
             }
         }

@@ -8,13 +8,13 @@
 
 mod delimiter;
 mod language;
-mod question;
+mod query;
 mod rules;
 mod search;
-mod words;
+mod tokeniser;
 
 pub use language::TextLanguage;
-pub use question::TextQuestion;
+pub use query::TextQuery;
 pub use rules::{TERM_BYTES_MAX, TERMS_MAX, TermScores, TextError, TextRules};
 pub use search::TextSearch;
-pub use words::WordForm;
+pub use tokeniser::TextSensitivity;

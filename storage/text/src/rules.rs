@@ -3,8 +3,8 @@
 //! Visits the indexed strings of a document, each in its own language. A term's score grows with
 //! its frequency, its share of the string and the field's weight.
 
-use crate::words::{Wanted, each_word};
-use crate::{TextLanguage, WordForm};
+use crate::tokeniser::{StopWordMode, each_token};
+use crate::{TextLanguage, TextSensitivity};
 use quire_bson::{RawDoc, RawElement, RawValue};
 use std::collections::BTreeMap;
 use std::ops::{Bound, ControlFlow};
@@ -16,7 +16,7 @@ pub const TERMS_MAX: usize = 400_000;
 pub const TERM_BYTES_MAX: usize = 4 << 20;
 
 /// The wildcard weight key, which indexes every string in a document.
-const EVERYWHERE: &str = "$**";
+const WILDCARD_FIELD: &str = "$**";
 
 /// A document's terms and their scores.
 pub type TermScores = BTreeMap<String, f64>;
@@ -27,7 +27,7 @@ pub struct TextRules {
     /// Weights by field path.
     weights: BTreeMap<String, u32>,
     /// If true, strings in all other fields are indexed with weight 1.
-    everywhere: bool,
+    is_wildcard: bool,
     language: TextLanguage,
     /// `language_override`: the field in which a document specifies its language.
     language_field: String,
@@ -52,13 +52,13 @@ pub enum TextError {
 
 /// An indexed string with its weight and language.
 #[derive(Clone, Copy)]
-pub(crate) struct WeighedText<'d> {
+pub(crate) struct WeightedText<'d> {
     pub(crate) text: &'d str,
     pub(crate) weight: f64,
     pub(crate) language: TextLanguage,
 }
 
-type VisitText<'v> = dyn FnMut(WeighedText<'_>) -> ControlFlow<()> + 'v;
+type VisitText<'v> = dyn FnMut(WeightedText<'_>) -> ControlFlow<()> + 'v;
 
 impl TextRules {
     /// Parses a stored index specification, in which `weights` lists all indexed fields.
@@ -70,10 +70,10 @@ impl TextRules {
             RawValue::Int32(weight) => u32::try_from(weight).unwrap_or(1),
             _ => 1,
         };
-        let fields = weights.iter().filter(|element| element.key() != EVERYWHERE);
+        let fields = weights.iter().filter(|element| element.key() != WILDCARD_FIELD);
         TextRules {
             weights: fields.map(|element| (element.key().to_owned(), weight(element))).collect(),
-            everywhere: weights.get(EVERYWHERE).is_some(),
+            is_wildcard: weights.get(WILDCARD_FIELD).is_some(),
             language: text("default_language").and_then(TextLanguage::find).unwrap_or_default(),
             language_field: text("language_override").unwrap_or("language").to_owned(),
         }
@@ -120,8 +120,8 @@ impl TextRules {
     /// Returns whether any weighted field is nested under `path`.
     fn has_below(&self, path: &str) -> bool {
         let below = format!("{path}.");
-        let behind = (Bound::Included(below.as_str()), Bound::Unbounded);
-        let next = self.weights.range::<str, _>(behind).next();
+        let from_prefix = (Bound::Included(below.as_str()), Bound::Unbounded);
+        let next = self.weights.range::<str, _>(from_prefix).next();
         next.is_some_and(|(field, _)| field.starts_with(&below))
     }
 }
@@ -148,7 +148,7 @@ impl TextWalk<'_, '_> {
         };
         let above = self.path.len();
         for element in doc {
-            if self.rules.everywhere && element.key() == language_field {
+            if self.rules.is_wildcard && element.key() == language_field {
                 continue;
             }
             if above > 0 {
@@ -171,20 +171,20 @@ impl TextWalk<'_, '_> {
         language: TextLanguage,
         in_array: bool,
     ) -> Result<ControlFlow<()>, TextError> {
-        let TextRules { weights, everywhere, .. } = self.rules;
+        let TextRules { weights, is_wildcard, .. } = self.rules;
         match value {
             RawValue::String(text) => {
                 let weight = weights.get(&self.path).copied();
-                let weight = weight.or_else(|| everywhere.then_some(1));
-                let shown = weight.map(|weight| {
-                    (self.visit)(WeighedText { text, weight: f64::from(weight), language })
+                let weight = weight.or_else(|| is_wildcard.then_some(1));
+                let flow = weight.map(|weight| {
+                    (self.visit)(WeightedText { text, weight: f64::from(weight), language })
                 });
-                Ok(shown.unwrap_or(ControlFlow::Continue(())))
+                Ok(flow.unwrap_or(ControlFlow::Continue(())))
             }
-            RawValue::Document(doc) if *everywhere || self.rules.has_below(&self.path) => {
+            RawValue::Document(doc) if *is_wildcard || self.rules.has_below(&self.path) => {
                 self.document(doc, language)
             }
-            RawValue::Array(items) if *everywhere || (!in_array && self.leads_on()) => {
+            RawValue::Array(items) if *is_wildcard || (!in_array && self.is_weighted_path()) => {
                 for item in items {
                     if self.value(item.value(), language, true)?.is_break() {
                         return Ok(ControlFlow::Break(()));
@@ -197,37 +197,43 @@ impl TextWalk<'_, '_> {
     }
 
     /// Returns whether the current path or a path under it is weighted.
-    fn leads_on(&self) -> bool {
+    fn is_weighted_path(&self) -> bool {
         self.rules.weights.contains_key(&self.path) || self.rules.has_below(&self.path)
     }
 }
 
-impl WeighedText<'_> {
+impl WeightedText<'_> {
     /// Visits each distinct term accepted by `wants`, with its score in this string.
     pub(crate) fn each_score(self, wants: &dyn Fn(&str) -> bool, visit: &mut dyn FnMut(&str, f64)) {
-        let WeighedText { text, weight, language } = self;
+        let WeightedText { text, weight, language } = self;
         let (mut counts, mut total) = (BTreeMap::<String, u32>::new(), 0u32);
-        let _ = each_word(text, language, WordForm::default(), Wanted::Telling, &mut |word| {
-            total = total.saturating_add(1);
-            match counts.get_mut(word) {
-                Some(count) => *count = count.saturating_add(1),
-                None if wants(word) => _ = counts.insert(word.to_owned(), 1),
-                None => {}
-            }
-            // Stop early: the document will be rejected for having too many terms.
-            if counts.len() > TERMS_MAX {
-                ControlFlow::Break(())
-            } else {
-                ControlFlow::Continue(())
-            }
-        });
+        let _ = each_token(
+            text,
+            language,
+            TextSensitivity::default(),
+            StopWordMode::SkipStopWords,
+            &mut |word| {
+                total = total.saturating_add(1);
+                match counts.get_mut(word) {
+                    Some(count) => *count = count.saturating_add(1),
+                    None if wants(word) => _ = counts.insert(word.to_owned(), 1),
+                    None => {}
+                }
+                // Stop early: the document will be rejected for having too many terms.
+                if counts.len() > TERMS_MAX {
+                    ControlFlow::Break(())
+                } else {
+                    ControlFlow::Continue(())
+                }
+            },
+        );
         for (word, count) in &counts {
             let share = 0.5 * f64::from(*count) / f64::from(total) + 0.5;
             // Each repetition counts half as much as the previous occurrence.
-            let often = 2.0 - 1.0 / (1_u64 << (count - 1).min(60)) as f64;
+            let frequency = 2.0 - 1.0 / (1_u64 << (count - 1).min(60)) as f64;
             // Boost a term that makes up the entire string.
-            let alone = if text.eq_ignore_ascii_case(word) { 1.1 } else { 1.0 };
-            visit(word, weight * often * share * alone);
+            let exact_boost = if text.eq_ignore_ascii_case(word) { 1.1 } else { 1.0 };
+            visit(word, weight * frequency * share * exact_boost);
         }
     }
 }
@@ -271,11 +277,11 @@ mod tests {
             &doc! { "a": ["x", "y"], "b": [{ "c": "x" }, { "d": "x" }], "c": "z" },
         );
         assert_eq!(found, [score("x", 5.5), score("y", 2.2)]);
-        let everywhere = scores(
+        let is_wildcard = scores(
             doc! { "$**": 1, "a": 4 },
             &doc! { "a": "x", "b": { "c": [["y"]] }, "language": "none" },
         );
-        assert_eq!(everywhere, [score("x", 4.4), score("y", 1.1)]);
+        assert_eq!(is_wildcard, [score("x", 4.4), score("y", 1.1)]);
     }
 
     #[test]
@@ -286,19 +292,19 @@ mod tests {
             &doc! { "language": "none", "a": "the cakes", "b": { "a": "the cakes", "language": "en" } },
         );
         assert_eq!(found, [score("cake", 1.0), score("cakes", 0.75), score("the", 0.75)]);
-        let refused = |language: quire_bson::Bson| {
+        let rejection = |language: quire_bson::Bson| {
             rules(weights())
                 .scores(DocBuf::from(&doc! { "language": language }).as_raw())
                 .unwrap_err()
         };
-        assert_eq!(refused("klingon".into()), TextError::Language("klingon".into()));
-        assert_eq!(refused(1.into()), TextError::LanguageType);
+        assert_eq!(rejection("klingon".into()), TextError::Language("klingon".into()));
+        assert_eq!(rejection(1.into()), TextError::LanguageType);
     }
 
     #[test]
     fn term_count_is_limited() {
         let many: String = (0..400_001).map(|n| format!("{n} ")).collect();
-        let refused = rules(doc! { "a": 1 }).scores(DocBuf::from(&doc! { "a": many }).as_raw());
-        assert_eq!(refused, Err(TextError::Terms));
+        let rejection = rules(doc! { "a": 1 }).scores(DocBuf::from(&doc! { "a": many }).as_raw());
+        assert_eq!(rejection, Err(TextError::Terms));
     }
 }

@@ -1,9 +1,9 @@
 //! Matches and scores documents against a `$text` query.
 
-use crate::question::{SearchParts, terms};
-use crate::rules::WeighedText;
-use crate::words::{Wanted, each_word, folded};
-use crate::{TermScores, TextLanguage, TextQuestion, TextRules, WordForm};
+use crate::query::{SearchParts, terms};
+use crate::rules::WeightedText;
+use crate::tokeniser::{StopWordMode, each_token, folded};
+use crate::{TermScores, TextLanguage, TextQuery, TextRules, TextSensitivity};
 use quire_bson::RawDoc;
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -14,7 +14,7 @@ use std::sync::Arc;
 pub struct TextSearch {
     rules: Arc<TextRules>,
     language: TextLanguage,
-    form: WordForm,
+    form: TextSensitivity,
     /// Terms as stored in the index, with case and diacritics folded.
     terms: BTreeSet<String>,
     /// Positive terms with the query's case and diacritic sensitivity.
@@ -25,22 +25,22 @@ pub struct TextSearch {
 }
 
 /// Match state accumulated over the strings of one document.
-struct Evidence<'s, 'c> {
+struct MatchState<'s, 'c> {
     search: &'s TextSearch,
     is_stopped: &'c mut dyn FnMut() -> bool,
     has_term: bool,
-    refused: bool,
+    is_excluded: bool,
     /// Required phrases not found yet.
     missing: Vec<&'s str>,
 }
 
 impl TextSearch {
-    pub fn new(question: &TextQuestion, rules: &Arc<TextRules>) -> TextSearch {
-        let TextQuestion { search, language, form } = question;
+    pub fn new(query: &TextQuery, rules: &Arc<TextRules>) -> TextSearch {
+        let TextQuery { search, language, form } = query;
         let (form, language) = (*form, language.unwrap_or_else(|| rules.language()));
         let parts = SearchParts::of(search);
-        let of_index = terms(&parts.words, language, WordForm::default());
-        let wanted = match form == WordForm::default() {
+        let of_index = terms(&parts.words, language, TextSensitivity::default());
+        let wanted = match form == TextSensitivity::default() {
             true => of_index.clone(),
             false => terms(&parts.words, language, form),
         };
@@ -79,8 +79,8 @@ impl TextSearch {
 
     /// Returns whether an index hit on any term proves a match, so that the document need not be
     /// rechecked.
-    pub fn is_told_by_terms(&self) -> bool {
-        self.form == WordForm::default()
+    pub fn is_covered_by_terms(&self) -> bool {
+        self.form == TextSensitivity::default()
             && self.negated.is_empty()
             && self.phrases.is_empty()
             && self.negated_phrases.is_empty()
@@ -91,10 +91,10 @@ impl TextSearch {
     pub fn matches(&self, doc: RawDoc<'_>, is_stopped: &mut dyn FnMut() -> bool) -> bool {
         let missing = self.phrases.iter().map(String::as_str).collect();
         let mut found =
-            Evidence { search: self, is_stopped, has_term: false, refused: false, missing };
+            MatchState { search: self, is_stopped, has_term: false, is_excluded: false, missing };
         // A document with an invalid language cannot be indexed, so it does not match.
-        let walked = self.rules.each_text(doc, &mut |text| found.look_at(text));
-        walked.is_ok() && found.has_term && !found.refused && found.missing.is_empty()
+        let walked = self.rules.each_text(doc, &mut |text| found.examine(text));
+        walked.is_ok() && found.has_term && !found.is_excluded && found.missing.is_empty()
     }
 
     /// Returns the document's `textScore`: the sum of the scores of the query terms.
@@ -112,53 +112,57 @@ impl TextSearch {
     }
 }
 
-impl Evidence<'_, '_> {
+impl MatchState<'_, '_> {
     /// Examines one string. Breaks once the result is decided.
-    fn look_at(&mut self, WeighedText { text, language, .. }: WeighedText<'_>) -> ControlFlow<()> {
+    fn examine(
+        &mut self,
+        WeightedText { text, language, .. }: WeightedText<'_>,
+    ) -> ControlFlow<()> {
         let TextSearch { form, wanted, negated, negated_phrases, .. } = self.search;
         // Skip stop words as the index does, since another word's stem may equal one.
         if !self.has_term {
-            let has_term = each_word(text, language, *form, Wanted::Telling, &mut |word| {
-                if wanted.contains(word) {
-                    ControlFlow::Break(())
-                } else {
-                    ControlFlow::Continue(())
-                }
-            });
+            let has_term =
+                each_token(text, language, *form, StopWordMode::SkipStopWords, &mut |word| {
+                    if wanted.contains(word) {
+                        ControlFlow::Break(())
+                    } else {
+                        ControlFlow::Continue(())
+                    }
+                });
             self.has_term = has_term.is_break();
         }
-        if !negated.is_empty() && !self.refused {
-            let has_negated = each_word(text, language, *form, Wanted::All, &mut |word| {
+        if !negated.is_empty() && !self.is_excluded {
+            let has_negated = each_token(text, language, *form, StopWordMode::All, &mut |word| {
                 if negated.contains(word) {
                     ControlFlow::Break(())
                 } else {
                     ControlFlow::Continue(())
                 }
             });
-            self.refused = has_negated.is_break();
+            self.is_excluded = has_negated.is_break();
         }
-        let is_more_asked = !self.missing.is_empty() || !negated_phrases.is_empty();
-        if is_more_asked && !self.refused {
+        let has_phrases = !self.missing.is_empty() || !negated_phrases.is_empty();
+        if has_phrases && !self.is_excluded {
             let text = folded(text, language, *form);
             let is_stopped = &mut *self.is_stopped;
             let mut has =
                 |phrase: &str| is_stopped() || text.contains(&folded(phrase, language, *form));
-            self.refused = negated_phrases.iter().any(|phrase| has(phrase));
+            self.is_excluded = negated_phrases.iter().any(|phrase| has(phrase));
             self.missing.retain(|phrase| !has(phrase));
         }
-        let is_clear = self.refused
+        let is_decided = self.is_excluded
             || (self.has_term
                 && self.missing.is_empty()
                 && negated.is_empty()
                 && negated_phrases.is_empty());
-        if is_clear { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        if is_decided { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::TextSearch;
-    use crate::{TextLanguage, TextQuestion, TextRules, WordForm};
+    use crate::{TextLanguage, TextQuery, TextRules, TextSensitivity};
     use proptest::prelude::*;
     use quire_bson::{DocBuf, doc};
     use std::sync::Arc;
@@ -174,13 +178,10 @@ mod tests {
         "Cafe con Leche",
     ];
 
-    fn search(asked: &str, language: &str, form: WordForm) -> TextSearch {
+    fn search(input: &str, language: &str, form: TextSensitivity) -> TextSearch {
         let rules = TextRules::of_index(DocBuf::from(&doc! { "weights": { "a": 1 } }).as_raw());
         let language = TextLanguage::find(language);
-        TextSearch::new(
-            &TextQuestion { search: asked.to_owned(), language, form },
-            &Arc::new(rules),
-        )
+        TextSearch::new(&TextQuery { search: input.to_owned(), language, form }, &Arc::new(rules))
     }
 
     fn found(search: &TextSearch) -> Vec<usize> {
@@ -191,8 +192,8 @@ mod tests {
 
     #[test]
     fn matches_follow_mongodb_manual_examples() {
-        let plain = WordForm::default();
-        for (asked, ids) in [
+        let plain = TextSensitivity::default();
+        for (input, ids) in [
             ("coffee", &[1, 2, 7][..]),
             ("bake coffee cake", &[1, 2, 3, 4, 7]),
             ("\"coffee shop\"", &[2]),
@@ -203,21 +204,21 @@ mod tests {
             ("the", &[]),
             ("сырники CAFÉS", &[5, 6, 8]),
         ] {
-            assert_eq!(found(&search(asked, "", plain)), ids, "{asked}");
+            assert_eq!(found(&search(input, "", plain)), ids, "{input}");
         }
         assert_eq!(found(&search("leche", "es", plain)), [5, 8]);
-        let by_case = WordForm { case_sensitive: true, ..plain };
+        let by_case = TextSensitivity { case_sensitive: true, ..plain };
         assert_eq!(found(&search("Coffee", "", by_case)), [2]);
         assert_eq!(found(&search("\"Café Con\"", "", by_case)), [5]);
-        let by_marks = WordForm { diacritic_sensitive: true, ..plain };
+        let by_marks = TextSensitivity { diacritic_sensitive: true, ..plain };
         assert_eq!(found(&search("CAFÉ", "", by_marks)), [5]);
     }
 
     #[test]
     fn stem_does_not_match_stop_word() {
-        let matches = |asked: &str, text: &str| {
+        let matches = |input: &str, text: &str| {
             let doc = DocBuf::from(&doc! { "a": text });
-            search(asked, "", WordForm::default()).matches(doc.as_raw(), &mut || false)
+            search(input, "", TextSensitivity::default()).matches(doc.as_raw(), &mut || false)
         };
         assert!(!matches("'a'", "A") && matches("'a'", "'a'"));
     }
@@ -225,21 +226,22 @@ mod tests {
     #[test]
     fn phrase_matching_is_interruptible() {
         let phrases: String = (0..100).map(|n| format!("\"p{n}\" ")).collect();
-        let search = search(&format!("coffee {phrases}"), "", WordForm::default());
+        let search = search(&format!("coffee {phrases}"), "", TextSensitivity::default());
         let doc = DocBuf::from(&doc! { "a": ["coffee", "tea", "milk"] });
-        let mut asked = 0;
+        let mut input = 0;
         let mut is_stopped = || {
-            asked += 1;
-            asked > 150
+            input += 1;
+            input > 150
         };
         let _ = search.matches(doc.as_raw(), &mut is_stopped);
-        assert!((151..=300).contains(&asked), "{asked}");
+        assert!((151..=300).contains(&input), "{input}");
     }
 
     #[test]
     fn score_sums_matching_terms() {
-        let score = |asked: &str, text: &str| {
-            search(asked, "", WordForm::default()).score(DocBuf::from(&doc! { "a": text }).as_raw())
+        let score = |input: &str, text: &str| {
+            search(input, "", TextSensitivity::default())
+                .score(DocBuf::from(&doc! { "a": text }).as_raw())
         };
         assert!((score("cake", "Baking a cake") - 0.75).abs() < 1e-9);
         assert!((score("cake bake", "Baking a cake") - 1.5).abs() < 1e-9);
@@ -251,18 +253,18 @@ mod tests {
         /// query scores.
         #[test]
         fn index_terms_cover_all_matches(
-            text in "[aecfAÉé '\"-]{0,24}", asked in "[aecfAÉé '\"-]{0,12}",
+            text in "[aecfAÉé '\"-]{0,24}", input in "[aecfAÉé '\"-]{0,12}",
             diacritic_sensitive in any::<bool>(),
         ) {
-            let search = search(&asked, "", WordForm { diacritic_sensitive, ..WordForm::default() });
+            let search = search(&input, "", TextSensitivity { diacritic_sensitive, ..TextSensitivity::default() });
             let doc = DocBuf::from(&doc! { "a": text });
             let scores = search.rules.scores(doc.as_raw()).unwrap();
             let sum: f64 = search.terms().filter_map(|term| scores.get(term)).sum();
             prop_assert!((sum - search.score(doc.as_raw())).abs() < 1e-9);
             let in_index = search.terms().any(|term| scores.contains_key(term));
             prop_assert!(in_index || !search.matches(doc.as_raw(), &mut || false));
-            let is_told = in_index && search.is_told_by_terms();
-            prop_assert!(!is_told || search.matches(doc.as_raw(), &mut || false));
+            let is_covered = in_index && search.is_covered_by_terms();
+            prop_assert!(!is_covered || search.matches(doc.as_raw(), &mut || false));
         }
     }
 }

@@ -3,7 +3,7 @@
 //! Each has an OP_MSG form and, where PostgreSQL is a baseline, an equivalent SQL form.
 
 use crate::dataset::Dataset;
-use crate::places::PlaceCircle;
+use crate::geo_points::QueryCircle;
 use quire_bson::DocBuilder;
 
 /// Number of documents that share one value of the indexed field.
@@ -22,9 +22,9 @@ pub(crate) enum BenchAction {
     /// Finds all documents with a given value of the indexed field.
     Group(i64),
     /// A full-text search for either of two terms, which are derived from the seed.
-    SearchWords(u64),
+    TextSearch(u64),
     /// A geospatial query for all documents within a circle.
-    SearchCircle(PlaceCircle, GeoSurface),
+    SearchCircle(QueryCircle, GeoSurface),
     /// Inserts one document into a collection with five indexes.
     InsertOrder,
     /// Inserts `count` documents with the given kind of `_id`.
@@ -57,7 +57,7 @@ pub(crate) enum TransactionStep {
 
 impl BenchAction {
     /// Returns whether the next action belongs to the same transaction.
-    pub(crate) fn goes_on(self) -> bool {
+    pub(crate) fn continues_transaction(self) -> bool {
         let is_of_transaction = matches!(self, BenchAction::Transaction(_));
         is_of_transaction && !matches!(self, BenchAction::Transaction(TransactionStep::Commit))
     }

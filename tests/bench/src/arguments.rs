@@ -51,7 +51,7 @@ workloads:
 
 /// Options that were set explicitly and whose defaults depend on other options.
 #[derive(Default)]
-struct Said {
+struct ExplicitOptions {
     rounds: Option<u32>,
     seconds: Option<f64>,
 }
@@ -70,28 +70,31 @@ pub(crate) fn parse(arguments: impl Iterator<Item = String>) -> TestResult<Bench
         other: None,
         with_fail_points: false,
         through_driver: false,
-        without_yardsticks: false,
+        without_baselines: false,
     };
-    let mut said = Said::default();
+    let mut explicit = ExplicitOptions::default();
     let mut arguments = arguments;
     while let Some(flag) = arguments.next() {
         match flag.as_str() {
             "--help" | "-h" => return Ok(BenchInvocation::Help),
             "--fail-points" => options.with_fail_points = true,
             "--driver" => options.through_driver = true,
-            "--no-yardsticks" => options.without_yardsticks = true,
+            "--no-yardsticks" => options.without_baselines = true,
             _ => {
                 let value = arguments
                     .next()
                     .ok_or_else(|| TestFailure::new(format!("{flag} requires a value")))?;
-                let refused =
-                    || TestFailure::new(format!("unknown option or invalid value: {flag} {value}; see --help"));
+                let invalid = || {
+                    TestFailure::new(format!(
+                        "unknown option or invalid value: {flag} {value}; see --help"
+                    ))
+                };
                 if flag == "--canned" {
                     return workloads::by_name(&value)
                         .map(BenchInvocation::Canned)
-                        .ok_or_else(refused);
+                        .ok_or_else(invalid);
                 }
-                set(&mut options, &mut said, &flag, &value).ok_or_else(refused)?;
+                set(&mut options, &mut explicit, &flag, &value).ok_or_else(invalid)?;
             }
         }
     }
@@ -100,8 +103,8 @@ pub(crate) fn parse(arguments: impl Iterator<Item = String>) -> TestResult<Bench
         options.workloads = workloads::ALL.to_vec();
         options.measures = measures::ALL.to_vec();
     }
-    options.rounds = said.rounds.unwrap_or(if all { 3 } else { 5 });
-    let seconds = said.seconds.unwrap_or(if all { 0.6 } else { 1.2 });
+    options.rounds = explicit.rounds.unwrap_or(if all { 3 } else { 5 });
+    let seconds = explicit.seconds.unwrap_or(if all { 0.6 } else { 1.2 });
     options.window = Duration::from_secs_f64(seconds);
     if options.quired.as_os_str().is_empty() {
         return Err(TestFailure::new("no server binary: pass --quired PATH or set QUIRE_BIN"));
@@ -110,7 +113,12 @@ pub(crate) fn parse(arguments: impl Iterator<Item = String>) -> TestResult<Bench
 }
 
 /// Applies one flag. Returns `None` for an unknown flag or an invalid value.
-fn set(options: &mut BenchOptions, said: &mut Said, flag: &str, value: &str) -> Option<()> {
+fn set(
+    options: &mut BenchOptions,
+    explicit: &mut ExplicitOptions,
+    flag: &str,
+    value: &str,
+) -> Option<()> {
     fn within<T: PartialOrd + std::str::FromStr>(value: &str, least: T, most: T) -> Option<T> {
         value.parse().ok().filter(|number| *number >= least && *number <= most)
     }
@@ -124,8 +132,8 @@ fn set(options: &mut BenchOptions, said: &mut Said, flag: &str, value: &str) -> 
             let numbers = value.split(',').map(|number| within(number, 1, CONNECTIONS_MAX));
             options.connections = numbers.collect::<Option<_>>()?;
         }
-        "--rounds" => said.rounds = Some(within(value, 1, 1000)?),
-        "--seconds" => said.seconds = Some(within(value, 0.1, 3600.0)?),
+        "--rounds" => explicit.rounds = Some(within(value, 1, 1000)?),
+        "--seconds" => explicit.seconds = Some(within(value, 0.1, 3600.0)?),
         "--records" => options.records = within(value, 10_000, 1_000_000_000)?,
         "--cache-gib" => options.cache_gib = within(value, 1, 255)?,
         "--directory" => options.directory = PathBuf::from(value),

@@ -10,10 +10,10 @@ use quire_bson::{DocBuf, DocBuilder};
 pub(crate) const DOCUMENT_BYTES: usize = 108;
 
 /// Number of terms per document.
-const WORDS: u64 = 8;
+const TERMS: u64 = 8;
 
 /// Average number of documents that contain a term. A two-term search finds about a hundred.
-const DOCUMENTS_PER_WORD: u64 = 50;
+const DOCUMENTS_PER_TERM: u64 = 50;
 
 const SYLLABLES: u32 = 4;
 const CONSONANTS: &[u8; 14] = b"bdfgklmnprstvz";
@@ -22,28 +22,28 @@ const VOWELS: &[u8; 4] = b"aiou";
 /// Generates document `id` of a dataset with `records` documents.
 pub(crate) fn document(id: i64, records: u64) -> DocBuf {
     let mut random = LoadRandom::new(id.cast_unsigned().wrapping_add(501));
-    let words: Vec<String> = (0..WORDS).map(|_| any_word(&mut random, records)).collect();
+    let words: Vec<String> = (0..TERMS).map(|_| random_term(&mut random, records)).collect();
     let mut builder = DocBuilder::new();
     builder.append_i64("_id", id).append_str("text", &words.join(" "));
     builder.finish()
 }
 
 /// Returns a random term from the vocabulary of a dataset with `records` documents.
-fn any_word(random: &mut LoadRandom, records: u64) -> String {
-    word(random.below((records * WORDS / DOCUMENTS_PER_WORD).max(1)))
+fn random_term(random: &mut LoadRandom, records: u64) -> String {
+    word(random.below((records * TERMS / DOCUMENTS_PER_TERM).max(1)))
 }
 
 /// Returns two random search terms.
-pub(crate) fn two_words(seed: u64, records: u64) -> [String; 2] {
+pub(crate) fn two_terms(seed: u64, records: u64) -> [String; 2] {
     let mut random = LoadRandom::new(seed);
-    [any_word(&mut random, records), any_word(&mut random, records)]
+    [random_term(&mut random, records), random_term(&mut random, records)]
 }
 
 fn word(number: u64) -> String {
     let syllables = (CONSONANTS.len() * VOWELS.len()) as u64;
     let mut word = String::new();
-    for place in 0..SYLLABLES {
-        let syllable = (number / syllables.pow(place) % syllables) as usize;
+    for position in 0..SYLLABLES {
+        let syllable = (number / syllables.pow(position) % syllables) as usize;
         word.push(char::from(CONSONANTS[syllable / VOWELS.len()]));
         word.push(char::from(VOWELS[syllable % VOWELS.len()]));
     }
@@ -61,14 +61,15 @@ mod tests {
     #[test]
     fn documents_have_fixed_size_and_searchable_terms() {
         let mut random = LoadRandom::new(1);
-        let asked: HashSet<String> = (0..5000).map(|_| any_word(&mut random, 1000)).collect();
+        let vocabulary: HashSet<String> =
+            (0..5000).map(|_| random_term(&mut random, 1000)).collect();
         for id in 0..200 {
             let document = document(id, 1000);
             let bytes = document.as_bytes();
             assert!(validate(bytes, DocumentLimits::default()).is_ok(), "{id}");
             assert_eq!(bytes.len(), DOCUMENT_BYTES, "{id}");
             let text = document.as_raw().get("text").and_then(RawValue::as_str).unwrap();
-            assert!(text.split(' ').all(|word| asked.contains(word)), "{text}");
+            assert!(text.split(' ').all(|word| vocabulary.contains(word)), "{text}");
         }
     }
 

@@ -36,12 +36,12 @@ pub(crate) fn document(id: i64, records: u64) -> DocBuf {
     builder.append_str("email", &format!("u{:08}@example.org", pick(users)));
     // The last field's type byte, name, length and terminator.
     let overhead = 1 + "note\0".len() + 4 + 1;
-    let room = DOCUMENT_BYTES.saturating_sub(builder.len() + overhead);
+    let remaining = DOCUMENT_BYTES.saturating_sub(builder.len() + overhead);
     let mut note = String::new();
-    while note.len() < room {
+    while note.len() < remaining {
         note.push_str(choice(&WORDS, pick(8)));
     }
-    builder.append_str("note", note.get(..room).unwrap_or_default());
+    builder.append_str("note", note.get(..remaining).unwrap_or_default());
     builder.finish()
 }
 

@@ -14,7 +14,7 @@ use std::net::{SocketAddr, TcpStream};
 use std::time::Duration;
 
 /// Reply timeout, long enough for a large index build.
-const PATIENCE: Duration = Duration::from_secs(600);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(600);
 
 /// Number of documents per insert while loading.
 const LOAD_BATCH_DOCUMENTS: usize = 2000;
@@ -29,7 +29,7 @@ impl BenchClient {
     pub(crate) fn connect(address: SocketAddr) -> TestResult<BenchClient> {
         let stream = TcpStream::connect(address).map_err(TestFailure::during("connecting"))?;
         stream.set_nodelay(true)?;
-        stream.set_read_timeout(Some(PATIENCE))?;
+        stream.set_read_timeout(Some(REPLY_TIMEOUT))?;
         Ok(BenchClient { stream, frames: FrameBuffer::new(), next_request: 1 })
     }
 
@@ -81,7 +81,7 @@ impl BenchClient {
     /// Loads a dataset into its collection and creates its indexes.
     pub(crate) fn load(&mut self, dataset: Dataset, records: u64) -> TestResult<()> {
         let mut batch: Vec<DocBuf> = Vec::new();
-        dataset.each(records, &mut |_, document| {
+        dataset.for_each_document(records, &mut |_, document| {
             batch.push(DocBuf::from_validated(document.as_bytes().to_vec()));
             if batch.len() == LOAD_BATCH_DOCUMENTS {
                 self.insert(DATABASE, dataset.name(), &batch)?;
@@ -94,7 +94,7 @@ impl BenchClient {
         }
         let indexes = dataset.indexes().iter().map(|index| {
             let field = index.field;
-            doc! { "key": { field: kind_in_key(index.kind) }, "name": field }
+            doc! { "key": { field: key_pattern_value(index.kind) }, "name": field }
         });
         let indexes: Vec<Document> = indexes.collect();
         if !indexes.is_empty() {
@@ -123,17 +123,18 @@ impl BenchClient {
                     .map_err(|fault| TestFailure::new(fault.to_string()));
             }
             let mut received = [0; 4096];
-            let length = self.stream.read(&mut received).map_err(TestFailure::during("reading a reply"))?;
+            let length =
+                self.stream.read(&mut received).map_err(TestFailure::during("reading a reply"))?;
             if length == 0 {
                 return Err(TestFailure::new("the server closed the connection"));
             }
-            self.frames.room().extend_from_slice(received.get(..length).unwrap_or_default());
+            self.frames.read_buffer().extend_from_slice(received.get(..length).unwrap_or_default());
         }
     }
 }
 
 /// Returns the value that denotes an index type in a key pattern.
-fn kind_in_key(kind: BenchIndexKind) -> Bson {
+fn key_pattern_value(kind: BenchIndexKind) -> Bson {
     match kind {
         BenchIndexKind::Ascending => Bson::Int32(1),
         BenchIndexKind::Text => "text".into(),

@@ -3,7 +3,7 @@
 use crate::action::GROUP_DOCUMENTS;
 use crate::documents::{BenchDocuments, DOCUMENT_BYTES};
 use crate::random::LoadRandom;
-use crate::{articles, business, places};
+use crate::{articles, business, geo_points};
 use quire_bson::RawDoc;
 use quire_tests::TestResult;
 
@@ -27,9 +27,9 @@ pub(crate) enum Dataset {
     /// Short texts with a text index.
     Articles,
     /// Points with a `2d` index.
-    Places,
+    Points2d,
     /// Points with a `2dsphere` index.
-    PlacesOnSphere,
+    Points2dSphere,
 }
 
 /// A secondary index of a dataset.
@@ -52,7 +52,7 @@ const fn ascending(field: &'static str, sql: &'static str) -> DatasetIndex {
     DatasetIndex { field, kind: BenchIndexKind::Ascending, sql }
 }
 
-const BY_PLACE: &str = "using gist (point((d->'at'->>0)::float8, (d->'at'->>1)::float8))";
+const GEO_INDEX_SQL: &str = "using gist (point((d->'at'->>0)::float8, (d->'at'->>1)::float8))";
 
 impl Dataset {
     /// Returns the collection or table name.
@@ -65,8 +65,8 @@ impl Dataset {
             Dataset::BusinessByDate => "business_by_date",
             Dataset::Orders => "orders",
             Dataset::Articles => "articles",
-            Dataset::Places => "places",
-            Dataset::PlacesOnSphere => "places_on_sphere",
+            Dataset::Points2d => "places",
+            Dataset::Points2dSphere => "places_on_sphere",
         }
     }
 
@@ -78,7 +78,7 @@ impl Dataset {
             | Dataset::BusinessByDate
             | Dataset::Orders => business::DOCUMENT_BYTES,
             Dataset::Articles => articles::DOCUMENT_BYTES,
-            Dataset::Places | Dataset::PlacesOnSphere => places::DOCUMENT_BYTES,
+            Dataset::Points2d | Dataset::Points2dSphere => geo_points::DOCUMENT_BYTES,
         }
     }
 
@@ -92,29 +92,29 @@ impl Dataset {
             ascending("email", "((d->>'email'))"),
             ascending("city", "((d->>'city'))"),
         ];
-        const WORDS: &[DatasetIndex] = &[DatasetIndex {
+        const TEXT_INDEX: &[DatasetIndex] = &[DatasetIndex {
             field: "text",
             kind: BenchIndexKind::Text,
             sql: "using gin (to_tsvector('english', d->>'text'))",
         }];
         const PLANE: &[DatasetIndex] =
-            &[DatasetIndex { field: "at", kind: BenchIndexKind::Plane, sql: BY_PLACE }];
+            &[DatasetIndex { field: "at", kind: BenchIndexKind::Plane, sql: GEO_INDEX_SQL }];
         const SPHERE: &[DatasetIndex] =
-            &[DatasetIndex { field: "at", kind: BenchIndexKind::Sphere, sql: BY_PLACE }];
+            &[DatasetIndex { field: "at", kind: BenchIndexKind::Sphere, sql: GEO_INDEX_SQL }];
         match self {
             Dataset::Numbered | Dataset::Second => &[],
             Dataset::SmallNumbered | Dataset::Business => &[],
             Dataset::Indexed => INDEXED,
             Dataset::BusinessByDate => BY_DATE,
             Dataset::Orders => ORDERS,
-            Dataset::Articles => WORDS,
-            Dataset::Places => PLANE,
-            Dataset::PlacesOnSphere => SPHERE,
+            Dataset::Articles => TEXT_INDEX,
+            Dataset::Points2d => PLANE,
+            Dataset::Points2dSphere => SPHERE,
         }
     }
 
     /// Visits all documents of the dataset in `_id` order.
-    pub(crate) fn each(
+    pub(crate) fn for_each_document(
         self,
         records: u64,
         visit: &mut dyn FnMut(i64, RawDoc<'_>) -> TestResult<()>,
@@ -129,8 +129,8 @@ impl Dataset {
                 | Dataset::BusinessByDate
                 | Dataset::Orders => visit(id, business::document(id, records).as_raw())?,
                 Dataset::Articles => visit(id, articles::document(id, records).as_raw())?,
-                Dataset::Places | Dataset::PlacesOnSphere => {
-                    visit(id, places::document(id).as_raw())?;
+                Dataset::Points2d | Dataset::Points2dSphere => {
+                    visit(id, geo_points::document(id).as_raw())?;
                 }
                 Dataset::Numbered | Dataset::Second | Dataset::Indexed => {
                     bytes.clear();
@@ -165,7 +165,7 @@ mod tests {
             Dataset::Indexed,
             Dataset::Business,
             Dataset::Articles,
-            Dataset::Places,
+            Dataset::Points2d,
         ] {
             let mut of_first = 0u64;
             let mut seen = 0;
@@ -175,7 +175,7 @@ mod tests {
                 seen += 1;
                 Ok(())
             };
-            dataset.each(1000, &mut visit).unwrap();
+            dataset.for_each_document(1000, &mut visit).unwrap();
             assert_eq!((seen, of_first), (1000, GROUP_DOCUMENTS), "{dataset:?}");
         }
     }

@@ -30,7 +30,7 @@ pub(crate) fn measure(
 ) -> TestResult<(Histogram, Duration)> {
     let scratch = ScratchDirectory::new(parent, "disk")?;
     let file = File::create(scratch.path().join("file"))?;
-    let room = match manner {
+    let capacity = match manner {
         WritePattern::Append => u64::MAX,
         WritePattern::Overwrite => preallocate(&file, bytes)?,
     };
@@ -43,7 +43,7 @@ pub(crate) fn measure(
         if begun - started >= duration {
             return Ok((latencies, begun - started));
         }
-        if at + bytes as u64 > room {
+        if at + bytes as u64 > capacity {
             at = 0;
         }
         file.write_all_at(&payload, at).map_err(TestFailure::during("writing"))?;

@@ -10,10 +10,10 @@ use quire_bson::{DocBuilder, ObjectId, RawDoc, RawValue};
 pub(crate) const DOCUMENT_BYTES: usize = 1024;
 
 /// Offset of the `_id` value, after the document length, the type byte and `_id\0`.
-const ID_AT: usize = 9;
+const ID_OFFSET: usize = 9;
 
 /// Distance from the end of the `_id` value to the value of `n`: its type byte and name.
-const N_BEHIND_ID: usize = 1 + "n\0".len();
+const N_OFFSET_AFTER_ID: usize = 1 + "n\0".len();
 
 const TEMPLATES: u64 = 64;
 const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
@@ -54,13 +54,13 @@ impl BenchDocuments {
         let start = out.len();
         let which = usize::try_from(random.below(TEMPLATES)).unwrap_or(0);
         out.extend_from_slice(self.templates.get(which).map_or(&[], Vec::as_slice));
-        let at = start + ID_AT;
-        if let Some(place) = out.get_mut(at..at + id.len()) {
-            place.copy_from_slice(id);
+        let at = start + ID_OFFSET;
+        if let Some(slot) = out.get_mut(at..at + id.len()) {
+            slot.copy_from_slice(id);
         }
-        let at = at + id.len() + N_BEHIND_ID;
-        if let Some(place) = out.get_mut(at..at + 8) {
-            place.copy_from_slice(&n.to_le_bytes());
+        let at = at + id.len() + N_OFFSET_AFTER_ID;
+        if let Some(slot) = out.get_mut(at..at + 8) {
+            slot.copy_from_slice(&n.to_le_bytes());
         }
     }
 }

@@ -50,10 +50,10 @@ pub(crate) struct InProcess<'a> {
     directory: &'a Path,
     records: u64,
     cache_bytes: usize,
-    filled: Vec<(Dataset, Filled)>,
+    filled: Vec<(Dataset, LoadedStore)>,
 }
 
-struct Filled {
+struct LoadedStore {
     engine: RocksEngine,
     // Declared after the engine, so that the directory is removed after the engine has closed.
     _directory: ScratchDirectory,
@@ -73,7 +73,7 @@ impl<'a> InProcess<'a> {
         let engine = open(&directory, self.cache_bytes)?;
         let mut batch = Batch::new();
         let mut rows = 0u64;
-        dataset.each(self.records, &mut |id, document| {
+        dataset.for_each_document(self.records, &mut |id, document| {
             put(&mut batch, RawValue::Int64(id), document.as_bytes());
             rows += 1;
             if rows.is_multiple_of(1000) || rows == self.records {
@@ -83,7 +83,7 @@ impl<'a> InProcess<'a> {
             Ok(())
         })?;
         engine.flush().map_err(failure)?;
-        self.filled.push((dataset, Filled { engine, _directory: directory }));
+        self.filled.push((dataset, LoadedStore { engine, _directory: directory }));
         Ok(())
     }
 
@@ -105,14 +105,14 @@ impl<'a> InProcess<'a> {
         let mut random = LoadRandom::new(seed);
         let mut keys = Vec::new();
         repeat(duration, || {
-            let seen = one(&filled.engine, work, self.records, &mut random, &mut keys)?;
+            let seen = run_once(&filled.engine, work, self.records, &mut random, &mut keys)?;
             // Timing lookups that find nothing would be meaningless.
             if seen == 0 { Err(TestFailure::new("no rows were found")) } else { Ok(()) }
         })
     }
 }
 
-fn one(
+fn run_once(
     engine: &RocksEngine,
     work: MeasuredWork,
     records: u64,
@@ -130,7 +130,7 @@ fn one(
             keys.clear();
             let step = groups(records);
             let group = random.below(step);
-            let ids = (0..GROUP_DOCUMENTS).map(|place| place * step + group);
+            let ids = (0..GROUP_DOCUMENTS).map(|position| position * step + group);
             keys.extend(ids.map(|id| row_key(RawValue::Int64(id.cast_signed()))));
             let views: Vec<&[u8]> = keys.iter().map(Vec::as_slice).collect();
             let mut each = |_, value: Option<&[u8]>| look(value.unwrap_or_default());
@@ -282,7 +282,8 @@ mod tests {
             (Dataset::Business, MeasuredWork::Scan, 500),
             (Dataset::Business, MeasuredWork::ScanAndGroup("status"), 500),
         ] {
-            let seen = one(engine(dataset), work, 500, &mut LoadRandom::new(1), &mut Vec::new());
+            let seen =
+                run_once(engine(dataset), work, 500, &mut LoadRandom::new(1), &mut Vec::new());
             assert_eq!(seen.unwrap(), wanted, "{work:?}");
         }
         let short = Duration::from_millis(20);

@@ -9,51 +9,51 @@ pub(crate) trait Measure: Sync {
     /// Returns a one-line description for the report.
     fn summary(&self) -> &'static str;
 
-    fn take(&self, options: &BenchOptions) -> TestResult<Vec<Fact>>;
+    fn run(&self, options: &BenchOptions) -> TestResult<Vec<MeasuredValue>>;
 }
 
 /// One measured value, with its unit and an optional goal.
-pub(crate) struct Fact {
-    pub(crate) what: String,
+pub(crate) struct MeasuredValue {
+    pub(crate) label: String,
     pub(crate) value: f64,
     pub(crate) unit: &'static str,
-    pub(crate) reach: Option<FactBound>,
+    pub(crate) goal: Option<GoalBound>,
 }
 
 #[derive(Clone, Copy)]
-pub(crate) enum FactBound {
+pub(crate) enum GoalBound {
     AtLeast(f64),
     AtMost(f64),
 }
 
-impl FactBound {
+impl GoalBound {
     pub(crate) fn sign(self) -> &'static str {
         match self {
-            FactBound::AtLeast(_) => ">=",
-            FactBound::AtMost(_) => "<=",
+            GoalBound::AtLeast(_) => ">=",
+            GoalBound::AtMost(_) => "<=",
         }
     }
 
     pub(crate) fn bound(self) -> f64 {
         match self {
-            FactBound::AtLeast(bound) | FactBound::AtMost(bound) => bound,
+            GoalBound::AtLeast(bound) | GoalBound::AtMost(bound) => bound,
         }
     }
 
-    pub(crate) fn holds(self, value: f64) -> bool {
+    pub(crate) fn is_met_by(self, value: f64) -> bool {
         match self {
-            FactBound::AtLeast(bound) => value >= bound,
-            FactBound::AtMost(bound) => value <= bound,
+            GoalBound::AtLeast(bound) => value >= bound,
+            GoalBound::AtMost(bound) => value <= bound,
         }
     }
 }
 
-impl Fact {
-    pub(crate) fn new(what: impl Into<String>, value: f64, unit: &'static str) -> Fact {
-        Fact { what: what.into(), value, unit, reach: None }
+impl MeasuredValue {
+    pub(crate) fn new(label: impl Into<String>, value: f64, unit: &'static str) -> MeasuredValue {
+        MeasuredValue { label: label.into(), value, unit, goal: None }
     }
 
-    pub(crate) fn reaching(self, reach: FactBound) -> Fact {
-        Fact { reach: Some(reach), ..self }
+    pub(crate) fn with_goal(self, goal: GoalBound) -> MeasuredValue {
+        MeasuredValue { goal: Some(goal), ..self }
     }
 }

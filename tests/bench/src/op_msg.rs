@@ -9,7 +9,7 @@ use crate::action::{
 };
 use crate::dataset::Dataset;
 use crate::documents::{BenchDocuments, split, text};
-use crate::places::PlaceCircle;
+use crate::geo_points::QueryCircle;
 use crate::random::LoadRandom;
 use crate::stream::Stream;
 use crate::{articles, business};
@@ -68,7 +68,7 @@ impl RequestWriter {
             BenchAction::Find(id) => request(&self.find(id), &[], out),
             BenchAction::Range { from, count } => request(&self.range(from, count), &[], out),
             BenchAction::Group(group) => request(&self.group(group), &[], out),
-            BenchAction::SearchWords(seed) => request(&self.search_words(seed), &[], out),
+            BenchAction::TextSearch(seed) => request(&self.text_search(seed), &[], out),
             BenchAction::SearchCircle(circle, surface) => {
                 request(&self.search_circle(circle, surface), &[], out);
             }
@@ -164,23 +164,23 @@ impl RequestWriter {
         })
     }
 
-    fn search_words(&self, seed: u64) -> DocBuf {
-        let words = articles::two_words(seed, self.stream.store.records);
+    fn text_search(&self, seed: u64) -> DocBuf {
+        let terms = articles::two_terms(seed, self.stream.store.records);
         self.command("find", Dataset::Articles, |builder| {
             builder.append_with("filter", |filter| {
                 filter.append_with("$text", |text| {
-                    text.append_str("$search", &words.join(" "));
+                    text.append_str("$search", &terms.join(" "));
                 });
             });
             builder.append_i32("batchSize", FOUND_MAX).append_bool("singleBatch", true);
         })
     }
 
-    fn search_circle(&self, circle: PlaceCircle, surface: GeoSurface) -> DocBuf {
-        let PlaceCircle { x, y, radius } = circle;
+    fn search_circle(&self, circle: QueryCircle, surface: GeoSurface) -> DocBuf {
+        let QueryCircle { x, y, radius } = circle;
         let (dataset, shape, radius) = match surface {
-            GeoSurface::Plane => (Dataset::Places, "$center", radius),
-            GeoSurface::Sphere => (Dataset::PlacesOnSphere, "$centerSphere", radius.to_radians()),
+            GeoSurface::Plane => (Dataset::Points2d, "$center", radius),
+            GeoSurface::Sphere => (Dataset::Points2dSphere, "$centerSphere", radius.to_radians()),
         };
         self.command("find", dataset, |builder| {
             builder.append_with("filter", |filter| {
@@ -295,7 +295,7 @@ pub(crate) fn fault(action: BenchAction, reply: RawDoc<'_>) -> Option<&'static s
         BenchAction::Group(_) => batch_fault(reply, GROUP_DOCUMENTS as usize),
         BenchAction::Analysis(analysis) => batch_fault(reply, analysis.documents_min),
         // A range near the end returns fewer documents, and search results vary randomly.
-        BenchAction::Range { .. } | BenchAction::SearchWords(_) | BenchAction::SearchCircle(..) => {
+        BenchAction::Range { .. } | BenchAction::TextSearch(_) | BenchAction::SearchCircle(..) => {
             batch_fault(reply, 1)
         }
         BenchAction::InsertOrder => write_fault(reply, 1),
@@ -317,7 +317,7 @@ pub(crate) fn canned_reply(action: BenchAction) -> DocBuf {
     match action {
         BenchAction::Find(_) => canned_batch(1),
         BenchAction::Range { count, .. } => canned_batch(count),
-        BenchAction::Group(_) | BenchAction::SearchWords(_) | BenchAction::SearchCircle(..) => {
+        BenchAction::Group(_) | BenchAction::TextSearch(_) | BenchAction::SearchCircle(..) => {
             canned_batch(GROUP_DOCUMENTS as u16)
         }
         BenchAction::Analysis(analysis) => canned_batch(analysis.documents_min as u16),

@@ -25,5 +25,5 @@ pub(crate) struct BenchOptions {
     pub(crate) with_fail_points: bool,
     pub(crate) through_driver: bool,
     /// Whether to skip all baselines.
-    pub(crate) without_yardsticks: bool,
+    pub(crate) without_baselines: bool,
 }

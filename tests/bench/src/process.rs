@@ -38,7 +38,8 @@ pub(crate) fn usage(process_id: u32) -> TestResult<ProcessUsage> {
     let stat = fs::read_to_string(&path).map_err(TestFailure::during(&path))?;
     let path = format!("/proc/{process_id}/statm");
     let statm = fs::read_to_string(&path).map_err(TestFailure::during(&path))?;
-    let ticks = cpu_ticks(&stat).ok_or_else(|| TestFailure::new("cannot parse the CPU times in /proc/PID/stat"))?;
+    let ticks = cpu_ticks(&stat)
+        .ok_or_else(|| TestFailure::new("cannot parse the CPU times in /proc/PID/stat"))?;
     let mut pages = statm.split(' ').skip(1).map_while(|pages| pages.parse::<u64>().ok());
     let (Some(resident), Some(shared)) = (pages.next(), pages.next()) else {
         return Err(TestFailure::new("cannot parse /proc/PID/statm"));
@@ -52,10 +53,11 @@ pub(crate) fn usage(process_id: u32) -> TestResult<ProcessUsage> {
 }
 
 /// Returns a process's proportional set size (PSS), which splits shared pages among their users.
-pub(crate) fn share_of_memory(process_id: u32) -> TestResult<u64> {
+pub(crate) fn proportional_memory(process_id: u32) -> TestResult<u64> {
     let path = format!("/proc/{process_id}/smaps_rollup");
     let rollup = fs::read_to_string(&path).map_err(TestFailure::during(&path))?;
-    proportional_bytes(&rollup).ok_or_else(|| TestFailure::new("no Pss line in /proc/PID/smaps_rollup"))
+    proportional_bytes(&rollup)
+        .ok_or_else(|| TestFailure::new("no Pss line in /proc/PID/smaps_rollup"))
 }
 
 fn proportional_bytes(smaps_rollup: &str) -> Option<u64> {
@@ -66,7 +68,7 @@ fn proportional_bytes(smaps_rollup: &str) -> Option<u64> {
 
 /// Returns the CPU time of a single-threaded process in nanoseconds. Clock ticks are too coarse for
 /// many mostly idle processes.
-pub(crate) fn fine_cpu(process_id: u32) -> Option<Duration> {
+pub(crate) fn precise_cpu_time(process_id: u32) -> Option<Duration> {
     let schedstat = fs::read_to_string(format!("/proc/{process_id}/schedstat")).ok()?;
     schedstat.split_whitespace().next()?.parse().ok().map(Duration::from_nanos)
 }
@@ -114,8 +116,8 @@ pub(crate) fn children(parent: u32) -> TestResult<Vec<u32>> {
 /// Returns the user and system ticks from `/proc/PID/stat`. The name in parentheses may contain any
 /// character.
 fn cpu_ticks(stat: &str) -> Option<u64> {
-    let (_, behind_name) = stat.rsplit_once(')')?;
-    let mut fields = behind_name.split_whitespace().skip(11);
+    let (_, after_name) = stat.rsplit_once(')')?;
+    let mut fields = after_name.split_whitespace().skip(11);
     let user: u64 = fields.next()?.parse().ok()?;
     let system: u64 = fields.next()?.parse().ok()?;
     user.checked_add(system)
@@ -128,7 +130,8 @@ fn duration_of(ticks: u64) -> Duration {
 impl MachineTicks {
     pub(crate) fn now() -> TestResult<MachineTicks> {
         let stat = fs::read_to_string("/proc/stat").map_err(TestFailure::during("/proc/stat"))?;
-        parse_machine(&stat).ok_or_else(|| TestFailure::new("cannot parse the cpu line of /proc/stat"))
+        parse_machine(&stat)
+            .ok_or_else(|| TestFailure::new("cannot parse the cpu line of /proc/stat"))
     }
 
     /// Returns the load caused by other processes since `before`. `own` is the benchmark's own CPU
@@ -206,7 +209,7 @@ mod tests {
 
     #[test]
     fn schedstat_reports_nonzero_cpu_time() {
-        if let Some(cpu) = fine_cpu(std::process::id()) {
+        if let Some(cpu) = precise_cpu_time(std::process::id()) {
             assert!(cpu > Duration::ZERO);
         }
     }

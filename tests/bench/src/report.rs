@@ -2,11 +2,11 @@
 //!
 //! Both go to standard output; `grep '^{'` selects the JSON lines.
 
-use crate::figures::{Window, WorkloadStats, Yardstick};
-use crate::goals::{Judged, judge};
-use crate::measures::{Fact, Measure};
+use crate::goals::{GoalResult, evaluate};
+use crate::measures::{Measure, MeasuredValue};
 use crate::options::BenchOptions;
 use crate::run::Measured;
+use crate::stats::{BaselineStats, Window, WorkloadStats};
 use crate::workloads::BenchWorkload;
 use quire_tests::TestResult;
 use serde_json::json;
@@ -57,54 +57,54 @@ pub(crate) fn workload(workload: &BenchWorkload, measured: &Measured) -> TestRes
         "RSS MiB",
         "written",
     )?;
-    for (connections, figures) in &measured.by_connections {
-        row(&mut out, *connections, "quired", &figures.subject, None)?;
-        for yardstick in &figures.yardsticks {
-            row(&mut out, *connections, yardstick.name, &yardstick.window, Some(yardstick))?;
+    for (connections, stats) in &measured.by_connections {
+        row(&mut out, *connections, "quired", &stats.subject, None)?;
+        for baseline in &stats.baselines {
+            row(&mut out, *connections, baseline.name, &baseline.window, Some(baseline))?;
         }
-        if figures.is_disturbed() {
+        if stats.is_disturbed() {
             writeln!(
                 out,
                 "       DISTURBED: other processes used the machine in {} of {} rounds",
-                figures.rounds - figures.quiet_rounds,
-                figures.rounds
+                stats.rounds - stats.quiet_rounds,
+                stats.rounds
             )?;
         }
     }
     for (name, why) in &measured.absent {
         writeln!(out, "       {name:<20} {why}")?;
     }
-    let judged = judge(workload.goals, &measured.by_connections);
-    for judged in &judged {
-        goal(&mut out, judged)?;
+    let evaluated = evaluate(workload.goals, &measured.by_connections);
+    for evaluated in &evaluated {
+        goal(&mut out, evaluated)?;
     }
-    for (connections, figures) in &measured.by_connections {
-        json_lines(&mut out, workload.name, *connections, figures)?;
+    for (connections, stats) in &measured.by_connections {
+        json_lines(&mut out, workload.name, *connections, stats)?;
     }
-    for judged in &judged {
-        json_of_goal(&mut out, workload.name, judged)?;
+    for evaluated in &evaluated {
+        json_of_goal(&mut out, workload.name, evaluated)?;
     }
     Ok(())
 }
 
 /// Prints the results of a measurement other than a load test, with their goals.
-pub(crate) fn measure(measure: &dyn Measure, facts: &[Fact]) -> TestResult<()> {
+pub(crate) fn measure(measure: &dyn Measure, values: &[MeasuredValue]) -> TestResult<()> {
     let mut out = std::io::stdout().lock();
     writeln!(out, "\n{}: {}", measure.name(), measure.summary())?;
-    for Fact { what, value, unit, reach } in facts {
+    for MeasuredValue { label: what, value, unit, goal: reach } in values {
         let verdict = reach.map_or(String::new(), |reach| {
-            format!("goal {} {}: {}", reach.sign(), reach.bound(), verdict(reach.holds(*value)))
+            format!("goal {} {}: {}", reach.sign(), reach.bound(), verdict(reach.is_met_by(*value)))
         });
         writeln!(out, "       {what:<56} {value:>12.2} {unit:<16} {verdict}")?;
     }
-    for Fact { what, value, unit, reach } in facts {
+    for MeasuredValue { label, value, unit, goal } in values {
         let line = json!({
             "workload": measure.name(),
-            "figure": what,
+            "figure": label,
             "value": value,
             "unit": unit,
-            "goal": reach.map(|reach| reach.bound()),
-            "reached": reach.map(|reach| reach.holds(*value)),
+            "goal": goal.map(|reach| reach.bound()),
+            "reached": goal.map(|reach| reach.is_met_by(*value)),
         });
         writeln!(out, "{line}")?;
     }
@@ -120,12 +120,12 @@ fn row(
     connections: u16,
     name: &str,
     window: &Window,
-    yardstick: Option<&Yardstick>,
+    baseline: Option<&BaselineStats>,
 ) -> TestResult<()> {
-    let process = |figure: Option<f64>| figure.map_or("-".to_owned(), |f| format!("{f:.1}"));
-    let ratios = yardstick.map_or(String::new(), |yardstick| {
-        let cpu = yardstick.cpu_ratio.map_or(String::new(), |ratio| format!(", {ratio:.2}"));
-        format!("{:.3}{cpu}", yardstick.throughput_ratio)
+    let process = |metric: Option<f64>| metric.map_or("-".to_owned(), |f| format!("{f:.1}"));
+    let ratios = baseline.map_or(String::new(), |baseline| {
+        let cpu = baseline.cpu_ratio.map_or(String::new(), |ratio| format!(", {ratio:.2}"));
+        format!("{:.3}{cpu}", baseline.throughput_ratio)
     });
     writeln!(
         out,
@@ -143,79 +143,86 @@ fn row(
     Ok(())
 }
 
-fn goal(out: &mut StdoutLock<'_>, judged: &Judged<'_>) -> TestResult<()> {
-    let goal = judged.goal;
-    let seen = match (judged.seen, judged.is_reached()) {
+fn goal(out: &mut StdoutLock<'_>, evaluated: &GoalResult<'_>) -> TestResult<()> {
+    let goal = evaluated.goal;
+    let seen = match (evaluated.measured_value, evaluated.is_reached()) {
         (Some(seen), Some(is_reached)) => format!("{seen:.2}, {}", verdict(is_reached)),
         _ => "not measured".to_owned(),
     };
-    let (connections, of, name) = (goal.connections, goal.of, goal.compared.name());
-    let (sign, reach) = (goal.compared.sign(), goal.reach);
-    writeln!(out, "       goal at {connections} connections vs. {of}: {name} {sign} {reach}: {seen}")?;
+    let (connections, of, name) = (goal.connections, goal.of, goal.metric.name());
+    let (sign, reach) = (goal.metric.sign(), goal.threshold);
+    writeln!(
+        out,
+        "       goal at {connections} connections vs. {of}: {name} {sign} {reach}: {seen}"
+    )?;
     Ok(())
 }
 
-fn json_of_goal(out: &mut StdoutLock<'_>, workload: &str, judged: &Judged<'_>) -> TestResult<()> {
+fn json_of_goal(
+    out: &mut StdoutLock<'_>,
+    workload: &str,
+    evaluated: &GoalResult<'_>,
+) -> TestResult<()> {
     let line = json!({
         "workload": workload,
-        "connections": judged.goal.connections,
-        "of": judged.goal.of,
+        "connections": evaluated.goal.connections,
+        "of": evaluated.goal.of,
         "figure": "goal",
-        "compared": judged.goal.compared.name(),
-        "value": judged.seen,
-        "goal": judged.goal.reach,
-        "reached": judged.is_reached(),
+        "compared": evaluated.goal.metric.name(),
+        "value": evaluated.measured_value,
+        "goal": evaluated.goal.threshold,
+        "reached": evaluated.is_reached(),
     });
     writeln!(out, "{line}")?;
     Ok(())
 }
 
 /// Returns a window's metrics by name.
-fn named(window: &Window) -> Vec<(&'static str, f64)> {
-    let mut figures = vec![
+fn named_metrics(window: &Window) -> Vec<(&'static str, f64)> {
+    let mut stats = vec![
         ("operations_per_second", window.per_second),
         ("p50_us", window.p50_us),
         ("p99_us", window.p99_us),
         ("p999_us", window.p999_us),
     ];
     if let Some(process) = window.process {
-        figures.push(("cpu_us_per_operation", process.cpu_us));
-        figures.push(("generator_cpu_us_per_operation", process.generator_cpu_us));
-        figures.push(("rss_mib", process.rss_mib));
-        figures.extend(process.written_per_byte.map(|ratio| ("bytes_written_per_byte", ratio)));
+        stats.push(("cpu_us_per_operation", process.cpu_us));
+        stats.push(("generator_cpu_us_per_operation", process.generator_cpu_us));
+        stats.push(("rss_mib", process.rss_mib));
+        stats.extend(process.written_per_byte.map(|ratio| ("bytes_written_per_byte", ratio)));
     }
-    figures
+    stats
 }
 
 fn json_lines(
     out: &mut StdoutLock<'_>,
     workload: &str,
     connections: u16,
-    figures: &WorkloadStats,
+    stats: &WorkloadStats,
 ) -> TestResult<()> {
-    let mut line = |of: &str, figure: &str, value: f64| -> TestResult<()> {
+    let mut line = |of: &str, metric: &str, value: f64| -> TestResult<()> {
         let line = json!({
             "workload": workload,
             "connections": connections,
             "of": of,
-            "figure": figure,
+            "figure": metric,
             "value": value,
-            "rounds": figures.rounds,
-            "quiet_rounds": figures.quiet_rounds,
+            "rounds": stats.rounds,
+            "quiet_rounds": stats.quiet_rounds,
         });
         writeln!(out, "{line}")?;
         Ok(())
     };
-    for (figure, value) in named(&figures.subject) {
-        line("quired", figure, value)?;
+    for (metric, value) in named_metrics(&stats.subject) {
+        line("quired", metric, value)?;
     }
-    for yardstick in &figures.yardsticks {
-        for (figure, value) in named(&yardstick.window) {
-            line(yardstick.name, figure, value)?;
+    for baseline in &stats.baselines {
+        for (metric, value) in named_metrics(&baseline.window) {
+            line(baseline.name, metric, value)?;
         }
-        line(yardstick.name, "ratio_of_operations_per_second", yardstick.throughput_ratio)?;
-        if let Some(ratio) = yardstick.cpu_ratio {
-            line(yardstick.name, "ratio_of_cpu_us_per_operation", ratio)?;
+        line(baseline.name, "ratio_of_operations_per_second", baseline.throughput_ratio)?;
+        if let Some(ratio) = baseline.cpu_ratio {
+            line(baseline.name, "ratio_of_cpu_us_per_operation", ratio)?;
         }
     }
     Ok(())

@@ -1,17 +1,17 @@
 //! Runs the benchmark rounds, alternating between the server and its baselines at each connection
 //! count, and computes each window's metrics.
 
+use crate::cpu_affinity::Pinned;
 use crate::disk::{self, WritePattern};
-use crate::figures::{MeasuredRound, ProcessStats, Window, WorkloadStats};
-use crate::generator::{self, Driven, LoadPlan};
+use crate::environment::BenchEnvironment;
+use crate::generator::{self, LoadPlan, LoadResult};
 use crate::options::BenchOptions;
-use crate::placement::Pinned;
 use crate::process::{self, Disturbance, MachineTicks, ProcessUsage};
 use crate::report;
 use crate::servers::settle;
-use crate::stage::BenchStage;
-use crate::target::{BenchTarget, Language, Use};
-use crate::workloads::{BenchWorkload, Beside};
+use crate::stats::{MeasuredRound, ProcessStats, Window, WorkloadStats};
+use crate::target::{BenchTarget, TargetProtocol, TargetUsage};
+use crate::workloads::{BenchBaseline, BenchWorkload};
 use quire_tests::{TestFailure, TestResult};
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ pub(crate) struct Measured {
 
 pub(crate) fn run(options: &BenchOptions) -> TestResult<()> {
     report::begin(options)?;
-    let mut run = Run { options, stage: BenchStage::new(options), windows: 0 };
+    let mut run = Run { options, stage: BenchEnvironment::new(options), windows: 0 };
     for workload in &options.workloads {
         let measured = run
             .measure(workload)
@@ -37,17 +37,17 @@ pub(crate) fn run(options: &BenchOptions) -> TestResult<()> {
     // Stop the idle servers, which would disturb the remaining measurements.
     drop(run);
     for measure in &options.measures {
-        let facts = measure
-            .take(options)
+        let values = measure
+            .run(options)
             .map_err(|failure| TestFailure::new(format!("{}: {failure}", measure.name())))?;
-        report::measure(*measure, &facts)?;
+        report::measure(*measure, &values)?;
     }
     report::end()
 }
 
 struct Run<'a> {
     options: &'a BenchOptions,
-    stage: BenchStage<'a>,
+    stage: BenchEnvironment<'a>,
     /// Number of windows so far. It seeds the requests, so that no two windows send the same ones.
     windows: u32,
 }
@@ -61,7 +61,7 @@ struct Runner {
 
 /// The resource counters that are sampled at the start and end of a window.
 struct Sample {
-    server: Use,
+    server: TargetUsage,
     own: ProcessUsage,
     written_bytes: u64,
     machine: MachineTicks,
@@ -84,14 +84,14 @@ impl Run<'_> {
             }
         }
         self.stage.end_workload();
-        let figures = rounds.iter().map(|rounds| WorkloadStats::of(rounds));
-        let by_connections = connections.iter().copied().zip(figures).collect();
+        let stats = rounds.iter().map(|rounds| WorkloadStats::of(rounds));
+        let by_connections = connections.iter().copied().zip(stats).collect();
         Ok(Measured { by_connections, absent: self.stage.absent(workload) })
     }
 
     /// Returns a workload's baselines, or none if baselines are disabled.
-    fn beside(&self, workload: &BenchWorkload) -> &'static [Beside] {
-        if self.options.without_yardsticks { &[] } else { workload.beside }
+    fn baselines(&self, workload: &BenchWorkload) -> &'static [BenchBaseline] {
+        if self.options.without_baselines { &[] } else { workload.baselines }
     }
 
     /// Returns the targets to measure in turn, the subject first.
@@ -103,21 +103,21 @@ impl Run<'_> {
         // Transactions are excluded, because the driver would use its own session.
         if self.options.through_driver
             && !workload.is_transactional()
-            && !workload.encrypts
+            && !workload.uses_tls
             && let Some(subject) = runners.first()
         {
-            let target = BenchTarget { language: Language::Driver, ..subject.target.clone() };
+            let target = BenchTarget { protocol: TargetProtocol::Driver, ..subject.target.clone() };
             runners.push(Runner { name: "through-driver", target, workload });
         }
-        for beside in self.beside(workload) {
-            let (target, other) = match beside {
-                Beside::Wire => (Some(self.stage.wire(workload)?), workload),
-                Beside::Postgres => (self.stage.postgres(workload)?, workload),
-                Beside::Etcd => (self.stage.etcd()?, workload),
-                Beside::Own(other) => (self.stage.subject(other)?, *other),
-                Beside::InProcess(_) | Beside::Disk => continue,
+        for baselines in self.baselines(workload) {
+            let (target, other) = match baselines {
+                BenchBaseline::Wire => (Some(self.stage.wire(workload)?), workload),
+                BenchBaseline::Postgres => (self.stage.postgres(workload)?, workload),
+                BenchBaseline::Etcd => (self.stage.etcd()?, workload),
+                BenchBaseline::Own(other) => (self.stage.subject(other)?, *other),
+                BenchBaseline::InProcess(_) | BenchBaseline::Disk => continue,
             };
-            let name = beside.names().first().copied().unwrap_or_default();
+            let name = baselines.names().first().copied().unwrap_or_default();
             runners.extend(target.map(|target| Runner { name, target, workload: other }));
         }
         Ok(runners)
@@ -133,26 +133,31 @@ impl Run<'_> {
         let mut windows = Vec::new();
         let documents = workload.documents_per_operation(self.options.records);
         let duration = self.options.window / 2;
-        for beside in self.beside(workload) {
+        for baselines in self.baselines(workload) {
             let mut add = |name: Option<&&'static str>, (latencies, took): (_, _)| {
                 let window = Window::new(&latencies, took, documents);
                 windows.extend(name.map(|name| (*name, window)));
             };
-            match beside {
-                Beside::InProcess(work) => {
+            match baselines {
+                BenchBaseline::InProcess(work) => {
                     let measured = self.stage.in_process(workload, *work, seed, duration)?;
-                    add(beside.names().first(), measured);
+                    add(baselines.names().first(), measured);
                 }
-                Beside::Disk => {
+                BenchBaseline::Disk => {
                     let bytes = workload.durable_bytes;
-                    for (name, manner) in
-                        beside.names().iter().zip([WritePattern::Append, WritePattern::Overwrite])
+                    for (name, manner) in baselines
+                        .names()
+                        .iter()
+                        .zip([WritePattern::Append, WritePattern::Overwrite])
                     {
                         let directory = &self.options.directory;
                         add(Some(name), disk::measure(directory, manner, bytes, duration)?);
                     }
                 }
-                Beside::Wire | Beside::Postgres | Beside::Etcd | Beside::Own(_) => {}
+                BenchBaseline::Wire
+                | BenchBaseline::Postgres
+                | BenchBaseline::Etcd
+                | BenchBaseline::Own(_) => {}
             }
         }
         Ok(windows)
@@ -183,7 +188,7 @@ impl Run<'_> {
         }
         let (_, subject) = windows.remove(0);
         windows.extend_from_slice(once);
-        Ok(MeasuredRound { subject, yardsticks: windows, disturbances })
+        Ok(MeasuredRound { subject, baselines: windows, disturbances })
     }
 
     fn window(&self, runner: &Runner, connections: u16) -> TestResult<(Window, Disturbance)> {
@@ -198,7 +203,7 @@ impl Run<'_> {
             window: self.windows,
             warm_up: WARM_UP,
             measured: self.options.window,
-            processor: pinned.as_ref().map(Pinned::processor),
+            cpus: pinned.as_ref().map(Pinned::cpu),
         };
         let sample = || {
             let (server, own) = (processes.usage()?, process::usage(std::process::id())?);
@@ -208,20 +213,20 @@ impl Run<'_> {
         let driven = generator::drive(&plan, sample)?;
         let server_cpu = driven.after.server.cpu_since(&driven.before.server);
         let own_cpu = driven.after.own.cpu.saturating_sub(driven.before.own.cpu);
-        let window = self.figures(workload, &driven, server_cpu, own_cpu)?;
-        let Driven { before, after, .. } = driven;
+        let window = self.stats(workload, &driven, server_cpu, own_cpu)?;
+        let LoadResult { before, after, .. } = driven;
         let disturbance = after.machine.disturbance_since(before.machine, server_cpu + own_cpu);
         Ok((window, disturbance))
     }
 
-    fn figures(
+    fn stats(
         &self,
         workload: &BenchWorkload,
-        driven: &Driven<Sample>,
+        driven: &LoadResult<Sample>,
         server_cpu: Duration,
         own_cpu: Duration,
     ) -> TestResult<Window> {
-        let Driven { latencies, took, before, after } = driven;
+        let LoadResult { latencies, took, before, after } = driven;
         if latencies.total() == 0 {
             return Err(TestFailure::new("no request was answered within the window"));
         }
@@ -234,12 +239,13 @@ impl Run<'_> {
         let per_document =
             |cpu: Duration| cpu.as_secs_f64() * longer * 1e6 / (count * documents as f64);
         let written = after.written_bytes.saturating_sub(before.written_bytes);
-        let asked = count * workload.durable_bytes as f64;
+        let document_bytes = count * workload.durable_bytes as f64;
         window.process = Some(ProcessStats {
             cpu_us: per_document(server_cpu),
             generator_cpu_us: per_document(own_cpu),
             rss_mib: after.server.rss_bytes() as f64 / f64::from(1 << 20),
-            written_per_byte: (asked > 0.0).then(|| written as f64 * longer / asked),
+            written_per_byte: (document_bytes > 0.0)
+                .then(|| written as f64 * longer / document_bytes),
         });
         Ok(window)
     }

@@ -16,7 +16,7 @@ impl ScratchDirectory {
     pub(crate) fn new(parent: &Path, purpose: &str) -> TestResult<ScratchDirectory> {
         fs::create_dir_all(parent)
             .map_err(TestFailure::during(format!("creating {}", parent.display())))?;
-        remove_leavings(parent)?;
+        remove_stale(parent)?;
         let path = parent.join(format!("{PREFIX}{}-{purpose}", std::process::id()));
         if path.exists() {
             fs::remove_dir_all(&path)?;
@@ -39,7 +39,7 @@ impl Drop for ScratchDirectory {
 }
 
 /// Removes the directories of benchmark processes that no longer exist.
-fn remove_leavings(parent: &Path) -> TestResult<()> {
+fn remove_stale(parent: &Path) -> TestResult<()> {
     for entry in fs::read_dir(parent)? {
         let path = entry?.path();
         let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();

@@ -32,7 +32,7 @@ pub(crate) enum SqlValue {
 
 /// The expected result of a statement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ExpectedAnswer {
+pub(crate) enum ExpectedSqlResult {
     /// At least this many rows are returned.
     Rows(usize),
     /// Exactly this many rows are changed.
@@ -50,7 +50,7 @@ pub(crate) fn statement(action: BenchAction) -> SqlStatement {
         BenchAction::Group(_) => {
             ("select d from indexed where ((d->>'n')::bigint) = $1".into(), vec![BIGINT])
         }
-        BenchAction::SearchWords(_) => (
+        BenchAction::TextSearch(_) => (
             "select d from articles where to_tsvector('english', d->>'text') \
              @@ to_tsquery('english', $1)"
                 .into(),
@@ -101,7 +101,7 @@ fn increment(table: &str) -> String {
 }
 
 /// Returns the index of an action's prepared statement.
-pub(crate) fn place(action: BenchAction) -> usize {
+pub(crate) fn statement_index(action: BenchAction) -> usize {
     match action {
         BenchAction::Find(_) => 0,
         BenchAction::Range { .. } => 1,
@@ -112,27 +112,27 @@ pub(crate) fn place(action: BenchAction) -> usize {
         BenchAction::Analysis(_) => 6,
         BenchAction::Transaction(TransactionStep::Second(_)) => 7,
         BenchAction::Transaction(TransactionStep::Commit) => 8,
-        BenchAction::SearchWords(_) => 9,
+        BenchAction::TextSearch(_) => 9,
         BenchAction::SearchCircle(..) => 10,
         BenchAction::InsertOrder => 11,
     }
 }
 
-pub(crate) const PLACES: usize = 12;
+pub(crate) const STATEMENT_COUNT: usize = 12;
 
-pub(crate) fn expected(action: BenchAction) -> ExpectedAnswer {
+pub(crate) fn expected(action: BenchAction) -> ExpectedSqlResult {
     match action {
         BenchAction::Find(_)
         | BenchAction::Range { .. }
-        | BenchAction::SearchWords(_)
-        | BenchAction::SearchCircle(..) => ExpectedAnswer::Rows(1),
-        BenchAction::InsertOrder => ExpectedAnswer::Changed(1),
-        BenchAction::Group(_) => ExpectedAnswer::Rows(GROUP_DOCUMENTS as usize),
-        BenchAction::Analysis(analysis) => ExpectedAnswer::Rows(analysis.documents_min),
-        BenchAction::Insert { count, .. } => ExpectedAnswer::Changed(count.into()),
-        BenchAction::Transaction(TransactionStep::Commit) => ExpectedAnswer::Changed(0),
+        | BenchAction::TextSearch(_)
+        | BenchAction::SearchCircle(..) => ExpectedSqlResult::Rows(1),
+        BenchAction::InsertOrder => ExpectedSqlResult::Changed(1),
+        BenchAction::Group(_) => ExpectedSqlResult::Rows(GROUP_DOCUMENTS as usize),
+        BenchAction::Analysis(analysis) => ExpectedSqlResult::Rows(analysis.documents_min),
+        BenchAction::Insert { count, .. } => ExpectedSqlResult::Changed(count.into()),
+        BenchAction::Transaction(TransactionStep::Commit) => ExpectedSqlResult::Changed(0),
         BenchAction::Increment(_) | BenchAction::SetText { .. } | BenchAction::Transaction(_) => {
-            ExpectedAnswer::Changed(1)
+            ExpectedSqlResult::Changed(1)
         }
     }
 }
@@ -174,8 +174,8 @@ impl StatementValues {
                 let path = format!("{{field{field}}}");
                 vec![SqlValue::Number(id), SqlValue::Text(path.into()), SqlValue::Text(text.into())]
             }
-            BenchAction::SearchWords(seed) => {
-                let words = articles::two_words(seed, self.stream.store.records);
+            BenchAction::TextSearch(seed) => {
+                let words = articles::two_terms(seed, self.stream.store.records);
                 vec![SqlValue::Text(words.join(" | ").into())]
             }
             BenchAction::SearchCircle(circle, _) => {
@@ -212,7 +212,10 @@ impl StatementValues {
     }
 }
 
-const _: () = assert!(BATCH_DOCUMENTS as usize * 2 <= u16::MAX as usize, "PostgreSQL allows at most 65,535 parameters");
+const _: () = assert!(
+    BATCH_DOCUMENTS as usize * 2 <= u16::MAX as usize,
+    "PostgreSQL allows at most 65,535 parameters"
+);
 
 #[cfg(test)]
 mod tests {
@@ -235,7 +238,7 @@ mod tests {
                 let last = format!("${}", statement.types.len());
                 let takes = statement.types.is_empty() || statement.text.contains(&last);
                 assert!(takes, "{}", statement.text);
-                assert!(place(action) < PLACES);
+                assert!(statement_index(action) < STATEMENT_COUNT);
             }
         }
     }

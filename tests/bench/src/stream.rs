@@ -29,14 +29,14 @@ pub(crate) struct Store {
     tail: AtomicU64,
     /// The next `_id` for orders. It is a separate counter, so that readers of recent documents
     /// find no gaps.
-    tail_of_orders: AtomicU64,
+    orders_tail: AtomicU64,
     zipf: Arc<Zipf>,
 }
 
 impl Store {
     pub(crate) fn new(records: u64, zipf: Arc<Zipf>) -> Arc<Store> {
-        let (tail, tail_of_orders) = (AtomicU64::new(records), AtomicU64::new(records));
-        Arc::new(Store { records, tail, tail_of_orders, zipf })
+        let (tail, orders_tail) = (AtomicU64::new(records), AtomicU64::new(records));
+        Arc::new(Store { records, tail, orders_tail, zipf })
     }
 
     pub(crate) fn next_number(&self) -> i64 {
@@ -44,7 +44,7 @@ impl Store {
     }
 
     pub(crate) fn next_order(&self) -> i64 {
-        self.tail_of_orders.fetch_add(1, Ordering::Relaxed).cast_signed()
+        self.orders_tail.fetch_add(1, Ordering::Relaxed).cast_signed()
     }
 
     /// Returns a uniformly chosen loaded `_id`.

@@ -14,7 +14,7 @@ use std::time::Duration;
 pub(crate) struct BenchTarget {
     pub(crate) address: SocketAddr,
     pub(crate) processes: TargetProcesses,
-    pub(crate) language: Language,
+    pub(crate) protocol: TargetProtocol,
     pub(crate) store: Arc<Store>,
     /// Whether the target can be pinned to one CPU for single-connection runs.
     pub(crate) is_pinnable: bool,
@@ -22,7 +22,7 @@ pub(crate) struct BenchTarget {
 
 /// The protocol that a target speaks.
 #[derive(Clone, Debug)]
-pub(crate) enum Language {
+pub(crate) enum TargetProtocol {
     OpMsg,
     /// OP_MSG over TLS.
     Encrypted(Arc<ClientConfig>),
@@ -34,16 +34,16 @@ pub(crate) enum Language {
 
 #[derive(Clone, Debug)]
 pub(crate) enum TargetProcesses {
-    These(Vec<u32>),
+    Fixed(Vec<u32>),
     /// A process and its children, listed again for each sample.
-    Family(u32),
+    Tree(u32),
 }
 
 impl TargetProcesses {
     pub(crate) fn ids(&self) -> TestResult<Vec<u32>> {
         match self {
-            TargetProcesses::These(ids) => Ok(ids.clone()),
-            TargetProcesses::Family(parent) => {
+            TargetProcesses::Fixed(ids) => Ok(ids.clone()),
+            TargetProcesses::Tree(parent) => {
                 let mut ids = process::children(*parent)?;
                 ids.push(*parent);
                 Ok(ids)
@@ -52,34 +52,34 @@ impl TargetProcesses {
     }
 
     /// Samples the resource usage of each process.
-    pub(crate) fn usage(&self) -> TestResult<Use> {
-        let is_family = matches!(self, TargetProcesses::Family(_));
+    pub(crate) fn usage(&self) -> TestResult<TargetUsage> {
+        let is_tree = matches!(self, TargetProcesses::Tree(_));
         let mut each = Vec::new();
         for id in self.ids()? {
             match process::usage(id) {
-                Ok(usage) if is_family => {
-                    let cpu = process::fine_cpu(id).unwrap_or(usage.cpu);
+                Ok(usage) if is_tree => {
+                    let cpu = process::precise_cpu_time(id).unwrap_or(usage.cpu);
                     each.push((id, ProcessUsage { cpu, ..usage }));
                 }
                 Ok(usage) => each.push((id, usage)),
                 // A child may exit between being listed and being sampled.
-                Err(_) if is_family => {}
+                Err(_) if is_tree => {}
                 Err(failure) => return Err(failure),
             }
         }
-        Ok(Use { each, is_family })
+        Ok(TargetUsage { each, is_tree })
     }
 }
 
 /// The resource usage per process, since children may start and exit between samples.
-pub(crate) struct Use {
+pub(crate) struct TargetUsage {
     each: Vec<(u32, ProcessUsage)>,
-    is_family: bool,
+    is_tree: bool,
 }
 
-impl Use {
+impl TargetUsage {
     /// Returns the CPU time that the current processes have used since `before`.
-    pub(crate) fn cpu_since(&self, before: &Use) -> Duration {
+    pub(crate) fn cpu_since(&self, before: &TargetUsage) -> Duration {
         let earlier = |id: u32| before.each.iter().find(|(own, _)| *own == id);
         let since = self.each.iter().map(|(id, usage)| {
             usage.cpu.saturating_sub(earlier(*id).map_or(Duration::ZERO, |(_, usage)| usage.cpu))
@@ -89,7 +89,7 @@ impl Use {
 
     /// Returns the total resident memory. Memory shared within a process tree counts once.
     pub(crate) fn rss_bytes(&self) -> u64 {
-        let shared = |usage: &ProcessUsage| if self.is_family { usage.shared_bytes } else { 0 };
+        let shared = |usage: &ProcessUsage| if self.is_tree { usage.shared_bytes } else { 0 };
         let own = self.each.iter().map(|(_, usage)| usage.rss_bytes.saturating_sub(shared(usage)));
         let shared = self.each.iter().map(|(_, usage)| shared(usage)).max().unwrap_or(0);
         own.sum::<u64>() + shared
@@ -106,8 +106,10 @@ mod tests {
 
     #[test]
     fn usage_tolerates_started_and_exited_children() {
-        let before = Use { each: vec![using(1, 5, 0, 0), using(2, 9, 0, 0)], is_family: true };
-        let after = Use { each: vec![using(1, 7, 50, 40), using(3, 1, 60, 45)], is_family: true };
+        let before =
+            TargetUsage { each: vec![using(1, 5, 0, 0), using(2, 9, 0, 0)], is_tree: true };
+        let after =
+            TargetUsage { each: vec![using(1, 7, 50, 40), using(3, 1, 60, 45)], is_tree: true };
         assert_eq!(after.cpu_since(&before), Duration::from_secs(3));
         assert_eq!(after.rss_bytes(), 10 + 15 + 45);
     }

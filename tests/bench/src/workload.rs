@@ -2,7 +2,7 @@
 
 use crate::action::Actions;
 use crate::dataset::Dataset;
-use crate::goals::{Compared, Goal};
+use crate::goals::{Goal, GoalMetric};
 use crate::in_process::MeasuredWork;
 use crate::stream::Stream;
 
@@ -15,21 +15,21 @@ pub(crate) struct BenchWorkload {
     /// Number of nodes. With more than one, writes use majority write concern.
     pub(crate) members: usize,
     /// Whether requests use TLS.
-    pub(crate) encrypts: bool,
+    pub(crate) uses_tls: bool,
     /// The preloaded dataset. Without one the store starts empty and grows, so a single node is
     /// restarted each round.
     pub(crate) dataset: Option<Dataset>,
     pub(crate) actions: fn(Stream) -> Box<dyn Actions>,
-    pub(crate) counted: Counted,
+    pub(crate) counted: CountingUnit,
     /// Bytes that one request must make durable before its reply; 0 for reads.
     pub(crate) durable_bytes: usize,
-    pub(crate) beside: &'static [Beside],
+    pub(crate) baselines: &'static [BenchBaseline],
     pub(crate) goals: &'static [Goal],
 }
 
 /// The unit in which a workload's metrics are counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Counted {
+pub(crate) enum CountingUnit {
     /// Per request, regardless of the number of documents.
     Request,
     /// Per transaction, which consists of several requests.
@@ -40,7 +40,7 @@ pub(crate) enum Counted {
 }
 
 /// A baseline that is measured alternately with the server.
-pub(crate) enum Beside {
+pub(crate) enum BenchBaseline {
     /// The canned-reply server: the network upper bound.
     Wire,
     Postgres,
@@ -66,36 +66,36 @@ impl BenchWorkload {
     }
 
     pub(crate) fn is_transactional(&self) -> bool {
-        self.counted == Counted::Transaction
+        self.counted == CountingUnit::Transaction
     }
 
     pub(crate) fn documents_per_operation(&self, records: u64) -> u64 {
         match self.counted {
-            Counted::Request | Counted::Transaction => 1,
-            Counted::Documents(count) => count,
-            Counted::Collection => records,
+            CountingUnit::Request | CountingUnit::Transaction => 1,
+            CountingUnit::Documents(count) => count,
+            CountingUnit::Collection => records,
         }
     }
 }
 
-impl Beside {
+impl BenchBaseline {
     /// Returns the baseline's names in the report. The disk baseline has one per write pattern.
     pub(crate) fn names(&self) -> &'static [&'static str] {
         match self {
-            Beside::Wire => &["wire"],
-            Beside::Postgres => &["postgresql"],
-            Beside::Etcd => &["etcd"],
-            Beside::InProcess(_) => &["in-process"],
-            Beside::Disk => &["fdatasync-append", "fdatasync-overwrite"],
-            Beside::Own(workload) => std::slice::from_ref(&workload.name),
+            BenchBaseline::Wire => &["wire"],
+            BenchBaseline::Postgres => &["postgresql"],
+            BenchBaseline::Etcd => &["etcd"],
+            BenchBaseline::InProcess(_) => &["in-process"],
+            BenchBaseline::Disk => &["fdatasync-append", "fdatasync-overwrite"],
+            BenchBaseline::Own(workload) => std::slice::from_ref(&workload.name),
         }
     }
 }
 
-pub(crate) const fn throughput(connections: u16, of: &'static str, reach: f64) -> Goal {
-    Goal { connections, of, compared: Compared::Throughput, reach }
+pub(crate) const fn throughput(connections: u16, of: &'static str, threshold: f64) -> Goal {
+    Goal { connections, of, metric: GoalMetric::Throughput, threshold }
 }
 
-pub(crate) const fn best(connections: u16, of: &'static str, reach: f64) -> Goal {
-    Goal { connections, of, compared: Compared::BestThroughput, reach }
+pub(crate) const fn best(connections: u16, of: &'static str, threshold: f64) -> Goal {
+    Goal { connections, of, metric: GoalMetric::BestThroughput, threshold }
 }

@@ -33,7 +33,7 @@ pub(crate) fn parse(mut arguments: impl Iterator<Item = String>) -> TestResult<C
         directory: std::env::temp_dir(),
         time: Duration::from_secs(900),
         seed: SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |since| since.as_secs()),
-        log_forgets: false,
+        truncates_log: false,
         secured: false,
     };
     let mut rounds = 50;
@@ -45,7 +45,7 @@ pub(crate) fn parse(mut arguments: impl Iterator<Item = String>) -> TestResult<C
                 continue;
             }
             "--forgetful" => {
-                chaos.log_forgets = true;
+                chaos.truncates_log = true;
                 continue;
             }
             "--secured" => {
@@ -57,18 +57,18 @@ pub(crate) fn parse(mut arguments: impl Iterator<Item = String>) -> TestResult<C
         }
         let value =
             arguments.next().ok_or_else(|| TestFailure::new(format!("{flag} requires a value")))?;
-        let refused = || TestFailure::new(format!("invalid value for {flag}: {value}; see --help"));
+        let invalid = || TestFailure::new(format!("invalid value for {flag}: {value}; see --help"));
         match flag.as_str() {
             "--quired" => chaos.quired = PathBuf::from(value),
             "--directory" => chaos.directory = PathBuf::from(value),
             "--seconds" => {
                 let seconds = value.parse().ok().filter(|seconds| (1..=86_400).contains(seconds));
-                chaos.time = Duration::from_secs(seconds.ok_or_else(refused)?);
+                chaos.time = Duration::from_secs(seconds.ok_or_else(invalid)?);
             }
-            "--seed" => chaos.seed = value.parse().map_err(|_| refused())?,
+            "--seed" => chaos.seed = value.parse().map_err(|_| invalid())?,
             "--rounds" => {
                 let number = value.parse().ok().filter(|rounds| (1..=10_000).contains(rounds));
-                rounds = number.ok_or_else(refused)?;
+                rounds = number.ok_or_else(invalid)?;
             }
             _ => return Err(TestFailure::new(format!("unknown option {flag}; see --help"))),
         }
@@ -78,7 +78,11 @@ pub(crate) fn parse(mut arguments: impl Iterator<Item = String>) -> TestResult<C
         "chaos" => ChaosInvocation::Chaos(chaos),
         "failover" => ChaosInvocation::Failover(Failover { quired, directory, rounds, with_etcd }),
         "--help" | "-h" | "help" => return Ok(ChaosInvocation::Help),
-        _ => return Err(TestFailure::new(format!("unknown programme '{programme}'; expected 'chaos' or 'failover'"))),
+        _ => {
+            return Err(TestFailure::new(format!(
+                "unknown programme '{programme}'; expected 'chaos' or 'failover'"
+            )));
+        }
     };
     Ok(invocation)
 }
@@ -98,7 +102,10 @@ mod tests {
         else {
             panic!()
         };
-        assert_eq!((chaos.time, chaos.seed, chaos.log_forgets), (Duration::from_secs(60), 7, true));
+        assert_eq!(
+            (chaos.time, chaos.seed, chaos.truncates_log),
+            (Duration::from_secs(60), 7, true)
+        );
         let Ok(ChaosInvocation::Failover(failover)) = parsed("failover --rounds 3 --without-etcd")
         else {
             panic!()

@@ -3,7 +3,7 @@
 //! With proxies, the configuration contains the proxy addresses, so that partitions affect the
 //! traffic between members.
 
-use crate::member::{ClusterMember, MemberAnswer, MemberHello};
+use crate::member::{ClusterMember, MemberCommandResult, MemberHello};
 use crate::node::{ChaosNode, NodeLaunch};
 use crate::proxy::{self, NodeProcesses, ProxyLinks};
 use crate::security::ClusterSecurity;
@@ -22,7 +22,7 @@ pub(crate) use disks::NodeDiskFault;
 pub(crate) const SET: &str = "chaos";
 
 /// Timeout for the replica set to become healthy, generous enough for a busy machine.
-const PATIENCE: Duration = Duration::from_secs(90);
+const HEALTH_TIMEOUT: Duration = Duration::from_secs(90);
 
 pub(crate) struct Cluster {
     pub(crate) nodes: Vec<ChaosNode>,
@@ -60,7 +60,7 @@ impl Cluster {
         let flags = flags.chain(security.iter().flat_map(ClusterSecurity::server_flags)).collect();
         let launch = NodeLaunch { binary: PathBuf::from(binary), flags };
         let own_ports = free_ports();
-        let links = ProxyLinks::sound();
+        let links = ProxyLinks::healthy();
         let processes = NodeProcesses::default();
         let public_ports = match network {
             Network::Direct => own_ports.clone(),
@@ -89,10 +89,10 @@ impl Cluster {
         };
         cluster.start_all().await?;
         cluster.initiate().await?;
-        let primary = cluster.wait_until_whole().await?;
+        let primary = cluster.wait_until_healthy().await?;
         if cluster.security.is_some() {
             cluster.members[primary].run("admin", ClusterSecurity::create_user()).await?;
-            cluster.wait_until_whole().await?;
+            cluster.wait_until_healthy().await?;
         }
         Ok(cluster)
     }
@@ -128,9 +128,9 @@ impl Cluster {
         self.nodes[node].kill()
     }
 
-    pub(crate) fn lose_the_disk(&mut self, node: usize) -> TestResult<()> {
+    pub(crate) fn wipe_disk(&mut self, node: usize) -> TestResult<()> {
         self.processes.set(node, None);
-        self.nodes[node].lose_the_disk()
+        self.nodes[node].wipe_disk()
     }
 
     /// Heals all injected faults.
@@ -146,7 +146,7 @@ impl Cluster {
 
     /// Returns each member's `hello` reply, or `None` if it does not answer.
     pub(crate) async fn hellos(&self) -> Vec<Option<MemberHello>> {
-        let asked: Vec<_> = self
+        let requests: Vec<_> = self
             .members
             .iter()
             .cloned()
@@ -157,37 +157,39 @@ impl Cluster {
                 })
             })
             .collect();
-        let mut said = Vec::new();
-        for hello in asked {
-            said.push(hello.await.ok().flatten());
+        let mut replies = Vec::new();
+        for hello in requests {
+            replies.push(hello.await.ok().flatten());
         }
-        said
+        replies
     }
 
     /// Returns the current primary. If several members claim the role, returns the most recently
     /// elected one.
-    pub(crate) async fn primary_now(&self) -> Option<usize> {
+    pub(crate) async fn current_primary(&self) -> Option<usize> {
         newest_primary(&self.hellos().await)
     }
 
     /// Waits until there is one primary, two secondaries, and a write is acknowledged by all three.
     /// Returns the primary.
-    pub(crate) async fn wait_until_whole(&self) -> TestResult<usize> {
-        let patience = Instant::now() + PATIENCE;
+    pub(crate) async fn wait_until_healthy(&self) -> TestResult<usize> {
+        let deadline = Instant::now() + HEALTH_TIMEOUT;
         loop {
             let hellos = self.hellos().await;
             let followers = hellos.iter().flatten().filter(|hello| hello.secondary).count();
             let primary = newest_primary(&hellos).filter(|_| followers == NODES - 1);
-            let whole = match primary {
-                Some(primary) => self.all_have_a_write(primary).await,
+            let healthy = match primary {
+                Some(primary) => self.write_to_all(primary).await,
                 None => Err(TestFailure::new(format!("{hellos:?}"))),
             };
-            match whole {
+            match healthy {
                 Ok(primary) => return Ok(primary),
-                Err(failure) if Instant::now() > patience => {
+                Err(failure) if Instant::now() > deadline => {
                     let told = self.statuses().await;
-                    let what = format!("timed out waiting for the replica set to become healthy: \
-                         {failure}\n{told}");
+                    let what = format!(
+                        "timed out waiting for the replica set to become healthy: \
+                         {failure}\n{told}"
+                    );
                     return Err(TestFailure::new(what));
                 }
                 Err(_) => tokio::time::sleep(Duration::from_millis(30)).await,
@@ -207,29 +209,29 @@ impl Cluster {
         told.join("\n")
     }
 
-    async fn all_have_a_write(&self, primary: usize) -> TestResult<usize> {
+    async fn write_to_all(&self, primary: usize) -> TestResult<usize> {
         let concern = doc! { "w": 3, "wtimeout": 8000 };
         let update = doc! { "q": { "_id": 0 }, "u": { "$inc": { "n": 1 } }, "upsert": true };
         let command = doc! { "update": "whole", "updates": [update], "writeConcern": concern };
-        match self.members[primary].answer("harness", command).await? {
-            MemberAnswer::Ok(reply) if reply.contains_key("writeConcernError") => {
+        match self.members[primary].try_run("harness", command).await? {
+            MemberCommandResult::Ok(reply) if reply.contains_key("writeConcernError") => {
                 Err(TestFailure::new(format!("{reply}")))
             }
-            MemberAnswer::Ok(reply) if reply.contains_key("writeErrors") => {
+            MemberCommandResult::Ok(reply) if reply.contains_key("writeErrors") => {
                 Err(TestFailure::new(format!("{reply}")))
             }
-            MemberAnswer::Ok(_) => Ok(primary),
-            MemberAnswer::Refused(code, message) => {
+            MemberCommandResult::Ok(_) => Ok(primary),
+            MemberCommandResult::Rejected(code, message) => {
                 Err(TestFailure::new(format!("{code} {message}")))
             }
         }
     }
 
     /// Describes the nodes that exited unexpectedly.
-    pub(crate) fn deaths(&mut self) -> TestResult<Vec<String>> {
+    pub(crate) fn unexpected_exits(&mut self) -> TestResult<Vec<String>> {
         let mut found = Vec::new();
         for node in &mut self.nodes {
-            if let Some(status) = node.ended_by_itself()? {
+            if let Some(status) = node.try_exit_status()? {
                 found.push(format!("{} exited unexpectedly: {status}", node.name()));
             }
         }

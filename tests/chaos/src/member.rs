@@ -11,7 +11,7 @@ use quire_tests::{TestFailure, TestResult};
 use std::time::Duration;
 
 /// Timeout for one command.
-const PATIENCE: Duration = Duration::from_secs(10);
+const COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Clone)]
 pub(crate) struct ClusterMember {
@@ -20,10 +20,10 @@ pub(crate) struct ClusterMember {
 }
 
 /// A member's reply to a command.
-pub(crate) enum MemberAnswer {
+pub(crate) enum MemberCommandResult {
     Ok(Document),
     /// The command failed with this code and message.
-    Refused(i32, String),
+    Rejected(i32, String),
 }
 
 /// The relevant fields of a member's `hello` reply.
@@ -52,8 +52,8 @@ impl ClusterMember {
         if let Some(security) = security {
             security.configure_harness(&mut options);
         }
-        let client =
-            Client::with_options(options).map_err(TestFailure::during("creating a direct client"))?;
+        let client = Client::with_options(options)
+            .map_err(TestFailure::during("creating a direct client"))?;
         Ok(ClusterMember { client, port })
     }
 
@@ -63,22 +63,22 @@ impl ClusterMember {
 
     /// Runs a command and returns its reply or command error. Fails only on a network error or
     /// timeout.
-    pub(crate) async fn answer(
+    pub(crate) async fn try_run(
         &self,
         database: &str,
         command: Document,
-    ) -> TestResult<MemberAnswer> {
+    ) -> TestResult<MemberCommandResult> {
         let name = command.keys().next().cloned().unwrap_or_default();
         let failed = |error: &dyn std::fmt::Display| {
             TestFailure::new(format!("{name} on port {}: {error}", self.port))
         };
         let database = self.client.database(database);
         let running = database.run_command(command);
-        match tokio::time::timeout(PATIENCE, running).await {
-            Ok(Ok(reply)) => Ok(MemberAnswer::Ok(reply)),
+        match tokio::time::timeout(COMMAND_TIMEOUT, running).await {
+            Ok(Ok(reply)) => Ok(MemberCommandResult::Ok(reply)),
             Ok(Err(error)) => match error.kind.as_ref() {
-                ErrorKind::Command(refusal) => {
-                    Ok(MemberAnswer::Refused(refusal.code, refusal.message.clone()))
+                ErrorKind::Command(rejection) => {
+                    Ok(MemberCommandResult::Rejected(rejection.code, rejection.message.clone()))
                 }
                 _ => Err(failed(&error)),
             },
@@ -89,9 +89,9 @@ impl ClusterMember {
     /// Runs a command that must succeed.
     pub(crate) async fn run(&self, database: &str, command: Document) -> TestResult<Document> {
         let name = command.keys().next().cloned().unwrap_or_default();
-        match self.answer(database, command).await? {
-            MemberAnswer::Ok(reply) => Ok(reply),
-            MemberAnswer::Refused(code, message) => {
+        match self.try_run(database, command).await? {
+            MemberCommandResult::Ok(reply) => Ok(reply),
+            MemberCommandResult::Rejected(code, message) => {
                 Err(TestFailure::new(format!("{name} on port {}: {code} {message}", self.port)))
             }
         }

@@ -11,17 +11,17 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
 /// Timeout for startup and for a clean shutdown.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Identifies the "Waiting for connections" log message.
-const WAITING: &str = "\"id\":23016,";
+const READY_MARKER: &str = "\"id\":23016,";
 
 /// Identifies log lines with severity error or fatal, which include panics.
-const BAD: [&str; 2] = ["\"s\":\"E\"", "\"s\":\"F\""];
+const ERROR_MARKERS: [&str; 2] = ["\"s\":\"E\"", "\"s\":\"F\""];
 
 /// Ids of the errors that a full disk is expected to cause: in the log, the data store and
 /// snapshots.
-const EXPLAINED: [&str; 4] =
+const DISK_FULL_ERRORS: [&str; 4] =
     ["\"id\":7100002,", "\"id\":7100004,", "\"id\":7200013,", "\"id\":7200015,"];
 
 /// The binary and flags with which a node is started.
@@ -83,25 +83,28 @@ impl ChaosNode {
     }
 
     async fn wait_until_it_listens(&mut self, begun_at: u64) -> TestResult<()> {
-        let patience = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + TIMEOUT;
         loop {
-            let said = self.said_since(begun_at)?;
-            if said.contains(WAITING) {
+            let said = self.log_since(begun_at)?;
+            if said.contains(READY_MARKER) {
                 return Ok(());
             }
-            if let Some(status) = self.ended_by_itself()? {
+            if let Some(status) = self.try_exit_status()? {
                 let what = format!("{} exited during startup with {status}", self.name());
                 return Err(TestFailure::new(format!("{what}:\n{said}")));
             }
-            if Instant::now() > patience {
-                return Err(TestFailure::new(format!("timed out waiting for {} to start:\n{said}", self.name())));
+            if Instant::now() > deadline {
+                return Err(TestFailure::new(format!(
+                    "timed out waiting for {} to start:\n{said}",
+                    self.name()
+                )));
             }
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
     }
 
     /// Returns the exit status if the process has exited without being killed by the harness.
-    pub(crate) fn ended_by_itself(&mut self) -> TestResult<Option<ExitStatus>> {
+    pub(crate) fn try_exit_status(&mut self) -> TestResult<Option<ExitStatus>> {
         match &mut self.child {
             Some(child) => Ok(child.try_wait()?),
             None => Ok(None),
@@ -118,7 +121,7 @@ impl ChaosNode {
     }
 
     /// Kills the process and deletes its data.
-    pub(crate) fn lose_the_disk(&mut self) -> TestResult<()> {
+    pub(crate) fn wipe_disk(&mut self) -> TestResult<()> {
         self.kill()?;
         fs::remove_dir_all(&self.data)?;
         fs::create_dir_all(&self.data)?;
@@ -126,20 +129,23 @@ impl ChaosNode {
     }
 
     /// Sends SIGTERM.
-    pub(crate) fn ask_to_end(&self) -> TestResult<()> {
+    pub(crate) fn terminate(&self) -> TestResult<()> {
         self.signal(Signal::TERM)
     }
 
     /// Waits for the process to exit after SIGTERM.
-    pub(crate) async fn wait_for_end(&mut self) -> TestResult<ExitStatus> {
-        let patience = Instant::now() + PATIENCE;
+    pub(crate) async fn wait_for_exit(&mut self) -> TestResult<ExitStatus> {
+        let deadline = Instant::now() + TIMEOUT;
         loop {
-            if let Some(status) = self.ended_by_itself()? {
+            if let Some(status) = self.try_exit_status()? {
                 self.child = None;
                 return Ok(status);
             }
-            if self.child.is_none() || Instant::now() > patience {
-                return Err(TestFailure::new(format!("{} did not exit after SIGTERM", self.name())));
+            if self.child.is_none() || Instant::now() > deadline {
+                return Err(TestFailure::new(format!(
+                    "{} did not exit after SIGTERM",
+                    self.name()
+                )));
             }
             tokio::time::sleep(Duration::from_millis(2)).await;
         }
@@ -162,16 +168,16 @@ impl ChaosNode {
     }
 
     /// Returns the errors in the node's log, from all its runs, that no injected fault explains.
-    pub(crate) fn complaints(&self) -> TestResult<Vec<String>> {
-        let said = self.said_since(0)?;
+    pub(crate) fn unexpected_errors(&self) -> TestResult<Vec<String>> {
+        let said = self.log_since(0)?;
         Ok(said
             .lines()
-            .filter(|line| is_bad(line))
+            .filter(|line| is_unexpected_error(line))
             .map(|line| format!("{}: {line}", self.name()))
             .collect())
     }
 
-    fn said_since(&self, position: u64) -> TestResult<String> {
+    fn log_since(&self, position: u64) -> TestResult<String> {
         let mut log = File::open(&self.log)?;
         log.seek(SeekFrom::Start(position))?;
         let mut said = Vec::new();
@@ -185,9 +191,9 @@ impl ChaosNode {
     }
 }
 
-fn is_bad(line: &str) -> bool {
+fn is_unexpected_error(line: &str) -> bool {
     let has = |parts: &[&str]| parts.iter().any(|part| line.contains(part));
-    has(&BAD) && !has(&EXPLAINED)
+    has(&ERROR_MARKERS) && !has(&DISK_FULL_ERRORS)
 }
 
 impl Drop for ChaosNode {
@@ -206,7 +212,10 @@ mod tests {
         let line = |severity: &str, id: u32| {
             format!("{{\"t\":{{}},\"s\":\"{severity}\",\"c\":\"REPL\",\"id\":{id},\"msg\":\"m\"}}")
         };
-        assert!(is_bad(&line("E", 7_100_050)) && is_bad(&line("F", 1)));
-        assert!(!is_bad(&line("E", 7_100_002)) && !is_bad(&line("W", 7_100_050)));
+        assert!(is_unexpected_error(&line("E", 7_100_050)) && is_unexpected_error(&line("F", 1)));
+        assert!(
+            !is_unexpected_error(&line("E", 7_100_002))
+                && !is_unexpected_error(&line("W", 7_100_050))
+        );
     }
 }

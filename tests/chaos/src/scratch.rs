@@ -26,7 +26,7 @@ impl Scratch {
         &self.path
     }
 
-    pub(crate) fn nothing_was_found(&mut self) {
+    pub(crate) fn mark_passed(&mut self) {
         self.keep = false;
     }
 }

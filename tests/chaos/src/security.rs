@@ -26,7 +26,7 @@ impl ClusterSecurity {
     }
 
     pub(crate) fn server_flags(&self) -> Vec<String> {
-        let mut flags = self.certificates.words("requireTLS");
+        let mut flags = self.certificates.server_args("requireTLS");
         flags.push("--tlsAllowConnectionsWithoutCertificates".to_owned());
         flags.push(format!("--keyFile={}", self.key_file.display()));
         flags

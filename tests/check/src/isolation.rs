@@ -20,7 +20,7 @@
 //! Time and memory depend only on the size of the history.
 
 mod anomaly;
-mod circle;
+mod cycle;
 mod digraph;
 mod history;
 mod order;
@@ -35,10 +35,10 @@ pub use anomaly::{Anomaly, AnomalyKind};
 pub use history::{CommitOutcome, ListAction, ObservedTransaction, Recency};
 pub use streams::ObservedStream;
 
-use order::MomentOrder;
+use order::EventOrderGraph;
 use reads::seen_versions;
 use std::collections::BTreeMap;
-use streams::told_transactions;
+use streams::reported_transactions;
 use versions::Versions;
 
 /// Maximum number of list, read and stream anomalies to report.
@@ -55,13 +55,13 @@ pub fn anomalies(
     let mut found = versions.anomalies(history);
     let (seen, unexplained) = seen_versions(history, &versions);
     found.extend(unexplained);
-    let mut order = MomentOrder::new(history, &versions, &seen);
+    let mut order = EventOrderGraph::new(history, &versions, &seen);
     for stream in streams {
-        let (told, wrong) = told_transactions(stream, history, &versions);
-        order.add_stream(&told);
+        let (streamed, wrong) = reported_transactions(stream, history, &versions);
+        order.add_stream(&streamed);
         found.extend(wrong);
     }
     found.truncate(FOUND_MAX);
-    found.extend(order.circle().map(|edges| circle::anomaly_of(&edges)));
+    found.extend(order.cycle().map(|edges| cycle::anomaly_of(&edges)));
     found
 }

@@ -6,7 +6,7 @@
 use crate::requests::texts;
 use quire_bson::{DocBuf, RawValue, doc};
 use quire_documents::{
-    CollectionId, Documents, Effect, Effects, IndexId, Layout, Namespace, UpdatedRow, id_alone,
+    CollectionId, Documents, Effect, Effects, IndexId, Layout, Namespace, UpdatedRow, id_document,
     id_row_key,
 };
 use quire_engine::MemoryEngine;
@@ -34,7 +34,7 @@ pub(crate) fn apply(times: u32) -> Result<(), String> {
 pub(crate) fn apply_update(times: u32) -> Result<(), String> {
     let mut follower = Follower::new()?;
     let doc = DocBuf::from(&texts(0, 163));
-    let (row_key, id) = (id_row_key(RawValue::Int64(0)), id_alone(doc.as_raw()));
+    let (row_key, id) = (id_row_key(RawValue::Int64(0)), id_document(doc.as_raw()));
     let (id, bytes) = (id.ok_or("the document has no _id")?, doc.as_bytes().len());
     let (collection, doc, partial) = (COLLECTION, doc.into(), Vec::new());
     follower.apply(vec![Effect::InsertRow { collection, revision: Timestamp(1), doc, partial }])?;
@@ -45,7 +45,7 @@ pub(crate) fn apply_update(times: u32) -> Result<(), String> {
             revision: Timestamp(seen + 1),
             difference: DocBuf::from(&doc! { "u": { "n": seen.cast_signed() } }),
             partial: Vec::new(),
-            row: UpdatedRow::Patched { seen: Timestamp(seen), bytes, id: id.clone(), made: None },
+            row: UpdatedRow::Patched { seen: Timestamp(seen), bytes, id: id.clone(), result: None },
         }])?;
     }
     Ok(())

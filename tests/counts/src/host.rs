@@ -6,12 +6,12 @@ use quire_bson::{DocBuf, Document};
 use quire_consensus::Retention;
 use quire_execution::Clock;
 use quire_execution::wait::BoxedFuture;
-use quire_request::clock_dial::ClockSetting;
-use quire_request::encryption::TlsHost;
+use quire_request::adjustable_clock::ClockSetting;
 use quire_request::host::{
     CompressionCounts, ConnectionCounts, DiskSpace, Host, HostProcessUsage, MemoryUse,
     NetworkCounts, ShutdownRequest,
 };
+use quire_request::tls::TlsHost;
 use std::time::{Duration, SystemTime};
 
 /// 2026-01-01T00:00:00Z.
@@ -63,7 +63,11 @@ impl Host for StillHost {
         None
     }
 
-    fn ask(&self, host: String, _: DocBuf) -> BoxedFuture<'static, Result<DocBuf, String>> {
+    fn send_command(
+        &self,
+        host: String,
+        _: DocBuf,
+    ) -> BoxedFuture<'static, Result<DocBuf, String>> {
         Box::pin(async move { Err(format!("no server is listening at {host}")) })
     }
 
@@ -87,7 +91,7 @@ impl Host for StillHost {
         CompressionCounts::default()
     }
 
-    fn process_use(&self) -> HostProcessUsage {
+    fn process_usage(&self) -> HostProcessUsage {
         HostProcessUsage::default()
     }
 
@@ -107,12 +111,12 @@ impl Host for StillHost {
         None
     }
 
-    fn beside(&self, work: Box<dyn FnOnce() + Send>) -> BoxedFuture<'static, ()> {
+    fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>) -> BoxedFuture<'static, ()> {
         work();
         Box::pin(std::future::ready(()))
     }
 
-    fn keep_retention(&self, _: Retention) -> Result<(), String> {
+    fn persist_retention(&self, _: Retention) -> Result<(), String> {
         Ok(())
     }
 

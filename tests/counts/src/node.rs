@@ -4,16 +4,16 @@
 
 use crate::host::StillHost;
 use quire_bson::ObjectId;
-use quire_compat::facts::Facts;
+use quire_compat::emulated_version::EmulatedVersion;
 use quire_compat::parameters::Parameters;
-use quire_compat::persona::Persona;
+use quire_compat::server_info::ServerInfo;
 use quire_consensus::{Replica, ReplicaOptions};
 use quire_context::{Server, ServerParts};
 use quire_dispatch::{Response, run};
 use quire_documents::Documents;
 use quire_engine::MemoryEngine;
 use quire_execution::wait::Signal;
-use quire_execution::{Announcing, Sequencer};
+use quire_execution::{NotifyingStateMachine, Sequencer};
 use quire_groups::RaftGroup;
 use quire_keys::KeySpace;
 use quire_log::{SegmentLog, VOLATILE_SEGMENT_BYTES, VolatileFiles};
@@ -38,7 +38,7 @@ impl CountedNode {
         let files = Arc::new(VolatileFiles::default());
         let log = SegmentLog::open(files, VOLATILE_SEGMENT_BYTES).map_err(text)?;
         let applied = Arc::new(Signal::default());
-        let machine = Arc::new(Announcing::new(documents.clone(), applied.clone()));
+        let machine = Arc::new(NotifyingStateMachine::new(documents.clone(), applied.clone()));
         let history = machine.history().clone();
         // However slow the counting makes it: the same thread does the same work in every run.
         let options =
@@ -46,7 +46,7 @@ impl CountedNode {
         let replica = Replica::open(Arc::new(log), machine, options).map_err(text)?;
         let host = Arc::new(StillHost);
         let sequencer = Sequencer::new(documents.clone(), Arc::new(replica), host.clone(), applied);
-        let persona = Persona::default();
+        let persona = EmulatedVersion::default();
         let group = RaftGroup { documents, sequencer: Arc::new(sequencer), history };
         let parameters = Parameters::of(persona);
         let parts =
@@ -61,7 +61,9 @@ impl CountedNode {
             .map_err(|rejected| format!("{rejected:?}"))?;
         // Pinned where it is made: it is large, and a move would count as a copy of all of it.
         let response = drive(pin!(run(&self.server, &self.client, &request)));
-        let Response::Answer(answer) = response else { return Err("timed out waiting for a handshake reply".to_owned()) };
+        let Response::Answer(answer) = response else {
+            return Err("timed out waiting for a handshake reply".to_owned());
+        };
         self.reply.clear();
         let open = OpenReply::begin(&mut self.reply, request.reply_to(), 1, answer.more);
         self.reply.extend_from_slice(answer.body.as_bytes());
@@ -74,9 +76,9 @@ fn text(error: impl std::fmt::Display) -> String {
     error.to_string()
 }
 
-fn facts(persona: Persona) -> Facts {
-    Facts {
-        persona,
+fn facts(emulated_version: EmulatedVersion) -> ServerInfo {
+    ServerInfo {
+        emulated_version,
         host: "localhost".to_owned(),
         port: 27017,
         process: ObjectId::from_bytes([1; 12]),

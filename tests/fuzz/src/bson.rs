@@ -49,7 +49,11 @@ fn assert_order(doc: RawDoc<'_>) {
         assert_eq!(compare(value, value), Ordering::Equal);
         let mut key = Vec::new();
         quire_keys::encode_value(&mut key, value);
-        assert_eq!(quire_keys::skip_value(&key), Some(key.len()), "an encoded key is self-delimiting");
+        assert_eq!(
+            quire_keys::skip_value(&key),
+            Some(key.len()),
+            "an encoded key is self-delimiting"
+        );
         let mut descending = Vec::new();
         quire_keys::encode_value_descending(&mut descending, value);
         assert_eq!(quire_keys::skip_value(&descending), Some(descending.len()));

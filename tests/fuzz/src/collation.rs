@@ -22,7 +22,8 @@ const LOCALES: &[&str] = &[
 
 pub(crate) fn check(input: &[u8]) {
     let mut choices = Choices::new(input);
-    let Ok(Some(collation)) = quire_query::collation(DocBuf::from(&asked(&mut choices)).as_raw())
+    let Ok(Some(collation)) =
+        quire_query::collation(DocBuf::from(&collation_spec(&mut choices)).as_raw())
     else {
         return;
     };
@@ -32,7 +33,7 @@ pub(crate) fn check(input: &[u8]) {
         Some(collation.settings())
     );
     let order = ValueOrder::new(Some(collation));
-    let texts: Vec<String> = (0..4).map(|_| spelled(&mut choices)).collect();
+    let texts: Vec<String> = (0..4).map(|_| sample_text(&mut choices)).collect();
     for a in &texts {
         for b in &texts {
             let (a, b) = (RawValue::String(a), RawValue::String(b));
@@ -43,8 +44,8 @@ pub(crate) fn check(input: &[u8]) {
     }
 }
 
-fn asked(choices: &mut Choices<'_>) -> Document {
-    let mut asked = doc! { "locale": choices.pick(LOCALES) };
+fn collation_spec(choices: &mut Choices<'_>) -> Document {
+    let mut collation_spec = doc! { "locale": choices.pick(LOCALES) };
     for name in [
         "strength",
         "caseLevel",
@@ -65,13 +66,13 @@ fn asked(choices: &mut Choices<'_>) -> Document {
             "maxVariable" => choices.pick(&["punct", "space"]).into(),
             _ => choices.one_in(2).into(),
         };
-        asked.insert(name, value);
+        collation_spec.insert(name, value);
     }
-    asked
+    collation_spec
 }
 
 /// Generates arbitrary text, or letters whose order depends on the locale.
-fn spelled(choices: &mut Choices<'_>) -> String {
+fn sample_text(choices: &mut Choices<'_>) -> String {
     const LETTERS: &[char] = &[
         'a',
         'A',

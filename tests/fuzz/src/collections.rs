@@ -5,44 +5,47 @@ use quire_errors::{CommandError, Result};
 use quire_query::PipelineRow;
 use quire_query::pipeline::{
     Flow, ForeignCollections, ForeignCursor, ForeignQuery, ForeignSize, ForeignSource, Input,
-    Output, Pipeline, Provided, Stopped, documents,
+    Output, Pipeline, PushedDown, Stopped, documents,
 };
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 /// Read strategy for foreign collections. Results must not depend on it.
 #[derive(Clone, Copy, Default)]
-pub(crate) struct ForeignReading {
+pub(crate) struct ForeignReadMode {
     /// Whether subpipelines run in their optimised form.
     pub(crate) optimised: bool,
     /// Whether cursors report an index scan instead of a collection scan.
     pub(crate) by_index: bool,
     /// Whether cursors yield after every document.
-    pub(crate) in_turns: bool,
+    pub(crate) yielding: bool,
 }
 
 pub(crate) type StoredCollections = Arc<BTreeMap<&'static str, Vec<DocBuf>>>;
 
-pub(crate) struct CollectionsForStages {
+pub(crate) struct InMemoryForeignCollections {
     stored: StoredCollections,
-    reading: ForeignReading,
+    reading: ForeignReadMode,
     open: BTreeMap<usize, VecDeque<DocBuf>>,
     /// Size of the collection scanned by each cursor.
     sizes: Vec<ForeignSize>,
 }
 
-impl CollectionsForStages {
-    pub(crate) fn new(stored: &StoredCollections, reading: ForeignReading) -> CollectionsForStages {
+impl InMemoryForeignCollections {
+    pub(crate) fn new(
+        stored: &StoredCollections,
+        reading: ForeignReadMode,
+    ) -> InMemoryForeignCollections {
         let (open, sizes) = (BTreeMap::new(), Vec::new());
-        CollectionsForStages { stored: stored.clone(), reading, open, sizes }
+        InMemoryForeignCollections { stored: stored.clone(), reading, open, sizes }
     }
 }
 
-impl ForeignCollections for CollectionsForStages {
+impl ForeignCollections for InMemoryForeignCollections {
     fn open(&mut self, query: ForeignQuery<'_>) -> Result<ForeignCursor> {
         let documents = match query.source {
             ForeignSource::Collection(name) => self.stored.get(name).cloned().unwrap_or_default(),
-            ForeignSource::Given(documents) => documents,
+            ForeignSource::Documents(documents) => documents,
             ForeignSource::Pipeline => {
                 let source = query.pipeline.source();
                 let options = source.map_or(RawValue::Null, |source| source.options());
@@ -51,8 +54,8 @@ impl ForeignCollections for CollectionsForStages {
         };
         let pipeline = match self.reading.optimised {
             true => {
-                let (front, rest) = query.pipeline.split_front()?;
-                front.remaining(Provided::Nothing).then(rest)
+                let (front, rest) = query.pipeline.split_pushdown_prefix()?;
+                front.remaining(PushedDown::Nothing).then(rest)
             }
             false => query.pipeline,
         };
@@ -61,14 +64,14 @@ impl ForeignCollections for CollectionsForStages {
         self.open.insert(id, found.into());
         let bytes = documents.iter().map(|doc| doc.as_bytes().len() as u64).sum();
         self.sizes.push(ForeignSize { documents: documents.len() as u64, bytes });
-        let scans_everything = !self.reading.by_index;
-        Ok(ForeignCursor { id, scans_everything, is_by_id: false })
+        let is_collection_scan = !self.reading.by_index;
+        Ok(ForeignCursor { id, is_collection_scan, is_in_id_order: false })
     }
 
     /// Reports the size in yielding mode only. A known size lets a stage load the whole collection
     /// instead of querying it.
     fn size(&mut self, cursor: &ForeignCursor) -> Result<Option<ForeignSize>> {
-        Ok(self.sizes.get(cursor.id).copied().filter(|_| self.reading.in_turns))
+        Ok(self.sizes.get(cursor.id).copied().filter(|_| self.reading.yielding))
     }
 
     fn read(&mut self, cursor: &ForeignCursor, output: &mut dyn Output) -> Result<Stopped> {
@@ -76,8 +79,8 @@ impl ForeignCollections for CollectionsForStages {
             return Err(CommandError::internal("read from a cursor that is not open"));
         };
         while let Some(document) = documents.pop_front() {
-            match output.take(document.as_raw().into())? {
-                Flow::More if self.reading.in_turns => return Ok(Stopped::Yield),
+            match output.push(document.as_raw().into())? {
+                Flow::More if self.reading.yielding => return Ok(Stopped::Yield),
                 Flow::More => {}
                 Flow::Full => return Ok(Stopped::Full),
                 Flow::Pause => return Ok(Stopped::Yield),
@@ -96,9 +99,9 @@ impl ForeignCollections for CollectionsForStages {
 struct Documents<'a>(std::slice::Iter<'a, DocBuf>);
 
 impl Input for Documents<'_> {
-    fn give(&mut self, output: &mut dyn Output) -> Result<Stopped> {
+    fn produce(&mut self, output: &mut dyn Output) -> Result<Stopped> {
         for document in self.0.by_ref() {
-            match output.take(document.as_raw().into())? {
+            match output.push(document.as_raw().into())? {
                 Flow::More => {}
                 Flow::Full => return Ok(Stopped::Full),
                 Flow::Pause => return Ok(Stopped::Yield),
@@ -115,20 +118,20 @@ pub(crate) fn run(
     documents: &[DocBuf],
     batch: usize,
     stored: &StoredCollections,
-    reading: ForeignReading,
+    reading: ForeignReadMode,
 ) -> Result<Vec<DocBuf>> {
     let (mut chain, mut input) = (pipeline.start(), Documents(documents.iter()));
-    let mut foreign = CollectionsForStages::new(stored, reading);
-    let mut given = Vec::new();
+    let mut foreign = InMemoryForeignCollections::new(stored, reading);
+    let mut results = Vec::new();
     loop {
-        let full = given.len().saturating_add(batch);
+        let full = results.len().saturating_add(batch);
         let mut take = |row: PipelineRow<'_>| {
-            given.push(DocBuf::from(row.doc));
-            Ok(if given.len() < full { Flow::More } else { Flow::Full })
+            results.push(DocBuf::from(row.doc));
+            Ok(if results.len() < full { Flow::More } else { Flow::Full })
         };
         if chain.run(&mut input, &mut take, &mut foreign)? == Stopped::End {
-            return Ok(given);
+            return Ok(results);
         }
-        chain.rest();
+        chain.on_idle();
     }
 }

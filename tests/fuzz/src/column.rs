@@ -4,7 +4,7 @@
 use crate::memory::peak_growth;
 use quire_bson::validate::{DEPTH_MAX, validate};
 use quire_bson::{DocBuilder, DocumentLimits, RawValue};
-use quire_compat::buckets::unpacked;
+use quire_compat::buckets::unpack_bucket;
 use quire_documents::TimeSeries;
 
 /// Memory limit for decompression: several times the maximum size of a bucket's measurements.
@@ -22,7 +22,7 @@ pub(crate) fn check(input: &[u8]) {
     });
     let bucket = bucket.finish();
     let series = TimeSeries { time_field: "at", meta_field: None };
-    let (measurements, grown) = peak_growth(|| unpacked(bucket.as_raw(), series));
+    let (measurements, grown) = peak_growth(|| unpack_bucket(bucket.as_raw(), series));
     assert!(grown <= BYTES_MAX, "{} input bytes expanded to {grown} bytes", input.len());
     for measurement in measurements.unwrap_or_default() {
         assert!(

@@ -14,7 +14,7 @@ pub(crate) fn check(input: &[u8]) {
     }
     let collection = create_collection(layout(&mut choices));
     let mut payloads = vec![vec![collection, create_index(&mut choices)]];
-    while !choices.are_used_up() && payloads.len() < 20 {
+    while !choices.is_exhausted() && payloads.len() < 20 {
         payloads.push((0..1 + choices.below(3)).map(|_| effect(&mut choices)).collect());
     }
     let (store, other) = (engine(), engine());
@@ -33,7 +33,7 @@ pub(crate) fn check(input: &[u8]) {
         assert_eq!(at_once.state_hash().expect("memory"), hash, "batched apply");
     }
     assert_eq!(open(&store).state_hash().expect("memory"), hash, "after reopening");
-    assert_eq!(copied(&one_by_one).state_hash().expect("memory"), hash, "copied");
+    assert_eq!(install_snapshot(&one_by_one).state_hash().expect("memory"), hash, "copied");
     let view = one_by_one.view();
     for collection in view.catalog().collections() {
         view.validate(collection, None).expect("memory");
@@ -72,7 +72,7 @@ fn assert_decoded(payload: &Bytes) {
 }
 
 /// Returns the state of a new member that installed a chunked snapshot of `documents`.
-fn copied(documents: &Documents) -> Documents {
+fn install_snapshot(documents: &Documents) -> Documents {
     let copy = open(&engine());
     let mut export = documents.export().expect("memory");
     copy.begin_install().expect("memory");

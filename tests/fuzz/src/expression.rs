@@ -34,7 +34,10 @@ pub(crate) fn check(input: &[u8]) {
                 (Some(value), Some(other)) => compare_bson(value, other).is_eq(),
                 (value, other) => value.is_none() == other.is_none(),
             };
-            assert!(same, "{written} evaluates to {value:?}, but to {other:?} with operands from {document}");
+            assert!(
+                same,
+                "{written} evaluates to {value:?}, but to {other:?} with operands from {document}"
+            );
         }
     });
 }

@@ -7,7 +7,7 @@
 use crate::memory::peak_growth;
 use quire_bson::{DocumentLimits, RawDoc, validate};
 use quire_protocol::{
-    ClientReply, DecodeLimits, FrameBuffer, MESSAGE_BYTES_MAX, MessageRefusal, MsgRequest,
+    ClientReply, DecodeLimits, FrameBuffer, MESSAGE_BYTES_MAX, MessageRejection, MsgRequest,
     Rejected, Request, RequestKind, Violation, decode, write_reply,
 };
 
@@ -18,8 +18,8 @@ pub(crate) fn check(input: &[u8]) {
     let (&control, stream) = input.split_first().unwrap_or((&0, &[]));
     let message_bytes_max = if control & 1 == 0 { 64 * 1024 } else { MESSAGE_BYTES_MAX };
     let whole = messages(stream, message_bytes_max, None);
-    let old_op_codes = control & 2 != 0;
-    let limits = DecodeLimits { message_bytes_max, old_op_codes, ..DecodeLimits::default() };
+    let legacy_op_codes = control & 2 != 0;
+    let limits = DecodeLimits { message_bytes_max, legacy_op_codes, ..DecodeLimits::default() };
 
     let (cut, growth) = peak_growth(|| messages(stream, message_bytes_max, Some(control)));
     assert_eq!(cut, whole, "framing depends on how the stream is split");
@@ -35,7 +35,7 @@ pub(crate) fn check(input: &[u8]) {
         assert!(growth <= allowed, "decoding {length} bytes allocated {growth} bytes");
         match decoded {
             Ok(request) => check_request(&request),
-            Err(Rejected::Refused(refusal)) => check_refusal(&refusal),
+            Err(Rejected::WithReply(refusal)) => check_rejection(&refusal),
             Err(Rejected::Closed(violation)) => {
                 assert!(!violation.to_string().is_empty());
                 break;
@@ -62,7 +62,7 @@ fn messages(
         }
         let (piece, tail) = rest.split_at(size.min(rest.len()));
         rest = tail;
-        let room = frames.room();
+        let room = frames.read_buffer();
         assert!(room.capacity() > room.len(), "the read buffer has no spare capacity");
         room.extend_from_slice(piece);
         loop {
@@ -82,13 +82,17 @@ fn check_request(request: &Request) {
     let sequences: Vec<(&str, Vec<RawDoc<'_>>)> =
         request.sequences().map(|s| (s.name, s.documents.collect())).collect();
     for ((name, documents), sequence) in sequences.iter().zip(request.sequences()) {
-        assert_eq!(documents.len(), sequence.documents.len(), "sequence length matches its document count");
+        assert_eq!(
+            documents.len(),
+            sequence.documents.len(),
+            "sequence length matches its document count"
+        );
         assert_eq!(request.sequence(name).map(|found| found.len()), Some(documents.len()));
         documents.iter().for_each(|document| assert_valid(*document));
     }
     check_reply(request);
     if request.kind() == RequestKind::Msg {
-        check_encoded_again(request, &sequences);
+        check_round_trip(request, &sequences);
     }
 }
 
@@ -106,7 +110,7 @@ fn check_reply(request: &Request) {
 }
 
 /// Asserts that the request survives an encode/decode round trip.
-fn check_encoded_again(request: &Request, sequences: &[(&str, Vec<RawDoc<'_>>)]) {
+fn check_round_trip(request: &Request, sequences: &[(&str, Vec<RawDoc<'_>>)]) {
     let sequences: Vec<(&str, &[RawDoc<'_>])> =
         sequences.iter().map(|(name, documents)| (*name, documents.as_slice())).collect();
     let mut out = Vec::new();
@@ -118,13 +122,14 @@ fn check_encoded_again(request: &Request, sequences: &[(&str, Vec<RawDoc<'_>>)])
     };
     again.write(&mut out);
     let again = decode(out, DecodeLimits::default());
-    let again = again.unwrap_or_else(|rejected| panic!("re-encoded request was rejected: {rejected:?}"));
+    let again =
+        again.unwrap_or_else(|rejected| panic!("re-encoded request was rejected: {rejected:?}"));
     assert_eq!(again.body().as_bytes(), request.body().as_bytes());
     assert_eq!(again.database(), request.database());
     assert_eq!(again.sequences().count(), sequences.len());
 }
 
-fn check_refusal(refusal: &MessageRefusal) {
+fn check_rejection(refusal: &MessageRejection) {
     let mut out = Vec::new();
     assert!(refusal.write(&mut out, 3).is_ok());
     if refusal.reply_to.is_none() {
@@ -132,7 +137,8 @@ fn check_refusal(refusal: &MessageRefusal) {
         return;
     }
     let reply = ClientReply::decode(out, DecodeLimits::default());
-    let reply = reply.unwrap_or_else(|fault| panic!("failed to decode the rejection reply: {fault}"));
+    let reply =
+        reply.unwrap_or_else(|fault| panic!("failed to decode the rejection reply: {fault}"));
     let code = reply.body().get("code").map(|code| code.to_bson());
     assert_eq!(code.and_then(|code| code.as_i32()), Some(refusal.error.code().number()));
 }

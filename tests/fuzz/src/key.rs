@@ -18,7 +18,10 @@ pub(crate) fn check(input: &[u8]) {
                     Order::Descending => compare(b, a),
                 };
                 assert_eq!(key_a.cmp(key_b), wanted, "{order:?}: {a:?} {b:?}");
-                assert!(wanted.is_eq() || !key_b.starts_with(key_a), "the key of {a:?} is a prefix of the key of {b:?}");
+                assert!(
+                    wanted.is_eq() || !key_b.starts_with(key_a),
+                    "the key of {a:?} is a prefix of the key of {b:?}"
+                );
             }
         }
     }

@@ -4,7 +4,7 @@ use crate::inputs::Choices;
 use quire_bson::{Bson, Timestamp, doc};
 use quire_errors::{Code, CommandError, Result};
 use quire_memory::MemoryBudget;
-use quire_query::interruption::{Supervisor, supervised, time_passes};
+use quire_query::interruption::{Supervisor, advance_epoch, supervised};
 use quire_query::{Constants, RandomStream, ValueOrder, Vocabulary, Workspace, collation};
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Arc, LazyLock};
@@ -29,7 +29,7 @@ pub(crate) fn constants(choices: &mut Choices<'_>) -> Arc<Constants> {
         variables: [("v", Some(Bson::Timestamp(Timestamp { time: 1, increment: 2 })))].into(),
         random: RandomStream::new(7),
         order: if choices.one_in(4) { CASELESS.clone() } else { ValueOrder::BYTES },
-        vocabulary: if choices.one_in(2) { Vocabulary::Of9_0 } else { Vocabulary::Of8_0 },
+        vocabulary: if choices.one_in(2) { Vocabulary::V9_0 } else { Vocabulary::V8_0 },
         workspace: Workspace {
             memory: Arc::new(MemoryBudget::new(BYTES_MAX)),
             ..Workspace::default()
@@ -39,14 +39,14 @@ pub(crate) fn constants(choices: &mut Choices<'_>) -> Arc<Constants> {
 }
 
 /// Interrupts a computation after a fixed number of checkpoints.
-struct Steps {
+struct StepLimit {
     left: AtomicU32,
 }
 
-impl Steps {
+impl StepLimit {
     fn step(&self) -> Result<()> {
         // Make the next checkpoint consult the supervisor too.
-        time_passes();
+        advance_epoch();
         let left = self
             .left
             .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1));
@@ -55,22 +55,23 @@ impl Steps {
     }
 }
 
-impl Supervisor for Steps {
-    fn begins(&self) -> Result<()> {
+impl Supervisor for StepLimit {
+    fn on_start(&self) -> Result<()> {
         self.step()
     }
 
-    fn goes_on(&self) -> Result<()> {
+    fn on_tick(&self) -> Result<()> {
         self.step()
     }
 
-    fn ends(&self) {}
+    fn on_end(&self) {}
 }
 
 /// Runs `compute` under a step limit. One run in eight is interrupted early, at an arbitrary
 /// checkpoint.
 pub(crate) fn limited<T>(choices: &mut Choices<'_>, compute: impl FnOnce() -> T) -> T {
     let left = if choices.one_in(8) { choices.byte().into() } else { STEPS_MAX };
-    let mut supervisor: Option<Arc<dyn Supervisor>> = Some(Arc::new(Steps { left: left.into() }));
+    let mut supervisor: Option<Arc<dyn Supervisor>> =
+        Some(Arc::new(StepLimit { left: left.into() }));
     supervised(&mut supervisor, compute)
 }

@@ -6,7 +6,7 @@
 
 use quire_access::{IdentityProviders, RoleRecord, UserRecord};
 use quire_auth::{
-    ScramCredentials, ScramMechanism, ScramOpening, TokenClaims, TokenKeys, TokenRules,
+    ScramCredentials, ScramMechanism, ScramServerStart, TokenClaims, TokenKeys, TokenRules,
 };
 use quire_bson::{DocumentLimits, RawDoc, validate};
 
@@ -18,31 +18,33 @@ const KEYS: &str = r#"{"keys":[{"kty":"EC","crv":"P-256",
 pub(crate) fn check(input: &[u8]) {
     let (&kind, rest) = input.split_first().unwrap_or((&0, &[]));
     match kind % 3 {
-        0 => converse(rest),
-        1 => vouch(rest),
+        0 => check_scram(rest),
+        1 => check_token(rest),
         _ => {
             if let Ok(doc) = validate(rest, DocumentLimits::default()) {
-                read(doc);
+                check_documents(doc);
             }
         }
     }
 }
 
-fn converse(input: &[u8]) {
+fn check_scram(input: &[u8]) {
     let at = input.iter().position(|byte| *byte == 0).unwrap_or(input.len());
     let (first, proof) = input.split_at(at);
     let proof = proof.get(1..).unwrap_or_default();
-    let Ok(opening) = ScramOpening::read(first) else { return };
+    let Ok(opening) = ScramServerStart::read(first) else { return };
     assert!(!opening.user().is_empty());
     let mechanism = ScramMechanism::Sha256;
-    let credentials = ScramCredentials::of_nobody(mechanism, opening.user(), &[7; 32], 15_000);
+    let credentials =
+        ScramCredentials::for_unknown_user(mechanism, opening.user(), &[7; 32], 15_000);
     let credentials = credentials.expect("credentials for any name");
-    let (answered, answer) = opening.answer(vec![credentials], "nonce").expect("server-first message");
+    let (answered, answer) =
+        opening.answer(vec![credentials], "nonce").expect("server-first message");
     assert!(answer.starts_with(b"r="));
-    assert!(answered.judge(proof).is_err(), "authenticated without the password");
+    assert!(answered.verify(proof).is_err(), "authenticated without the password");
 }
 
-fn vouch(input: &[u8]) {
+fn check_token(input: &[u8]) {
     let keys = TokenKeys::read(KEYS).expect("keys");
     let rules = TokenRules { issuer: "https://id.example", audience: "db", now: 1 };
     let token = String::from_utf8_lossy(input);
@@ -50,7 +52,7 @@ fn vouch(input: &[u8]) {
     let _ = TokenKeys::read(&token);
 }
 
-fn read(doc: RawDoc<'_>) {
+fn check_documents(doc: RawDoc<'_>) {
     let _ = UserRecord::read(doc);
     let _ = IdentityProviders::read(doc);
     if let Ok(role) = RoleRecord::read(doc) {

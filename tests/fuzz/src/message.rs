@@ -5,7 +5,7 @@
 use crate::inputs::{Choices, message};
 use crate::state::{engine, entry, open};
 use quire_bson::DocBuf;
-use quire_consensus::{Member, Membership, Message, ReplicaOptions, Start, Transport};
+use quire_consensus::{Member, Membership, Message, ReplicaOptions, StartMode, Transport};
 use quire_documents::Effect;
 use quire_log::{
     Entry, EntryKind, HardState, LogIndex, LogStore, MemorySegments, SegmentFiles, SegmentLog,
@@ -26,25 +26,22 @@ pub(crate) fn check(input: &[u8]) {
     }
     let mut member = member();
     for second in 1..=EVENTS_MAX {
-        if choices.are_used_up() || member.is_halted() {
+        if choices.is_exhausted() || member.is_halted() {
             break;
         }
         let (term, committed) = (member.term(), member.committed());
         let incarnation = member.view().membership.incarnation;
-        happens(&mut member, &mut choices, second as u32);
-        member.settle(&Checked).answer();
+        apply_event(&mut member, &mut choices, second as u32);
+        member.process_ready(&RoundTripTransport).answer();
         assert!(member.term() >= term, "term decreased");
         let has_another =
             member.view().partial || member.view().membership.incarnation > incarnation;
-        assert!(
-            has_another || member.committed() >= committed,
-            "commit index decreased"
-        );
+        assert!(has_another || member.committed() >= committed, "commit index decreased");
         assert!(member.committed() <= member.last(), "commit index is past the end of the log");
     }
 }
 
-fn happens(member: &mut Member, choices: &mut Choices<'_>, second: u32) {
+fn apply_event(member: &mut Member, choices: &mut Choices<'_>, second: u32) {
     let from = choices.pick(&[2, 3, 2, 3, 4, 1, 0, u64::MAX]);
     match choices.below(16) {
         0 => (0..choices.below(40)).for_each(|_| member.tick(second)),
@@ -55,9 +52,9 @@ fn happens(member: &mut Member, choices: &mut Choices<'_>, second: u32) {
         5 => drop(member.read_barrier()),
         _ => {
             let sender = if choices.one_in(16) { from ^ 1 } else { from };
-            let heard = message(choices, from, member.node(), member.term(), member.last());
-            let _ = member.view().answer_at_work(sender, &heard);
-            member.receive(sender, heard);
+            let incoming = message(choices, from, member.node(), member.term(), member.last());
+            let _ = member.view().keepalive_response(sender, &incoming);
+            member.receive(sender, incoming);
         }
     }
 }
@@ -77,15 +74,19 @@ fn member() -> Member {
     log.append(&entries, Some(last)).expect("memory");
     let documents = open(&engine());
     documents.apply(&entries[..2]).expect("valid entries");
-    let member =
-        Member::open(Arc::new(log), Arc::new(documents), ReplicaOptions::default(), Start::InSet);
+    let member = Member::open(
+        Arc::new(log),
+        Arc::new(documents),
+        ReplicaOptions::default(),
+        StartMode::ReplicaSetMember,
+    );
     member.expect("log and state are consistent")
 }
 
 /// A transport that asserts that each outgoing message survives an encode/decode round trip.
-struct Checked;
+struct RoundTripTransport;
 
-impl Transport for Checked {
+impl Transport for RoundTripTransport {
     fn send(&self, _: u64, message: Message) {
         assert_eq!(Message::decode(&message.encode()).as_ref(), Some(&message));
     }
@@ -97,6 +98,6 @@ fn check_bytes(bytes: &[u8]) {
         assert_eq!(message.encode(), bytes, "message encoding is canonical");
         let mut member = member();
         member.receive(2, message);
-        member.settle(&Checked).answer();
+        member.process_ready(&RoundTripTransport).answer();
     }
 }

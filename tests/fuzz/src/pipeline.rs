@@ -1,22 +1,22 @@
 //! Fuzz target for aggregation pipelines. The output is valid BSON and does not depend on batch
 //! size, optimisation, or pushdown of leading stages into a scan.
 
-use crate::collections::{ForeignReading, StoredCollections, run};
+use crate::collections::{ForeignReadMode, StoredCollections, run};
 use crate::inputs::{Choices, OTHER_COLLECTIONS, stages, stored};
 use crate::limits::{constants, limited};
 use quire_bson::validate::{DocumentLimits, validate};
 use quire_bson::{Bson, DocBuf};
 use quire_errors::{Code, Result};
 use quire_query::Constants;
-use quire_query::pipeline::{Pipeline, Provided, movable_stage_names};
+use quire_query::pipeline::{Pipeline, PushedDown, movable_stage_names};
 use std::sync::{Arc, LazyLock};
 
 /// Stages that the optimiser reorders or merges, listed here to generate them more often.
-const MOVED: &[&str] =
+const OPTIMISED_STAGES: &[&str] =
     &["$match", "$match", "$match", "$match", "$sort", "$limit", "$project", "$lookup", "$unwind"];
 
 static STAGES: LazyLock<Vec<&str>> =
-    LazyLock::new(|| movable_stage_names().chain(MOVED.iter().copied()).collect());
+    LazyLock::new(|| movable_stage_names().chain(OPTIMISED_STAGES.iter().copied()).collect());
 
 pub(crate) fn check(input: &[u8]) {
     // Split the input so that a long pipeline leaves bytes for the documents.
@@ -50,9 +50,11 @@ impl PipelineCase<'_> {
         let wrapped = DocBuf::of_value(written);
         let list = wrapped.as_raw().nth(0).and_then(|list| list.value().as_array());
         let Some(Ok(pipeline)) = list.map(|list| Pipeline::parse(list, constants)) else { return };
-        let plainly = ForeignReading::default();
-        let Ok(given) = run(&pipeline, documents, usize::MAX, others, plainly) else { return };
-        for document in &given {
+        let unoptimised = ForeignReadMode::default();
+        let Ok(expected) = run(&pipeline, documents, usize::MAX, others, unoptimised) else {
+            return;
+        };
+        for document in &expected {
             let valid = validate(document.as_bytes(), DocumentLimits::default());
             assert!(valid.is_ok(), "{written} produced an invalid document: {valid:?}");
         }
@@ -61,37 +63,37 @@ impl PipelineCase<'_> {
         if text.contains("$rand") || text.contains("$sample") {
             return;
         }
-        let in_turns = ForeignReading { in_turns: true, by_index: true, ..plainly };
+        let in_turns = ForeignReadMode { yielding: true, by_index: true, ..unoptimised };
         let one_by_one = run(&pipeline, documents, 1, others, in_turns);
-        self.compare(one_by_one, &given, false, "batch size 1");
+        self.compare(one_by_one, &expected, false, "batch size 1");
 
         // A predicate that is moved earlier may fail on documents that would not otherwise reach
         // it.
         let may_fail = ["$expr", "$where"].iter().any(|name| text.contains(name));
-        let optimised = ForeignReading { optimised: true, ..plainly };
-        let Ok((front, rest)) = pipeline.split_front() else { return };
-        let whole = front.remaining(Provided::Nothing).then(rest.clone());
+        let optimised = ForeignReadMode { optimised: true, ..unoptimised };
+        let Ok((front, rest)) = pipeline.split_pushdown_prefix() else { return };
+        let whole = front.remaining(PushedDown::Nothing).then(rest.clone());
         let found = run(&whole, documents, usize::MAX, others, optimised);
-        self.compare(found, &given, may_fail, "optimised");
-        let optimised = ForeignReading { in_turns: true, by_index: true, ..optimised };
+        self.compare(found, &expected, may_fail, "optimised");
+        let optimised = ForeignReadMode { yielding: true, by_index: true, ..optimised };
         let found = run(&whole, documents, 1, others, optimised);
-        self.compare(found, &given, may_fail, "optimised, batch size 1");
+        self.compare(found, &expected, may_fail, "optimised, batch size 1");
 
         let matches = |document: &&DocBuf| {
             let filter = front.filter();
             filter.is_none_or(|filter| filter.matches(document.as_raw()).unwrap_or(true))
         };
         let scanned: Vec<DocBuf> = documents.iter().filter(matches).cloned().collect();
-        let behind = front.remaining(Provided::Filter).then(rest);
-        let found = run(&behind, &scanned, usize::MAX, others, optimised);
-        self.compare(found, &given, may_fail, "with filter pushdown");
+        let remaining_stages = front.remaining(PushedDown::Filter).then(rest);
+        let found = run(&remaining_stages, &scanned, usize::MAX, others, optimised);
+        self.compare(found, &expected, may_fail, "with filter pushdown");
     }
 
-    fn compare(&self, found: Result<Vec<DocBuf>>, given: &[DocBuf], may_fail: bool, how: &str) {
+    fn compare(&self, found: Result<Vec<DocBuf>>, expected: &[DocBuf], may_fail: bool, how: &str) {
         let PipelineCase { written, documents, others } = *self;
         match found {
             Ok(found) => {
-                assert_eq!(found, given, "{written}, {how}, over {documents:?} and {others:?}");
+                assert_eq!(found, expected, "{written}, {how}, over {documents:?} and {others:?}");
             }
             // Interrupted, or out of memory.
             Err(error)

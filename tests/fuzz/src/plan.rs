@@ -39,10 +39,14 @@ pub(crate) fn check(input: &[u8]) {
         let matching: Result<Vec<bool>> =
             rows.iter().map(|row| filter.matches(row.as_raw())).collect();
         let Ok(matching) = matching else { return };
-        let of_all =
+        let indexes_all_rows =
             !specs[0].contains_key("sparse") && !specs[0].contains_key("partialFilterExpression");
-        let hint = (hinted && of_all).then(|| Hint::Name("i0".to_owned()));
-        let collection = documents.catalog().collection(COLLECTION).cloned().expect("the collection was created");
+        let hint = (hinted && indexes_all_rows).then(|| Hint::Name("i0".to_owned()));
+        let collection = documents
+            .catalog()
+            .collection(COLLECTION)
+            .cloned()
+            .expect("the collection was created");
         let Ok(choice) = choose(&collection, &filter, &sort, hint.as_ref()) else { return };
         let (plan, sorted) = (choice.summary.clone(), choice.sorted);
         let Ok(found) = find(&documents, choice, filter) else { return };
@@ -106,7 +110,7 @@ fn fill(
         if indexes.iter().any(|index| keys_of(index, row.as_raw()).is_err()) {
             continue;
         }
-        let partial = indexes.iter().filter(|index| is_wanted(index, row.as_raw()));
+        let partial = indexes.iter().filter(|index| matches_partial_filter(index, row.as_raw()));
         effects.push(Effect::InsertRow {
             collection: COLLECTION,
             revision: Timestamp::new(2, increment),
@@ -120,7 +124,7 @@ fn fill(
 }
 
 /// Returns whether `index` is a partial index whose filter matches the document.
-fn is_wanted(index: &Index, row: RawDoc<'_>) -> bool {
+fn matches_partial_filter(index: &Index, row: RawDoc<'_>) -> bool {
     let constants = Constants { order: index.spec.order.clone(), ..Constants::default() };
     index.spec.partial_filter.as_ref().is_some_and(|partial| {
         let parsed = Filter::parse(partial.as_raw(), &Arc::new(constants));
@@ -128,9 +132,9 @@ fn is_wanted(index: &Index, row: RawDoc<'_>) -> bool {
     })
 }
 
-struct Unwatched;
+struct NoopWatch;
 
-impl Watch for Unwatched {
+impl Watch for NoopWatch {
     fn check(&self) -> Result<()> {
         Ok(())
     }
@@ -147,7 +151,7 @@ fn find(documents: &Documents, choice: ChosenPlan, filter: Filter) -> Result<Vec
         found.push(DocBuf::from(hit.row.doc));
         Ok(Flow::More)
     };
-    while scan.run(&view, &Unwatched, &mut TimeSlice::begin(), u64::MAX, &mut show)? != Stopped::End
+    while scan.run(&view, &NoopWatch, &mut TimeSlice::begin(), u64::MAX, &mut show)? != Stopped::End
     {
     }
     Ok(found)

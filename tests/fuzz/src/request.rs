@@ -27,7 +27,7 @@ const PROVIDER: &str = r#"[{
 }]"#;
 
 /// Other commands that the client tries.
-const OTHERS: &[&str] = &[
+const OTHER_COMMANDS: &[&str] = &[
     "find",
     "aggregate",
     "getMore",
@@ -43,7 +43,7 @@ const OTHERS: &[&str] = &[
 ];
 
 static SERVER: LazyLock<Rig> = LazyLock::new(|| {
-    let rig = Rig::guarded_with(&[
+    let rig = Rig::secured_with(&[
         ("authenticationMechanisms", "SCRAM-SHA-1,SCRAM-SHA-256,MONGODB-X509,MONGODB-OIDC"),
         ("oidcIdentityProviders", PROVIDER),
         // The identity provider is unreachable, so avoid refetching its keys.
@@ -52,7 +52,7 @@ static SERVER: LazyLock<Rig> = LazyLock::new(|| {
     rig.ok("admin", doc! { "createUser": "root", "pwd": "secret", "roles": ["root"] });
     let root = rig.connect_as("root", "secret");
     root.ok("db", doc! { "insert": "c", "documents": [{ "text": SECRET }] });
-    block_on(rig.server.security().provider_keys().ask_all(&*rig.host));
+    block_on(rig.server.security().provider_keys().fetch_all(&*rig.host));
     rig
 });
 
@@ -63,35 +63,38 @@ static NEXT_ADDRESS: AtomicU32 = AtomicU32::new(0x0A00_0000);
 pub(crate) fn check(input: &[u8]) {
     let mut choices = Choices::new(input);
     let address = Ipv4Addr::from(NEXT_ADDRESS.fetch_add(1, Ordering::Relaxed));
-    let stranger = SERVER.connect_from(Some(SocketAddr::from((address, 1))));
+    let connection = SERVER.connect_from(Some(SocketAddr::from((address, 1))));
     let mut nonce = String::new();
     for _ in 0..REQUESTS_MAX {
-        if choices.are_used_up() {
+        if choices.is_exhausted() {
             break;
         }
         let reply = match choices.one_in(16) {
-            true => any(&stranger, choices.rest()),
+            true => send_raw(&connection, choices.rest()),
             false => {
                 let database = choices.pick(&["admin", "$external", "db", "local"]);
-                Some(stranger.run(database, command(&mut choices, &nonce)))
+                Some(connection.run(database, command(&mut choices, &nonce)))
             }
         };
         let reply = reply.unwrap_or_default();
-        assert!(!reply.to_string().contains(SECRET), "secret leaked to an unauthenticated client: {reply}");
-        assert!(stranger.client.login.current().is_none(), "authenticated without the password");
-        if let Some(given) = nonce_in(&reply) {
-            nonce = given;
+        assert!(
+            !reply.to_string().contains(SECRET),
+            "secret leaked to an unauthenticated client: {reply}"
+        );
+        assert!(connection.client.login.current().is_none(), "authenticated without the password");
+        if let Some(server_nonce) = nonce_in(&reply) {
+            nonce = server_nonce;
         }
     }
-    assert_eq!(stranger.refused("db", doc! { "find": "c" }).0, UNAUTHORIZED);
+    assert_eq!(connection.rejected("db", doc! { "find": "c" }).0, UNAUTHORIZED);
     // Keep the audit log from growing during a long run.
     SERVER.host.audited.lock().clear();
 }
 
 /// Sends the bytes as a request, if they decode as one.
-fn any(stranger: &Rig, bytes: &[u8]) -> Option<Document> {
+fn send_raw(connection: &Rig, bytes: &[u8]) -> Option<Document> {
     let request = decode(bytes.to_vec(), DecodeLimits::default()).ok()?;
-    Some(stranger.respond(&request).body.as_raw().to_document())
+    Some(connection.respond(&request).body.as_raw().to_document())
 }
 
 /// Extracts the SCRAM nonce from a server reply.
@@ -103,26 +106,26 @@ fn nonce_in(reply: &Document) -> Option<String> {
 fn command(choices: &mut Choices<'_>, nonce: &str) -> Document {
     match choices.below(6) {
         0 => {
-            let mut begin = begin(choices, nonce);
-            begin.insert("db", choices.pick(&["admin", "$external", "db"]));
+            let mut start_auth = start_auth(choices, nonce);
+            start_auth.insert("db", choices.pick(&["admin", "$external", "db"]));
             let name = choices.pick(&["admin.root", "$external.a", "", "."]);
-            doc! { "hello": 1, "speculativeAuthenticate": begin, "saslSupportedMechs": name }
+            doc! { "hello": 1, "speculativeAuthenticate": start_auth, "saslSupportedMechs": name }
         }
-        1 | 2 => begin(choices, nonce),
+        1 | 2 => start_auth(choices, nonce),
         3 | 4 => {
             let conversation = choices.pick(&[1, 1, 1, 0, -1]);
             let payload = payload(choices, nonce);
             doc! { "saslContinue": 1, "conversationId": conversation, "payload": payload }
         }
         _ => {
-            let mut command = doc! { choices.pick(OTHERS): "c" };
+            let mut command = doc! { choices.pick(OTHER_COMMANDS): "c" };
             command.extend(document(choices, 2));
             command
         }
     }
 }
 
-fn begin(choices: &mut Choices<'_>, nonce: &str) -> Document {
+fn start_auth(choices: &mut Choices<'_>, nonce: &str) -> Document {
     let mechanisms = ["SCRAM-SHA-256", "SCRAM-SHA-1", "MONGODB-OIDC", "MONGODB-X509", "PLAIN"];
     let mechanism = choices.pick(&mechanisms);
     if mechanism == "MONGODB-X509" {

@@ -12,19 +12,19 @@ pub(crate) fn check(input: &[u8]) {
     for _ in 0..choices.below(3) {
         let flags = SETTINGS[choices.below(SETTINGS.len())].flags;
         if let Some(flag) = flags.get(choices.below(flags.len())) {
-            argv.push(format!("--{}={}", flag.name, given(&mut choices)).into());
+            argv.push(format!("--{}={}", flag.name, setting_value(&mut choices)).into());
         }
     }
-    let environment = vec![("QUIRE_PORT".into(), given(&mut choices).into())];
+    let environment = vec![("QUIRE_PORT".into(), setting_value(&mut choices).into())];
     let file = match choices.below(4) {
         0 => String::from_utf8_lossy(choices.rest()).into_owned(),
         form => file(&mut choices, form == 1),
     };
     let read_file = |_: &Path| Ok(file.clone());
-    if let Err(refusal) =
+    if let Err(error) =
         quire_config::load(ProcessInputs { argv, environment, read_file: &read_file })
     {
-        assert_eq!(refusal.to_string().lines().count(), 1, "{refusal:?}");
+        assert_eq!(error.to_string().lines().count(), 1, "{error:?}");
     }
 }
 
@@ -33,7 +33,7 @@ fn file(choices: &mut Choices<'_>, is_ini: bool) -> String {
     let mut lines = String::new();
     for _ in 0..1 + choices.below(4) {
         let key = SETTINGS[choices.below(SETTINGS.len())].key;
-        let value = given(choices);
+        let value = setting_value(choices);
         if is_ini {
             lines.push_str(&format!("{} = {value}\n", key.rsplit('.').next().unwrap_or(key)));
             continue;
@@ -50,7 +50,7 @@ fn file(choices: &mut Choices<'_>, is_ini: bool) -> String {
     lines
 }
 
-fn given(choices: &mut Choices<'_>) -> String {
+fn setting_value(choices: &mut Choices<'_>) -> String {
     const VALUES: &[&str] = &[
         "1",
         "true",

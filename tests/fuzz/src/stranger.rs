@@ -7,9 +7,9 @@
 
 use crate::memory::peak_growth;
 use quire_protocol::{
-    Compressors, DecodeLimits, FrameBuffer, Rejected, TELLING_BYTES, begins_tls, decode,
+    Compressors, DecodeLimits, FrameBuffer, Rejected, TLS_PROBE_BYTES, decode, is_tls_handshake,
 };
-use quire_x509::{OcspQuestion, X509Certificate};
+use quire_x509::{OcspRequest, X509Certificate};
 
 /// The server's message size limits for unauthenticated clients.
 const MESSAGE_BYTES_MAX: usize = 16 << 10;
@@ -31,10 +31,16 @@ pub(crate) fn check(input: &[u8]) {
 }
 
 fn check_stream(stream: &[u8], message_bytes_max: usize) {
-    let encrypts = begins_tls(stream);
-    assert!(encrypts.is_some() || stream.len() < TELLING_BYTES, "TLS detection needs no more bytes than this");
+    let encrypts = is_tls_handshake(stream);
+    assert!(
+        encrypts.is_some() || stream.len() < TLS_PROBE_BYTES,
+        "TLS detection needs no more bytes than this"
+    );
     let ((), growth) = peak_growth(|| read_messages(stream, message_bytes_max));
-    assert!(growth <= 3 * message_bytes_max + OVERHEAD_BYTES, "an unauthenticated client allocated {growth} bytes");
+    assert!(
+        growth <= 3 * message_bytes_max + OVERHEAD_BYTES,
+        "an unauthenticated client allocated {growth} bytes"
+    );
 }
 
 fn read_messages(stream: &[u8], message_bytes_max: usize) {
@@ -45,7 +51,7 @@ fn read_messages(stream: &[u8], message_bytes_max: usize) {
     };
     let mut frames = FrameBuffer::new();
     for piece in stream.chunks(READ_BYTES) {
-        frames.room().extend_from_slice(piece);
+        frames.read_buffer().extend_from_slice(piece);
         loop {
             let message = match frames.next_message(message_bytes_max) {
                 Ok(Some(message)) => message,
@@ -63,14 +69,18 @@ fn read_messages(stream: &[u8], message_bytes_max: usize) {
 fn check_certificate(input: &[u8]) {
     let Some((length, rest)) = input.split_first_chunk() else { return };
     let length = usize::from(u16::from_be_bytes(*length));
-    let Some((certificate, answer)) = rest.split_at_checked(length) else { return };
+    let Some((certificate, ocsp_response)) = rest.split_at_checked(length) else { return };
     let Some(certificate) = X509Certificate::read(certificate) else { return };
     if let Some(subject) = certificate.subject() {
         // The subject becomes a user name and is logged.
         assert!(!subject.text().chars().any(char::is_control), "{:?}", subject.text());
     }
     let _ = (certificate.roles(), certificate.ocsp_responder());
-    let question = OcspQuestion::about(&certificate, &certificate).expect("an OCSP request");
-    assert_eq!(question.answered_by(&question.bytes), None, "an OCSP request was accepted as a response");
-    let _ = question.answered_by(answer);
+    let ocsp_request = OcspRequest::new(&certificate, &certificate).expect("an OCSP request");
+    assert_eq!(
+        ocsp_request.parse_response(&ocsp_request.bytes),
+        None,
+        "an OCSP request was accepted as a response"
+    );
+    let _ = ocsp_request.parse_response(ocsp_response);
 }

@@ -25,9 +25,9 @@ fn seeds(name: &str) -> Vec<Vec<u8>> {
 }
 
 /// Deterministic pseudo-random generator (SplitMix64).
-struct Numbers(u64);
+struct SplitMix64(u64);
 
-impl Numbers {
+impl SplitMix64 {
     fn below(&mut self, bound: usize) -> usize {
         self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mut z = self.0;
@@ -42,30 +42,30 @@ impl Numbers {
 }
 
 /// Returns a mutated and possibly truncated seed, or random bytes.
-fn made(numbers: &mut Numbers, seeds: &[Vec<u8>]) -> Vec<u8> {
-    if seeds.is_empty() || numbers.below(2) == 0 {
-        return (0..numbers.below(400)).map(|_| numbers.byte()).collect();
+fn generate_input(rng: &mut SplitMix64, seeds: &[Vec<u8>]) -> Vec<u8> {
+    if seeds.is_empty() || rng.below(2) == 0 {
+        return (0..rng.below(400)).map(|_| rng.byte()).collect();
     }
-    let mut input = seeds[numbers.below(seeds.len())].clone();
-    for _ in 0..numbers.below(5) {
-        let place = numbers.below(input.len());
-        if let Some(byte) = input.get_mut(place) {
-            *byte = numbers.byte();
+    let mut input = seeds[rng.below(seeds.len())].clone();
+    for _ in 0..rng.below(5) {
+        let offset = rng.below(input.len());
+        if let Some(byte) = input.get_mut(offset) {
+            *byte = rng.byte();
         }
     }
-    if numbers.below(8) == 0 {
-        input.truncate(numbers.below(input.len()));
+    if rng.below(8) == 0 {
+        input.truncate(rng.below(input.len()));
     }
     input
 }
 
 /// Returns a description of the first input on which the target panics.
-fn failing(name: &str, target: FuzzTarget) -> Option<String> {
+fn first_failure(name: &str, target: FuzzTarget) -> Option<String> {
     let seeds = seeds(name);
-    let mut numbers = Numbers(1);
+    let mut rng = SplitMix64(1);
     let inputs = std::env::var("QUIRE_FUZZ_INPUTS").ok().and_then(|count| count.parse().ok());
     let others =
-        (0..inputs.unwrap_or(INPUTS)).map(|_| made(&mut numbers, &seeds)).collect::<Vec<_>>();
+        (0..inputs.unwrap_or(INPUTS)).map(|_| generate_input(&mut rng, &seeds)).collect::<Vec<_>>();
     let input =
         seeds.iter().chain(&others).find(|input| catch_unwind(|| target(input)).is_err())?;
     let bytes: String = input.iter().map(|byte| format!("{byte:02x}")).collect();
@@ -76,7 +76,7 @@ fn failing(name: &str, target: FuzzTarget) -> Option<String> {
 #[test]
 fn all_targets_pass_corpus_and_mutations() {
     let failures: Vec<String> =
-        TARGETS.iter().filter_map(|(name, target)| failing(name, *target)).collect();
+        TARGETS.iter().filter_map(|(name, target)| first_failure(name, *target)).collect();
     assert!(failures.is_empty(), "{failures:#?}");
 }
 

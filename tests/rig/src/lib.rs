@@ -11,30 +11,30 @@ mod set;
 use parking_lot::Mutex;
 use quire_access::MemberKeys;
 use quire_bson::{DocBuf, Document, ObjectId, RawDoc};
-use quire_compat::facts::Facts;
+use quire_compat::emulated_version::EmulatedVersion;
 use quire_compat::parameters::Parameters;
-use quire_compat::persona::Persona;
+use quire_compat::server_info::ServerInfo;
 use quire_consensus::{Replica, ReplicaOptions, Retention};
 use quire_context::{Server, ServerParts};
 use quire_dispatch::Response;
 use quire_documents::{Documents, Effect, Layout, Namespace};
 use quire_engine::MemoryEngine;
 use quire_execution::wait::{BoxedFuture, Signal};
-use quire_execution::{Announcing, Clock, NewCollection, Sequencer, create_collection};
+use quire_execution::{Clock, NewCollection, NotifyingStateMachine, Sequencer, create_collection};
 use quire_groups::RaftGroup;
 use quire_keys::KeySpace;
 use quire_log::{SegmentLog, VOLATILE_SEGMENT_BYTES, VolatileFiles};
 use quire_protocol::{DecodeLimits, MessageFlags, MsgRequest, Request};
 use quire_query::Workspace;
 use quire_replset::ReplicaSet;
+use quire_request::adjustable_clock::{AdjustableClock, ClockSetting};
 use quire_request::client::Client;
-use quire_request::clock_dial::{ClockDial, ClockSetting};
-use quire_request::encryption::TlsHost;
 use quire_request::host::{
     CompressionCounts, ConnectionCounts, DiskSpace, Host, HostProcessUsage, MemoryUse,
     NetworkCounts, ShutdownRequest,
 };
-use quire_request::reply::Answer;
+use quire_request::reply::FinishedReply;
+use quire_request::tls::TlsHost;
 use quire_security::access::AccessControl;
 use quire_security::audit::{AuditFormat, AuditLog, AuditSink};
 use std::collections::HashMap;
@@ -67,7 +67,7 @@ impl Rig {
 
     /// Creates a server on `host` and lets `change` customise it.
     fn on(host: Arc<FakeHost>, change: impl FnOnce(ServerParts) -> ServerParts) -> Rig {
-        let server = Arc::new(Server::new(change(parts(&host, Persona::default(), None))));
+        let server = Arc::new(Server::new(change(parts(&host, EmulatedVersion::default(), None))));
         Rig { server, client: Arc::new(Client::new(1, None)), host }
     }
 
@@ -93,13 +93,13 @@ impl Rig {
     }
 
     /// Creates a server with the given startup parameters.
-    pub fn with_parameters(given: &[(&str, &str)]) -> Rig {
-        Rig::on(Arc::default(), |parts| ServerParts { parameters: parameters(given), ..parts })
+    pub fn with_parameters(values: &[(&str, &str)]) -> Rig {
+        Rig::on(Arc::default(), |parts| ServerParts { parameters: parameters(values), ..parts })
     }
 
     /// Creates a server with authentication enabled and no users. `keys` authenticate other
     /// members.
-    pub fn guarded(keys: &[&str]) -> Rig {
+    pub fn secured(keys: &[&str]) -> Rig {
         let keys: Vec<_> = keys.iter().map(|key| (*key).to_owned().into()).collect();
         let access = AccessControl::new(true, MemberKeys::new(&keys));
         Rig::on(Arc::default(), |parts| ServerParts { access, ..parts })
@@ -107,11 +107,11 @@ impl Rig {
 
     /// Creates a server with authentication, an audit log and the given startup parameters, and no
     /// member keys.
-    pub fn guarded_with(given: &[(&str, &str)]) -> Rig {
+    pub fn secured_with(values: &[(&str, &str)]) -> Rig {
         let host = Arc::new(FakeHost::default());
         let audit_log = Some(AuditLog::new(host.clone(), AuditFormat::Bson, None).unwrap());
         let access = AccessControl::new(true, MemberKeys::new(&[]));
-        let parameters = parameters(given);
+        let parameters = parameters(values);
         Rig::on(host, |parts| ServerParts { access, parameters, audit_log, ..parts })
     }
 
@@ -131,7 +131,8 @@ impl Rig {
 
     /// Opens another connection that arrives at the given server address.
     pub fn connect_at(&self, reached: SocketAddr) -> Rig {
-        let client = Client::new(self.client.id + 1, Some(reached)).reached_at(Some(reached));
+        let client =
+            Client::new(self.client.id + 1, Some(reached)).with_local_address(Some(reached));
         Rig { server: self.server.clone(), client: Arc::new(client), host: self.host.clone() }
     }
 
@@ -157,7 +158,7 @@ impl Rig {
 
     /// Runs a decoded request. Panics if the connection is closed instead of answered.
     #[track_caller]
-    pub fn respond(&self, request: &Request) -> Answer {
+    pub fn respond(&self, request: &Request) -> FinishedReply {
         answer(block_on(quire_dispatch::run(&self.server, &self.client, request)))
     }
 
@@ -174,7 +175,7 @@ impl Rig {
     }
 
     /// Enables test commands, which a real server allows only at startup.
-    pub fn for_tests(self) -> Rig {
+    pub fn with_test_commands(self) -> Rig {
         self.server.parameters().set("enableTestCommands", true.into());
         self
     }
@@ -191,7 +192,7 @@ impl Rig {
     /// Runs a command that must fail, and returns the code and message of its error or first write
     /// error.
     #[track_caller]
-    pub fn refused(&self, database: &str, command: Document) -> (i32, String) {
+    pub fn rejected(&self, database: &str, command: Document) -> (i32, String) {
         let reply = self.run(database, command.clone());
         let first = reply.get_array("writeErrors").ok().and_then(|errors| errors.first());
         let failed = first.and_then(|error| error.as_document()).unwrap_or(&reply);
@@ -300,7 +301,7 @@ pub fn flagged_request(
 
 fn parts(
     host: &Arc<FakeHost>,
-    persona: Persona,
+    emulated_version: EmulatedVersion,
     replica_set: Option<Arc<ReplicaSet>>,
 ) -> ServerParts {
     let data = Arc::new(MemoryEngine::new(KeySpace::ALL.len()));
@@ -308,7 +309,7 @@ fn parts(
     let files = Arc::new(VolatileFiles::default());
     let log = SegmentLog::open(files, VOLATILE_SEGMENT_BYTES).expect("an empty log");
     let applied = Arc::new(Signal::default());
-    let machine = Arc::new(Announcing::new(documents.clone(), applied.clone()));
+    let machine = Arc::new(NotifyingStateMachine::new(documents.clone(), applied.clone()));
     let history = machine.history().clone();
     let replica = match &replica_set {
         Some(set) => set::join(Arc::new(log), machine, set.clone()),
@@ -318,26 +319,26 @@ fn parts(
     };
     let clock: Arc<dyn Clock> = host.clone();
     let sequencer = Sequencer::new(documents.clone(), Arc::new(replica), clock, applied);
-    let facts = Facts { persona, ..facts() };
+    let facts = ServerInfo { emulated_version, ..facts() };
     let group = RaftGroup { documents, sequencer: Arc::new(sequencer), history };
     let parts = ServerParts::new(
         quire_dispatch::registry(),
         group,
         host.clone(),
         facts,
-        Parameters::of(persona),
+        Parameters::of(emulated_version),
     );
     ServerParts { replica_set, ..parts }
 }
 
-fn parameters(given: &[(&str, &str)]) -> Parameters {
-    let owned = given.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
-    Parameters::new(Persona::default(), &owned.collect()).unwrap()
+fn parameters(values: &[(&str, &str)]) -> Parameters {
+    let owned = values.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned()));
+    Parameters::new(EmulatedVersion::default(), &owned.collect()).unwrap()
 }
 
-fn facts() -> Facts {
-    Facts {
-        persona: Persona::default(),
+fn facts() -> ServerInfo {
+    ServerInfo {
+        emulated_version: EmulatedVersion::default(),
         host: "localhost".to_owned(),
         port: 27017,
         process: ObjectId::from_bytes([1; 12]),
@@ -355,7 +356,7 @@ fn facts() -> Facts {
 
 /// Returns the reply. Panics if the connection was closed instead.
 #[track_caller]
-pub fn answer(response: Response) -> Answer {
+pub fn answer(response: Response) -> FinishedReply {
     match response {
         Response::Answer(answer) => answer,
         Response::HangUp => panic!("the connection was closed"),
@@ -366,7 +367,7 @@ pub fn answer(response: Response) -> Answer {
 pub struct FakeHost {
     now_millis: AtomicI64,
     /// The clock setting made by a command.
-    dial: ClockDial,
+    dial: AdjustableClock,
     random: AtomicU64,
     /// The request made by the `shutdown` command.
     pub shutdown: Mutex<Option<ShutdownRequest>>,
@@ -389,7 +390,7 @@ impl Default for FakeHost {
     fn default() -> FakeHost {
         FakeHost {
             now_millis: AtomicI64::new(START_MILLIS),
-            dial: ClockDial::new(),
+            dial: AdjustableClock::new(),
             random: AtomicU64::new(0),
             closings: AtomicU64::new(0),
             shutdown: Mutex::new(None),
@@ -471,12 +472,12 @@ impl Host for FakeHost {
 
     fn clear_log(&self) {}
 
-    fn beside(&self, work: Box<dyn FnOnce() + Send>) -> BoxedFuture<'static, ()> {
+    fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>) -> BoxedFuture<'static, ()> {
         work();
         Box::pin(std::future::ready(()))
     }
 
-    fn keep_retention(&self, retention: Retention) -> Result<(), String> {
+    fn persist_retention(&self, retention: Retention) -> Result<(), String> {
         *self.retention.lock() = Some(retention);
         Ok(())
     }
@@ -493,7 +494,11 @@ impl Host for FakeHost {
         self.tls.get().map(AsRef::as_ref)
     }
 
-    fn ask(&self, host: String, _command: DocBuf) -> BoxedFuture<'static, Result<DocBuf, String>> {
+    fn send_command(
+        &self,
+        host: String,
+        _command: DocBuf,
+    ) -> BoxedFuture<'static, Result<DocBuf, String>> {
         Box::pin(async move { Err(format!("no server is listening at {host}")) })
     }
 
@@ -534,7 +539,7 @@ impl Host for FakeHost {
         quire_bson::doc! { "cpu": { "num_cpus": 1 } }
     }
 
-    fn process_use(&self) -> HostProcessUsage {
+    fn process_usage(&self) -> HostProcessUsage {
         HostProcessUsage::default()
     }
 
@@ -581,7 +586,7 @@ mod tests {
 
     #[test]
     fn unknown_command_is_rejected() {
-        let refused = Rig::new().refused("admin", doc! {"nonesuch": 1});
-        assert_eq!(refused, (59, "no such command: 'nonesuch'".to_owned()));
+        let rejected = Rig::new().rejected("admin", doc! {"nonesuch": 1});
+        assert_eq!(rejected, (59, "no such command: 'nonesuch'".to_owned()));
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::Rig;
 pub use quire_auth::provider::TestProvider;
-use quire_auth::{ScramAsking, ScramMechanism};
+use quire_auth::{ScramClientFirst, ScramMechanism};
 use quire_bson::{Binary, BinarySubtype, Document, doc};
 
 impl Rig {
@@ -13,7 +13,8 @@ impl Rig {
         database: &str,
         (user, password): (&str, &str),
     ) -> Result<(), i32> {
-        let (asking, first) = ScramAsking::begin(mechanism, (user, password), "nonce").unwrap();
+        let (conversation, first) =
+            ScramClientFirst::start(mechanism, (user, password), "nonce").unwrap();
         let begin = doc! {
             "saslStart": 1,
             "mechanism": mechanism.name(),
@@ -21,9 +22,9 @@ impl Rig {
             "options": {"skipEmptyExchange": true},
         };
         let answer = payload(&self.run(database, begin))?;
-        let (proving, proof) = asking.prove(&answer).unwrap();
-        let go_on = doc! {"saslContinue": 1, "conversationId": 1, "payload": binary(proof)};
-        let last = payload(&self.run(database, go_on))?;
+        let (proving, proof) = conversation.prove(&answer).unwrap();
+        let continuation = doc! {"saslContinue": 1, "conversationId": 1, "payload": binary(proof)};
+        let last = payload(&self.run(database, continuation))?;
         proving.confirm(&last).unwrap();
         Ok(())
     }
@@ -32,8 +33,8 @@ impl Rig {
     #[track_caller]
     pub fn connect_as(&self, user: &str, password: &str) -> Rig {
         let rig = self.connect();
-        let got_in = rig.log_in(ScramMechanism::Sha256, "admin", (user, password));
-        assert_eq!(got_in, Ok(()), "{user}");
+        let result = rig.log_in(ScramMechanism::Sha256, "admin", (user, password));
+        assert_eq!(result, Ok(()), "{user}");
         rig
     }
 }

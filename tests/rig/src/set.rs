@@ -4,15 +4,17 @@
 use crate::{FakeHost, Rig, block_on};
 use quire_access::MemberKeys;
 use quire_bson::{ObjectId, doc};
-use quire_compat::persona::Persona;
-use quire_consensus::{Replica, ReplicaOptions, Surroundings};
+use quire_compat::emulated_version::EmulatedVersion;
+use quire_consensus::{Replica, ReplicaContext, ReplicaOptions};
 use quire_context::{Server, ServerParts};
 use quire_execution::Clock;
 use quire_execution::wait::BoxedFuture;
-use quire_groups::OwnGroup;
+use quire_groups::LocalGroup;
 use quire_log::{LogStore, StateMachine};
 use quire_query::Workspace;
-use quire_replset::set::{Advertised, Founding, Listener, Notice, PeerIdentity, ReplicaSetHost};
+use quire_replset::set::{
+    AdvertisedAddress, MemberStartup, PeerIdentity, PeerNotice, ReplicaSetHost, ReplicaSetListener,
+};
 use quire_replset::{HostPort, RaftId, ReplicaSet};
 use quire_request::client::Client;
 use quire_request::host::Host;
@@ -26,46 +28,50 @@ const NODE: RaftId = 7;
 impl Rig {
     /// Creates a member of the replica set `rs` that has not been initiated.
     pub fn without_configuration() -> Rig {
-        Rig::uninitiated(Persona::default(), |parts| parts)
+        Rig::uninitiated(EmulatedVersion::default(), |parts| parts)
     }
 
     /// Creates an uninitiated member with a local group for the `local` database.
-    pub fn with_own_group() -> Rig {
-        Rig::uninitiated(Persona::default(), |parts| ServerParts {
-            own_group: own_group(),
+    pub fn with_local_group() -> Rig {
+        Rig::uninitiated(EmulatedVersion::default(), |parts| ServerParts {
+            own_group: local_group(),
             ..parts
         })
     }
 
     /// Creates a server as if started without `--replSet`, advertising itself as `advertised`. The
     /// client is connected over a Unix socket.
-    pub fn lone(advertised: Advertised) -> Rig {
+    pub fn single_node(advertised: AdvertisedAddress) -> Rig {
         let host = Arc::new(FakeHost::default());
-        let parts = super::parts(&host, Persona::default(), None);
+        let parts = super::parts(&host, EmulatedVersion::default(), None);
         let (replica, sequencer) = (parts.group.replica().clone(), parts.group.sequencer.clone());
-        let outside = Arc::new(Nobody { host: host.clone() });
-        let set = ReplicaSet::of_one(founding(), advertised, outside, replica, sequencer);
-        block_on(set.begin_time()).expect("the log accepts entries");
+        let outside = Arc::new(IsolatedHost { host: host.clone() });
+        let set = ReplicaSet::single_node(founding(), advertised, outside, replica, sequencer);
+        block_on(set.init_operation_time()).expect("the log accepts entries");
         let server = Server::new(ServerParts { replica_set: Some(Arc::new(set)), ..parts });
         Rig { server: Arc::new(server), client: Arc::new(Client::new(1, None)), host }
     }
 
-    fn uninitiated(persona: Persona, change: impl FnOnce(ServerParts) -> ServerParts) -> Rig {
+    fn uninitiated(
+        persona: EmulatedVersion,
+        change: impl FnOnce(ServerParts) -> ServerParts,
+    ) -> Rig {
         Rig::uninitiated_on(Arc::new(FakeHost::default()), persona, change)
     }
 
     fn uninitiated_on(
         host: Arc<FakeHost>,
-        persona: Persona,
+        persona: EmulatedVersion,
         change: impl FnOnce(ServerParts) -> ServerParts,
     ) -> Rig {
-        let set = Arc::new(ReplicaSet::new(founding(), Arc::new(Nobody { host: host.clone() })));
+        let set =
+            Arc::new(ReplicaSet::new(founding(), Arc::new(IsolatedHost { host: host.clone() })));
         let server = Arc::new(Server::new(change(super::parts(&host, persona, Some(set.clone())))));
         set.attach(
             server.groups().replicated().replica().clone(),
             server.groups().replicated().sequencer.clone(),
         );
-        set.listen(Arc::new(Clients(Arc::downgrade(&server))));
+        set.listen(Arc::new(ServerListener(Arc::downgrade(&server))));
         Rig { server, client: Arc::new(Client::new(1, None)), host }
     }
 
@@ -78,7 +84,10 @@ impl Rig {
 
     /// Creates a primary with the given memory budget and spill storage.
     pub fn primary_with(workspace: Workspace) -> Rig {
-        let rig = Rig::uninitiated(Persona::default(), |parts| ServerParts { workspace, ..parts });
+        let rig = Rig::uninitiated(EmulatedVersion::default(), |parts| ServerParts {
+            workspace,
+            ..parts
+        });
         rig.ok("admin", doc! {"replSetInitiate": {}});
         rig
     }
@@ -87,8 +96,9 @@ impl Rig {
     pub fn audited_primary() -> Rig {
         let host = Arc::new(FakeHost::default());
         let log = AuditLog::new(host.clone(), AuditFormat::Bson, None).unwrap();
-        let audited = |parts| ServerParts { audit_log: Some(log), own_group: own_group(), ..parts };
-        let rig = Rig::uninitiated_on(host, Persona::default(), audited);
+        let audited =
+            |parts| ServerParts { audit_log: Some(log), own_group: local_group(), ..parts };
+        let rig = Rig::uninitiated_on(host, EmulatedVersion::default(), audited);
         rig.ok("admin", doc! {"replSetInitiate": {}});
         rig.host.audited.lock().clear();
         rig
@@ -96,7 +106,7 @@ impl Rig {
 
     /// Creates a primary that emulates the given MongoDB version.
     pub fn primary_as(version: &str) -> Rig {
-        let persona = Persona::named(version).expect("a version");
+        let persona = EmulatedVersion::named(version).expect("a version");
         let rig = Rig::uninitiated(persona, |parts| parts);
         rig.ok("admin", doc! {"replSetInitiate": {}});
         rig
@@ -104,9 +114,10 @@ impl Rig {
 
     /// Creates a primary with authentication enabled and no users. `key` authenticates other
     /// members.
-    pub fn guarded_primary(key: &str) -> Rig {
+    pub fn secured_primary(key: &str) -> Rig {
         let access = AccessControl::new(true, MemberKeys::new(&[key.to_owned().into()]));
-        let rig = Rig::uninitiated(Persona::default(), |parts| ServerParts { access, ..parts });
+        let rig =
+            Rig::uninitiated(EmulatedVersion::default(), |parts| ServerParts { access, ..parts });
         rig.ok("admin", doc! {"replSetInitiate": {}});
         rig
     }
@@ -133,13 +144,13 @@ impl Rig {
 }
 
 /// Creates an in-memory local group.
-fn own_group() -> Option<OwnGroup> {
-    let group = super::parts(&Arc::default(), Persona::default(), None).group;
-    Some(OwnGroup::new(move || Ok(group.clone()), |open| open()))
+fn local_group() -> Option<LocalGroup> {
+    let group = super::parts(&Arc::default(), EmulatedVersion::default(), None).group;
+    Some(LocalGroup::new(move || Ok(group.clone()), |open| open()))
 }
 
-fn founding() -> Founding {
-    Founding {
+fn founding() -> MemberStartup {
+    MemberStartup {
         name: "rs".to_owned(),
         seeds: Vec::new(),
         address: HostPort::new("localhost", 27017),
@@ -155,16 +166,16 @@ pub(super) fn join(
     set: Arc<ReplicaSet>,
 ) -> Replica {
     let options = ReplicaOptions { node: NODE, ..ReplicaOptions::default() };
-    let surroundings = Surroundings { observer: set, ..Surroundings::default() };
+    let surroundings = ReplicaContext { observer: set, ..ReplicaContext::default() };
     Replica::join(log, machine, options, surroundings).expect("a new replica")
 }
 
 /// A `ReplicaSetHost` for which every peer is unreachable.
-struct Nobody {
+struct IsolatedHost {
     host: Arc<FakeHost>,
 }
 
-impl ReplicaSetHost for Nobody {
+impl ReplicaSetHost for IsolatedHost {
     fn probe(
         &self,
         host: &HostPort,
@@ -176,11 +187,11 @@ impl ReplicaSetHost for Nobody {
 
     fn set_members(&self, _own: Option<&HostPort>, _others: Vec<(RaftId, HostPort)>) {}
 
-    fn trouble_with(&self, _node: RaftId) -> Option<String> {
+    fn connection_error(&self, _node: RaftId) -> Option<String> {
         None
     }
 
-    fn tell(&self, _node: RaftId, _bytes: Vec<u8>) {}
+    fn send_gossip(&self, _node: RaftId, _bytes: Vec<u8>) {}
 
     fn sleep(&self, duration: Duration) -> BoxedFuture<'static, ()> {
         Host::sleep(self.host.as_ref(), duration)
@@ -196,12 +207,12 @@ impl ReplicaSetHost for Nobody {
 }
 
 /// Forwards replica set events to the server, as the daemon does.
-struct Clients(Weak<Server>);
+struct ServerListener(Weak<Server>);
 
-impl Listener for Clients {
+impl ReplicaSetListener for ServerListener {
     fn changed(&self) {
         if let Some(server) = self.0.upgrade() {
-            server.set_changed();
+            server.on_topology_change();
         }
     }
 
@@ -217,7 +228,7 @@ impl Listener for Clients {
         }
     }
 
-    fn told(&self, notice: Notice) {
+    fn notice_received(&self, notice: PeerNotice) {
         if let Some(server) = self.0.upgrade() {
             server.told(notice);
         }

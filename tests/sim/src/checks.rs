@@ -10,31 +10,31 @@ mod history;
 mod leaders;
 mod matching;
 mod monotonic;
-mod sight;
+mod observation;
 mod votes;
 
 pub use history::{ClientOperationKind, OperationId, SeenLists};
-pub use sight::{RuleVerdict, Sight};
+pub use observation::{MemberObservation, RuleVerdict};
 
+use observation::digest_of;
 use quire_consensus::{Consensus, ConsensusKind, Message, Role};
 use quire_documents::Documents;
 use quire_log::{Entry, HardState, LogIndex, LogStore, Term};
-use sight::digest_of;
 use std::collections::BTreeSet;
 
 #[derive(Default)]
 pub struct Checks {
-    wrong: Option<String>,
+    violation: Option<String>,
     leaders: leaders::OneLeaderPerTerm,
     votes: votes::OneVotePerTerm,
     matching: matching::LogMatching,
-    applied: applied::AppliedAlike,
+    applied: applied::StateMachineSafety,
     monotonic: monotonic::Monotonic,
     commit: commit::CommitRule,
     durable: durable::Durable,
     pub history: history::ClientHistory,
     /// Number of snapshots installed completely.
-    pub copies: u64,
+    pub snapshots: u64,
     /// The first term of the forced configuration, if there is one.
     forced_from: Option<Term>,
     /// Members with a damaged log, which may contain unreadable entries that they have not yet
@@ -43,7 +43,7 @@ pub struct Checks {
 }
 
 /// The readable contents of a log.
-struct Held {
+struct LogContents {
     /// Index of the entry that precedes `entries`.
     before: LogIndex,
     term_before: Term,
@@ -52,20 +52,20 @@ struct Held {
 
 impl Checks {
     /// Returns the first recorded violation.
-    pub fn wrong(&self) -> Option<&str> {
-        self.wrong.as_deref()
+    pub fn violation(&self) -> Option<&str> {
+        self.violation.as_deref()
     }
 
     pub fn note(&mut self, verdict: RuleVerdict) {
         if let Err(what) = verdict {
-            self.wrong.get_or_insert(what);
+            self.violation.get_or_insert(what);
         }
     }
 
     /// Checks a starting member's log against what it had synced.
     pub fn started(&mut self, node: u64, log: &dyn LogStore, was_wiped: bool) {
-        let Held { before, term_before, entries } = match self.held(node, log) {
-            Ok(held) => held,
+        let LogContents { before, term_before, entries } = match self.read_log(node, log) {
+            Ok(read_log) => read_log,
             Err(what) => return self.note(Err(what)),
         };
         if !was_wiped {
@@ -74,7 +74,7 @@ impl Checks {
         }
         let verdict = self.matching.holds(node, term_before, &entries);
         self.note(verdict);
-        self.durable.begins(node, before, &entries, log.hard_state());
+        self.durable.record_start(node, before, &entries, log.hard_state());
         self.monotonic.restarted(node);
         let verdict = self.monotonic.term(node, log.hard_state().term);
         self.note(verdict);
@@ -92,33 +92,34 @@ impl Checks {
 
     /// Records that a member's whole disk, including term and vote, was restored from an older
     /// backup.
-    pub fn came_back_older(&mut self, node: u64) {
+    pub fn restored_from_backup(&mut self, node: u64) {
         self.monotonic.forget(node);
         self.durable.forget(node);
     }
 
     /// Checks the log on disk against what was written to it.
     pub fn audit(&mut self, node: u64, log: &dyn LogStore) {
-        let verdict = self.held(node, log).and_then(|Held { before, entries, .. }| {
-            self.durable.started(node, before, &entries, log.hard_state())
-        });
+        let verdict =
+            self.read_log(node, log).and_then(|LogContents { before, entries, .. }| {
+                self.durable.started(node, before, &entries, log.hard_state())
+            });
         self.note(verdict);
     }
 
     /// Reads the whole log, or for a damaged log the suffix after the last unreadable entry.
-    fn held(&self, node: u64, log: &dyn LogStore) -> Result<Held, String> {
+    fn read_log(&self, node: u64, log: &dyn LogStore) -> Result<LogContents, String> {
         let before = LogIndex(log.first_index().0.saturating_sub(1));
         let whole = entries_from(log, log.first_index());
         if whole.is_ok() || !self.damaged.contains(&node) {
             let term_before = log.term(before).ok().flatten().unwrap_or_default();
-            return whole.map(|entries| Held { before, term_before, entries });
+            return whole.map(|entries| LogContents { before, term_before, entries });
         }
         let (first, last) = (log.first_index().0, log.last_index().0);
         let is_readable = |index: &u64| log.read(*index..=*index, usize::MAX).is_ok();
         let readable = (first..=last).rev().take_while(is_readable).last();
         let before = LogIndex(readable.unwrap_or(last));
         let term_before = log.term(before).ok().flatten().unwrap_or_default();
-        Ok(Held { before, term_before, entries: entries_from(log, before.next())? })
+        Ok(LogContents { before, term_before, entries: entries_from(log, before.next())? })
     }
 
     pub fn appended(&mut self, node: u64, before: Term, entries: &[Entry], hard: HardState) {
@@ -134,11 +135,11 @@ impl Checks {
     /// Records a failed append, after which any prefix of `entries` may be on disk.
     pub fn append_failed(&mut self, node: u64, entries: &[Entry]) {
         let first = entries.first().map(|entry| entry.index);
-        self.durable.unsure(node, first);
+        self.durable.mark_uncertain(node, first);
     }
 
-    pub fn cut_back(&mut self, node: u64, through: LogIndex) {
-        self.durable.unsure(node, Some(through.next()));
+    pub fn truncated(&mut self, node: u64, through: LogIndex) {
+        self.durable.mark_uncertain(node, Some(through.next()));
         // The member restarts from its persisted commit index, which may be lower than the one it
         // knew.
         self.monotonic.restarted(node);
@@ -206,8 +207,8 @@ impl Checks {
     }
 
     /// Checks a member's state after one step.
-    pub fn saw(&mut self, sight: &Sight<'_>) {
-        let Sight { node, role, term, commit, .. } = *sight;
+    pub fn observe(&mut self, observation: &MemberObservation<'_>) {
+        let MemberObservation { node, role, term, commit, .. } = *observation;
         let verdict = self.monotonic.term(node, term);
         self.note(verdict);
         let verdict = self.monotonic.commit(node, commit);
@@ -219,8 +220,8 @@ impl Checks {
             self.note(verdict);
         }
         // A member that led during this step committed in its term as leader.
-        let forced = self.is_forced(sight.led.unwrap_or(term));
-        let verdict = self.commit.committed(sight, &self.durable, forced);
+        let forced = self.is_forced(observation.led.unwrap_or(term));
+        let verdict = self.commit.committed(observation, &self.durable, forced);
         self.note(verdict);
     }
 

@@ -1,16 +1,16 @@
 //! Simulated clients. Each runs one operation at a time and retries until it learns the outcome.
 
 use crate::checks::{ClientOperationKind, OperationId, SeenLists};
-use crate::lists::{AT_ONCE, read_list};
+use crate::lists::{CONCURRENT_LISTS, read_list};
 use crate::node::RunningNode;
 use crate::options::{MILLI, Micros};
 use crate::planted::Planted;
 use crate::primary::{Delay, EvaluatedStatement, Evaluation};
 use crate::world::{Event, World};
-use quire_consensus::{Committed, Lost, Ticket};
+use quire_consensus::{Committed, ProposalLost, Ticket};
 
 /// Time after which a client retries, possibly on another node.
-const PATIENCE: Micros = 1_500 * MILLI;
+const RETRY_TIMEOUT: Micros = 1_500 * MILLI;
 
 struct Operation {
     kind: ClientOperationKind,
@@ -22,7 +22,7 @@ struct Operation {
 }
 
 struct Waiting {
-    place: usize,
+    slot: usize,
     ticket: Ticket,
     since: Micros,
     /// The lists read by the committing transaction.
@@ -35,7 +35,7 @@ pub struct RunClient {
     number: u32,
     operation: Option<Operation>,
     waiting: Option<Waiting>,
-    place: usize,
+    slot: usize,
     pub finished: u64,
 }
 
@@ -45,13 +45,13 @@ impl RunClient {
     }
 
     /// Returns the id and list key of the current operation.
-    pub fn wanted(&self) -> Option<(OperationId, i32)> {
+    pub fn current_operation(&self) -> Option<(OperationId, i32)> {
         self.operation.as_ref().map(|operation| (operation.id, operation.key))
     }
 
     /// Waits for the commit of a transaction that read `seen`.
-    pub fn wait_for(&mut self, place: usize, ticket: Ticket, since: Micros, seen: SeenLists) {
-        self.waiting = Some(Waiting { place, ticket, since, seen });
+    pub fn wait_for(&mut self, slot: usize, ticket: Ticket, since: Micros, seen: SeenLists) {
+        self.waiting = Some(Waiting { slot, ticket, since, seen });
     }
 
     /// Returns the session of the current write, which the client may still retry.
@@ -62,22 +62,22 @@ impl RunClient {
 }
 
 /// Number of lists written concurrently, and the approximate number of appends to each.
-const LISTS: u64 = AT_ONCE as u64;
+const LISTS: u64 = CONCURRENT_LISTS as u64;
 const LIST_OPERATIONS: u64 = 25;
 
 impl World {
-    pub fn client_acts(&mut self, client: usize) {
+    pub fn step_client(&mut self, client: usize) {
         let think = self.options.think;
         let pause = think / 2 + self.random.below(think);
         self.after(pause, Event::Client(client));
         let now = self.now;
         let Some(state) = self.clients.get_mut(client) else { return };
         if let Some(waiting) = &state.waiting {
-            if now < waiting.since + PATIENCE {
+            if now < waiting.since + RETRY_TIMEOUT {
                 return;
             }
             state.waiting = None;
-            state.place += 1;
+            state.slot += 1;
             if !self.calm && self.random.chance(100) {
                 // The client gives up and never retries this operation.
                 self.clients[client] = RunClient::default();
@@ -91,7 +91,7 @@ impl World {
             let operation = self.new_operation(client);
             self.clients[client].operation = Some(operation);
         }
-        self.ask(client);
+        self.send_request(client);
     }
 
     fn new_operation(&mut self, client: usize) -> Operation {
@@ -117,20 +117,23 @@ impl World {
     }
 
     /// Sends the current operation to the node that the client assumes is the leader.
-    fn ask(&mut self, client: usize) {
-        let places = self.nodes.len();
+    fn send_request(&mut self, client: usize) {
+        let slots = self.nodes.len();
         let state = &mut self.clients[client];
-        let place = state.place % places;
+        let slot = state.slot % slots;
         let now = self.now;
-        let node = &mut self.nodes[place];
+        let node = &mut self.nodes[slot];
         let busy = node.busy_until > now;
-        let reads =
-            state.operation.as_ref().is_some_and(|wanted| wanted.kind == ClientOperationKind::Read);
-        let asks_anybody = reads && self.planted == Some(Planted::ReadAtOnce);
-        let serves =
-            |running: &&mut RunningNode| !busy && (asks_anybody || running.member.view().writable);
+        let reads = state
+            .operation
+            .as_ref()
+            .is_some_and(|current_operation| current_operation.kind == ClientOperationKind::Read);
+        let reads_any_member = reads && self.planted == Some(Planted::ReadAtOnce);
+        let serves = |running: &&mut RunningNode| {
+            !busy && (reads_any_member || running.member.view().writable)
+        };
         let Some(running) = node.running.as_mut().filter(serves) else {
-            state.place = usize::try_from(self.random.below(places as u64)).unwrap_or_default();
+            state.slot = usize::try_from(self.random.below(slots as u64)).unwrap_or_default();
             return;
         };
         let Some(Operation { kind, key, begun, .. }) = &state.operation else { return };
@@ -146,18 +149,18 @@ impl World {
                 Err(_) => return,
             },
             ClientOperationKind::Append if self.options.has_transactions(state.session) => {
-                return self.ask_to_transfer(client, place);
+                return self.request_transfer(client, slot);
             }
-            ClientOperationKind::Append => return self.ask_to_append(client, place),
+            ClientOperationKind::Append => return self.request_append(client, slot),
         };
-        state.waiting = Some(Waiting { place, ticket, since: now, seen: SeenLists::new() });
-        self.turn(place);
+        state.waiting = Some(Waiting { slot, ticket, since: now, seen: SeenLists::new() });
+        self.step_node(slot);
     }
 
     /// Evaluates the append unless already evaluated, then executes it now or on the next retry.
-    fn ask_to_append(&mut self, client: usize, place: usize) {
+    fn request_append(&mut self, client: usize, slot: usize) {
         let now = self.now;
-        let (state, node) = (&mut self.clients[client], &mut self.nodes[place]);
+        let (state, node) = (&mut self.clients[client], &mut self.nodes[slot]);
         let (seconds, process) = (node.seconds(now), node.process());
         let Some(Operation { id, key, evaluated, .. }) = &mut state.operation else { return };
         let Some(RunningNode { member, primary, .. }) = &mut node.running else { return };
@@ -175,7 +178,7 @@ impl World {
             }
             Evaluation::Wait => {
                 if primary.set_up(member, seconds).is_some() {
-                    self.turn(place);
+                    self.step_node(slot);
                 }
                 return;
             }
@@ -184,32 +187,32 @@ impl World {
             *evaluated = Some((process, statement));
             return;
         }
-        match primary.carry_out(member, seconds, *statement) {
-            Err(delay) => self.figures.overtaken += u64::from(delay == Delay::Overtaken),
+        match primary.execute(member, seconds, *statement) {
+            Err(delay) => self.stats.write_conflicts += u64::from(delay == Delay::Conflict),
             Ok(ticket) => {
                 if self.planted == Some(Planted::AnswerEarly) {
                     self.checks.lock().acknowledged(*id, member.term(), SeenLists::new());
                     state.finish();
                 } else {
                     let seen = SeenLists::new();
-                    state.waiting = Some(Waiting { place, ticket, since: now, seen });
+                    state.waiting = Some(Waiting { slot, ticket, since: now, seen });
                 }
-                self.turn(place);
+                self.step_node(slot);
             }
         }
     }
 
     /// Delivers completed results to the clients that wait on this node.
-    pub fn answer_clients(&mut self, place: usize) {
+    pub fn answer_clients(&mut self, slot: usize) {
         for client in 0..self.clients.len() {
             let Some(waiting) = &mut self.clients[client].waiting else { continue };
-            if waiting.place != place {
+            if waiting.slot != slot {
                 continue;
             }
             if let Some(outcome) = waiting.ticket.outcome() {
                 let seen = std::mem::take(&mut waiting.seen);
                 self.clients[client].waiting = None;
-                self.answered(client, place, outcome, seen);
+                self.answered(client, slot, outcome, seen);
             }
         }
     }
@@ -217,15 +220,15 @@ impl World {
     fn answered(
         &mut self,
         client: usize,
-        place: usize,
-        outcome: Result<Committed, Lost>,
+        slot: usize,
+        outcome: Result<Committed, ProposalLost>,
         seen: SeenLists,
     ) {
         let Some(operation) = &self.clients[client].operation else { return };
         let Operation { kind, id, key, begun, .. } = *operation;
         // A client whose entry was lost retries.
         let Ok(Committed { term, .. }) = outcome else { return };
-        let Some(running) = &self.nodes[place].running else { return };
+        let Some(running) = &self.nodes[slot].running else { return };
         match kind {
             ClientOperationKind::Append => self.checks.lock().acknowledged(id, term, seen),
             ClientOperationKind::Read => {

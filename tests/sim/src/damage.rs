@@ -10,8 +10,8 @@ use quire_log::{FileDamage, LogStore};
 
 impl World {
     /// Stops a process and damages its log so that acknowledged entries are missing on restart.
-    pub fn damage_log(&mut self, place: usize) {
-        if !self.may_lose(place) {
+    pub fn damage_log(&mut self, slot: usize) {
+        if !self.may_lose(slot) {
             return;
         }
         let seed = self.random.next();
@@ -25,14 +25,14 @@ impl World {
             None,
         ];
         let kind = self.random.pick(&kinds).copied().flatten();
-        self.end_with(place, |node| node.disk = node.disk.with_damaged_log(kind, seed));
-        self.say(|world| format!("{}: log damaged: {kind:?}", world.nodes[place].id));
+        self.stop_and_damage(slot, |node| node.disk = node.disk.with_damaged_log(kind, seed));
+        self.log_event(|world| format!("{}: log damaged: {kind:?}", world.nodes[slot].id));
     }
 
     /// Restores a whole disk from an older backup: a file copy, which the member can detect, or a
     /// machine snapshot, which it cannot. The snapshot is used only when all members are caught up
     /// and another member leads.
-    pub fn bring_back_older(&mut self, place: usize) {
+    pub fn restore_from_backup(&mut self, slot: usize) {
         let is_snapshot = self.random.chance(300);
         let ends = self.nodes.iter().map(|node| {
             let running = node.running.as_ref()?;
@@ -40,29 +40,29 @@ impl World {
         });
         let ends: Vec<_> = ends.collect();
         let are_equal = ends.iter().all(|end| end.is_some() && *end == ends[0]);
-        let is_known = !is_snapshot || (are_equal && self.leader().is_some_and(|at| at != place));
-        if !self.may_lose(place) || !is_known {
+        let is_known = !is_snapshot || (are_equal && self.leader().is_some_and(|at| at != slot));
+        if !self.may_lose(slot) || !is_known {
             return;
         }
-        let Some(older) = self.nodes[place].older.take() else { return };
+        let Some(older) = self.nodes[slot].backup.take() else { return };
         if is_snapshot {
-            older.pass_for_original();
+            older.mark_as_original();
         }
-        self.end_with(place, |node| node.disk = older);
-        let id = self.nodes[place].id;
-        self.checks.lock().came_back_older(id);
-        self.say(|_| format!("{id}: disk restored from an older backup"));
+        self.stop_and_damage(slot, |node| node.disk = older);
+        let id = self.nodes[slot].id;
+        self.checks.lock().restored_from_backup(id);
+        self.log_event(|_| format!("{id}: disk restored from an older backup"));
     }
 
-    fn end_with(&mut self, place: usize, damage: impl FnOnce(&mut RunNode)) {
-        let id = self.nodes[place].id;
-        let node = &mut self.nodes[place];
+    fn stop_and_damage(&mut self, slot: usize, damage: impl FnOnce(&mut RunNode)) {
+        let id = self.nodes[slot].id;
+        let node = &mut self.nodes[slot];
         node.running = None;
         damage(node);
         self.checks.lock().damaged(id);
-        self.figures.damages += 1;
-        self.answer_clients(place);
+        self.stats.damages += 1;
+        self.answer_clients(slot);
         let pause = self.random.below(2_000 * MILLI);
-        self.after(pause, Event::Start(place));
+        self.after(pause, Event::Start(slot));
     }
 }

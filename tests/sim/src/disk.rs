@@ -1,6 +1,6 @@
 //! A node's simulated log and data storage, with crash and fault injection.
 
-use crate::planted::{ForgetfulFiles, Planted};
+use crate::planted::{Planted, UnsyncedFiles};
 use crate::random::RunRandom;
 use parking_lot::Mutex;
 use quire_documents::Documents;
@@ -37,7 +37,7 @@ impl Store {
     }
 
     /// Returns the store after a power failure.
-    fn cut(&self, seed: u64) -> Store {
+    fn after_power_loss(&self, seed: u64) -> Store {
         Store::over(Arc::new(self.memory.after_crash_seeded(seed)))
     }
 }
@@ -60,13 +60,13 @@ impl RunDisk {
 
     /// Returns an independent copy of what would survive a power failure now.
     pub fn copy(&self, seed: u64) -> RunDisk {
-        RunDisk::with(Arc::new(self.log.copy()), self.data.cut(seed))
+        RunDisk::with(Arc::new(self.log.copy()), self.data.after_power_loss(seed))
     }
 
     /// Makes a copy undetectable as such, like a restored machine snapshot.
-    pub fn pass_for_original(&self) {
+    pub fn mark_as_original(&self) {
         // Only sets a flag in memory, so it cannot fail.
-        let _ = self.log.be_original();
+        let _ = self.log.mark_original();
     }
 
     /// Returns the disk after a crash that damages the log, or rolls it back to process start if
@@ -76,9 +76,9 @@ impl RunDisk {
         self.log.heal();
         match damage {
             Some(damage) => self.log.damage(damage),
-            None => self.log.come_back(&self.older_log.lock()),
+            None => self.log.restore_from(&self.older_log.lock()),
         }
-        RunDisk::with(self.log.clone(), self.data.cut(seed))
+        RunDisk::with(self.log.clone(), self.data.after_power_loss(seed))
     }
 
     /// Returns the disk after a process crash, or after a power failure if `power` holds a seed.
@@ -87,7 +87,7 @@ impl RunDisk {
         match power {
             Some(seed) => {
                 let log = Arc::new(self.log.after_crash(seed));
-                RunDisk::with(log, self.data.cut(seed.rotate_left(32)))
+                RunDisk::with(log, self.data.after_power_loss(seed.rotate_left(32)))
             }
             // The page cache survives, including writes that will never reach the disk.
             None => {
@@ -99,11 +99,11 @@ impl RunDisk {
 
     pub fn open_log(&self, planted: Option<Planted>) -> Result<SegmentLog, String> {
         let files: Arc<dyn SegmentFiles> = match planted {
-            Some(Planted::UnsyncedIsEnough) => Arc::new(ForgetfulFiles::over(self.log.clone())),
+            Some(Planted::UnsyncedIsEnough) => Arc::new(UnsyncedFiles::over(self.log.clone())),
             _ => self.log.clone(),
         };
         *self.older_log.lock() = self.log.copy();
-        let opened = SegmentLog::open_among_others(&files, SEGMENT_BYTES);
+        let opened = SegmentLog::open_or_quarantine(&files, SEGMENT_BYTES);
         opened.map(|(log, _)| log).map_err(|error| error.to_string())
     }
 
@@ -149,7 +149,7 @@ impl RunDisk {
             4 => {
                 self.data
                     .faults
-                    .fail(EngineFault { lasting: true, ..once(EngineCall::Write, broken) });
+                    .fail(EngineFault { persistent: true, ..once(EngineCall::Write, broken) });
                 "data writes fail permanently"
             }
             5 => {

@@ -5,26 +5,26 @@
 //! and without sockets, wall clock or threads. The invariants in `checks` are verified during the
 //! run and after recovery.
 
-mod calm;
 mod checks;
 mod clients;
 mod damage;
 mod digest;
 mod disk;
-mod forcing;
-mod forging;
+mod faults;
+mod forced_reconfig;
+mod forgery;
+mod instrumented;
 mod lists;
 mod network;
 mod node;
+mod node_events;
 mod operator;
 mod options;
 mod planted;
 mod primary;
 mod random;
+mod recovery;
 mod transfers;
-mod troubles;
-mod turns;
-mod watched;
 mod world;
 
 pub use planted::Planted;
@@ -41,22 +41,22 @@ pub struct RunStats {
     pub wipes: u64,
     /// Number of times a disk lost synced data.
     pub damages: u64,
-    pub copies: u64,
+    pub snapshots: u64,
     pub memberships: u64,
     /// Number of forced reconfigurations.
     pub forced: u64,
     /// Number of acknowledged entries lost through forced reconfiguration.
-    pub given_up: u64,
+    pub lost_by_force: u64,
     pub acknowledged: u64,
     pub reads: u64,
     /// Number of writes re-evaluated after a write conflict.
-    pub overtaken: u64,
+    pub write_conflicts: u64,
     /// Number of session record removals proposed.
-    pub forgotten: u64,
+    pub expired_sessions: u64,
     /// Number of transaction commits attempted.
     pub transactions: u64,
     /// Number of transactions split across several log entries.
-    pub cut: u64,
+    pub split_transactions: u64,
 }
 
 impl RunStats {
@@ -67,16 +67,16 @@ impl RunStats {
             (&mut self.crashes, other.crashes),
             (&mut self.wipes, other.wipes),
             (&mut self.damages, other.damages),
-            (&mut self.copies, other.copies),
+            (&mut self.snapshots, other.snapshots),
             (&mut self.memberships, other.memberships),
             (&mut self.forced, other.forced),
-            (&mut self.given_up, other.given_up),
+            (&mut self.lost_by_force, other.lost_by_force),
             (&mut self.acknowledged, other.acknowledged),
             (&mut self.reads, other.reads),
-            (&mut self.overtaken, other.overtaken),
-            (&mut self.forgotten, other.forgotten),
+            (&mut self.write_conflicts, other.write_conflicts),
+            (&mut self.expired_sessions, other.expired_sessions),
             (&mut self.transactions, other.transactions),
-            (&mut self.cut, other.cut),
+            (&mut self.split_transactions, other.split_transactions),
         ] {
             *sum = sum.saturating_add(one);
         }
@@ -85,11 +85,11 @@ impl RunStats {
 
 #[derive(Clone, Debug)]
 pub struct RunOutcome {
-    pub figures: RunStats,
+    pub stats: RunStats,
     /// Hash of the event trace. Equal seeds give equal hashes.
     pub trace: u64,
     /// The violated invariant, if any.
-    pub wrong: Option<String>,
+    pub violation: Option<String>,
 }
 
 /// Runs one seed until it finishes or violates an invariant. With `narrate`, prints each
@@ -107,13 +107,13 @@ pub fn run_on_slow_disks(seed: u64) -> RunOutcome {
 
 fn finish(mut world: world::World) -> RunOutcome {
     let ended = catch_unwind(AssertUnwindSafe(|| world.run()));
-    let wrong = match ended {
-        Ok(wrong) => wrong,
+    let violation = match ended {
+        Ok(violation) => violation,
         Err(panic) => {
             let text = panic.downcast_ref::<String>().cloned();
             let text = text.or_else(|| panic.downcast_ref::<&str>().map(|&text| text.to_owned()));
             Some(format!("a member panicked: {}", text.unwrap_or_default()))
         }
     };
-    RunOutcome { figures: world.figures(), trace: world.trace(), wrong }
+    RunOutcome { stats: world.stats(), trace: world.trace(), violation }
 }

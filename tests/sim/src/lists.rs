@@ -16,7 +16,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 
 /// Number of lists written concurrently.
-pub const AT_ONCE: i32 = 3;
+pub const CONCURRENT_LISTS: i32 = 3;
 
 const LISTS: &str = "lists";
 const NOTES: &str = "notes";
@@ -24,17 +24,17 @@ const ACCOUNTS: &str = "accounts";
 
 /// The collections that clients write to.
 #[derive(Clone)]
-pub struct Written {
+pub struct WorkloadCollections {
     pub lists: Arc<Collection>,
     pub notes: Arc<Collection>,
     pub accounts: Arc<Collection>,
 }
 
-impl Written {
+impl WorkloadCollections {
     /// Returns `None` until [`set_up`] has been applied.
-    pub fn find(catalog: &Catalog) -> Option<Written> {
+    pub fn find(catalog: &Catalog) -> Option<WorkloadCollections> {
         let [lists, notes, accounts] = [LISTS, NOTES, ACCOUNTS].map(|name| find(catalog, name));
-        Some(Written { lists: lists?, notes: notes?, accounts: accounts? })
+        Some(WorkloadCollections { lists: lists?, notes: notes?, accounts: accounts? })
     }
 }
 
@@ -78,7 +78,7 @@ fn create(id: CollectionId, name: &str, id_index: IndexId) -> Option<Effect> {
 
 /// Returns the next step in an index's create, build, drop cycle. Empty if the collection is
 /// missing or cannot be read.
-pub fn next_of_index(documents: &Documents) -> Vec<Effect> {
+pub fn next_index_step(documents: &Documents) -> Vec<Effect> {
     let view = documents.view();
     let Some(notes) = find(view.catalog(), NOTES) else { return Vec::new() };
     let (collection, known) = (notes.id, notes.index_by_name("a_1"));
@@ -126,16 +126,16 @@ fn money(account: RawDoc<'_>) -> i64 {
 }
 
 /// Returns the sum of all account balances.
-pub fn all_money(view: &ReadView) -> Result<i64, EngineError> {
+pub fn total_balance(view: &ReadView) -> Result<i64, EngineError> {
     let mut sum = 0;
     scan(view, ACCOUNTS, &mut |account| sum += money(account))?;
     Ok(sum)
 }
 
 /// Returns the keys of the other lists that are written concurrently with `key`.
-pub fn keys_beside(key: i32) -> impl Iterator<Item = i32> {
-    let first = key - key % AT_ONCE;
-    (first..first + AT_ONCE).filter(move |other| *other != key)
+pub fn sibling_keys(key: i32) -> impl Iterator<Item = i32> {
+    let first = key - key % CONCURRENT_LISTS;
+    (first..first + CONCURRENT_LISTS).filter(move |other| *other != key)
 }
 
 pub fn list_key(key: i32) -> Vec<u8> {
@@ -180,15 +180,15 @@ impl Statement {
     pub fn record(self, epoch: u64) -> StatementRecord {
         let statements = vec![(self.id, StatementResult::Updated)];
         let session = session_key(self.session);
-        StatementRecord { session, number: self.command, epoch, statements }
+        StatementRecord { session, txn_number: self.command, epoch, statements }
     }
 
     /// Returns whether the statement took effect. A later transaction number implies that it did.
     pub fn is_recorded(self, view: &ReadView) -> Result<bool, EngineError> {
         let session = session_key(self.session);
         let Some(header) = view.session_header(&session)? else { return Ok(false) };
-        if header.number != self.command {
-            return Ok(header.number > self.command);
+        if header.txn_number != self.command {
+            return Ok(header.txn_number > self.command);
         }
         Ok(view.session_record(&session, header)?.result(self.id).is_some())
     }
@@ -226,7 +226,7 @@ pub fn read_lists(documents: &Documents) -> BTreeMap<i32, Vec<i64>> {
 }
 
 /// Returns a partially applied operation, if any. Read errors yield `None`.
-pub fn find_half(documents: &Documents) -> Option<i64> {
+pub fn find_partial_operation(documents: &Documents) -> Option<i64> {
     let view = documents.view();
     let (mut listed, mut noted) = (BTreeSet::new(), BTreeSet::new());
     scan(&view, LISTS, &mut |doc| listed.extend(operations(doc))).ok()?;

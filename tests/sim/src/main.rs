@@ -54,8 +54,8 @@ fn main() -> ExitCode {
 /// Runs one seed and prints its events.
 fn replay(seed: u64) -> Result<(), String> {
     let outcome = run(seed, None, true);
-    say(&format!("seed {seed}: trace {:016x}, {:?}", outcome.trace, outcome.figures));
-    outcome.wrong.map_or(Ok(()), |wrong| Err(format!("seed {seed}: {wrong}")))
+    print_line(&format!("seed {seed}: trace {:016x}, {:?}", outcome.trace, outcome.stats));
+    outcome.violation.map_or(Ok(()), |wrong| Err(format!("seed {seed}: {wrong}")))
 }
 
 /// Runs consecutive seeds until the limit. Starts from a clock-derived seed unless `--from` is
@@ -67,7 +67,7 @@ fn explore(Arguments { seconds, from, count, .. }: Arguments) -> Result<(), Stri
     // panics.
     std::panic::set_hook(Box::new(|_| {}));
     let begun = Instant::now();
-    let mut figures = RunStats::default();
+    let mut stats = RunStats::default();
     let mut seed = first;
     let has_more = |done: u64| match count {
         Some(count) => done < count,
@@ -75,23 +75,23 @@ fn explore(Arguments { seconds, from, count, .. }: Arguments) -> Result<(), Stri
     };
     while has_more(seed.wrapping_sub(first)) {
         let outcome = run(seed, None, false);
-        figures.add(&outcome.figures);
-        if let Some(wrong) = outcome.wrong {
+        stats.add(&outcome.stats);
+        if let Some(wrong) = outcome.violation {
             return Err(format!("seed {seed}: {wrong}\nto reproduce: make sim SEED={seed}"));
         }
         seed = seed.wrapping_add(1);
     }
     let seeds = seed.wrapping_sub(first);
     let spent = begun.elapsed().as_secs_f64();
-    say(&format!(
+    print_line(&format!(
         "seeds {first}..{seed}: {seeds} in {spent:.0} s, {:.0} seeds and {:.0} events per second",
         seeds as f64 / spent,
-        figures.events as f64 / spent
+        stats.events as f64 / spent
     ));
-    say(&format!("{figures:?}"));
+    print_line(&format!("{stats:?}"));
     Ok(())
 }
 
-fn say(line: &str) {
+fn print_line(line: &str) {
     let _ = writeln!(std::io::stdout().lock(), "{line}");
 }

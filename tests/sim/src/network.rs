@@ -7,13 +7,13 @@ use std::collections::BTreeSet;
 pub struct RunNetwork {
     /// Blocked links as (from, to) node slots.
     cut: BTreeSet<(usize, usize)>,
-    pub calm: bool,
+    pub reliable: bool,
 }
 
 impl RunNetwork {
     /// Creates a network with fault injection disabled.
-    pub fn calm() -> RunNetwork {
-        RunNetwork { cut: BTreeSet::new(), calm: true }
+    pub fn reliable() -> RunNetwork {
+        RunNetwork { cut: BTreeSet::new(), reliable: true }
     }
 
     pub fn is_cut(&self, from: usize, to: usize) -> bool {
@@ -25,8 +25,8 @@ impl RunNetwork {
     }
 
     /// Partitions the nodes into two random groups, in one direction or both.
-    pub fn split(&mut self, places: usize, random: &mut RunRandom) -> &'static str {
-        let side: Vec<bool> = (0..places).map(|_| random.chance(500)).collect();
+    pub fn split(&mut self, slots: usize, random: &mut RunRandom) -> &'static str {
+        let side: Vec<bool> = (0..slots).map(|_| random.chance(500)).collect();
         let (there, back) = match random.below(4) {
             0 => (true, false),
             1 => (false, true),
@@ -43,11 +43,11 @@ impl RunNetwork {
     }
 
     /// Blocks a single link, in one direction or both.
-    pub fn cut_one(&mut self, places: usize, random: &mut RunRandom) {
-        let place = |random: &mut RunRandom| {
-            usize::try_from(random.below(places as u64)).unwrap_or_default()
+    pub fn cut_one(&mut self, slots: usize, random: &mut RunRandom) {
+        let random_slot = |random: &mut RunRandom| {
+            usize::try_from(random.below(slots as u64)).unwrap_or_default()
         };
-        let (one, other) = (place(random), place(random));
+        let (one, other) = (random_slot(random), random_slot(random));
         self.cut.insert((one, other));
         if random.chance(500) {
             self.cut.insert((other, one));
@@ -57,7 +57,7 @@ impl RunNetwork {
     /// Returns one delay per delivery of a message: none if it is lost, two if it is duplicated.
     pub fn delays(&self, options: &RunOptions, random: &mut RunRandom) -> Vec<Micros> {
         let usual = |random: &mut RunRandom| 100 + random.below(options.delay);
-        if self.calm {
+        if self.reliable {
             return vec![usual(random)];
         }
         if random.chance(options.lost) {

@@ -2,31 +2,31 @@
 
 use crate::checks::Checks;
 use crate::disk::RunDisk;
+use crate::instrumented::{InstrumentedLog, InstrumentedState};
 use crate::options::{Micros, TICK};
 use crate::planted::Planted;
 use crate::primary::Primary;
-use crate::watched::{WatchedLog, WatchedState};
 use parking_lot::Mutex;
-use quire_consensus::{Candidacy, Member, MemberView, Start};
+use quire_consensus::{Candidacy, Member, MemberView, StartMode};
 use quire_documents::Documents;
 use quire_log::{LogStore, StateMachine};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64};
 
 pub struct RunNode {
-    pub place: usize,
+    pub slot: usize,
     /// The member id. Changes after every wipe.
     pub id: u64,
     pub disk: RunDisk,
     /// An earlier backup of the whole disk.
-    pub older: Option<RunDisk>,
+    pub backup: Option<RunDisk>,
     pub running: Option<RunningNode>,
     /// Number of times the node has been started.
     pub starts: u64,
     /// The node is blocked until this time.
     pub busy_until: Micros,
     /// The view published before a slow sync, used for heartbeats until the sync ends.
-    pub at_work: Option<MemberView>,
+    pub stalled_view: Option<MemberView>,
     /// Clock skew in seconds.
     pub clock_seconds: i64,
     pub tick: Micros,
@@ -38,31 +38,31 @@ pub struct RunNode {
 pub struct RunningNode {
     pub member: Member,
     pub documents: Arc<Documents>,
-    pub log: Arc<WatchedLog>,
+    pub log: Arc<InstrumentedLog>,
     pub primary: Primary,
 }
 
 /// Options for starting a node.
-pub struct StartWith<'a> {
+pub struct NodeStartOptions<'a> {
     pub checks: &'a Arc<Mutex<Checks>>,
     pub planted: Option<Planted>,
     pub seed: u64,
     pub retained: u64,
     pub chunk_bytes: usize,
-    pub cuts: bool,
+    pub split_transactions: bool,
 }
 
 impl RunNode {
-    pub fn new(place: usize) -> RunNode {
+    pub fn new(slot: usize) -> RunNode {
         RunNode {
-            place,
-            id: place as u64 + 1,
+            slot,
+            id: slot as u64 + 1,
             disk: RunDisk::empty(),
-            older: None,
+            backup: None,
             running: None,
             starts: 0,
             busy_until: 0,
-            at_work: None,
+            stalled_view: None,
             clock_seconds: 0,
             tick: TICK,
             candidacy: Candidacy::default(),
@@ -72,19 +72,19 @@ impl RunNode {
 
     /// Erases the disk and gives the node a new identity.
     pub fn wipe(&mut self) {
-        (self.running, self.at_work) = (None, None);
+        (self.running, self.stalled_view) = (None, None);
         self.disk = RunDisk::empty();
-        self.older = None;
+        self.backup = None;
         self.id += 100;
         self.starts = 0;
     }
 
     pub fn crash(&mut self, power: Option<u64>) {
-        (self.running, self.at_work) = (None, None);
+        (self.running, self.stalled_view) = (None, None);
         self.disk = self.disk.after_crash(power);
     }
 
-    pub fn start(&mut self, with: &StartWith<'_>) -> Result<(), String> {
+    pub fn start(&mut self, with: &NodeStartOptions<'_>) -> Result<(), String> {
         let log: Arc<dyn LogStore> = Arc::new(self.disk.open_log(with.planted)?);
         // If the disk fails here, opening the member fails too.
         let _ = log.set_identity(self.id);
@@ -92,8 +92,8 @@ impl RunNode {
         let log = with.planted.map_or(log.clone(), |rule| rule.log(log));
         let documents = Arc::new(self.disk.open_data()?);
         let below: Arc<dyn StateMachine> = documents.clone();
-        let below = with.planted.map_or(below.clone(), |rule| rule.state(below, self.place));
-        let log = Arc::new(WatchedLog {
+        let below = with.planted.map_or(below.clone(), |rule| rule.state(below, self.slot));
+        let log = Arc::new(InstrumentedLog {
             node: self.id,
             inner: log,
             checks: with.checks.clone(),
@@ -101,7 +101,7 @@ impl RunNode {
             failing_read: AtomicU64::new(0),
             has_failed: AtomicBool::new(false),
         });
-        let state = Arc::new(WatchedState {
+        let state = Arc::new(InstrumentedState {
             node: self.id,
             documents: documents.clone(),
             below,
@@ -114,12 +114,12 @@ impl RunNode {
             retention: quire_consensus::Retention::Entries(with.retained),
             ..quire_consensus::ReplicaOptions::default()
         };
-        let member = Member::open(log.clone(), state, options, Start::InSet);
+        let member = Member::open(log.clone(), state, options, StartMode::ReplicaSetMember);
         let mut member = member.map_err(|error| format!("{} cannot start: {error}", self.id))?;
         member.set_candidacy(self.candidacy);
         member.set_delay(self.delay_seconds);
         self.starts += 1;
-        let primary = Primary::new(documents.clone(), with.planted, with.cuts);
+        let primary = Primary::new(documents.clone(), with.planted, with.split_transactions);
         self.running = Some(RunningNode { member, documents, log, primary });
         Ok(())
     }

@@ -14,83 +14,83 @@ use std::collections::BTreeSet;
 const VOTERS_MIN: usize = 2;
 
 impl World {
-    pub fn operator_acts(&mut self) {
+    pub fn step_operator(&mut self) {
         let pause = 50 * MILLI + self.random.below(300 * MILLI);
         self.after(pause, Event::Operator);
         self.force();
-        let Some(place) = self.leader() else { return };
-        let Some(now) = self.membership(place) else { return };
-        let Some(next) = self.next_membership(place, &now) else { return };
+        let Some(slot) = self.leader() else { return };
+        let Some(now) = self.membership(slot) else { return };
+        let Some(next) = self.next_membership(slot, &now) else { return };
         let at = self.now;
-        let node = &mut self.nodes[place];
+        let node = &mut self.nodes[slot];
         let (id, seconds) = (node.id, node.seconds(at));
         let Some(running) = &mut node.running else { return };
         if running.primary.propose_membership(&mut running.member, seconds, &next).is_ok() {
-            self.figures.memberships += 1;
-            self.say(|_| {
+            self.stats.memberships += 1;
+            self.log_event(|_| {
                 let Membership { voters, outgoing, learners, .. } = &next;
                 format!("{id} proposes {voters:?} {outgoing:?} {learners:?}")
             });
         }
-        self.turn(place);
-        self.change_indexes(place);
-        self.forget_sessions(place);
+        self.step_node(slot);
+        self.change_indexes(slot);
+        self.expire_sessions(slot);
     }
 
     /// Expires the sessions that no client will retry. The server decides by age; the simulation
     /// uses exact knowledge, so that invariants do not depend on a clock.
-    fn forget_sessions(&mut self, place: usize) {
+    fn expire_sessions(&mut self, slot: usize) {
         let too_early = self.planted == Some(Planted::ForgetTooEarly);
-        let chance = if too_early { 1_000 } else { self.options.forgets };
+        let chance = if too_early { 1_000 } else { self.options.session_expiries };
         if chance == 0 || !self.random.chance(chance) {
             return;
         }
         let clients = self.clients.iter().filter(|_| !too_early);
-        let asked_for: BTreeSet<u32> = clients.filter_map(RunClient::open_session).collect();
+        let active_sessions: BTreeSet<u32> = clients.filter_map(RunClient::open_session).collect();
         let at = self.now;
-        let node = &mut self.nodes[place];
+        let node = &mut self.nodes[slot];
         let seconds = node.seconds(at);
         let Some(running) = &mut node.running else { return };
         if !running.member.view().writable {
             return;
         }
-        let may_go = |session| !asked_for.contains(&session);
-        let count = running.primary.forget(&mut running.member, seconds, may_go);
+        let can_expire = |session| !active_sessions.contains(&session);
+        let count = running.primary.expire_sessions(&mut running.member, seconds, can_expire);
         if count > 0 {
-            self.figures.forgotten += count;
-            self.turn(place);
+            self.stats.expired_sessions += count;
+            self.step_node(slot);
         }
     }
 
-    fn change_indexes(&mut self, place: usize) {
+    fn change_indexes(&mut self, slot: usize) {
         if !self.random.chance(200) {
             return;
         }
         let at = self.now;
-        let node = &mut self.nodes[place];
+        let node = &mut self.nodes[slot];
         let seconds = node.seconds(at);
         let Some(running) = &mut node.running else { return };
         if !running.member.view().writable {
             return;
         }
         if running.primary.change_indexes(&mut running.member, seconds).is_some() {
-            self.turn(place);
+            self.step_node(slot);
         }
     }
 
-    fn next_membership(&mut self, place: usize, now: &Membership) -> Option<Membership> {
+    fn next_membership(&mut self, slot: usize, now: &Membership) -> Option<Membership> {
         if now.is_joint() {
-            return Some(now.settled());
+            return Some(now.leave_joint());
         }
-        let leader = self.nodes[place].id;
+        let leader = self.nodes[slot].id;
         if let Some(dead) = now.members().find(|id| self.dead.contains(id)) {
             return Some(without(now, dead));
         }
-        if now.voters.len() == 1 && self.figures.memberships < 3 {
+        if now.voters.len() == 1 && self.stats.memberships < 3 {
             return self.first_membership(now);
         }
         if now.incarnation > 0 && now.voters.len() < VOTERS_MIN {
-            return self.next_voter(place, now);
+            return self.next_voter(slot, now);
         }
         if self.calm || !self.random.chance(20 * self.options.memberships) {
             return None;
@@ -142,7 +142,7 @@ impl World {
         let peers = self.nodes.get(leader)?.running.as_ref()?.member.view().peers.clone();
         let follows = |id: &u64| {
             let peer = peers.iter().find(|peer| peer.node == *id);
-            peer.is_some_and(|peer| peer.active && !peer.needs_copy && peer.durable.0 > 0)
+            peer.is_some_and(|peer| peer.active && !peer.needs_snapshot && peer.durable.0 > 0)
         };
         let learners: Vec<u64> = now.learners.iter().copied().filter(follows).collect();
         let id = *self.random.pick(&learners)?;

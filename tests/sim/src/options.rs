@@ -23,9 +23,9 @@ pub struct RunOptions {
     pub spares: u64,
     pub clients: u64,
     /// Duration of the fault injection phase.
-    pub trouble: Micros,
+    pub fault_duration: Micros,
     /// Approximate interval between faults.
-    pub trouble_pause: Micros,
+    pub fault_interval: Micros,
     pub think: Micros,
     /// Message loss rate, per thousand (as are `doubled` and `late`).
     pub lost: u64,
@@ -50,7 +50,7 @@ pub struct RunOptions {
     pub pauses: u64,
     pub forces: u64,
     /// Chance of expiring sessions, per thousand operator steps.
-    pub forgets: u64,
+    pub session_expiries: u64,
     /// Weight of disks losing synced data or being restored from a backup.
     pub damages: u64,
     /// Weight of forged messages.
@@ -62,7 +62,7 @@ pub struct RunOptions {
     /// Sessions that use transactions, out of ten.
     pub transactions: u32,
     /// Whether each row of a transaction is a separate log entry, as for an oversized transaction.
-    pub cuts: bool,
+    pub split_transactions: bool,
 }
 
 impl RunOptions {
@@ -78,8 +78,8 @@ impl RunOptions {
             voters: random.between(3, 6),
             spares: random.between(0, 3),
             clients: random.between(2, 7),
-            trouble: pick(random, &[5, 10, 20]) * 1000 * MILLI,
-            trouble_pause: pick(random, &[100, 300, 1000]) * MILLI,
+            fault_duration: pick(random, &[5, 10, 20]) * 1000 * MILLI,
+            fault_interval: pick(random, &[100, 300, 1000]) * MILLI,
             think: pick(random, &[10, 50, 150]) * MILLI,
             lost: lost * random.below(4) / 3,
             doubled,
@@ -101,13 +101,13 @@ impl RunOptions {
             forces,
             // Drawn last, so that adding these options did not change the earlier draws of existing
             // seeds.
-            forgets: if random.below(10) < 5 { 300 } else { 0 },
+            session_expiries: if random.below(10) < 5 { 300 } else { 0 },
             damages: if random.below(10) < 4 { 8 } else { 0 },
             forgeries: if random.below(10) < 4 { 8 } else { 0 },
             stalls: if random.below(10) < 4 { 10 } else { 0 },
             lingers: if random.below(10) < 6 { 400 } else { 0 },
             transactions: if random.below(10) < 6 { 5 } else { 0 },
-            cuts: random.below(10) < 5,
+            split_transactions: random.below(10) < 5,
         }
     }
 

@@ -9,19 +9,19 @@ pub use transfers::TransferStep;
 
 use crate::checks::OperationId;
 use crate::lists::{
-    Statement, Written, list_key, list_with, next_of_index, note_key, note_of, session_number,
-    set_up,
+    Statement, WorkloadCollections, list_key, list_with, next_index_step, note_key, note_of,
+    session_number, set_up,
 };
 use crate::planted::Planted;
 use quire_bson::{DocBuf, RawDoc};
-use quire_consensus::{Lost, Member, Membership, Ticket};
-use quire_documents::{Collection, Documents, Effect, LeftOutFrom};
+use quire_consensus::{Member, Membership, ProposalLost, Ticket};
+use quire_documents::{Collection, DiffOnlyThreshold, Documents, Effect};
 use quire_errors::{Code, CommandError};
 use quire_execution::concurrency::{
     BatchMode, ConcurrencyControl, EntrySizes, Lookup, PlannedEntry, PreparedWrites, Progress,
     WriteBatch,
 };
-use quire_execution::{BatchRefusal, CurrentRow, ProposedPosition, RowChange, StatementRecord};
+use quire_execution::{BatchRejection, CurrentRow, ProposedPosition, RowChange, StatementRecord};
 use quire_log::{StateMachine, Timestamp};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
@@ -34,7 +34,7 @@ pub struct Primary {
     /// Incremented whenever proposed entries are lost.
     epoch: u64,
     /// Each session's last proposed write, until its outcome is known.
-    unsure: BTreeMap<u32, ProposedPosition>,
+    in_flight: BTreeMap<u32, ProposedPosition>,
     /// Open transactions by session.
     open: BTreeMap<u32, OpenTransfer>,
     planted: Option<Planted>,
@@ -42,14 +42,14 @@ pub struct Primary {
 }
 
 /// Makes every second session omit documents from the log, as if they were large.
-fn left_out_from(session: u32) -> LeftOutFrom {
-    if session.is_multiple_of(2) { LeftOutFrom(0) } else { LeftOutFrom::WITH_OTHERS }
+fn left_out_from(session: u32) -> DiffOnlyThreshold {
+    if session.is_multiple_of(2) { DiffOnlyThreshold(0) } else { DiffOnlyThreshold::REPLICATED }
 }
 
 /// A statement that has been evaluated but not yet sequenced.
 pub struct EvaluatedStatement {
     session: u32,
-    into: Written,
+    into: WorkloadCollections,
     list: RowChange,
     notes: Vec<RowChange>,
     record: StatementRecord,
@@ -59,7 +59,7 @@ pub struct EvaluatedStatement {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Delay {
     /// A concurrent write changed a row, so the statement must be evaluated again.
-    Overtaken,
+    Conflict,
     /// Writes are not accepted at the moment.
     Busy,
 }
@@ -75,16 +75,20 @@ pub enum Evaluation {
 
 impl Primary {
     /// With `split_transactions`, each row of a transaction gets its own log entry.
-    pub fn new(documents: Arc<Documents>, planted: Option<Planted>, cuts: bool) -> Primary {
+    pub fn new(
+        documents: Arc<Documents>,
+        planted: Option<Planted>,
+        split_transactions: bool,
+    ) -> Primary {
         let mut control = ConcurrencyControl::new(progress(&documents, 0));
         // The `SplitTransaction` bug needs a single entry to split.
-        let sizes = match cuts && planted != Some(Planted::SplitTransaction) {
+        let sizes = match split_transactions && planted != Some(Planted::SplitTransaction) {
             true => EntrySizes { whole_bytes_max: 0, part_bytes: 0 },
             false => EntrySizes::default(),
         };
         control.set_entry_sizes(sizes);
-        let (unsure, open) = (BTreeMap::new(), BTreeMap::new());
-        Primary { documents, control, epoch: 0, unsure, open, planted, sizes }
+        let (in_flight, open) = (BTreeMap::new(), BTreeMap::new());
+        Primary { documents, control, epoch: 0, in_flight, open, planted, sizes }
     }
 
     /// Records that all pending entries were lost.
@@ -93,31 +97,33 @@ impl Primary {
     }
 
     fn catch_up(&mut self) {
-        let tells_epoch = self.planted != Some(Planted::KeepLost);
-        let progress = progress(&self.documents, if tells_epoch { self.epoch } else { 0 });
+        let reports_epoch = self.planted != Some(Planted::KeepLost);
+        let progress = progress(&self.documents, if reports_epoch { self.epoch } else { 0 });
         self.control.catch_up(progress);
         let (epoch, applied) = (self.epoch, progress.applied);
-        self.unsure.retain(|_, last| last.epoch == epoch && last.revision > applied);
+        self.in_flight.retain(|_, last| last.epoch == epoch && last.revision > applied);
     }
 
     /// Discards all pending writes, to emulate a planted bug.
-    fn forget_pending(&mut self) {
-        let last = self.control.horizon().revision;
+    fn discard_pending(&mut self) {
+        let last = self.control.last_proposed().revision;
         self.control = ConcurrencyControl::new(self.control.progress());
         self.control.set_entry_sizes(self.sizes);
-        self.control.stamp_after(last);
+        self.control.advance_past(last);
     }
 
     /// Evaluates the append of an operation to the list under `key`.
     pub fn evaluate(&mut self, id: OperationId, key: i32) -> Evaluation {
         self.catch_up();
         let OperationId(session, number) = id;
-        let Some(into) = Written::find(&self.documents.catalog()) else { return Evaluation::Wait };
-        if self.unsure.contains_key(&session) {
+        let Some(into) = WorkloadCollections::find(&self.documents.catalog()) else {
+            return Evaluation::Wait;
+        };
+        if self.in_flight.contains_key(&session) {
             return Evaluation::Wait;
         }
         if self.planted == Some(Planted::PlanWithoutPending) {
-            self.forget_pending();
+            self.discard_pending();
         }
         let statement = Statement::of(id);
         // Retry later after a read error.
@@ -161,22 +167,22 @@ impl Primary {
     }
 
     /// Sequences an evaluated statement and proposes its entry.
-    pub fn carry_out(
+    pub fn execute(
         &mut self,
         member: &mut Member,
         seconds: u32,
         evaluated: EvaluatedStatement,
     ) -> Result<Ticket, Delay> {
         self.catch_up();
-        self.end_forsaken(seconds);
+        self.abort_expired(seconds);
         if self.planted == Some(Planted::PlanWithoutPending) {
-            self.forget_pending();
+            self.discard_pending();
         }
         let EvaluatedStatement { session, into, mut list, notes, record } = evaluated;
         if self.planted == Some(Planted::WriteOverOthers)
             && let RowChange::Update { row_key, seen, .. } = &mut list
         {
-            *seen = self.look_up(&into.lists, row_key)?.row.ok_or(Delay::Overtaken)?;
+            *seen = self.look_up(&into.lists, row_key)?.row.ok_or(Delay::Conflict)?;
         }
         let (live, as_of) = (self.documents.live(), self.control.progress().applied);
         let prepare = |collection, changes| {
@@ -186,13 +192,13 @@ impl Primary {
         let batch =
             WriteBatch { writes: &mut writes, mode: BatchMode::Atomic, record: Some(record) };
         let admitted = self.control.admit(&live, batch, millis(seconds))?;
-        let entry = admitted.entry.ok_or(Delay::Overtaken)?;
+        let entry = admitted.entry.ok_or(Delay::Conflict)?;
         let ticket = match self.planted {
             Some(Planted::SplitBatch) => self.propose_in_two(member, entry, &into.notes),
             _ => self.propose(member, &entry),
         };
-        let unsure = ProposedPosition { epoch: self.epoch, ..self.control.horizon() };
-        self.unsure.insert(session, unsure);
+        let in_flight = ProposedPosition { epoch: self.epoch, ..self.control.last_proposed() };
+        self.in_flight.insert(session, in_flight);
         Ok(ticket)
     }
 
@@ -225,7 +231,7 @@ impl Primary {
         self.catch_up();
         self.control.check_not_busy().ok()?;
         let catalog = self.documents.catalog();
-        let effects = Written::find(&catalog).is_none().then(|| set_up(&catalog))?;
+        let effects = WorkloadCollections::find(&catalog).is_none().then(|| set_up(&catalog))?;
         Some(self.append(member, seconds, effects))
     }
 
@@ -233,26 +239,26 @@ impl Primary {
     pub fn change_indexes(&mut self, member: &mut Member, seconds: u32) -> Option<Ticket> {
         self.catch_up();
         self.control.check_not_busy().ok()?;
-        let effects = next_of_index(&self.documents);
-        self.control.check_unclaimed_by_rows(&effects).ok()?;
+        let effects = next_index_step(&self.documents);
+        self.control.check_collections_unlocked(&effects).ok()?;
         (!effects.is_empty()).then(|| self.append(member, seconds, effects))
     }
 
     /// Proposes removal of the applied session records selected by the predicate, and returns their
     /// number. A session that writes concurrently keeps its record, because the effect names the
     /// revision that was read.
-    pub fn forget(
+    pub fn expire_sessions(
         &mut self,
         member: &mut Member,
         seconds: u32,
-        may_go: impl Fn(u32) -> bool,
+        can_expire: impl Fn(u32) -> bool,
     ) -> u64 {
         self.catch_up();
         let mut effects = Vec::new();
         let view = self.documents.view();
         let scanned = view.scan_sessions(None, usize::MAX, &mut |session, header| {
-            if may_go(session_number(&session)) {
-                effects.push(Effect::ForgetSession { session, revision: header.revision });
+            if can_expire(session_number(&session)) {
+                effects.push(Effect::RemoveSession { session, revision: header.revision });
             }
             ControlFlow::Continue(())
         });
@@ -275,7 +281,7 @@ impl Primary {
         member: &mut Member,
         seconds: u32,
         next: &Membership,
-    ) -> Result<Ticket, Lost> {
+    ) -> Result<Ticket, ProposalLost> {
         self.catch_up();
         let timestamp = self.control.next_timestamp(millis(seconds));
         let ticket = member.propose_membership(timestamp, next)?;
@@ -306,16 +312,16 @@ fn edited(
 impl From<CommandError> for Delay {
     fn from(error: CommandError) -> Delay {
         match error.code() {
-            Code::WriteConflict => Delay::Overtaken,
+            Code::WriteConflict => Delay::Conflict,
             _ => Delay::Busy,
         }
     }
 }
 
-impl From<BatchRefusal> for Delay {
-    fn from(refusal: BatchRefusal) -> Delay {
-        match refusal {
-            BatchRefusal::Error(error) => Delay::from(error),
+impl From<BatchRejection> for Delay {
+    fn from(rejection: BatchRejection) -> Delay {
+        match rejection {
+            BatchRejection::Error(error) => Delay::from(error),
             _ => Delay::Busy,
         }
     }

@@ -6,40 +6,40 @@ use crate::primary::{Delay, TransferStep};
 use crate::world::World;
 
 /// Chance per thousand that a client pauses between steps during fault injection.
-const HESITATES: u64 = 400;
+const PAUSE_CHANCE: u64 = 400;
 
 impl World {
     /// Advances a client's transaction by one or more steps.
-    pub fn ask_to_transfer(&mut self, client: usize, place: usize) {
+    pub fn request_transfer(&mut self, client: usize, slot: usize) {
         loop {
             let now = self.now;
-            let Some(wanted) = self.clients[client].wanted() else { return };
-            let node = &mut self.nodes[place];
+            let Some(operation) = self.clients[client].current_operation() else { return };
+            let node = &mut self.nodes[slot];
             let seconds = node.seconds(now);
             let Some(RunningNode { member, primary, .. }) = &mut node.running else { return };
-            match primary.go_on(member, seconds, wanted) {
+            match primary.advance(member, seconds, operation) {
                 TransferStep::More => {}
                 TransferStep::Committing(ticket, seen) => {
-                    self.figures.transactions += 1;
-                    self.figures.cut += u64::from(self.options.cuts);
-                    self.clients[client].wait_for(place, ticket, now, seen);
-                    return self.turn(place);
+                    self.stats.transactions += 1;
+                    self.stats.split_transactions += u64::from(self.options.split_transactions);
+                    self.clients[client].wait_for(slot, ticket, now, seen);
+                    return self.step_node(slot);
                 }
                 TransferStep::Done => {
                     // An earlier attempt committed, and its reads are no longer known.
-                    self.checks.lock().acknowledged(wanted.0, member.term(), SeenLists::new());
+                    self.checks.lock().acknowledged(operation.0, member.term(), SeenLists::new());
                     return self.clients[client].finish();
                 }
-                TransferStep::Ended(delay) => {
-                    self.figures.overtaken += u64::from(delay == Delay::Overtaken);
+                TransferStep::Aborted(delay) => {
+                    self.stats.write_conflicts += u64::from(delay == Delay::Conflict);
                     if primary.set_up(member, seconds).is_some() {
-                        self.turn(place);
+                        self.step_node(slot);
                     }
                     return;
                 }
-                TransferStep::Wrong(what) => return self.fail(what),
+                TransferStep::Violation(what) => return self.fail(what),
             }
-            if !self.calm && self.random.chance(HESITATES) {
+            if !self.calm && self.random.chance(PAUSE_CHANCE) {
                 return;
             }
         }

@@ -5,9 +5,9 @@ use crate::checks::Checks;
 use crate::clients::RunClient;
 use crate::digest::TraceHash;
 use crate::network::RunNetwork;
-use crate::node::{RunNode, StartWith};
+use crate::node::{NodeStartOptions, RunNode};
 use crate::options::{ELECTION_TIMEOUT, MILLI, Micros, RunOptions};
-use crate::planted::{Planted, Spoken};
+use crate::planted::{MessageRewriter, Planted};
 use crate::random::RunRandom;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,7 +19,7 @@ pub enum Event {
     Deliver { to: usize, id: u64, from: u64, bytes: Vec<u8> },
     Client(usize),
     Operator,
-    Trouble,
+    Fault,
     Start(usize),
     Settle(usize),
     Checkpoint(usize),
@@ -38,13 +38,13 @@ pub struct World {
     pub appends: u64,
     pub checks: Arc<Mutex<Checks>>,
     pub planted: Option<Planted>,
-    pub spoken: Spoken,
+    pub rewriter: MessageRewriter,
     /// The node on which a forced reconfiguration is in progress.
     pub survivor: Option<u64>,
     /// Ids of members whose disks were wiped.
     pub dead: BTreeSet<u64>,
     pub hash: TraceHash,
-    pub figures: RunStats,
+    pub stats: RunStats,
     /// Whether fault injection is disabled.
     pub calm: bool,
     /// Whether clients have stopped starting new operations.
@@ -56,36 +56,36 @@ impl World {
     pub fn new(seed: u64, planted: Option<Planted>, narrate: bool) -> World {
         let mut random = RunRandom::new(seed);
         let options = RunOptions::draw(&mut random.fork());
-        let places = usize::try_from(options.voters + options.spares).unwrap_or(3);
+        let slots = usize::try_from(options.voters + options.spares).unwrap_or(3);
         let mut world = World {
             random,
             now: 0,
             queue: BTreeMap::new(),
             queued: 0,
-            nodes: (0..places).map(RunNode::new).collect(),
-            network: RunNetwork::calm(),
+            nodes: (0..slots).map(RunNode::new).collect(),
+            network: RunNetwork::reliable(),
             clients: Vec::new(),
             sessions: 0,
             appends: 0,
             checks: Arc::default(),
             planted,
-            spoken: Spoken::default(),
+            rewriter: MessageRewriter::default(),
             survivor: None,
             dead: BTreeSet::new(),
             hash: TraceHash::default(),
-            figures: RunStats::default(),
+            stats: RunStats::default(),
             calm: true,
             closing: false,
             narrate,
             options,
         };
-        world.say(|world| format!("seed {seed}: {:?}", world.options));
+        world.log_event(|world| format!("seed {seed}: {:?}", world.options));
         world.clients = (0..world.options.clients).map(|_| RunClient::default()).collect();
         world
     }
 
     /// Prints a line of the event log if `narrate` is set.
-    pub fn say(&self, line: impl FnOnce(&World) -> String) {
+    pub fn log_event(&self, line: impl FnOnce(&World) -> String) {
         if self.narrate {
             use std::io::Write;
             let seconds = self.now as f64 / 1e6;
@@ -103,8 +103,8 @@ impl World {
         self.at(self.now.saturating_add(pause), event);
     }
 
-    pub fn wrong(&self) -> Option<String> {
-        self.checks.lock().wrong().map(str::to_owned)
+    pub fn violation(&self) -> Option<String> {
+        self.checks.lock().violation().map(str::to_owned)
     }
 
     pub fn fail(&self, what: String) {
@@ -115,42 +115,42 @@ impl World {
         self.hash.0
     }
 
-    pub fn figures(&self) -> RunStats {
+    pub fn stats(&self) -> RunStats {
         let checks = self.checks.lock();
         RunStats {
-            copies: checks.copies,
+            snapshots: checks.snapshots,
             elections: checks.elections(),
             acknowledged: checks.history.acknowledged_count() as u64,
             reads: checks.history.reads_count() as u64,
-            given_up: checks.history.given_up_count() as u64,
-            ..self.figures
+            lost_by_force: checks.history.lost_by_force_count() as u64,
+            ..self.stats
         }
     }
 
     /// Runs the whole simulation and returns the first violation.
     pub fn run(&mut self) -> Option<String> {
-        self.begin();
-        if self.wrong().is_none() {
+        self.bootstrap();
+        if self.violation().is_none() {
             self.calm = false;
-            self.network.calm = false;
-            self.say(|_| "fault injection started".to_owned());
-            self.after(self.options.trouble_pause, Event::Trouble);
-            let end = self.now + self.options.trouble;
+            self.network.reliable = false;
+            self.log_event(|_| "fault injection started".to_owned());
+            self.after(self.options.fault_interval, Event::Fault);
+            let end = self.now + self.options.fault_duration;
             self.until(end, |_| false);
         }
-        if self.wrong().is_none() {
-            self.calm_down();
+        if self.violation().is_none() {
+            self.recover();
         }
-        self.wrong()
+        self.violation()
     }
 
     /// Starts all nodes and forms a replica set of the voters.
-    fn begin(&mut self) {
-        for place in 0..self.nodes.len() {
-            self.start(place);
+    fn bootstrap(&mut self) {
+        for slot in 0..self.nodes.len() {
+            self.start(slot);
             let first = self.random.below(50 * MILLI);
-            self.after(first, Event::Tick(place));
-            self.after(self.options.checkpoint_pause, Event::Checkpoint(place));
+            self.after(first, Event::Tick(slot));
+            self.after(self.options.checkpoint_pause, Event::Checkpoint(slot));
         }
         for client in 0..self.clients.len() {
             let first = self.random.below(self.options.think);
@@ -161,13 +161,13 @@ impl World {
         if let Some(Err(error)) = node.map(|running| running.member.bootstrap()) {
             self.fail(format!("failed to bootstrap the replica set: {error}"));
         }
-        self.turn(0);
+        self.step_node(0);
         let voters = usize::try_from(self.options.voters).unwrap_or_default();
         let deadline = self.now + 20 * ELECTION_TIMEOUT;
         let complete = self.until(deadline, |world| {
             world
                 .leader()
-                .and_then(|place| world.membership(place))
+                .and_then(|slot| world.membership(slot))
                 .is_some_and(|members| members.voters.len() == voters && !members.is_joint())
         });
         if !complete {
@@ -177,7 +177,7 @@ impl World {
 
     /// Processes events until `done` holds. Returns false on a violation or at time `end`.
     pub fn until(&mut self, end: Micros, done: impl Fn(&World) -> bool) -> bool {
-        while self.wrong().is_none() {
+        while self.violation().is_none() {
             let Some(next) = self.queue.first_entry() else { return false };
             if next.key().0 > end {
                 self.now = end;
@@ -185,8 +185,8 @@ impl World {
             }
             let ((when, _), event) = next.remove_entry();
             self.now = when;
-            self.figures.events += 1;
-            self.happens(event);
+            self.stats.events += 1;
+            self.handle_event(event);
             if done(self) {
                 return true;
             }
@@ -194,42 +194,42 @@ impl World {
         false
     }
 
-    fn happens(&mut self, event: Event) {
+    fn handle_event(&mut self, event: Event) {
         self.hash.number(self.now);
         match event {
-            Event::Tick(place) => self.tick(place),
-            Event::Heartbeat(place) => self.keep_alive(place),
+            Event::Tick(slot) => self.tick(slot),
+            Event::Heartbeat(slot) => self.keep_alive(slot),
             Event::Deliver { to, id, from, bytes } => self.deliver(to, id, from, bytes),
-            Event::Client(client) => self.client_acts(client),
-            Event::Operator => self.operator_acts(),
-            Event::Trouble => self.trouble(),
-            Event::Start(place) => self.start(place),
-            Event::Settle(place) => self.turn(place),
-            Event::Checkpoint(place) => self.checkpoint(place),
+            Event::Client(client) => self.step_client(client),
+            Event::Operator => self.step_operator(),
+            Event::Fault => self.inject_fault(),
+            Event::Start(slot) => self.start(slot),
+            Event::Settle(slot) => self.step_node(slot),
+            Event::Checkpoint(slot) => self.checkpoint(slot),
         }
     }
 
-    pub fn start(&mut self, place: usize) {
+    pub fn start(&mut self, slot: usize) {
         let seed = self.random.next();
-        let with = StartWith {
+        let with = NodeStartOptions {
             checks: &self.checks,
             planted: self.planted,
             seed,
             retained: self.options.retained,
             chunk_bytes: self.options.chunk_bytes,
-            cuts: self.options.cuts,
+            split_transactions: self.options.split_transactions,
         };
-        let Some(node) = self.nodes.get_mut(place) else { return };
+        let Some(node) = self.nodes.get_mut(slot) else { return };
         if node.running.is_some() {
             return;
         }
         let started = node.start(&with);
         if let Err(what) = started {
-            let is_damaged = self.checks.lock().is_damaged(self.nodes[place].id);
+            let is_damaged = self.checks.lock().is_damaged(self.nodes[slot].id);
             // An operator would see the error and replace the disk.
-            return if is_damaged { self.replace(place) } else { self.fail(what) };
+            return if is_damaged { self.replace(slot) } else { self.fail(what) };
         }
-        self.say(|world| format!("{} starts", world.nodes[place].id));
-        self.turn(place);
+        self.log_event(|world| format!("{} starts", world.nodes[slot].id));
+        self.step_node(slot);
     }
 }

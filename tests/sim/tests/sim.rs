@@ -14,17 +14,25 @@ const FOUND_WITHIN: u64 = 200;
 fn invariants_hold_under_fault_injection() {
     let mut sum = RunStats::default();
     for seed in SEEDS {
-        let RunOutcome { figures, wrong, .. } = run(seed, None, false);
-        assert_eq!(wrong, None, "seed {seed}; to reproduce: make sim SEED={seed}");
-        sum.add(&figures);
+        let RunOutcome { stats, violation, .. } = run(seed, None, false);
+        assert_eq!(violation, None, "seed {seed}; to reproduce: make sim SEED={seed}");
+        sum.add(&stats);
     }
     println!("{sum:?}");
     // Guard against passing vacuously: every kind of event must have occurred.
-    let RunStats { elections, crashes, wipes, damages, copies, memberships, .. } = sum;
-    let RunStats { forced, given_up, acknowledged, reads, overtaken, forgotten, .. } = sum;
-    let writes = [forced, given_up, acknowledged, reads, overtaken, forgotten];
-    let transactions = [sum.transactions, sum.cut];
-    let happened = [elections, crashes, wipes, damages, copies, memberships];
+    let RunStats { elections, crashes, wipes, damages, snapshots, memberships, .. } = sum;
+    let RunStats {
+        forced,
+        lost_by_force,
+        acknowledged,
+        reads,
+        write_conflicts,
+        expired_sessions,
+        ..
+    } = sum;
+    let writes = [forced, lost_by_force, acknowledged, reads, write_conflicts, expired_sessions];
+    let transactions = [sum.transactions, sum.split_transactions];
+    let happened = [elections, crashes, wipes, damages, snapshots, memberships];
     let mut happened = happened.iter().chain(&writes).chain(&transactions);
     assert!(happened.all(|times| *times >= 3), "{sum:?}");
 }
@@ -32,9 +40,9 @@ fn invariants_hold_under_fault_injection() {
 #[test]
 fn slow_disks_cause_no_election() {
     for seed in 1..33 {
-        let RunOutcome { figures, wrong, .. } = run_on_slow_disks(seed);
-        assert_eq!(wrong, None, "seed {seed}");
-        assert_eq!(figures.elections, 1, "seed {seed}: {figures:?}");
+        let RunOutcome { stats, violation, .. } = run_on_slow_disks(seed);
+        assert_eq!(violation, None, "seed {seed}");
+        assert_eq!(stats.elections, 1, "seed {seed}: {stats:?}");
     }
 }
 
@@ -42,21 +50,21 @@ fn slow_disks_cause_no_election() {
 #[test]
 fn unwritable_member_backs_off_before_retrying() {
     let outcome = run(1_795_214_908_000_107, None, false);
-    assert_eq!(outcome.wrong, None);
+    assert_eq!(outcome.violation, None);
 }
 
 #[test]
 fn same_seed_produces_same_trace() {
     for seed in [3, 14] {
         let (first, again) = (run(seed, None, false), run(seed, None, false));
-        assert_eq!((first.trace, first.figures), (again.trace, again.figures), "seed {seed}");
+        assert_eq!((first.trace, first.stats), (again.trace, again.stats), "seed {seed}");
     }
     assert_ne!(run(3, None, false).trace, run(4, None, false).trace);
 }
 
-fn is_found(planted: Planted, words: &[&str]) {
+fn assert_detected(planted: Planted, words: &[&str]) {
     for seed in 0..FOUND_WITHIN {
-        if let Some(wrong) = run(seed, Some(planted), false).wrong {
+        if let Some(wrong) = run(seed, Some(planted), false).violation {
             println!("{planted:?}: seed {seed}: {wrong}");
             assert!(words.iter().any(|word| wrong.contains(word)), "{planted:?}: {wrong}");
             return;
@@ -70,37 +78,37 @@ macro_rules! found {
     ($($name:ident: $planted:ident by $($word:literal),+;)+) => {$(
         #[test]
         fn $name() {
-            is_found(Planted::$planted, &[$($word),+]);
+            assert_detected(Planted::$planted, &[$($word),+]);
         }
     )+};
 }
 
 found! {
-    a_member_that_votes_twice: VoteTwice by "voted for", "leaders";
-    a_member_that_votes_for_one_whose_log_ends_before_its_own: VoteForLess by "without", "voted for";
-    a_log_that_answers_before_it_has_synced: UnsyncedIsEnough by "synced";
-    a_member_that_claims_an_entry_more_than_it_has: ClaimMore by "synced", "served";
-    a_vote_that_is_forgotten_with_its_process: ForgetVote by "voted for", "leaders";
-    a_term_that_is_forgotten_with_its_process: ForgetTerm by "term";
-    a_leader_that_counts_entries_of_earlier_terms: CountOldTerms by "takes", "commits";
-    entries_applied_in_another_order: ApplyOutOfOrder by "state", "effects", "lost";
-    an_entry_that_is_left_out: SkipEntry by "state", "effects", "lost";
-    an_entry_that_takes_effect_twice: ApplyTwice by "state", "effects", "lost", "counts";
-    a_state_that_depends_on_a_clock: OwnClock by "state";
-    a_state_that_depends_on_the_order_of_a_map: OwnOrder by "state";
-    a_copy_that_lacks_a_piece: CopyLosesPiece by "state", "everything";
-    a_copy_without_the_records_of_sessions: CopyForgetsSessions by "state", "twice", "counts";
-    a_log_that_keeps_what_contradicts_the_leader: KeepTail by "synced", "log", "another entry", "state";
-    a_session_that_is_forgotten_while_it_is_used: ForgetTooEarly by "twice", "effects", "counts";
-    a_statement_that_is_carried_out_again: RepeatStatements by "twice", "counts";
-    a_plan_that_does_not_know_what_is_on_its_way: PlanWithoutPending by "lost", "effects", "stale", "half";
-    a_plan_over_what_was_lost: KeepLost by "lost", "effects", "twice", "half";
-    a_write_over_what_somebody_else_wrote: WriteOverOthers by "lost", "twice", "stale", "half";
-    a_batch_that_is_split: SplitBatch by "half";
-    a_transaction_that_is_split: SplitTransaction by "half", "money";
-    a_commit_of_which_only_a_part_takes_effect: PublishFirst by "half", "money", "effects", "counts";
-    a_transaction_that_does_not_know_when_it_began: ForgetSnapshot by "lost", "money", "unrepeatable", "(G", "half";
-    a_transaction_that_sees_what_comes_meanwhile: SeeNewest by "unrepeatable";
-    a_client_that_is_answered_before_the_commit: AnswerEarly by "lost", "did not see";
-    a_member_that_reads_without_asking: ReadAtOnce by "did not see", "never there";
+    detects_double_vote: VoteTwice by "voted for", "leaders";
+    detects_vote_for_stale_log: VoteForLess by "without", "voted for";
+    detects_unsynced_append: UnsyncedIsEnough by "synced";
+    detects_overstated_acknowledgement: ClaimMore by "synced", "served";
+    detects_lost_vote: ForgetVote by "voted for", "leaders";
+    detects_lost_term: ForgetTerm by "term";
+    detects_commit_of_earlier_term: CountOldTerms by "takes", "commits";
+    detects_out_of_order_apply: ApplyOutOfOrder by "state", "effects", "lost";
+    detects_skipped_entry: SkipEntry by "state", "effects", "lost";
+    detects_double_apply: ApplyTwice by "state", "effects", "lost", "counts";
+    detects_clock_dependent_state: OwnClock by "state";
+    detects_order_dependent_state: OwnOrder by "state";
+    detects_missing_snapshot_chunk: CopyLosesPiece by "state", "everything";
+    detects_snapshot_without_sessions: CopyForgetsSessions by "state", "twice", "counts";
+    detects_untruncated_log_tail: KeepTail by "synced", "log", "another entry", "state";
+    detects_premature_session_expiry: ForgetTooEarly by "twice", "effects", "counts";
+    detects_repeated_statement: RepeatStatements by "twice", "counts";
+    detects_ignored_pending_writes: PlanWithoutPending by "lost", "effects", "stale", "half";
+    detects_use_of_lost_writes: KeepLost by "lost", "effects", "twice", "half";
+    detects_lost_update: WriteOverOthers by "lost", "twice", "stale", "half";
+    detects_split_batch: SplitBatch by "half";
+    detects_split_transaction: SplitTransaction by "half", "money";
+    detects_partial_commit: PublishFirst by "half", "money", "effects", "counts";
+    detects_missed_write_conflict: ForgetSnapshot by "lost", "money", "unrepeatable", "(G", "half";
+    detects_unrepeatable_read: SeeNewest by "unrepeatable";
+    detects_early_acknowledgement: AnswerEarly by "lost", "did not see";
+    detects_stale_read: ReadAtOnce by "did not see", "never there";
 }

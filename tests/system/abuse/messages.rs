@@ -94,9 +94,7 @@ pub(super) const CASES: &[Case] = &[
         msg(0, &[raw_body(&[element(0x10, "ping", &1_i32.to_le_bytes()), pair].concat())])
     }),
     case("an empty database name", Code(73), || msg(0, &[body(&doc! { "ping": 1, "$db": "" })])),
-    case("unknown command", Code(59), || {
-        msg(0, &[body(&doc! { "unheardOf": 1, "$db": "admin" })])
-    }),
+    case("unknown command", Code(59), || msg(0, &[body(&doc! { "unheardOf": 1, "$db": "admin" })])),
     case("an empty command", Code(59), || msg(0, &[body(&doc! { "$db": "admin" })])),
     case("a document longer than its message", Code(22), || {
         let mut section = body(&ping_command());
@@ -123,8 +121,8 @@ pub(super) const CASES: &[Case] = &[
         compressed(OP_MSG, 48_000_000, 2, b"data")
     }),
     case("a negative compressed length", Closed, || compressed(OP_MSG, -1, 2, b"data")),
-    case("a compressed length that is too long", Closed, || lying(1)),
-    case("a compressed length that is too short", Closed, || lying(-1)),
+    case("a compressed length that is too long", Closed, || with_wrong_uncompressed_size(1)),
+    case("a compressed length that is too short", Closed, || with_wrong_uncompressed_size(-1)),
     case("compressed rubbish", Closed, || compressed(OP_MSG, 100, 1, &[0xFF; 50])),
     case("compression within compression", Closed, || compressed(OP_COMPRESSED, 100, 0, &[0; 100])),
     case("compression without a header", Closed, || framed(OP_COMPRESSED, &[0; 4])),
@@ -234,7 +232,7 @@ fn compressed(op_code: i32, claimed: i32, compressor: u8, data: &[u8]) -> Vec<u8
 }
 
 /// Builds a compressed message whose declared uncompressed size is off by `by`.
-fn lying(by: i32) -> Vec<u8> {
+fn with_wrong_uncompressed_size(by: i32) -> Vec<u8> {
     let filler = doc! { "ping": 1, "filler": "x".repeat(1000), "$db": "admin" };
     let mut bytes = msg(0, &[body(&filler)]);
     compress(&mut bytes, 0, Compressor::Zlib);

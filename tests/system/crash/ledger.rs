@@ -16,17 +16,17 @@ pub(super) struct LedgerRow {
 
 /// A write that has not been acknowledged.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct UnansweredWrite {
+pub(super) struct InFlightWrite {
     pub(super) id: i64,
     /// The new state of the row, or `None` for a delete.
-    pub(super) becomes: Option<LedgerRow>,
+    pub(super) new_row: Option<LedgerRow>,
 }
 
 pub(super) struct WriteLedger {
     first_id: i64,
     pub(super) next_id: i64,
     pub(super) rows: BTreeMap<i64, LedgerRow>,
-    pub(super) in_flight: Option<UnansweredWrite>,
+    pub(super) in_flight: Option<InFlightWrite>,
 }
 
 impl WriteLedger {
@@ -43,8 +43,8 @@ impl WriteLedger {
 
     /// Applies the write in flight to the ledger.
     pub(super) fn acknowledge(&mut self) {
-        if let Some(UnansweredWrite { id, becomes }) = self.in_flight.take() {
-            match becomes {
+        if let Some(InFlightWrite { id, new_row }) = self.in_flight.take() {
+            match new_row {
                 Some(row) => self.rows.insert(id, row),
                 None => self.rows.remove(&id),
             };
@@ -53,19 +53,22 @@ impl WriteLedger {
 
     /// Verifies this writer's rows in `all`, resolves the write in flight from what is found, and
     /// returns the row count.
-    pub(super) fn settle(&mut self, all: &[Document], when: &str) -> usize {
+    pub(super) fn verify(&mut self, all: &[Document], when: &str) -> usize {
         let mut found: BTreeMap<i64, &Document> = all
             .iter()
             .map(|document| (document.get_i64("_id").expect("an id"), document))
             .filter(|(id, _)| (self.first_id..self.first_id + IDS_PER_WRITER).contains(id))
             .collect();
         let count = found.len();
-        if let Some(UnansweredWrite { id, becomes }) = self.in_flight {
-            let there = found.get(&id).map(|document| (*document).clone());
-            let done = becomes.map(|row| WriteLedger::document(id, row));
+        if let Some(InFlightWrite { id, new_row }) = self.in_flight {
+            let actual = found.get(&id).map(|document| (*document).clone());
+            let done = new_row.map(|row| WriteLedger::document(id, row));
             let before = self.rows.get(&id).map(|row| WriteLedger::document(id, *row));
-            assert!(there == done || there == before, "{when}: partial write of {id}: {there:?}");
-            if there == done {
+            assert!(
+                actual == done || actual == before,
+                "{when}: partial write of {id}: {actual:?}"
+            );
+            if actual == done {
                 self.acknowledge();
             }
             self.in_flight = None;

@@ -1,6 +1,6 @@
 //! A client that writes continuously and records its writes in a ledger.
 
-use super::ledger::{LedgerRow, UnansweredWrite, WriteLedger};
+use super::ledger::{InFlightWrite, LedgerRow, WriteLedger};
 use super::{COLLECTION, DATABASE};
 use quire_bson::{Document, doc};
 use quire_tests::{Connection, failure};
@@ -19,26 +19,26 @@ impl<'a> CrashWriter<'a> {
     }
 
     /// Writes until the connection breaks, signalling each acknowledged write.
-    pub(super) fn write_until_the_end(mut self, acknowledge: &Sender<()>) {
-        for turn in 0.. {
-            let (id, becomes, command) = self.next_write(turn);
-            self.ledger.in_flight = Some(UnansweredWrite { id, becomes });
+    pub(super) fn write_until_killed(mut self, acknowledge: &Sender<()>) {
+        for iteration in 0.. {
+            let (id, new_row, command) = self.next_write(iteration);
+            self.ledger.in_flight = Some(InFlightWrite { id, new_row });
             let Ok(reply) = self.connection.command(DATABASE, command) else { return };
             assert_eq!(failure(&reply), None, "{reply}");
             assert_eq!(reply.get_i32("n").ok(), Some(1), "{reply}");
             self.ledger.acknowledge();
             // The receiver may have stopped counting.
             let _ = acknowledge.send(());
-            if turn % 16 == 0 && !self.is_refused_a_duplicate(id) {
+            if iteration % 16 == 0 && !self.check_duplicate_rejected(id) {
                 return;
             }
         }
     }
 
     /// Returns the next write: an insert, or an update or delete of an earlier row.
-    fn next_write(&mut self, turn: u64) -> (i64, Option<LedgerRow>, Document) {
-        let some = self.ledger.rows.iter().nth(usize::try_from(turn % 7).unwrap_or(0));
-        match (turn % 5, some) {
+    fn next_write(&mut self, iteration: u64) -> (i64, Option<LedgerRow>, Document) {
+        let some = self.ledger.rows.iter().nth(usize::try_from(iteration % 7).unwrap_or(0));
+        match (iteration % 5, some) {
             (2 | 3, Some((&id, row))) => {
                 let row = LedgerRow { version: row.version + 1 };
                 let document = WriteLedger::document(id, row);
@@ -59,7 +59,7 @@ impl<'a> CrashWriter<'a> {
     }
 
     /// Asserts that a duplicate unique key is rejected. Returns false if the connection breaks.
-    fn is_refused_a_duplicate(&mut self, id: i64) -> bool {
+    fn check_duplicate_rejected(&mut self, id: i64) -> bool {
         if !self.ledger.rows.contains_key(&id) {
             return true;
         }

@@ -1,36 +1,36 @@
 //! Replica set stability under slow disks, slow members and bulk writes.
 
 use quire_bson::{Document, doc};
-use quire_tests::{Connection, PATIENCE, TestReplicaSet, failure};
+use quire_tests::{Connection, HANG_TIMEOUT, TestReplicaSet, failure};
 use rustix::process::Signal;
 use std::time::{Duration, Instant};
 
-const WORDS: [&str; 4] = ["--httpPort", "0", "--setParameter", "enableTestCommands=1"];
+const ARGS: [&str; 4] = ["--httpPort", "0", "--setParameter", "enableTestCommands=1"];
 
 /// Election timeout: long enough for a loaded machine, but much shorter than a delayed write.
 const ELECTION_MILLIS: i32 = 2_000;
 const WRITE_MILLIS: i32 = 3 * ELECTION_MILLIS;
 
-fn term(set: &TestReplicaSet, place: usize) -> i64 {
-    set.figure(place, "quire_replica_set_term")
+fn term(set: &TestReplicaSet, slot: usize) -> i64 {
+    set.metric(slot, "quire_replica_set_term")
 }
 
 /// Delays the next disk write of each given member beyond the election timeout.
-fn slow_disks(set: &TestReplicaSet, places: &[usize], target: &str) {
-    for place in places {
+fn slow_disks(set: &TestReplicaSet, slots: &[usize], target: &str) {
+    for slot in slots {
         let data = doc! { "target": target, "action": "delay", "delayMS": WRITE_MILLIS };
         let mode = doc! { "times": 1 };
         let slow = doc! { "configureFailPoint": "quireDisk", "mode": mode, "data": data };
-        set.admin(*place, slow);
+        set.admin(*slot, slow);
     }
 }
 
 #[test]
 fn slow_disks_cause_no_election() {
-    let set = TestReplicaSet::started_with(3, &WORDS, |config| {
+    let set = TestReplicaSet::started_with(3, &ARGS, |config| {
         config.insert("settings", doc! { "electionTimeoutMillis": ELECTION_MILLIS });
     });
-    let primary = set.wait_until_whole();
+    let primary = set.wait_until_healthy();
     set.insert(primary, 0..1, 3);
     let before = term(&set, primary);
     for (id, target) in [(1, "log"), (2, "data")] {
@@ -53,7 +53,7 @@ fn initiate_waits_for_slow_member() {
         });
         set.initiate(|_| ());
     });
-    set.wait_until_whole();
+    set.wait_until_healthy();
 }
 
 fn count(client: &mut Connection) -> i32 {
@@ -66,8 +66,8 @@ fn long_ids(from: i32) -> Vec<Document> {
 
 #[test]
 fn shrinking_capped_collection_blocks_no_writes() {
-    let set = TestReplicaSet::started_with(3, &WORDS, |_| ());
-    let primary = set.wait_until_whole();
+    let set = TestReplicaSet::started_with(3, &ARGS, |_| ());
+    let primary = set.wait_until_healthy();
     let mut client = set.connect(primary);
     client.ok("test", doc! { "create": "capped", "capped": true, "size": 1_000_000_000 });
     for from in (0..20_000).step_by(4_000) {
@@ -78,7 +78,7 @@ fn shrinking_capped_collection_blocks_no_writes() {
     client.ok("test", doc! { "insert": "capped", "documents": [{ "_id": "last" }] });
     let since = Instant::now();
     while count(&mut client) != 10 {
-        assert!(since.elapsed() < PATIENCE, "{} are left", count(&mut client));
+        assert!(since.elapsed() < HANG_TIMEOUT, "{} are left", count(&mut client));
         let other = client.reply("test", doc! { "insert": "other", "documents": [{}] });
         assert_eq!(failure(&other), None, "other writes succeed meanwhile");
     }

@@ -3,29 +3,29 @@
 use quire_bson::{Document, Timestamp, doc};
 use quire_tests::TestReplicaSet;
 
-fn operations(set: &TestReplicaSet, place: usize, command: Document) -> Vec<Document> {
+fn operations(set: &TestReplicaSet, slot: usize, command: Document) -> Vec<Document> {
     let mut find = doc! { "find": "oplog.rs" };
     find.extend(command);
-    set.connect(place).documents("local", find)
+    set.connect(slot).documents("local", find)
 }
 
 fn time(operation: &Document) -> Timestamp {
     operation.get_timestamp("ts").expect("a time")
 }
 
-fn stats(set: &TestReplicaSet, place: usize) -> Document {
-    set.connect(place).ok("local", doc! { "collStats": "oplog.rs", "scale": 1 << 20 })
+fn stats(set: &TestReplicaSet, slot: usize) -> Document {
+    set.connect(slot).ok("local", doc! { "collStats": "oplog.rs", "scale": 1 << 20 })
 }
 
-fn oldest(set: &TestReplicaSet, place: usize) -> Timestamp {
+fn oldest(set: &TestReplicaSet, slot: usize) -> Timestamp {
     let oldest = doc! { "sort": { "$natural": 1 }, "limit": 1 };
-    time(&operations(set, place, oldest)[0])
+    time(&operations(set, slot, oldest)[0])
 }
 
 #[test]
 fn oplog_is_identical_on_all_members() {
     let set = TestReplicaSet::started(3);
-    let primary = set.wait_until_whole();
+    let primary = set.wait_until_healthy();
     set.insert(primary, 0..20, 3);
     let command = doc! { "delete": "kept", "deletes": [{ "q": { "_id": 3 }, "limit": 1 }] };
     let mut delete = command;
@@ -45,18 +45,18 @@ fn oplog_is_identical_on_all_members() {
 
 #[test]
 fn oplog_resize_is_durable_and_per_member() {
-    let words = ["--oplogSize", "40", "--oplogMinRetentionHours", "0.5"];
-    let mut set = TestReplicaSet::started_with(3, &words, |_| ());
-    set.wait_until_whole();
-    let place = set.secondaries()[0];
-    assert_eq!(stats(&set, place).get_i32("maxSize").ok(), Some(40));
-    set.admin(place, doc! { "replSetResizeOplog": 1, "size": 1_200.0 });
-    assert_eq!(stats(&set, place).get_i32("maxSize").ok(), Some(1_200));
-    set.kill(place);
-    set.start(place);
-    set.wait_for_state(place, "SECONDARY");
-    assert_eq!(stats(&set, place).get_i32("maxSize").ok(), Some(1_200));
-    let status = set.admin(place, doc! { "serverStatus": 1 });
+    let args = ["--oplogSize", "40", "--oplogMinRetentionHours", "0.5"];
+    let mut set = TestReplicaSet::started_with(3, &args, |_| ());
+    set.wait_until_healthy();
+    let slot = set.secondaries()[0];
+    assert_eq!(stats(&set, slot).get_i32("maxSize").ok(), Some(40));
+    set.admin(slot, doc! { "replSetResizeOplog": 1, "size": 1_200.0 });
+    assert_eq!(stats(&set, slot).get_i32("maxSize").ok(), Some(1_200));
+    set.kill(slot);
+    set.start(slot);
+    set.wait_for_state(slot, "SECONDARY");
+    assert_eq!(stats(&set, slot).get_i32("maxSize").ok(), Some(1_200));
+    let status = set.admin(slot, doc! { "serverStatus": 1 });
     let section = status.get_document("oplogTruncation").expect("the section");
     assert_eq!(section.get_f64("oplogMinRetentionHours").ok(), Some(0.5));
     assert_eq!(stats(&set, set.primary()).get_i32("maxSize").ok(), Some(40));
@@ -65,7 +65,7 @@ fn oplog_resize_is_durable_and_per_member() {
 #[test]
 fn oplog_truncation_invalidates_tailable_cursor() {
     let set = TestReplicaSet::started_with(1, &["--oplogSize", "4"], |_| ());
-    let primary = set.wait_until_whole();
+    let primary = set.wait_until_healthy();
     let first = oldest(&set, primary);
     let mut tail = set.connect(primary);
     let find = doc! { "find": "oplog.rs", "tailable": true, "batchSize": 1 };

@@ -6,7 +6,7 @@ use quire_tests::TestReplicaSet;
 #[test]
 fn query_settings_replicate_and_survive_crash() {
     let mut set = TestReplicaSet::started(3);
-    let primary = set.wait_until_whole();
+    let primary = set.wait_until_healthy();
     set.insert(primary, 0..5, 3);
     let find = |x: i32| {
         let anywhere = doc! { "mode": "secondaryPreferred" };
@@ -19,17 +19,17 @@ fn query_settings_replicate_and_survive_crash() {
     };
     set.admin(primary, command);
     // A restarted member may not have applied the setting yet.
-    let wait_until_refused = |set: &TestReplicaSet, place: usize| {
+    let wait_until_rejected = |set: &TestReplicaSet, slot: usize| {
         set.wait_until("the query is rejected", |set| {
-            set.connect(place).reply("test", find(1)).get_i32("code").ok() == Some(411)
+            set.connect(slot).reply("test", find(1)).get_i32("code").ok() == Some(411)
         });
     };
-    for place in 0..3 {
-        wait_until_refused(&set, place);
+    for slot in 0..3 {
+        wait_until_rejected(&set, slot);
     }
-    let place = set.secondaries()[0];
-    set.kill(place);
-    set.start(place);
-    set.wait_for_state(place, "SECONDARY");
-    wait_until_refused(&set, place);
+    let slot = set.secondaries()[0];
+    set.kill(slot);
+    set.start(slot);
+    set.wait_for_state(slot, "SECONDARY");
+    wait_until_rejected(&set, slot);
 }

@@ -8,31 +8,31 @@ fn lsid(n: u8) -> Document {
 }
 
 /// Counts the stored sessions as seen by one member.
-fn stored_on(set: &TestReplicaSet, place: usize) -> usize {
+fn stored_on(set: &TestReplicaSet, slot: usize) -> usize {
     let command = doc! {
         "aggregate": "system.sessions", "pipeline": [{ "$listSessions": { "allUsers": true } }],
         "cursor": {}, "$readPreference": { "mode": "secondaryPreferred" },
     };
-    let reply = set.connect(place).ok("config", command);
+    let reply = set.connect(slot).ok("config", command);
     let cursor = reply.get_document("cursor").expect("a cursor");
     cursor.get_array("firstBatch").expect("a batch").len()
 }
 
 #[test]
 fn sessions_from_any_member_are_stored() {
-    let words = ["--setParameter", "enableTestCommands=1"];
-    let set = TestReplicaSet::started_with(3, &words, |_| ());
-    let primary = set.wait_until_whole();
-    for (place, n) in (0..3).zip(1..) {
-        set.admin(place, doc! { "ping": 1, "lsid": lsid(n) });
-        set.admin(place, doc! { "refreshLogicalSessionCacheNow": 1 });
+    let args = ["--setParameter", "enableTestCommands=1"];
+    let set = TestReplicaSet::started_with(3, &args, |_| ());
+    let primary = set.wait_until_healthy();
+    for (slot, n) in (0..3).zip(1..) {
+        set.admin(slot, doc! { "ping": 1, "lsid": lsid(n) });
+        set.admin(slot, doc! { "refreshLogicalSessionCacheNow": 1 });
     }
-    for place in 0..3 {
-        set.wait_until("all sessions are stored", |set| stored_on(set, place) == 3);
+    for slot in 0..3 {
+        set.wait_until("all sessions are stored", |set| stored_on(set, slot) == 3);
     }
-    for (place, n) in (0..3).zip(1..) {
-        set.admin(place, doc! { "endSessions": [lsid(n)] });
-        set.admin(place, doc! { "refreshLogicalSessionCacheNow": 1 });
+    for (slot, n) in (0..3).zip(1..) {
+        set.admin(slot, doc! { "endSessions": [lsid(n)] });
+        set.admin(slot, doc! { "refreshLogicalSessionCacheNow": 1 });
     }
     set.wait_until("all sessions are gone", |set| stored_on(set, primary) == 0);
 }

@@ -29,9 +29,9 @@ fn is_transient(reply: &Document) -> bool {
     labels.contains(&"TransientTransactionError".into())
 }
 
-fn started(words: &[&str]) -> (TestReplicaSet, usize) {
-    let set = TestReplicaSet::started_with(3, words, |_| ());
-    let primary = set.wait_until_whole();
+fn started(args: &[&str]) -> (TestReplicaSet, usize) {
+    let set = TestReplicaSet::started_with(3, args, |_| ());
+    let primary = set.wait_until_healthy();
     let documents = vec![doc! { "_id": 1, "n": 0 }, doc! { "_id": 2, "n": 0 }];
     let concern = doc! { "w": "majority", "wtimeout": 60_000 };
     let insert = doc! { "insert": "kept", "documents": documents, "writeConcern": concern };
@@ -81,15 +81,18 @@ fn stale_primary_does_not_deny_commit() {
     increment_both(&mut client, 1);
     client.ok("admin", commit(1));
     // Queue the commit, so that it is the first thing that the resumed primary reads.
-    let told = std::thread::scope(|scope| {
-        let asked = scope.spawn(|| stale.command("admin", commit(1)));
+    let response = std::thread::scope(|scope| {
+        let request = scope.spawn(|| stale.command("admin", commit(1)));
         std::thread::sleep(std::time::Duration::from_millis(100));
         set.resume(primary);
-        asked.join().expect("the client thread finishes")
+        request.join().expect("the client thread finishes")
     });
     // The stale primary may also close the connection.
-    let told = told.unwrap_or_default();
-    assert!(!is_transient(&told), "a transient label would make the client rerun the transaction: {told}");
+    let response = response.unwrap_or_default();
+    assert!(
+        !is_transient(&response),
+        "a transient label would make the client rerun the transaction: {response}"
+    );
 }
 
 /// Number of 1 MiB documents, enough for a transaction of hundreds of log entries.
@@ -108,16 +111,16 @@ fn write_large(client: &mut Connection, session: u8) {
 }
 
 /// Returns a member's counter values and its total document count.
-fn seen_on(set: &TestReplicaSet, place: usize) -> (Vec<i32>, i32) {
+fn seen_on(set: &TestReplicaSet, slot: usize) -> (Vec<i32>, i32) {
     let small = doc! { "find": "kept", "filter": { "_id": { "$lt": 1000 } }, "sort": { "_id": 1 } };
-    let found = set.connect(place).documents("test", small);
+    let found = set.connect(slot).documents("test", small);
     let numbers = found.iter().map(|document| document.get_i32("n").expect("a number"));
-    (numbers.collect(), set.count_on(place))
+    (numbers.collect(), set.count_on(slot))
 }
 
-fn log_megabytes(set: &TestReplicaSet, place: usize) -> i32 {
+fn log_megabytes(set: &TestReplicaSet, slot: usize) -> i32 {
     let stats = doc! { "collStats": "oplog.rs", "scale": 1 << 20 };
-    set.connect(place).ok("local", stats).get_i32("size").expect("a size")
+    set.connect(slot).ok("local", stats).get_i32("size").expect("a size")
 }
 
 #[test]
@@ -134,12 +137,12 @@ fn large_commit_is_atomic_across_failover() {
         log_megabytes(set, secondary) > before + LARGE / 4
     });
     set.kill(primary);
-    let told = committing.join().expect("the client thread finishes").unwrap_or_default();
+    let response = committing.join().expect("the client thread finishes").unwrap_or_default();
     let next = set.primary();
     let mut client = set.connect(next);
     let again = client.reply("admin", commit(1));
     if failure(&again).is_some() {
-        assert!(failure(&told).is_some(), "{told}, and then {again}");
+        assert!(failure(&response).is_some(), "{response}, and then {again}");
         assert!(is_transient(&again), "{again}");
         assert_eq!(seen_on(&set, next), (vec![0, 0], 2));
         write_large(&mut client, 2);
@@ -148,6 +151,6 @@ fn large_commit_is_atomic_across_failover() {
     assert_eq!(seen_on(&set, next), (vec![1, 1], 2 + LARGE));
     // The old primary's log contains the start of the interrupted commit.
     set.start(primary);
-    set.wait_until_whole();
+    set.wait_until_healthy();
     set.wait_until_equal();
 }

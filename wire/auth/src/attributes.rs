@@ -1,6 +1,6 @@
 //! Parsing and encoding of SCRAM messages, such as `n=user,r=nonce`.
 
-use crate::ScramFault;
+use crate::ScramError;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use std::str::Split;
@@ -15,26 +15,26 @@ pub(crate) struct Attributes<'a> {
 }
 
 impl<'a> Attributes<'a> {
-    pub(crate) fn of(text: &'a str) -> Attributes<'a> {
+    pub(crate) fn new(text: &'a str) -> Attributes<'a> {
         Attributes { rest: text.split(',') }
     }
 
     /// Returns the value of the next attribute, which must be called `name`.
-    pub(crate) fn take(&mut self, name: char) -> Result<&'a str, ScramFault> {
+    pub(crate) fn take(&mut self, name: char) -> Result<&'a str, ScramError> {
         let next = self.rest.next().and_then(|next| next.strip_prefix(name)?.strip_prefix('='));
-        next.ok_or(ScramFault::Malformed("missing attribute"))
+        next.ok_or(ScramError::Malformed("missing attribute"))
     }
 }
 
-pub(crate) fn text(message: &[u8]) -> Result<&str, ScramFault> {
+pub(crate) fn text(message: &[u8]) -> Result<&str, ScramError> {
     if message.len() > MESSAGE_BYTES_MAX {
-        return Err(ScramFault::Malformed("message too long"));
+        return Err(ScramError::Malformed("message too long"));
     }
-    std::str::from_utf8(message).map_err(|_| ScramFault::Malformed("invalid UTF-8"))
+    std::str::from_utf8(message).map_err(|_| ScramError::Malformed("invalid UTF-8"))
 }
 
-pub(crate) fn decode(text: &str) -> Result<Vec<u8>, ScramFault> {
-    STANDARD.decode(text).map_err(|_| ScramFault::Malformed("invalid base64"))
+pub(crate) fn decode(text: &str) -> Result<Vec<u8>, ScramError> {
+    STANDARD.decode(text).map_err(|_| ScramError::Malformed("invalid base64"))
 }
 
 pub(crate) fn encode(bytes: &[u8]) -> String {
@@ -46,14 +46,14 @@ pub(crate) fn escape(name: &str) -> String {
     name.replace('=', "=3D").replace(',', "=2C")
 }
 
-pub(crate) fn unescape(written: &str) -> Result<String, ScramFault> {
+pub(crate) fn unescape(written: &str) -> Result<String, ScramError> {
     let mut parts = written.split('=');
     let mut name = parts.next().unwrap_or_default().to_owned();
     for part in parts {
         let (sign, rest) = match (part.strip_prefix("2C"), part.strip_prefix("3D")) {
             (Some(rest), _) => (',', rest),
             (_, Some(rest)) => ('=', rest),
-            _ => return Err(ScramFault::Malformed("unescaped '=' in user name")),
+            _ => return Err(ScramError::Malformed("unescaped '=' in user name")),
         };
         name.push(sign);
         name.push_str(rest);

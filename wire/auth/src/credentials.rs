@@ -1,6 +1,6 @@
 //! Stored SCRAM credentials.
 
-use crate::{ScramFault, ScramMechanism, SecretBytes};
+use crate::{ScramError, ScramMechanism, SecretBytes};
 use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
@@ -20,34 +20,34 @@ pub struct ScramCredentials {
 
 impl ScramCredentials {
     /// Derives credentials from a plaintext password.
-    pub fn of_password(
+    pub fn from_password(
         mechanism: ScramMechanism,
         (user, password): (&str, &str),
         salt: &[u8],
         iterations: u32,
-    ) -> Result<ScramCredentials, ScramFault> {
+    ) -> Result<ScramCredentials, ScramError> {
         let prepared = mechanism.prepare(user, password)?;
-        ScramCredentials::of_prepared(mechanism, &prepared, salt, iterations)
+        ScramCredentials::from_prepared(mechanism, &prepared, salt, iterations)
     }
 
     /// Derives credentials from the output of [`ScramMechanism::prepare`].
-    pub fn of_prepared(
+    pub fn from_prepared(
         mechanism: ScramMechanism,
         prepared: &str,
         salt: &[u8],
         iterations: u32,
-    ) -> Result<ScramCredentials, ScramFault> {
+    ) -> Result<ScramCredentials, ScramError> {
         check_iterations(iterations)?;
-        let salted = mechanism.salted(prepared, salt, iterations);
-        ScramCredentials::of_salted(mechanism, &salted, salt, iterations)
+        let salted = mechanism.salted_password(prepared, salt, iterations);
+        ScramCredentials::from_salted(mechanism, &salted, salt, iterations)
     }
 
-    fn of_salted(
+    fn from_salted(
         mechanism: ScramMechanism,
         salted: &[u8],
         salt: &[u8],
         iterations: u32,
-    ) -> Result<ScramCredentials, ScramFault> {
+    ) -> Result<ScramCredentials, ScramError> {
         let client_key = mechanism.hmac(salted, b"Client Key")?;
         Ok(ScramCredentials {
             mechanism,
@@ -60,7 +60,7 @@ impl ScramCredentials {
 
     /// Rebuilds credentials from their stored fields. Returns `None` if the fields are invalid for
     /// the mechanism.
-    pub fn stored(
+    pub fn from_stored(
         mechanism: ScramMechanism,
         iterations: u32,
         salt: Vec<u8>,
@@ -77,12 +77,12 @@ impl ScramCredentials {
 
     /// Returns deterministic mock credentials that match no password. They stand in for an unknown
     /// user, which prevents user enumeration.
-    pub fn of_nobody(
+    pub fn for_unknown_user(
         mechanism: ScramMechanism,
         name: &str,
         secret: &[u8],
         iterations: u32,
-    ) -> Result<ScramCredentials, ScramFault> {
+    ) -> Result<ScramCredentials, ScramError> {
         let derived = |purpose: &str| {
             mechanism.hmac(secret, format!("{purpose} {} {name}", mechanism.name()).as_bytes())
         };
@@ -113,15 +113,19 @@ impl ScramCredentials {
     }
 
     /// Returns whether the credentials were derived from this plaintext password.
-    pub fn are_of(&self, user: &str, password: &str) -> bool {
+    pub fn matches_password(&self, user: &str, password: &str) -> bool {
         let (salt, iterations) = (&self.salt, self.iterations);
-        let shown =
-            ScramCredentials::of_password(self.mechanism, (user, password), salt, iterations);
-        shown.is_ok_and(|shown| bool::from(shown.stored_key.ct_eq(&self.stored_key)))
+        let candidate =
+            ScramCredentials::from_password(self.mechanism, (user, password), salt, iterations);
+        candidate.is_ok_and(|candidate| bool::from(candidate.stored_key.ct_eq(&self.stored_key)))
     }
 
     /// Verifies a client proof for this conversation, using a constant-time comparison.
-    pub(crate) fn believes(&self, proof: &[u8], conversation: &[u8]) -> Result<bool, ScramFault> {
+    pub(crate) fn verify_proof(
+        &self,
+        proof: &[u8],
+        conversation: &[u8],
+    ) -> Result<bool, ScramError> {
         let signature = self.mechanism.hmac(&self.stored_key, conversation)?;
         if proof.len() != signature.len() {
             return Ok(false);
@@ -132,15 +136,15 @@ impl ScramCredentials {
     }
 
     /// Returns the server signature, which authenticates the server to the client.
-    pub(crate) fn signature(&self, conversation: &[u8]) -> Result<SecretBytes, ScramFault> {
+    pub(crate) fn signature(&self, conversation: &[u8]) -> Result<SecretBytes, ScramError> {
         self.mechanism.hmac(&self.server_key, conversation)
     }
 }
 
-pub(crate) fn check_iterations(iterations: u32) -> Result<(), ScramFault> {
+pub(crate) fn check_iterations(iterations: u32) -> Result<(), ScramError> {
     match (ITERATIONS_MIN..=ITERATIONS_MAX).contains(&iterations) {
         true => Ok(()),
-        false => Err(ScramFault::Iterations(iterations)),
+        false => Err(ScramError::Iterations(iterations)),
     }
 }
 

@@ -7,7 +7,7 @@
 
 mod attributes;
 mod credentials;
-mod fault;
+mod error;
 mod mechanism;
 #[cfg(feature = "provider")]
 pub mod provider;
@@ -18,12 +18,12 @@ mod tests;
 mod token;
 
 pub use credentials::ScramCredentials;
-pub use fault::ScramFault;
+pub use error::ScramError;
 pub use mechanism::ScramMechanism;
-pub use scram_client::{ScramAsking, ScramProving};
-pub use scram_server::{ScramAnswered, ScramOpening};
+pub use scram_client::{ScramClientFinal, ScramClientFirst};
+pub use scram_server::{ScramServerChallenge, ScramServerStart};
 pub use stringprep::saslprep;
-pub use token::{TokenClaims, TokenFault, TokenKeys, TokenOrigin, TokenRules};
+pub use token::{TokenClaims, TokenError, TokenKeys, TokenOrigin, TokenRules};
 pub use zeroize::{Zeroize, Zeroizing};
 
 /// Name of the mechanism that authenticates a client by its TLS certificate.

@@ -1,6 +1,6 @@
 //! The SCRAM-SHA-1 and SCRAM-SHA-256 mechanisms and their cryptographic primitives.
 
-use crate::{ScramFault, SecretBytes};
+use crate::{ScramError, SecretBytes};
 use hmac::{EagerHash, Hmac, KeyInit, Mac};
 use md5::Md5;
 use sha1::Sha1;
@@ -49,7 +49,7 @@ impl ScramMechanism {
         })
     }
 
-    pub(crate) fn hmac(self, key: &[u8], data: &[u8]) -> Result<SecretBytes, ScramFault> {
+    pub(crate) fn hmac(self, key: &[u8], data: &[u8]) -> Result<SecretBytes, ScramError> {
         match self {
             ScramMechanism::Sha1 => hmac::<Sha1>(key, data),
             ScramMechanism::Sha256 => hmac::<Sha256>(key, data),
@@ -58,23 +58,28 @@ impl ScramMechanism {
 
     /// Computes the salted password with PBKDF2, which is deliberately slow to hinder offline
     /// guessing.
-    pub(crate) fn salted(self, password: &str, salt: &[u8], iterations: u32) -> SecretBytes {
-        let mut salted = Zeroizing::new(vec![0; self.digest_bytes()]);
+    pub(crate) fn salted_password(
+        self,
+        password: &str,
+        salt: &[u8],
+        iterations: u32,
+    ) -> SecretBytes {
+        let mut salted_password = Zeroizing::new(vec![0; self.digest_bytes()]);
         let password = password.as_bytes();
         match self {
             ScramMechanism::Sha1 => {
-                pbkdf2::pbkdf2_hmac::<Sha1>(password, salt, iterations, &mut salted);
+                pbkdf2::pbkdf2_hmac::<Sha1>(password, salt, iterations, &mut salted_password);
             }
             ScramMechanism::Sha256 => {
-                pbkdf2::pbkdf2_hmac::<Sha256>(password, salt, iterations, &mut salted);
+                pbkdf2::pbkdf2_hmac::<Sha256>(password, salt, iterations, &mut salted_password);
             }
         }
-        salted
+        salted_password
     }
 
     /// Prepares a password for hashing: SASLprep for SCRAM-SHA-256, MongoDB's legacy MD5 digest for
     /// SCRAM-SHA-1.
-    pub fn prepare(self, user: &str, password: &str) -> Result<Zeroizing<String>, ScramFault> {
+    pub fn prepare(self, user: &str, password: &str) -> Result<Zeroizing<String>, ScramError> {
         match self {
             ScramMechanism::Sha1 => {
                 let whole = Zeroizing::new(format!("{user}:mongo:{password}"));
@@ -87,10 +92,10 @@ impl ScramMechanism {
                 Ok(text)
             }
             ScramMechanism::Sha256 => match stringprep::saslprep(password) {
-                Ok(prepared) if prepared.is_empty() => Err(ScramFault::Unprintable),
+                Ok(prepared) if prepared.is_empty() => Err(ScramError::InvalidPassword),
                 Ok(Cow::Borrowed(same)) => Ok(Zeroizing::new(same.to_owned())),
                 Ok(Cow::Owned(prepared)) => Ok(Zeroizing::new(prepared)),
-                Err(_) => Err(ScramFault::Unprintable),
+                Err(_) => Err(ScramError::InvalidPassword),
             },
         }
     }
@@ -100,9 +105,9 @@ fn hex(digit: u8) -> char {
     char::from_digit(u32::from(digit), 16).unwrap_or('0')
 }
 
-fn hmac<D: EagerHash>(key: &[u8], data: &[u8]) -> Result<SecretBytes, ScramFault> {
+fn hmac<D: EagerHash>(key: &[u8], data: &[u8]) -> Result<SecretBytes, ScramError> {
     // Unreachable: HMAC accepts keys of any length.
-    let no_key = |_| ScramFault::Malformed("invalid HMAC key");
+    let no_key = |_| ScramError::Malformed("invalid HMAC key");
     let mut mac = Hmac::<D>::new_from_slice(key).map_err(no_key)?;
     mac.update(data);
     Ok(Zeroizing::new(mac.finalize().into_bytes().to_vec()))

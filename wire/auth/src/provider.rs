@@ -16,7 +16,8 @@ impl TestProvider {
     pub fn new(key_name: &'static str) -> TestProvider {
         let (algorithm, random) = (&ECDSA_P256_SHA256_FIXED_SIGNING, SystemRandom::new());
         let made = EcdsaKeyPair::generate_pkcs8(algorithm, &random).expect("key generation failed");
-        let key = EcdsaKeyPair::from_pkcs8(algorithm, made.as_ref(), &random).expect("generated key is invalid");
+        let key = EcdsaKeyPair::from_pkcs8(algorithm, made.as_ref(), &random)
+            .expect("generated key is invalid");
         TestProvider { key, key_name }
     }
 

@@ -7,11 +7,11 @@
 //! ```
 
 use crate::attributes::{Attributes, decode, encode, text, unescape};
-use crate::{ScramCredentials, ScramFault};
+use crate::{ScramCredentials, ScramError};
 
 /// Server state after parsing the client-first message.
 #[derive(Debug)]
-pub struct ScramOpening {
+pub struct ScramServerStart {
     user: String,
     nonce: String,
     /// The GS2 header, which the client must repeat in its final message.
@@ -20,35 +20,35 @@ pub struct ScramOpening {
     bare: String,
 }
 
-impl ScramOpening {
-    pub fn read(message: &[u8]) -> Result<ScramOpening, ScramFault> {
+impl ScramServerStart {
+    pub fn read(message: &[u8]) -> Result<ScramServerStart, ScramError> {
         let whole = text(message)?;
         let mut parts = whole.splitn(3, ',');
         let (Some(binding), Some(acts_as), Some(bare)) = (parts.next(), parts.next(), parts.next())
         else {
-            return Err(ScramFault::Malformed("message too short"));
+            return Err(ScramError::Malformed("message too short"));
         };
         match binding {
             // "n": the client has no channel binding. "y": it has, but assumes that the server has
             // not.
             "n" | "y" => {}
-            _ if binding.starts_with("p=") => return Err(ScramFault::ChannelBinding),
-            _ => return Err(ScramFault::Malformed("invalid channel binding flag")),
+            _ if binding.starts_with("p=") => return Err(ScramError::ChannelBinding),
+            _ => return Err(ScramError::Malformed("invalid channel binding flag")),
         }
-        let mut attributes = Attributes::of(bare);
+        let mut attributes = Attributes::new(bare);
         let user = unescape(attributes.take('n')?)?;
         let nonce = attributes.take('r')?;
         if user.is_empty() || nonce.is_empty() {
-            return Err(ScramFault::Malformed("empty user name or nonce"));
+            return Err(ScramError::Malformed("empty user name or nonce"));
         }
         let acts_as_itself = match acts_as.strip_prefix("a=") {
             Some(other) => unescape(other)? == user,
             None => acts_as.is_empty(),
         };
         if !acts_as_itself {
-            return Err(ScramFault::Malformed("authorisation identity differs from the user name"));
+            return Err(ScramError::Malformed("authorisation identity differs from the user name"));
         }
-        Ok(ScramOpening {
+        Ok(ScramServerStart {
             nonce: nonce.to_owned(),
             header: format!("{binding},{acts_as},"),
             bare: bare.to_owned(),
@@ -66,19 +66,20 @@ impl ScramOpening {
         self,
         credentials: Vec<ScramCredentials>,
         nonce: &str,
-    ) -> Result<(ScramAnswered, Vec<u8>), ScramFault> {
-        let shown = credentials.first().ok_or(ScramFault::WrongProof)?;
+    ) -> Result<(ScramServerChallenge, Vec<u8>), ScramError> {
+        let first = credentials.first().ok_or(ScramError::WrongProof)?;
         let nonce = format!("{}{nonce}", self.nonce);
-        let (salt, iterations) = (encode(shown.salt()), shown.iterations());
+        let (salt, iterations) = (encode(first.salt()), first.iterations());
         let answer = format!("r={nonce},s={salt},i={iterations}");
         let conversation = format!("{},{answer}", self.bare);
-        let answered = ScramAnswered { credentials, nonce, header: self.header, conversation };
+        let answered =
+            ScramServerChallenge { credentials, nonce, header: self.header, conversation };
         Ok((answered, answer.into_bytes()))
     }
 }
 
 /// Server state after sending the server-first message, while it awaits the client proof.
-pub struct ScramAnswered {
+pub struct ScramServerChallenge {
     credentials: Vec<ScramCredentials>,
     nonce: String,
     header: String,
@@ -86,27 +87,27 @@ pub struct ScramAnswered {
     conversation: String,
 }
 
-impl ScramAnswered {
+impl ScramServerChallenge {
     /// Verifies the client proof and returns the server-final message, which carries the server
     /// signature.
-    pub fn judge(self, message: &[u8]) -> Result<Vec<u8>, ScramFault> {
+    pub fn verify(self, message: &[u8]) -> Result<Vec<u8>, ScramError> {
         let whole = text(message)?;
         let (unproven, proof) =
-            whole.rsplit_once(",p=").ok_or(ScramFault::Malformed("missing client proof"))?;
-        let mut attributes = Attributes::of(unproven);
+            whole.rsplit_once(",p=").ok_or(ScramError::Malformed("missing client proof"))?;
+        let mut attributes = Attributes::new(unproven);
         if decode(attributes.take('c')?)? != self.header.as_bytes() {
-            return Err(ScramFault::ChannelBinding);
+            return Err(ScramError::ChannelBinding);
         }
         if attributes.take('r')? != self.nonce {
-            return Err(ScramFault::WrongNonce);
+            return Err(ScramError::WrongNonce);
         }
         let (proof, conversation) = (decode(proof)?, format!("{},{unproven}", self.conversation));
-        for known in &self.credentials {
-            if known.believes(&proof, conversation.as_bytes())? {
-                let signature = known.signature(conversation.as_bytes())?;
+        for candidate in &self.credentials {
+            if candidate.verify_proof(&proof, conversation.as_bytes())? {
+                let signature = candidate.signature(conversation.as_bytes())?;
                 return Ok(format!("v={}", encode(&signature)).into_bytes());
             }
         }
-        Err(ScramFault::WrongProof)
+        Err(ScramError::WrongProof)
     }
 }

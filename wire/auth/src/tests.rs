@@ -2,12 +2,13 @@
 
 use crate::attributes::{decode, encode};
 use crate::{
-    ScramAsking, ScramCredentials, ScramFault, ScramMechanism, ScramOpening, SecretBytes, saslprep,
+    ScramClientFirst, ScramCredentials, ScramError, ScramMechanism, ScramServerStart, SecretBytes,
+    saslprep,
 };
 use proptest::prelude::*;
 
 /// A published test vector.
-struct Published {
+struct TestVector {
     mechanism: ScramMechanism,
     /// The password after preparation.
     prepared: String,
@@ -21,9 +22,9 @@ struct Published {
 
 /// Returns the vectors of RFC 5802 section 5, MongoDB's driver specification and RFC 7677 section
 /// 3. All use the user `user` and the password `pencil`.
-fn published() -> [Published; 3] {
+fn test_vectors() -> [TestVector; 3] {
     [
-        Published {
+        TestVector {
             mechanism: ScramMechanism::Sha1,
             prepared: "pencil".to_owned(),
             iterations: 4096,
@@ -33,7 +34,7 @@ fn published() -> [Published; 3] {
             proof: "v0X8v3Bz2T0CJGbJQyF0X+HI4Ts=",
             signature: "rmF9pqV8S7suAoZWja4dJRkFsKQ=",
         },
-        Published {
+        TestVector {
             mechanism: ScramMechanism::Sha1,
             prepared: prepared(ScramMechanism::Sha1),
             iterations: 10_000,
@@ -43,7 +44,7 @@ fn published() -> [Published; 3] {
             proof: "MC2T8BvbmWRckDw8oWl5IVghwCY=",
             signature: "UMWeI25JD1yNYZRMpZ4VHvhZ9e0=",
         },
-        Published {
+        TestVector {
             mechanism: ScramMechanism::Sha256,
             prepared: prepared(ScramMechanism::Sha256),
             iterations: 4096,
@@ -62,33 +63,33 @@ fn prepared(mechanism: ScramMechanism) -> String {
 
 fn credentials(mechanism: ScramMechanism, password: &str) -> ScramCredentials {
     let salt = vec![7; mechanism.salt_bytes()];
-    ScramCredentials::of_password(mechanism, ("user", password), &salt, 4096).unwrap()
+    ScramCredentials::from_password(mechanism, ("user", password), &salt, 4096).unwrap()
 }
 
 #[test]
 fn server_matches_test_vectors() {
-    for one in published() {
+    for one in test_vectors() {
         let nonce = format!("{}{}", one.client_nonce, one.server_nonce);
         let salt = decode(one.salt).unwrap();
         let known =
-            ScramCredentials::of_prepared(one.mechanism, &one.prepared, &salt, one.iterations);
+            ScramCredentials::from_prepared(one.mechanism, &one.prepared, &salt, one.iterations);
         let opening = format!("n,,n=user,r={}", one.client_nonce);
-        let opening = ScramOpening::read(opening.as_bytes()).unwrap();
+        let opening = ScramServerStart::read(opening.as_bytes()).unwrap();
         assert_eq!(opening.user(), "user");
         let (answered, answer) = opening.answer(vec![known.unwrap()], one.server_nonce).unwrap();
         let expected = format!("r={nonce},s={},i={}", one.salt, one.iterations);
         assert_eq!(String::from_utf8(answer).unwrap(), expected);
         let proof = format!("c=biws,r={nonce},p={}", one.proof);
-        let last = answered.judge(proof.as_bytes()).unwrap();
+        let last = answered.verify(proof.as_bytes()).unwrap();
         assert_eq!(String::from_utf8(last).unwrap(), format!("v={}", one.signature));
     }
 }
 
 #[test]
 fn client_matches_test_vectors() {
-    for one in published().into_iter().skip(1) {
+    for one in test_vectors().into_iter().skip(1) {
         let (asking, first) =
-            ScramAsking::begin(one.mechanism, ("user", "pencil"), one.client_nonce).unwrap();
+            ScramClientFirst::start(one.mechanism, ("user", "pencil"), one.client_nonce).unwrap();
         assert_eq!(first, format!("n,,n=user,r={}", one.client_nonce).into_bytes());
         let nonce = format!("{}{}", one.client_nonce, one.server_nonce);
         let answer = format!("r={nonce},s={},i={}", one.salt, one.iterations);
@@ -103,13 +104,13 @@ fn converse(
     mechanism: ScramMechanism,
     (user, password): (&str, &str),
     known: Vec<ScramCredentials>,
-) -> Result<(), ScramFault> {
-    let (asking, first) = ScramAsking::begin(mechanism, (user, password), "client")?;
-    let opening = ScramOpening::read(&first)?;
+) -> Result<(), ScramError> {
+    let (asking, first) = ScramClientFirst::start(mechanism, (user, password), "client")?;
+    let opening = ScramServerStart::read(&first)?;
     assert_eq!(opening.user(), user);
     let (answered, answer) = opening.answer(known, "server")?;
     let (proving, proof) = asking.prove(&answer)?;
-    proving.confirm(&answered.judge(&proof)?)
+    proving.confirm(&answered.verify(&proof)?)
 }
 
 #[test]
@@ -119,11 +120,11 @@ fn rotation_accepts_old_and_new_passwords() {
         let both = || vec![new(), credentials(mechanism, "old")];
         for (password, known, outcome) in [
             ("new", vec![new()], Ok(())),
-            ("old", vec![new()], Err(ScramFault::WrongProof)),
+            ("old", vec![new()], Err(ScramError::WrongProof)),
             ("new", both(), Ok(())),
             ("old", both(), Ok(())),
-            ("older", both(), Err(ScramFault::WrongProof)),
-            ("new", Vec::new(), Err(ScramFault::WrongProof)),
+            ("older", both(), Err(ScramError::WrongProof)),
+            ("new", Vec::new(), Err(ScramError::WrongProof)),
         ] {
             assert_eq!(converse(mechanism, ("user", password), known), outcome, "{password}");
         }
@@ -133,13 +134,15 @@ fn rotation_accepts_old_and_new_passwords() {
 #[test]
 fn unknown_user_gets_stable_mock_credentials() {
     for mechanism in ScramMechanism::ALL {
-        let nobody = || ScramCredentials::of_nobody(mechanism, "user", b"secret", 10_000).unwrap();
+        let nobody =
+            || ScramCredentials::for_unknown_user(mechanism, "user", b"secret", 10_000).unwrap();
         assert_eq!(nobody().salt(), nobody().salt(), "the mock salt must be stable");
         assert_eq!(nobody().salt().len(), credentials(mechanism, "p").salt().len());
-        let other = ScramCredentials::of_nobody(mechanism, "other", b"secret", 10_000).unwrap();
+        let other =
+            ScramCredentials::for_unknown_user(mechanism, "other", b"secret", 10_000).unwrap();
         assert_ne!(nobody().salt(), other.salt());
         let outcome = converse(mechanism, ("user", "p"), vec![nobody()]);
-        assert_eq!(outcome, Err(ScramFault::WrongProof));
+        assert_eq!(outcome, Err(ScramError::WrongProof));
     }
 }
 
@@ -148,7 +151,7 @@ fn user_names_may_contain_delimiters() {
     let mechanism = ScramMechanism::Sha256;
     for user in ["a,b", "a=b", "=2C", "=", ",", "ü"] {
         let salt = [1; 28];
-        let known = ScramCredentials::of_password(mechanism, (user, "p"), &salt, 4096).unwrap();
+        let known = ScramCredentials::from_password(mechanism, (user, "p"), &salt, 4096).unwrap();
         assert_eq!(converse(mechanism, (user, "p"), vec![known]), Ok(()), "{user}");
     }
 }
@@ -159,7 +162,7 @@ fn saslprep_normalises_passwords() {
     assert_eq!(prepared("\u{2168}").unwrap().as_str(), "IX");
     assert_eq!(prepared("I\u{ad}X").unwrap().as_str(), "IX");
     for wrong in ["", "a\u{7}b", "\u{ad}"] {
-        assert_eq!(prepared(wrong).err(), Some(ScramFault::Unprintable), "{wrong:?}");
+        assert_eq!(prepared(wrong).err(), Some(ScramError::InvalidPassword), "{wrong:?}");
     }
     assert_eq!(saslprep("user").unwrap(), "user");
 }
@@ -180,46 +183,46 @@ fn malformed_client_first_is_rejected() {
         "n,b=user,n=user,r=nonce",
         "n,,m=ext,n=user,r=nonce",
     ] {
-        let fault = ScramOpening::read(message.as_bytes()).unwrap_err();
-        assert!(matches!(fault, ScramFault::Malformed(_)), "{message}: {fault}");
+        let fault = ScramServerStart::read(message.as_bytes()).unwrap_err();
+        assert!(matches!(fault, ScramError::Malformed(_)), "{message}: {fault}");
     }
-    let bound = ScramOpening::read(b"p=tls-unique,,n=user,r=nonce").unwrap_err();
-    assert_eq!(bound, ScramFault::ChannelBinding);
+    let bound = ScramServerStart::read(b"p=tls-unique,,n=user,r=nonce").unwrap_err();
+    assert_eq!(bound, ScramError::ChannelBinding);
     let long = format!("n,,n=user,r={}", "n".repeat(5000));
-    assert!(ScramOpening::read(long.as_bytes()).is_err());
+    assert!(ScramServerStart::read(long.as_bytes()).is_err());
     for message in ["y,,n=user,r=nonce", "n,a=user,n=user,r=nonce", "n,,n=user,r=nonce,x=later"] {
-        assert!(ScramOpening::read(message.as_bytes()).is_ok(), "{message}");
+        assert!(ScramServerStart::read(message.as_bytes()).is_ok(), "{message}");
     }
 }
 
 #[test]
 fn mismatched_client_final_is_rejected() {
     let judge = |message: &str| {
-        let opening = ScramOpening::read(b"n,,n=user,r=client").unwrap();
+        let opening = ScramServerStart::read(b"n,,n=user,r=client").unwrap();
         let known = vec![credentials(ScramMechanism::Sha256, "p")];
-        opening.answer(known, "server").unwrap().0.judge(message.as_bytes()).unwrap_err()
+        opening.answer(known, "server").unwrap().0.verify(message.as_bytes()).unwrap_err()
     };
     let proof = encode(&[0; 32]);
     let ends = |begin: &str| judge(&format!("{begin},p={proof}"));
-    assert_eq!(ends("c=biws,r=clientserver"), ScramFault::WrongProof);
-    assert_eq!(ends("c=biws,r=clientother"), ScramFault::WrongNonce);
-    assert_eq!(ends("c=eSws,r=clientserver"), ScramFault::ChannelBinding);
-    assert!(matches!(ends("r=clientserver"), ScramFault::Malformed(_)));
-    assert!(matches!(judge("c=biws,r=clientserver"), ScramFault::Malformed(_)));
+    assert_eq!(ends("c=biws,r=clientserver"), ScramError::WrongProof);
+    assert_eq!(ends("c=biws,r=clientother"), ScramError::WrongNonce);
+    assert_eq!(ends("c=eSws,r=clientserver"), ScramError::ChannelBinding);
+    assert!(matches!(ends("r=clientserver"), ScramError::Malformed(_)));
+    assert!(matches!(judge("c=biws,r=clientserver"), ScramError::Malformed(_)));
     // A truncated proof fails like any other wrong proof.
-    assert_eq!(judge("c=biws,r=clientserver,p=AAAA"), ScramFault::WrongProof);
+    assert_eq!(judge("c=biws,r=clientserver,p=AAAA"), ScramError::WrongProof);
 }
 
 #[test]
 fn client_validates_nonce_and_iteration_count() {
     let prove = |answer: &str| {
-        let begun = ScramAsking::begin(ScramMechanism::Sha256, ("user", "p"), "client");
+        let begun = ScramClientFirst::start(ScramMechanism::Sha256, ("user", "p"), "client");
         begun.unwrap().0.prove(answer.as_bytes()).err()
     };
-    assert_eq!(prove("r=client,s=QUJD,i=4096"), Some(ScramFault::WrongNonce));
-    assert_eq!(prove("r=other,s=QUJD,i=4096"), Some(ScramFault::WrongNonce));
-    assert_eq!(prove("r=clientx,s=QUJD,i=1"), Some(ScramFault::Iterations(1)));
-    assert_eq!(prove("r=clientx,s=QUJD,i=4000000000"), Some(ScramFault::Iterations(4_000_000_000)));
+    assert_eq!(prove("r=client,s=QUJD,i=4096"), Some(ScramError::WrongNonce));
+    assert_eq!(prove("r=other,s=QUJD,i=4096"), Some(ScramError::WrongNonce));
+    assert_eq!(prove("r=clientx,s=QUJD,i=1"), Some(ScramError::Iterations(1)));
+    assert_eq!(prove("r=clientx,s=QUJD,i=4000000000"), Some(ScramError::Iterations(4_000_000_000)));
     assert_eq!(prove("r=clientx,s=QUJD,i=4096"), None);
 }
 
@@ -228,7 +231,7 @@ fn stored_credentials_are_validated() {
     let keys = |bytes: usize| (vec![1; bytes], vec![2; bytes]);
     for mechanism in ScramMechanism::ALL {
         let stored = |iterations, salt: Vec<u8>, keys| {
-            ScramCredentials::stored(mechanism, iterations, salt, keys).is_some()
+            ScramCredentials::from_stored(mechanism, iterations, salt, keys).is_some()
         };
         let right = mechanism.digest_bytes();
         assert!(stored(10_000, vec![1; 16], keys(right)));
@@ -241,13 +244,13 @@ fn stored_credentials_are_validated() {
 proptest! {
     #[test]
     fn arbitrary_input_does_not_panic(first in any::<Vec<u8>>(), second in any::<Vec<u8>>()) {
-        let _ = ScramOpening::read(&first);
-        let _ = ScramOpening::read(&[b"n,,n=", &first[..], b",r=", &second[..]].concat());
-        let opening = ScramOpening::read(b"n,,n=user,r=client").unwrap();
+        let _ = ScramServerStart::read(&first);
+        let _ = ScramServerStart::read(&[b"n,,n=", &first[..], b",r=", &second[..]].concat());
+        let opening = ScramServerStart::read(b"n,,n=user,r=client").unwrap();
         let key = || SecretBytes::new(vec![1; 32]).to_vec();
-        let known = ScramCredentials::stored(ScramMechanism::Sha256, 4096, vec![1], (key(), key()));
+        let known = ScramCredentials::from_stored(ScramMechanism::Sha256, 4096, vec![1], (key(), key()));
         let (answered, _) = opening.answer(vec![known.unwrap()], "server").unwrap();
         let message = [b"c=biws,r=clientserver,p=", &second[..]].concat();
-        prop_assert!(answered.judge(&message).is_err());
+        prop_assert!(answered.verify(&message).is_err());
     }
 }

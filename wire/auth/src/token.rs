@@ -19,7 +19,7 @@ const TOKEN_BYTES_MAX: usize = 64 << 10;
 
 /// Why a JWT was rejected. For the log only.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum TokenFault {
+pub enum TokenError {
     #[error("malformed JWT")]
     Malformed,
     #[error("unsupported JWT algorithm or critical header")]
@@ -66,7 +66,7 @@ pub struct TokenOrigin {
 impl TokenOrigin {
     /// Parses a token without verifying it. Returns `None` if it is malformed.
     pub fn read(token: &str) -> Option<TokenOrigin> {
-        let TokenParts { header, claims, .. } = TokenParts::of(token).ok()?;
+        let TokenParts { header, claims, .. } = TokenParts::split(token).ok()?;
         let (header, claims) = (object(header).ok()?, object(claims).ok()?);
         let key = header.get("kid").and_then(Value::as_str);
         let audience = claims.get("aud").and_then(texts)?;
@@ -88,12 +88,12 @@ struct TokenParts<'a> {
 }
 
 impl TokenParts<'_> {
-    fn of(token: &str) -> Result<TokenParts<'_>, TokenFault> {
+    fn split(token: &str) -> Result<TokenParts<'_>, TokenError> {
         if token.len() > TOKEN_BYTES_MAX {
-            return Err(TokenFault::Malformed);
+            return Err(TokenError::Malformed);
         }
-        let (signed, signature) = token.rsplit_once('.').ok_or(TokenFault::Malformed)?;
-        let (header, claims) = signed.split_once('.').ok_or(TokenFault::Malformed)?;
+        let (signed, signature) = token.rsplit_once('.').ok_or(TokenError::Malformed)?;
+        let (header, claims) = signed.split_once('.').ok_or(TokenError::Malformed)?;
         Ok(TokenParts { signed, header, claims, signature })
     }
 }
@@ -104,19 +104,19 @@ impl TokenClaims {
         token: &str,
         keys: &TokenKeys,
         rules: &TokenRules<'_>,
-    ) -> Result<TokenClaims, TokenFault> {
-        let TokenParts { signed, header, claims, signature } = TokenParts::of(token)?;
+    ) -> Result<TokenClaims, TokenError> {
+        let TokenParts { signed, header, claims, signature } = TokenParts::split(token)?;
         let header = object(header)?;
         // No critical header extension is supported, so the token must be rejected.
         if header.contains_key("crit") {
-            return Err(TokenFault::Algorithm);
+            return Err(TokenError::Algorithm);
         }
         let text = |name: &str| header.get(name).and_then(Value::as_str);
         let algorithm = text("alg").and_then(TokenAlgorithm::named);
-        let algorithm = algorithm.ok_or(TokenFault::Algorithm)?;
-        let signature = URL_SAFE_NO_PAD.decode(signature).map_err(|_| TokenFault::Malformed)?;
+        let algorithm = algorithm.ok_or(TokenError::Algorithm)?;
+        let signature = URL_SAFE_NO_PAD.decode(signature).map_err(|_| TokenError::Malformed)?;
         keys.check(text("kid"), algorithm, signed.as_bytes(), &signature)?;
-        believed(object(claims)?, rules)
+        validate_claims(object(claims)?, rules)
     }
 
     pub fn get(&self, name: &str) -> Option<&Value> {
@@ -135,9 +135,9 @@ impl TokenClaims {
 }
 
 /// Decodes one JWT segment into a JSON object.
-fn object(part: &str) -> Result<Map<String, Value>, TokenFault> {
-    let bytes = URL_SAFE_NO_PAD.decode(part).map_err(|_| TokenFault::Malformed)?;
-    serde_json::from_slice(&bytes).map_err(|_| TokenFault::Malformed)
+fn object(part: &str) -> Result<Map<String, Value>, TokenError> {
+    let bytes = URL_SAFE_NO_PAD.decode(part).map_err(|_| TokenError::Malformed)?;
+    serde_json::from_slice(&bytes).map_err(|_| TokenError::Malformed)
 }
 
 fn texts(value: &Value) -> Option<Vec<&str>> {
@@ -149,23 +149,26 @@ fn texts(value: &Value) -> Option<Vec<&str>> {
 }
 
 /// Checks the issuer, the audience and the validity period.
-fn believed(claims: Map<String, Value>, rules: &TokenRules<'_>) -> Result<TokenClaims, TokenFault> {
+fn validate_claims(
+    claims: Map<String, Value>,
+    rules: &TokenRules<'_>,
+) -> Result<TokenClaims, TokenError> {
     let seconds = |name: &str| {
         let value = claims.get(name)?;
         // Some providers send fractional seconds.
         value.as_i64().or_else(|| value.as_f64().map(|seconds| seconds as i64))
     };
     if claims.get("iss").and_then(Value::as_str) != Some(rules.issuer) {
-        return Err(TokenFault::Issuer);
+        return Err(TokenError::Issuer);
     }
     let audience = claims.get("aud").and_then(texts);
     if !audience.is_some_and(|audience| audience.contains(&rules.audience)) {
-        return Err(TokenFault::Audience);
+        return Err(TokenError::Audience);
     }
-    let expires = seconds("exp").ok_or(TokenFault::Time)?;
-    let begins = if claims.contains_key("nbf") { seconds("nbf") } else { Some(i64::MIN) };
-    if rules.now >= expires || begins.is_none_or(|begins| rules.now < begins) {
-        return Err(TokenFault::Time);
+    let expires = seconds("exp").ok_or(TokenError::Time)?;
+    let not_before = if claims.contains_key("nbf") { seconds("nbf") } else { Some(i64::MIN) };
+    if rules.now >= expires || not_before.is_none_or(|not_before| rules.now < not_before) {
+        return Err(TokenError::Time);
     }
     Ok(TokenClaims { claims, expires })
 }

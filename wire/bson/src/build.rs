@@ -8,7 +8,7 @@ use crate::raw::{Elements, RawDoc, RawElement, RawValue};
 use bson::{Bson, Document};
 
 /// Initial buffer capacity, which avoids reallocation for short documents.
-const BYTES_SHORT: usize = 64;
+const INITIAL_CAPACITY: usize = 64;
 
 /// An owned, encoded BSON document.
 #[derive(Clone, PartialEq, Eq)]
@@ -90,7 +90,7 @@ pub struct DocBuilder {
 
 impl DocBuilder {
     pub fn new() -> DocBuilder {
-        DocBuilder::in_buffer(Vec::with_capacity(BYTES_SHORT))
+        DocBuilder::in_buffer(Vec::with_capacity(INITIAL_CAPACITY))
     }
 
     /// Starts a document at the end of `bytes`. [`DocBuilder::finish_buffer`] returns the buffer.
@@ -219,31 +219,31 @@ impl DocBuilder {
     pub fn append_array(&mut self, key: &str, fill: impl FnOnce(&mut ArrayBuilder)) -> &mut Self {
         self.nested(0x04, key, |inner| {
             let bytes = std::mem::take(&mut inner.bytes);
-            let around = DocBuilder { bytes, start: inner.start };
-            let mut array = ArrayBuilder { inner: around, next: 0 };
+            let parent = DocBuilder { bytes, start: inner.start };
+            let mut array = ArrayBuilder { inner: parent, next: 0 };
             fill(&mut array);
             *inner = array.inner;
         })
     }
 
     /// Starts a nested document, which [`DocBuilder::close`] ends.
-    pub fn open(mut self, key: &str) -> (DocBuilder, Open) {
+    pub fn open(mut self, key: &str) -> (DocBuilder, ParentDocument) {
         self.header(0x03, key);
-        (DocBuilder::in_buffer(self.bytes), Open { start: self.start })
+        (DocBuilder::in_buffer(self.bytes), ParentDocument { start: self.start })
     }
 
     /// Starts a nested array, which [`ArrayBuilder::close`] ends.
-    pub fn open_array(mut self, key: &str) -> (ArrayBuilder, Open) {
+    pub fn open_array(mut self, key: &str) -> (ArrayBuilder, ParentDocument) {
         self.header(0x04, key);
         (
             ArrayBuilder { inner: DocBuilder::in_buffer(self.bytes), next: 0 },
-            Open { start: self.start },
+            ParentDocument { start: self.start },
         )
     }
 
     /// Ends a nested document and returns the builder of its parent.
-    pub fn close(self, around: Open) -> DocBuilder {
-        DocBuilder { bytes: self.finish_buffer(), start: around.start }
+    pub fn close(self, parent: ParentDocument) -> DocBuilder {
+        DocBuilder { bytes: self.finish_buffer(), start: parent.start }
     }
 
     pub(crate) fn nested(
@@ -277,7 +277,7 @@ impl DocBuilder {
 /// written across several calls, so that a closure cannot be used.
 #[derive(Debug)]
 #[must_use]
-pub struct Open {
+pub struct ParentDocument {
     start: usize,
 }
 
@@ -305,8 +305,8 @@ impl ArrayBuilder {
     }
 
     /// Ends a nested array and returns the builder of its parent.
-    pub fn close(self, around: Open) -> DocBuilder {
-        self.inner.close(around)
+    pub fn close(self, parent: ParentDocument) -> DocBuilder {
+        self.inner.close(parent)
     }
 
     /// Reserves capacity for `bytes` more bytes.
@@ -460,7 +460,7 @@ fn write_value(out: &mut Vec<u8>, value: RawValue<'_>) {
 
 /// Writes any value other than a document or an array.
 fn write_scalar(out: &mut Vec<u8>, value: &Bson) {
-    if let Some(raw) = RawValue::of_scalar(value) {
+    if let Some(raw) = RawValue::from_scalar(value) {
         return write_value(out, raw);
     }
     if let Bson::JavaScriptCodeWithScope(code) = value {

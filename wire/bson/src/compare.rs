@@ -175,7 +175,7 @@ fn bson_at(a: &Bson, b: &Bson, depth: usize) -> Ordering {
         _ => {
             let rank = |value: &Bson| canonical_type_of_tag(value.element_type() as u8);
             rank(a).cmp(&rank(b)).then_with(|| {
-                match (RawValue::of_scalar(a), RawValue::of_scalar(b)) {
+                match (RawValue::from_scalar(a), RawValue::from_scalar(b)) {
                     (Some(a), Some(b)) => compare_scalars_of_one_class(a, b),
                     _ => Ordering::Equal,
                 }

@@ -14,12 +14,12 @@
 //! Applying a diff reproduces the new version byte for byte, unless a document has duplicate field
 //! names. Callers that rely on this must verify the result.
 
-mod applying;
-mod making;
+mod differ;
+mod patcher;
+mod replaced_paths;
 #[cfg(test)]
 mod tests;
-mod whole;
 
-pub use applying::{UnknownSection, apply};
-pub use making::{between, by_operators};
-pub use whole::WholeValues;
+pub use differ::{between, by_operators};
+pub use patcher::{UnknownSection, apply};
+pub use replaced_paths::ReplacedPaths;

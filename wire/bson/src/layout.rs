@@ -86,10 +86,10 @@ pub(crate) fn i32_at(bytes: &[u8], at: usize) -> Option<i32> {
 pub(crate) fn value_length(tag: u8, body: &[u8]) -> Option<usize> {
     match LENGTHS[usize::from(tag)] {
         Length::Fixed(length) => Some(usize::from(length)),
-        Length::Prefixed(beside) => {
-            usize::try_from(i32_at(body, 0)?).ok()?.checked_add(usize::from(beside))
+        Length::Prefixed(extra) => {
+            usize::try_from(i32_at(body, 0)?).ok()?.checked_add(usize::from(extra))
         }
-        Length::TwoTexts => {
+        Length::TwoCStrings => {
             let pattern = memchr_nul(body)?;
             let options = memchr_nul(body.get(pattern + 1..)?)?;
             Some(pattern + options + 2)
@@ -104,7 +104,7 @@ enum Length {
     Fixed(u8),
     /// By an int32 prefix, plus this many bytes that the prefix does not count.
     Prefixed(u8),
-    TwoTexts,
+    TwoCStrings,
     Unknown,
 }
 
@@ -121,7 +121,7 @@ static LENGTHS: [Length; 256] = {
     lengths[0x08] = Length::Fixed(1);
     lengths[0x09] = Length::Fixed(8);
     lengths[0x0A] = Length::Fixed(0);
-    lengths[0x0B] = Length::TwoTexts;
+    lengths[0x0B] = Length::TwoCStrings;
     lengths[0x0C] = Length::Prefixed(16);
     lengths[0x0D] = Length::Prefixed(4);
     lengths[0x0E] = Length::Prefixed(4);

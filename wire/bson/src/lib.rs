@@ -26,7 +26,7 @@ pub use bson::{
     Timestamp, bson, doc,
 };
 
-pub use build::{ArrayBuilder, DocBuf, DocBuilder, Open};
+pub use build::{ArrayBuilder, DocBuf, DocBuilder, ParentDocument};
 pub use compare::{canonical_type, canonical_type_of_tag, compare, compare_bson, compare_docs};
 pub use decimal::Decimal;
 pub use duplicates::first_duplicate;
@@ -36,4 +36,4 @@ pub use number::{Number, as_exact_i64};
 pub use raw::{Elements, RawDoc, RawElement, RawValue};
 pub use scratch::ScratchBuffer;
 pub use shell_text::{shell_text, shell_value};
-pub use validate::{DocumentLimits, Invalid, validate};
+pub use validate::{DocumentLimits, InvalidBson, validate};

@@ -38,7 +38,7 @@ impl Number {
     /// Decodes an int32, int64 or double directly from an element. Returns `None` for other types,
     /// including decimals.
     #[inline]
-    pub fn in_element(element: RawElement<'_>) -> Option<Number> {
+    pub fn from_element(element: RawElement<'_>) -> Option<Number> {
         let bytes = element.value_bytes();
         Some(match element.tag() {
             0x01 => Number::Double(f64::from_le_bytes(*bytes.first_chunk()?)),

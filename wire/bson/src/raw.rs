@@ -98,7 +98,7 @@ pub struct RawElement<'a> {
 
 impl<'a> RawElement<'a> {
     /// Splits the first element off `bytes`, returning it and the rest. Checks only its length.
-    pub fn first_of(bytes: &'a [u8]) -> Option<(RawElement<'a>, &'a [u8])> {
+    pub fn split_first(bytes: &'a [u8]) -> Option<(RawElement<'a>, &'a [u8])> {
         let mut elements = Elements::over(bytes);
         let first = elements.step()?;
         Some((first, elements.rest()))
@@ -275,7 +275,7 @@ impl<'a> RawValue<'a> {
 
     /// Borrows a decoded scalar. Returns `None` for documents, arrays, code with scope, and
     /// DBPointers, whose fields the `bson` crate keeps private.
-    pub fn of_scalar(value: &'a Bson) -> Option<RawValue<'a>> {
+    pub fn from_scalar(value: &'a Bson) -> Option<RawValue<'a>> {
         Some(match value {
             Bson::Double(x) => RawValue::Double(*x),
             Bson::String(text) => RawValue::String(text),

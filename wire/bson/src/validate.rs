@@ -28,7 +28,7 @@ pub const BYTES_MAX: usize = USER_BYTES_MAX + 16 * 1024;
 const LEVEL_BYTES_MIN: usize = 7;
 
 /// The high bit of each byte, which is clear in ASCII.
-const BEYOND_ASCII: u64 = 0x8080_8080_8080_8080;
+const NON_ASCII_MASK: u64 = 0x8080_8080_8080_8080;
 
 /// Size and depth limits for BSON validation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,7 +47,7 @@ impl Default for DocumentLimits {
 
 /// A BSON validation error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Invalid {
+pub struct InvalidBson {
     pub reason: InvalidReason,
     /// The byte offset at which the error was detected.
     pub offset: usize,
@@ -77,7 +77,7 @@ pub enum InvalidReason {
     },
 }
 
-impl Invalid {
+impl InvalidBson {
     /// Returns MongoDB's error code.
     pub fn code(&self) -> i32 {
         match self.reason {
@@ -88,7 +88,7 @@ impl Invalid {
     }
 }
 
-impl fmt::Display for Invalid {
+impl fmt::Display for InvalidBson {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.reason {
             InvalidReason::Depth { depth_max } => {
@@ -116,15 +116,15 @@ impl fmt::Display for Invalid {
     }
 }
 
-impl std::error::Error for Invalid {}
+impl std::error::Error for InvalidBson {}
 
 /// Validates that `bytes` is exactly one document.
-pub fn validate(bytes: &[u8], limits: DocumentLimits) -> Result<RawDoc<'_>, Invalid> {
+pub fn validate(bytes: &[u8], limits: DocumentLimits) -> Result<RawDoc<'_>, InvalidBson> {
     let (doc, rest) = validate_first(bytes, limits)?;
     if rest.is_empty() {
         Ok(doc)
     } else {
-        Err(Invalid { reason: InvalidReason::Length, offset: 0 })
+        Err(InvalidBson { reason: InvalidReason::Length, offset: 0 })
     }
 }
 
@@ -132,15 +132,15 @@ pub fn validate(bytes: &[u8], limits: DocumentLimits) -> Result<RawDoc<'_>, Inva
 pub fn validate_first(
     bytes: &[u8],
     limits: DocumentLimits,
-) -> Result<(RawDoc<'_>, &[u8]), Invalid> {
-    let at_start = |reason| Invalid { reason, offset: 0 };
+) -> Result<(RawDoc<'_>, &[u8]), InvalidBson> {
+    let at_start = |reason| InvalidBson { reason, offset: 0 };
     let prefix = i32_at(bytes, 0).ok_or(at_start(InvalidReason::Truncated))?;
     let length = usize::try_from(prefix).ok().filter(|n| (5..=limits.bytes_max).contains(n));
     let length = length
         .ok_or(at_start(InvalidReason::Size { bytes: prefix, bytes_max: limits.bytes_max }))?;
     let (document, rest) =
         bytes.split_at_checked(length).ok_or(at_start(InvalidReason::Truncated))?;
-    Walk { bytes: document, at: 4, end: 0 }.run(limits.depth_max.min(DEPTH_MAX))?;
+    Validator { bytes: document, at: 4, end: 0 }.run(limits.depth_max.min(DEPTH_MAX))?;
     Ok((RawDoc::from_validated(document), rest))
 }
 
@@ -169,25 +169,25 @@ fn has_more_levels(doc: RawDoc<'_>, levels_max: usize) -> bool {
 
 /// Validator state: `at` is the offset of the next byte, `end` that of the innermost open
 /// document's terminator.
-struct Walk<'a> {
+struct Validator<'a> {
     bytes: &'a [u8],
     at: usize,
     end: usize,
 }
 
-impl Walk<'_> {
-    fn run(&mut self, depth_max: usize) -> Result<(), Invalid> {
+impl Validator<'_> {
+    fn run(&mut self, depth_max: usize) -> Result<(), InvalidBson> {
         // End offsets of the enclosing documents.
         let mut outer = [0usize; DEPTH_MAX];
         let mut depth = 0;
         self.open(0, self.bytes.len())?;
         loop {
             let Some(&tag) = self.bytes.get(self.at) else {
-                return Err(self.wrong(InvalidReason::Unterminated));
+                return Err(self.error(InvalidReason::Unterminated));
             };
             if tag == 0 {
                 if self.at != self.end {
-                    return Err(self.wrong(InvalidReason::Length));
+                    return Err(self.error(InvalidReason::Length));
                 }
                 self.at += 1;
                 if depth == 0 {
@@ -202,7 +202,7 @@ impl Walk<'_> {
             if matches!(tag, 0x03 | 0x04 | 0x0F) {
                 match outer.get_mut(depth) {
                     Some(slot) if depth < depth_max => *slot = self.end,
-                    _ => return Err(self.wrong(InvalidReason::Depth { depth_max })),
+                    _ => return Err(self.error(InvalidReason::Depth { depth_max })),
                 }
                 depth += 1;
                 self.enter(tag)?;
@@ -213,7 +213,7 @@ impl Walk<'_> {
     }
 
     /// Enters the nested document, array or code scope at the current offset.
-    fn enter(&mut self, tag: u8) -> Result<(), Invalid> {
+    fn enter(&mut self, tag: u8) -> Result<(), InvalidBson> {
         let start = self.at;
         let length = self.length(0)?;
         if tag != 0x0F {
@@ -225,26 +225,26 @@ impl Walk<'_> {
         let scope_start = self.at;
         let scope_length = self.length(0)?;
         if scope_start - start + scope_length != length {
-            return Err(self.wrong(InvalidReason::Length));
+            return Err(self.error(InvalidReason::Length));
         }
         self.open(scope_start, scope_length)
     }
 
     /// Makes the document of `length` bytes at `start` the innermost open document.
-    fn open(&mut self, start: usize, length: usize) -> Result<(), Invalid> {
+    fn open(&mut self, start: usize, length: usize) -> Result<(), InvalidBson> {
         if length < 5 {
-            return Err(self.wrong(InvalidReason::Length));
+            return Err(self.error(InvalidReason::Length));
         }
         let end = start + length - 1;
         if self.bytes.get(end) != Some(&0) {
-            return Err(self.wrong(InvalidReason::Unterminated));
+            return Err(self.error(InvalidReason::Unterminated));
         }
         self.at = start + 4;
         self.end = end;
         Ok(())
     }
 
-    fn scalar(&mut self, tag: u8) -> Result<(), Invalid> {
+    fn scalar(&mut self, tag: u8) -> Result<(), InvalidBson> {
         match tag {
             0x02 | 0x0D | 0x0E => self.text(),
             0x10 => self.skip(4),
@@ -253,25 +253,25 @@ impl Walk<'_> {
             0x06 | 0x0A | 0x7F | 0xFF => Ok(()),
             0x08 => match self.bytes.get(self.at) {
                 Some(0 | 1) => self.skip(1),
-                Some(&value) => Err(self.wrong(InvalidReason::Boolean(value))),
-                None => Err(self.wrong(InvalidReason::Truncated)),
+                Some(&value) => Err(self.error(InvalidReason::Boolean(value))),
+                None => Err(self.error(InvalidReason::Truncated)),
             },
             0x13 => self.skip(16),
             0x05 => self.binary(),
             0x0B => self.cstring().and_then(|()| self.cstring()),
             0x0C => self.text().and_then(|()| self.skip(12)),
-            _ => Err(self.wrong(InvalidReason::UnknownType(tag))),
+            _ => Err(self.error(InvalidReason::UnknownType(tag))),
         }
     }
 
-    fn wrong(&self, reason: InvalidReason) -> Invalid {
-        Invalid { reason, offset: self.at }
+    fn error(&self, reason: InvalidReason) -> InvalidBson {
+        InvalidBson { reason, offset: self.at }
     }
 
     /// Skips `count` bytes, which must lie within the innermost document.
-    fn skip(&mut self, count: usize) -> Result<(), Invalid> {
+    fn skip(&mut self, count: usize) -> Result<(), InvalidBson> {
         if count > self.end.saturating_sub(self.at) {
-            return Err(self.wrong(InvalidReason::Truncated));
+            return Err(self.error(InvalidReason::Truncated));
         }
         self.at += count;
         Ok(())
@@ -279,16 +279,16 @@ impl Walk<'_> {
 
     /// Reads a length prefix without advancing, and checks that the length plus `extra` fits in the
     /// innermost document.
-    fn length(&self, extra: usize) -> Result<usize, Invalid> {
-        let room = self.end.saturating_sub(self.at);
+    fn length(&self, extra: usize) -> Result<usize, InvalidBson> {
+        let available = self.end.saturating_sub(self.at);
         i32_at(self.bytes, self.at)
             .and_then(|n| usize::try_from(n).ok())
-            .filter(|n| n.checked_add(extra).is_some_and(|whole| whole <= room))
-            .ok_or(self.wrong(InvalidReason::Truncated))
+            .filter(|n| n.checked_add(extra).is_some_and(|whole| whole <= available))
+            .ok_or(self.error(InvalidReason::Truncated))
     }
 
     /// Validates a length-prefixed string.
-    fn text(&mut self) -> Result<(), Invalid> {
+    fn text(&mut self) -> Result<(), InvalidBson> {
         let length = self.length(4)?;
         let start = self.at + 4;
         let body = self.bytes.get(start..start + length);
@@ -297,34 +297,34 @@ impl Walk<'_> {
                 self.at = start + length;
                 Ok(())
             }
-            Some((0, _)) => Err(self.wrong(InvalidReason::Utf8)),
-            _ => Err(self.wrong(InvalidReason::Unterminated)),
+            Some((0, _)) => Err(self.error(InvalidReason::Utf8)),
+            _ => Err(self.error(InvalidReason::Unterminated)),
         }
     }
 
     /// Validates a NUL-terminated string, which must end within the innermost document.
-    fn cstring(&mut self) -> Result<(), Invalid> {
-        let room = self.bytes.get(self.at..self.end).unwrap_or_default();
-        let Some((length, first_eight)) = key_at(room) else {
-            return Err(self.wrong(InvalidReason::Unterminated));
+    fn cstring(&mut self) -> Result<(), InvalidBson> {
+        let available = self.bytes.get(self.at..self.end).unwrap_or_default();
+        let Some((length, first_eight)) = key_at(available) else {
+            return Err(self.error(InvalidReason::Unterminated));
         };
         // Fast path: keys are usually short ASCII, which their 8-byte prefix already shows.
-        let is_ascii =
-            first_eight & BEYOND_ASCII == 0 && room.get(8..length).is_none_or(<[u8]>::is_ascii);
-        if !is_ascii && !room.get(..length).is_some_and(is_utf8) {
-            return Err(self.wrong(InvalidReason::Utf8));
+        let is_ascii = first_eight & NON_ASCII_MASK == 0
+            && available.get(8..length).is_none_or(<[u8]>::is_ascii);
+        if !is_ascii && !available.get(..length).is_some_and(is_utf8) {
+            return Err(self.error(InvalidReason::Utf8));
         }
         self.at += length + 1;
         Ok(())
     }
 
-    fn binary(&mut self) -> Result<(), Invalid> {
+    fn binary(&mut self) -> Result<(), InvalidBson> {
         let length = self.length(5)?;
         if self.bytes.get(self.at + 4) == Some(&2) {
             let inner = i32_at(self.bytes, self.at + 5);
             let fits = inner.and_then(|n| usize::try_from(n).ok()).map(|n| n.checked_add(4));
             if length < 4 || fits != Some(Some(length)) {
-                return Err(self.wrong(InvalidReason::BinaryLength));
+                return Err(self.error(InvalidReason::BinaryLength));
             }
         }
         self.at += 5 + length;

@@ -8,7 +8,7 @@ use crate::compressor::Compressor;
 use crate::cursor::MessageCursor;
 use crate::header::{HEADER_BYTES, Header, OpCode, i32_at, set_length};
 use crate::limits::DecodeLimits;
-use crate::op_msg::{self, MessageFlags, SectionFault};
+use crate::op_msg::{self, MessageFlags, SectionError};
 use crate::violation::Violation;
 use quire_bson::RawDoc;
 use quire_errors::CommandError;
@@ -88,24 +88,24 @@ fn header(request_id: i32, op_code: OpCode) -> Header {
 pub fn compress(out: &mut Vec<u8>, start: usize, compressor: Compressor) {
     let message = out.get(start..).unwrap_or_default();
     if let Ok(Some(header)) = Header::parse(message, usize::MAX) {
-        compressed::close(out, start, header, compressor);
+        compressed::compress_message(out, start, header, compressor);
     }
 }
 
 /// Why a reply could not be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum ReplyFault {
+pub enum ReplyDecodeError {
     #[error(transparent)]
     Violation(#[from] Violation),
     #[error("invalid reply: {0}")]
     Invalid(#[from] CommandError),
 }
 
-impl From<SectionFault> for ReplyFault {
-    fn from(fault: SectionFault) -> ReplyFault {
+impl From<SectionError> for ReplyDecodeError {
+    fn from(fault: SectionError) -> ReplyDecodeError {
         match fault {
-            SectionFault::Refused(error) => ReplyFault::Invalid(error),
-            SectionFault::Fatal(violation) => ReplyFault::Violation(violation),
+            SectionError::Invalid(error) => ReplyDecodeError::Invalid(error),
+            SectionError::Fatal(violation) => ReplyDecodeError::Violation(violation),
         }
     }
 }
@@ -122,10 +122,10 @@ pub struct ClientReply {
 
 impl ClientReply {
     /// Decodes a complete OP_MSG or OP_REPLY message, which may be compressed.
-    pub fn decode(message: Vec<u8>, limits: DecodeLimits) -> Result<ClientReply, ReplyFault> {
+    pub fn decode(message: Vec<u8>, limits: DecodeLimits) -> Result<ClientReply, ReplyDecodeError> {
         let outer = parse_header(&message, limits)?;
         let (message, compressor) = if outer.op_code == OpCode::Compressed.number() {
-            let (inner, compression) = compressed::open(&message, outer, limits)?;
+            let (inner, compression) = compressed::decompress_message(&message, outer, limits)?;
             (inner, Some(compression.compressor))
         } else {
             (message, None)
@@ -175,7 +175,7 @@ fn parse_header(message: &[u8], limits: DecodeLimits) -> Result<Header, Violatio
 }
 
 /// Returns the flags and the byte range of the first document of an OP_REPLY.
-fn op_reply(message: &[u8]) -> Result<(u32, Range<usize>), ReplyFault> {
+fn op_reply(message: &[u8]) -> Result<(u32, Range<usize>), ReplyDecodeError> {
     let flags = i32_at(message, HEADER_BYTES).ok_or(Violation::Truncated("OP_REPLY"))?;
     // Skip `responseFlags`, `cursorID`, `startingFrom` and `numberReturned`.
     let mut cursor = MessageCursor::new(message, HEADER_BYTES + 20);

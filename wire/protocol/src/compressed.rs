@@ -16,7 +16,7 @@ use crate::limits::DecodeLimits;
 use crate::violation::Violation;
 
 /// Offset of the compressed bytes in a message.
-const PAYLOAD_AT: usize = HEADER_BYTES + 9;
+const PAYLOAD_OFFSET: usize = HEADER_BYTES + 9;
 
 /// The compressor of a message and its sizes before and after compression, excluding headers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,14 +27,14 @@ pub struct Compression {
 }
 
 /// Returns the declared uncompressed size of a message, as an estimate of the decoding work.
-pub fn announced_bytes(message: &[u8]) -> usize {
+pub fn uncompressed_size(message: &[u8]) -> usize {
     let is_compressed = i32_at(message, HEADER_BYTES - 4) == Some(OpCode::Compressed.number());
     let plain = i32_at(message, HEADER_BYTES + 4).filter(|_| is_compressed);
     plain.and_then(|bytes| usize::try_from(bytes).ok()).unwrap_or(message.len())
 }
 
 /// Decompresses an OP_COMPRESSED message and returns the inner message with a reconstructed header.
-pub(crate) fn open(
+pub(crate) fn decompress_message(
     message: &[u8],
     outer: Header,
     limits: DecodeLimits,
@@ -43,8 +43,8 @@ pub(crate) fn open(
     let (Some(op_code), Some(claimed), Some(&id), Some(payload)) = (
         i32_at(message, HEADER_BYTES),
         i32_at(message, HEADER_BYTES + 4),
-        message.get(PAYLOAD_AT - 1),
-        message.get(PAYLOAD_AT..),
+        message.get(PAYLOAD_OFFSET - 1),
+        message.get(PAYLOAD_OFFSET..),
     ) else {
         return Err(truncated);
     };
@@ -59,7 +59,7 @@ pub(crate) fn open(
         .filter(|&n| n <= limits.message_bytes_max.saturating_sub(HEADER_BYTES))
         .ok_or(Violation::DecompressedLength(claimed))?;
     let broken = Violation::Decompression { claimed: length };
-    if !compressor.can_yield(payload.len(), length) {
+    if !compressor.can_expand_to(payload.len(), length) {
         return Err(broken);
     }
     let inner = Header { message_bytes: HEADER_BYTES + length, op_code, ..outer };
@@ -72,7 +72,7 @@ pub(crate) fn open(
 
 /// Compresses the message at `out[start..]` in place. Returns `None` and leaves it unchanged if it
 /// would not shrink.
-pub(crate) fn close(
+pub(crate) fn compress_message(
     out: &mut Vec<u8>,
     start: usize,
     header: Header,
@@ -82,7 +82,7 @@ pub(crate) fn close(
     let plain_bytes = payload.len();
     let announced = i32::try_from(plain_bytes).ok()?;
     let compressed = compressor.compress(payload)?;
-    let message_bytes = PAYLOAD_AT + compressed.len();
+    let message_bytes = PAYLOAD_OFFSET + compressed.len();
     if message_bytes >= header.message_bytes {
         return None;
     }

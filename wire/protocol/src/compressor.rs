@@ -58,13 +58,13 @@ impl Compressor {
     }
 
     /// Returns false for commands whose requests and replies must not be compressed.
-    pub fn may_carry(command: &str) -> bool {
+    pub fn allows_command(command: &str) -> bool {
         !NEVER_COMPRESSED.contains(&command)
     }
 
     /// Returns whether `input` bytes could decompress to `output` bytes, so that an impossible
     /// declared size is rejected before allocating.
-    pub(crate) fn can_yield(self, input: usize, output: usize) -> bool {
+    pub(crate) fn can_expand_to(self, input: usize, output: usize) -> bool {
         // At best Snappy expands 3 bytes to 64, and deflate 2 bits to 258 bytes. Zstandard has no
         // such bound, but its output buffer is only reserved, not touched.
         let ratio_max = match self {
@@ -129,10 +129,10 @@ fn compress_zlib(input: &[u8]) -> Option<Vec<u8>> {
 fn decompress_zstd(input: &[u8], out: &mut Vec<u8>, length: usize) -> Option<()> {
     let start = out.len();
     out.reserve_exact(length);
-    let mut room = std::io::Cursor::new(out);
-    room.set_position(u64::try_from(start).ok()?);
+    let mut writer = std::io::Cursor::new(out);
+    writer.set_position(u64::try_from(start).ok()?);
     let mut codec = zstd::bulk::Decompressor::new().ok()?;
-    codec.decompress_to_buffer(input, &mut room).ok()?;
+    codec.decompress_to_buffer(input, &mut writer).ok()?;
     Some(())
 }
 

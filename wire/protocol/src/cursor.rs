@@ -48,7 +48,10 @@ impl<'a> MessageCursor<'a> {
         let len = rest.iter().position(|&b| b == 0).ok_or_else(|| self.overrun(rest.len() + 1))?;
         let text = rest.get(..len).unwrap_or_default();
         if std::str::from_utf8(text).is_err() {
-            return Err(CommandError::new(Code::InvalidBSON, "Invalid UTF-8 in a namespace or document sequence name"));
+            return Err(CommandError::new(
+                Code::InvalidBSON,
+                "Invalid UTF-8 in a namespace or document sequence name",
+            ));
         }
         let range = self.at..self.at + len;
         self.at += len + 1;

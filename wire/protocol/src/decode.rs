@@ -6,12 +6,12 @@ use crate::compressed;
 use crate::compressed::Compression;
 use crate::compressor::Compressor;
 use crate::header::{Header, OpCode};
+use crate::legacy::{self, Translated};
 use crate::limits::DecodeLimits;
-use crate::old::{self, Translated};
-use crate::op_msg::{self, MessageFlags, SectionFault, Sections};
+use crate::op_msg::{self, MessageFlags, SectionError, Sections};
 use crate::op_query::{self, LegacyQuery};
 use crate::op_reply;
-use crate::rejection::{MessageRefusal, Rejected};
+use crate::rejection::{MessageRejection, Rejected};
 use crate::reply::ReplyTo;
 use crate::request::{Request, RequestKind};
 use crate::violation::Violation;
@@ -21,10 +21,10 @@ use std::ops::Range;
 
 /// Decodes one complete message, as returned by [`crate::FrameBuffer`].
 pub fn decode(message: Vec<u8>, limits: DecodeLimits) -> Result<Request, Rejected> {
-    let header = whole_header(&message, limits)?;
+    let header = checked_header(&message, limits)?;
     if header.op_code == OpCode::Compressed.number() {
-        let (message, compression) = compressed::open(&message, header, limits)?;
-        let header = whole_header(&message, limits)?;
+        let (message, compression) = compressed::decompress_message(&message, header, limits)?;
+        let header = checked_header(&message, limits)?;
         decode_plain(message, header, Some(compression), limits)
     } else {
         decode_plain(message, header, None, limits)
@@ -35,13 +35,14 @@ impl Request {
     /// Returns the `getMore` that continues a legacy exhaust cursor, or `None` if `response` was
     /// the last batch. Its request id is `response_id`, which the client expects as the next
     /// `responseTo`.
-    pub fn following(&self, answer: RawDoc<'_>, response_id: i32) -> Option<Request> {
+    pub fn next_exhaust_request(&self, answer: RawDoc<'_>, response_id: i32) -> Option<Request> {
         let RequestKind::Documents { exhaust: true, returned } = self.kind else { return None };
         let (id, documents) = op_reply::batch(answer).filter(|(id, _)| *id != 0)?;
         let names = ["find", "collection"].into_iter();
         let collection = names.filter_map(|name| self.body().get(name)?.as_str()).next()?;
         let batch_size = self.body().get("batchSize");
-        let message = old::following(self.database(), collection, id, batch_size, response_id);
+        let message =
+            legacy::exhaust_get_more(self.database(), collection, id, batch_size, response_id);
         let mut next = decode(message, DecodeLimits::default()).ok()?;
         let count = i32::try_from(documents.iter().count()).unwrap_or(i32::MAX);
         next.kind =
@@ -52,7 +53,7 @@ impl Request {
 }
 
 /// Parses the header and checks that its length field matches the message.
-fn whole_header(message: &[u8], limits: DecodeLimits) -> Result<Header, Violation> {
+fn checked_header(message: &[u8], limits: DecodeLimits) -> Result<Header, Violation> {
     let header = Header::parse(message, limits.message_bytes_max)?;
     header.filter(|header| header.message_bytes == message.len()).ok_or(Violation::Length {
         length: i32::try_from(message.len()).unwrap_or(i32::MAX),
@@ -73,15 +74,15 @@ fn decode_plain(
         | OpCode::Update
         | OpCode::Delete
         | OpCode::KillCursors
-            if limits.old_op_codes =>
+            if limits.legacy_op_codes =>
         {
-            decode_old(&message, header, op_code, compression, limits)
+            decode_legacy(&message, header, op_code, compression, limits)
         }
         OpCode::Msg => decode_msg(message, header, compression, limits.checksums),
         OpCode::Query => decode_query(message, header, compression, limits),
         OpCode::GetMore => {
             let reply_to = ReplyTo::query(header.request_id, compressor(compression));
-            Err(Rejected::Refused(MessageRefusal::query_failure(reply_to, "OP_GET_MORE")))
+            Err(Rejected::WithReply(MessageRejection::query_failure(reply_to, "OP_GET_MORE")))
         }
         OpCode::Insert => Err(Violation::LegacyOpCode("OP_INSERT").into()),
         OpCode::Update => Err(Violation::LegacyOpCode("OP_UPDATE").into()),
@@ -104,16 +105,16 @@ fn decode_msg(
 ) -> Result<Request, Rejected> {
     let sent = op_msg::flags(&message)?;
     let flags = if checksums { sent } else { sent.without(MessageFlags::CHECKSUM_PRESENT) };
-    let refuse = |error| {
+    let reject = |error| {
         let reply_to = ReplyTo::msg(header.request_id, flags, compressor(compression));
         let wanted = !flags.contains(MessageFlags::MORE_TO_COME);
-        Rejected::Refused(MessageRefusal::command(wanted.then_some(reply_to), error))
+        Rejected::WithReply(MessageRejection::command(wanted.then_some(reply_to), error))
     };
     let sections = op_msg::sections(&message, sent, checksums).map_err(|fault| match fault {
-        SectionFault::Refused(error) => refuse(error),
-        SectionFault::Fatal(violation) => Rejected::Closed(violation),
+        SectionError::Invalid(error) => reject(error),
+        SectionError::Fatal(violation) => Rejected::Closed(violation),
     })?;
-    let database = database(&message, &sections).map_err(refuse)?;
+    let database = database(&message, &sections).map_err(reject)?;
     Ok(Request {
         request_id: header.request_id,
         kind: RequestKind::Msg,
@@ -134,14 +135,14 @@ fn decode_query(
     limits: DecodeLimits,
 ) -> Result<Request, Rejected> {
     let reply_to = ReplyTo::query(header.request_id, compressor(compression));
-    let query = op_query::parse(&message, limits.old_op_codes)
-        .map_err(|error| Rejected::Refused(MessageRefusal::command(Some(reply_to), error)))?;
+    let query = op_query::parse(&message, limits.legacy_op_codes)
+        .map_err(|error| Rejected::WithReply(MessageRejection::command(Some(reply_to), error)))?;
     match query {
-        LegacyQuery::Collection if limits.old_op_codes => {
-            decode_old(&message, header, OpCode::Query, compression, limits)
+        LegacyQuery::Collection if limits.legacy_op_codes => {
+            decode_legacy(&message, header, OpCode::Query, compression, limits)
         }
         LegacyQuery::Collection => {
-            Err(Rejected::Refused(MessageRefusal::query_failure(reply_to, "OP_QUERY")))
+            Err(Rejected::WithReply(MessageRejection::query_failure(reply_to, "OP_QUERY")))
         }
         LegacyQuery::Command(command) => Ok(Request {
             request_id: header.request_id,
@@ -158,7 +159,7 @@ fn decode_query(
 }
 
 /// Decodes a message with a legacy op code by translating it to OP_MSG.
-fn decode_old(
+fn decode_legacy(
     message: &[u8],
     header: Header,
     op_code: OpCode,
@@ -166,12 +167,16 @@ fn decode_old(
     limits: DecodeLimits,
 ) -> Result<Request, Rejected> {
     let reply_to = ReplyTo::query(header.request_id, compressor(compression));
-    let refuse = |error| {
-        let refusal = MessageRefusal::failed_query(reply_to, error);
-        Rejected::Refused(if old::is_unanswered(op_code) { refusal.unsent() } else { refusal })
+    let reject = |error| {
+        let rejection = MessageRejection::failed_query(reply_to, error);
+        Rejected::WithReply(if legacy::is_unanswered(op_code) {
+            rejection.without_reply()
+        } else {
+            rejection
+        })
     };
-    let translated = old::translate(message, header, op_code).map_err(refuse)?;
-    let header = whole_header(&translated.message, limits)?;
+    let translated = legacy::translate(message, header, op_code).map_err(reject)?;
+    let header = checked_header(&translated.message, limits)?;
     let request = decode_msg(translated.message, header, compression, false)?;
     let Translated { kind, secondary_ok, .. } = translated;
     Ok(Request { kind, secondary_ok, ..request })
@@ -188,7 +193,7 @@ fn database(message: &[u8], sections: &Sections) -> CommandResult<Range<usize>> 
     for field in document.iter() {
         let value_at = at + 1 + field.key_bytes().len() + 1;
         at = value_at + field.value_bytes().len();
-        op_msg::refuse_sequence(message, sequences, field.key_bytes())?;
+        op_msg::reject_duplicate_field(message, sequences, field.key_bytes())?;
         if field.key_bytes() != b"$db" {
             continue;
         }

@@ -3,9 +3,9 @@
 //! The receive buffer grows with the bytes received, not with the declared length, so idle peers
 //! that declare 48 MB use almost no memory.
 
-use crate::greeting::begins_tls;
 use crate::header::{HEADER_BYTES, message_length};
-use crate::rejection::MessageRefusal;
+use crate::rejection::MessageRejection;
+use crate::tls_detection::is_tls_handshake;
 use crate::violation::Violation;
 use quire_errors::CommandError;
 
@@ -39,7 +39,7 @@ const READ_BYTES_MAX: usize = 64 * 1024;
 
 /// Once this much of a message has arrived, its full length is reserved. That avoids further
 /// copies, and untouched pages use no memory.
-const WHOLE_FROM_BYTES: usize = 1 << 20;
+const FULL_RESERVE_BYTES: usize = 1 << 20;
 
 /// The receive buffer of one connection.
 ///
@@ -54,7 +54,7 @@ pub struct FrameBuffer {
     /// Bytes of a skipped message that remain to be discarded.
     skipped: usize,
     /// Set after the first message; TLS detection applies only before it.
-    has_begun: bool,
+    has_seen_message: bool,
 }
 
 impl FrameBuffer {
@@ -64,7 +64,7 @@ impl FrameBuffer {
 
     /// Returns the buffer, with spare capacity for the next socket read. The caller must only
     /// append.
-    pub fn room(&mut self) -> &mut Vec<u8> {
+    pub fn read_buffer(&mut self) -> &mut Vec<u8> {
         if self.bytes.capacity() == 0 {
             self.bytes = std::mem::take(&mut self.spare);
         }
@@ -82,7 +82,7 @@ impl FrameBuffer {
             self.bytes.reserve_exact(FIRST_READ_BYTES);
         } else if self.bytes.capacity() - self.bytes.len() < missing.min(READ_BYTES_MIN) {
             let ahead_max = match self.bytes.len() {
-                WHOLE_FROM_BYTES.. => usize::MAX,
+                FULL_RESERVE_BYTES.. => usize::MAX,
                 length => length.max(READ_BYTES_MAX),
             };
             self.bytes.reserve_exact(missing.clamp(READ_BYTES_MIN, ahead_max));
@@ -93,12 +93,12 @@ impl FrameBuffer {
     /// Removes and returns the next message, if it is complete.
     pub fn next_message(&mut self, message_bytes_max: usize) -> Result<Option<Vec<u8>>, Violation> {
         if self.skipped > 0 {
-            self.let_go_of_skipped();
+            self.discard_skipped();
         }
         let received = self.bytes.get(self.start..).unwrap_or_default();
-        if !self.has_begun {
+        if !self.has_seen_message {
             // The first bytes of a TLS handshake can look like a valid message length.
-            match begins_tls(received) {
+            match is_tls_handshake(received) {
                 Some(false) => {}
                 Some(true) => return Err(Violation::Tls),
                 None => return Ok(None),
@@ -108,7 +108,7 @@ impl FrameBuffer {
             FrameProgress::Missing(_) => return Ok(None),
             FrameProgress::Complete(length) => length,
         };
-        self.has_begun = true;
+        self.has_seen_message = true;
         if self.start == 0 && length == self.bytes.len() {
             return Ok(Some(std::mem::replace(&mut self.bytes, std::mem::take(&mut self.spare))));
         }
@@ -126,17 +126,17 @@ impl FrameBuffer {
 
     /// Discards the incomplete next message, including bytes yet to arrive, when there is no memory
     /// for it. Returns the error reply, or `None` if too little has arrived to address one.
-    pub fn skip_message(&mut self, error: CommandError) -> Option<MessageRefusal> {
+    pub fn skip_message(&mut self, error: CommandError) -> Option<MessageRejection> {
         let received = self.bytes.get(self.start..).unwrap_or_default();
-        let refusal = MessageRefusal::unread(received, error)?;
+        let rejection = MessageRejection::for_partial_message(received, error)?;
         let length = message_length(received, usize::MAX).ok()??;
         self.skipped = length.saturating_sub(received.len());
         self.bytes = Vec::new();
         self.start = 0;
-        Some(refusal)
+        Some(rejection)
     }
 
-    fn let_go_of_skipped(&mut self) {
+    fn discard_skipped(&mut self) {
         let here = self.skipped.min(self.pending_bytes());
         self.skipped -= here;
         self.start += here;

@@ -15,7 +15,7 @@ pub struct DecodeLimits {
     pub checksums: bool,
     /// Whether op codes older than OP_MSG are supported. Otherwise only handshake commands may use
     /// OP_QUERY.
-    pub old_op_codes: bool,
+    pub legacy_op_codes: bool,
 }
 
 impl Default for DecodeLimits {
@@ -24,7 +24,7 @@ impl Default for DecodeLimits {
             message_bytes_max: MESSAGE_BYTES_MAX,
             compressors: Compressors::ALL,
             checksums: true,
-            old_op_codes: false,
+            legacy_op_codes: false,
         }
     }
 }

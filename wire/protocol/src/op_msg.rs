@@ -83,14 +83,14 @@ pub(crate) struct Sections {
 
 /// Why the sections of an OP_MSG could not be parsed.
 #[derive(Debug, PartialEq, Eq)]
-pub(crate) enum SectionFault {
-    Refused(CommandError),
+pub(crate) enum SectionError {
+    Invalid(CommandError),
     Fatal(Violation),
 }
 
-impl From<CommandError> for SectionFault {
-    fn from(error: CommandError) -> SectionFault {
-        SectionFault::Refused(error)
+impl From<CommandError> for SectionError {
+    fn from(error: CommandError) -> SectionError {
+        SectionError::Invalid(error)
     }
 }
 
@@ -105,7 +105,7 @@ pub(crate) fn sections(
     message: &[u8],
     flags: MessageFlags,
     check: bool,
-) -> Result<Sections, SectionFault> {
+) -> Result<Sections, SectionError> {
     let contents = match flags.contains(MessageFlags::CHECKSUM_PRESENT) {
         true => without_checksum(message, check)?,
         false => message,
@@ -115,20 +115,22 @@ pub(crate) fn sections(
     let mut sequences = Vec::new();
     while !cursor.at_end() {
         match cursor.byte()? {
-            0 if body.is_some() => return Err(refused(40430, "Multiple body sections in message")),
+            0 if body.is_some() => {
+                return Err(invalid_section(40430, "Multiple body sections in message"));
+            }
             0 => body = Some(cursor.document()?),
             1 if sequences.len() >= SEQUENCES_MAX => {
-                return Err(SectionFault::Fatal(Violation::TooManySequences));
+                return Err(SectionError::Fatal(Violation::TooManySequences));
             }
             1 => sequences.push(sequence(contents, &mut cursor, &sequences)?),
             2 => {
                 let message = "Unsupported Security Token provided";
                 return Err(CommandError::new(Code::Unauthorized, message).into());
             }
-            kind => return Err(refused(40432, format!("Unknown section kind {kind}"))),
+            kind => return Err(invalid_section(40432, format!("Unknown section kind {kind}"))),
         }
     }
-    let body = body.ok_or_else(|| refused(40587, "OP_MSG messages must have a body"))?;
+    let body = body.ok_or_else(|| invalid_section(40587, "OP_MSG messages must have a body"))?;
     Ok(Sections { body, sequences })
 }
 
@@ -137,7 +139,7 @@ fn sequence(
     message: &[u8],
     cursor: &mut MessageCursor<'_>,
     earlier: &[Sequence],
-) -> Result<Sequence, SectionFault> {
+) -> Result<Sequence, SectionError> {
     let length = cursor.int32()?;
     let rest = usize::try_from(length).ok().and_then(|n| n.checked_sub(4)).ok_or_else(|| {
         let message = format!("document sequence of {length} bytes is too short");
@@ -148,7 +150,7 @@ fn sequence(
     let text = message.get(name.clone()).unwrap_or_default();
     if earlier.iter().any(|s| message.get(s.name.clone()) == Some(text)) {
         let text = String::from_utf8_lossy(text);
-        return Err(refused(40431, format!("Duplicate document sequence: {text}")));
+        return Err(invalid_section(40431, format!("Duplicate document sequence: {text}")));
     }
     let start = part.at();
     let mut count = 0;
@@ -160,7 +162,7 @@ fn sequence(
 }
 
 /// Rejects a body field that has the same name as a document sequence.
-pub(crate) fn refuse_sequence(
+pub(crate) fn reject_duplicate_field(
     message: &[u8],
     sequences: &[Sequence],
     field: &[u8],
@@ -174,17 +176,17 @@ pub(crate) fn refuse_sequence(
 }
 
 /// Returns the message without its checksum, which is verified if `check` is true.
-fn without_checksum(message: &[u8], check: bool) -> Result<&[u8], SectionFault> {
+fn without_checksum(message: &[u8], check: bool) -> Result<&[u8], SectionError> {
     let split = message.len().saturating_sub(CHECKSUM_BYTES);
     if split <= HEADER_BYTES + FLAGS_BYTES {
         let text = "Invalid message size for an OpMsg containing a checksum";
-        return Err(refused(51252, text));
+        return Err(invalid_section(51252, text));
     }
     let (contents, checksum) = message.split_at(split);
     if !check || crc32c::crc32c(contents).to_le_bytes() == checksum {
         Ok(contents)
     } else {
-        Err(SectionFault::Fatal(Violation::Checksum))
+        Err(SectionError::Fatal(Violation::Checksum))
     }
 }
 
@@ -199,6 +201,6 @@ pub(crate) fn checksum_bytes(flags: MessageFlags) -> usize {
     if flags.contains(MessageFlags::CHECKSUM_PRESENT) { CHECKSUM_BYTES } else { 0 }
 }
 
-fn refused(number: i32, message: impl Into<String>) -> SectionFault {
-    SectionFault::Refused(CommandError::location(number, message))
+fn invalid_section(number: i32, message: impl Into<String>) -> SectionError {
+    SectionError::Invalid(CommandError::location(number, message))
 }

@@ -75,7 +75,7 @@ pub(crate) fn parse(message: &[u8], any_command: bool) -> Result<LegacyQuery> {
     }
     let outer = cursor.document()?;
     let body = unwrapped(message, outer);
-    refuse_unless_allowed(document(message, &body), any_command)?;
+    check_allowed(document(message, &body), any_command)?;
     Ok(LegacyQuery::Command(CommandQuery {
         database,
         body,
@@ -98,7 +98,7 @@ fn unwrapped(message: &[u8], outer: Range<usize>) -> Range<usize> {
     start..start + inner.as_bytes().len()
 }
 
-fn refuse_unless_allowed(command: RawDoc<'_>, any_command: bool) -> Result<()> {
+fn check_allowed(command: RawDoc<'_>, any_command: bool) -> Result<()> {
     let name = command.nth(0).map(|field| field.key()).unwrap_or_default();
     if !any_command && !ALLOWED.contains(&name) {
         let message = format!(

@@ -15,7 +15,7 @@ use quire_errors::CommandError;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Rejected {
     /// Send this error reply and keep the connection open.
-    Refused(MessageRefusal),
+    WithReply(MessageRejection),
     /// Close the connection without replying.
     Closed(Violation),
 }
@@ -27,32 +27,35 @@ impl From<Violation> for Rejected {
 }
 
 /// The response sent before closing a connection for [`Violation::Http`].
-pub const HTTP_ANSWER: &[u8] = b"HTTP/1.0 200 OK\r\nConnection: close\r\n\
+pub const HTTP_RESPONSE: &[u8] = b"HTTP/1.0 200 OK\r\nConnection: close\r\n\
     Content-Type: text/plain\r\nContent-Length: 85\r\n\r\n\
     It looks like you are trying to access MongoDB over HTTP on the native driver port.\r\n";
 
 /// The error reply to a rejected message.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct MessageRefusal {
+pub struct MessageRejection {
     /// `None` if the sender expects no reply (`moreToCome`).
     pub reply_to: Option<ReplyTo>,
     pub error: CommandError,
-    shape: Shape,
+    shape: ErrorReplyFormat,
 }
 
 /// The format of an error document.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Shape {
+enum ErrorReplyFormat {
     /// `{ok: 0, errmsg, code, codeName}`
     Command,
     /// `{$err, code, ok: 0}`, for legacy OP_QUERY and OP_GET_MORE reads.
     QueryFailure,
 }
 
-impl MessageRefusal {
+impl MessageRejection {
     /// Builds the error reply to a partly received message. Returns `None` if the header or flags
     /// are incomplete or invalid.
-    pub(crate) fn unread(received: &[u8], error: CommandError) -> Option<MessageRefusal> {
+    pub(crate) fn for_partial_message(
+        received: &[u8],
+        error: CommandError,
+    ) -> Option<MessageRejection> {
         let header = Header::parse(received, usize::MAX).ok()??;
         let as_message = ReplyTo::msg(header.request_id, MessageFlags::NONE, None);
         let reply_to = match OpCode::from_number(header.op_code) {
@@ -65,16 +68,16 @@ impl MessageRefusal {
             Some(OpCode::Query) => Some(ReplyTo::query(header.request_id, None)),
             _ => None,
         };
-        Some(MessageRefusal::command(reply_to, error))
+        Some(MessageRejection::command(reply_to, error))
     }
 
     /// Builds a command error reply. `reply_to` is `None` if the client expects no reply.
-    pub fn command(reply_to: Option<ReplyTo>, error: CommandError) -> MessageRefusal {
-        MessageRefusal { reply_to, error, shape: Shape::Command }
+    pub fn command(reply_to: Option<ReplyTo>, error: CommandError) -> MessageRejection {
+        MessageRejection { reply_to, error, shape: ErrorReplyFormat::Command }
     }
 
     /// Builds the "no longer supported" reply for the legacy op code named `op`.
-    pub(crate) fn query_failure(reply_to: ReplyTo, op: &str) -> MessageRefusal {
+    pub(crate) fn query_failure(reply_to: ReplyTo, op: &str) -> MessageRejection {
         let error = CommandError::location(
             5_739_101,
             format!(
@@ -82,17 +85,21 @@ impl MessageRefusal {
                  For more details see https://dochub.mongodb.org/core/legacy-opcode-removal"
             ),
         );
-        MessageRefusal::failed_query(reply_to, error)
+        MessageRejection::failed_query(reply_to, error)
     }
 
     /// Builds the `$err` reply to an invalid legacy query.
-    pub(crate) fn failed_query(reply_to: ReplyTo, error: CommandError) -> MessageRefusal {
-        MessageRefusal { reply_to: Some(reply_to.failing()), error, shape: Shape::QueryFailure }
+    pub(crate) fn failed_query(reply_to: ReplyTo, error: CommandError) -> MessageRejection {
+        MessageRejection {
+            reply_to: Some(reply_to.with_query_failure()),
+            error,
+            shape: ErrorReplyFormat::QueryFailure,
+        }
     }
 
     /// Suppresses the reply, for op codes that never get one.
-    pub(crate) fn unsent(self) -> MessageRefusal {
-        MessageRefusal { reply_to: None, ..self }
+    pub(crate) fn without_reply(self) -> MessageRejection {
+        MessageRejection { reply_to: None, ..self }
     }
 
     /// Appends the error reply to `out`, if the client expects one. Returns the compression
@@ -115,12 +122,12 @@ impl MessageRefusal {
     fn append_fields(&self, doc: &mut DocBuilder) {
         let code = self.error.code();
         match self.shape {
-            Shape::Command => doc
+            ErrorReplyFormat::Command => doc
                 .append_f64("ok", 0.0)
                 .append_str("errmsg", self.error.message())
                 .append_i32("code", code.number())
                 .append_str("codeName", &code.name()),
-            Shape::QueryFailure => doc
+            ErrorReplyFormat::QueryFailure => doc
                 .append_str("$err", self.error.message())
                 .append_i32("code", code.number())
                 .append_f64("ok", 0.0),
@@ -141,7 +148,7 @@ mod tests {
 
     #[test]
     fn http_response_has_correct_content_length() {
-        let text = std::str::from_utf8(HTTP_ANSWER).unwrap();
+        let text = std::str::from_utf8(HTTP_RESPONSE).unwrap();
         let (head, body) = text.split_once("\r\n\r\n").unwrap();
         assert!(head.ends_with(&format!("Content-Length: {}", body.len())), "{}", body.len());
     }
@@ -149,7 +156,7 @@ mod tests {
     #[test]
     fn rejection_without_reply_writes_nothing() {
         let mut out = vec![7];
-        MessageRefusal::command(None, CommandError::bad_value("no")).write(&mut out, 1).unwrap();
+        MessageRejection::command(None, CommandError::bad_value("no")).write(&mut out, 1).unwrap();
         assert_eq!(out, [7]);
     }
 }

@@ -65,12 +65,12 @@ impl ReplyTo {
     /// Addresses the next reply of an exhaust stream, whose `responseTo` is the previous reply's
     /// id.
     #[must_use]
-    pub fn following(self, response_id: i32) -> ReplyTo {
+    pub fn next_in_stream(self, response_id: i32) -> ReplyTo {
         ReplyTo { response_to: response_id, ..self }
     }
 
     /// Sets the `QueryFailure` flag of an OP_REPLY. No effect on OP_MSG.
-    pub(crate) fn failing(self) -> ReplyTo {
+    pub(crate) fn with_query_failure(self) -> ReplyTo {
         match self.form {
             Form::Msg { .. } => self,
             Form::Reply { .. } | Form::Documents { .. } => {
@@ -96,7 +96,7 @@ pub struct OpenReply {
     header: Header,
     flags: MessageFlags,
     /// If set, the body is rewritten as a legacy cursor batch with this `startingFrom`.
-    unfolds: Option<i32>,
+    legacy_starting_from: Option<i32>,
     compressor: Option<Compressor>,
 }
 
@@ -121,7 +121,7 @@ impl OpenReply {
             op_code: op_code.number(),
         };
         header.write(out);
-        let mut unfolds = None;
+        let mut legacy_starting_from = None;
         let flags = match reply_to.form {
             Form::Msg { checksum } => {
                 let flags = MessageFlags::NONE
@@ -140,29 +140,32 @@ impl OpenReply {
             }
             Form::Documents { starting_from } => {
                 out.extend_from_slice(&[0; op_reply::PREFIX_BYTES]);
-                unfolds = Some(starting_from);
+                legacy_starting_from = Some(starting_from);
                 MessageFlags::NONE
             }
         };
-        OpenReply { start, header, flags, unfolds, compressor: reply_to.compressor }
+        OpenReply { start, header, flags, legacy_starting_from, compressor: reply_to.compressor }
     }
 
     /// Returns whether the body is sent unmodified (no compression, checksum or legacy rewrite), so
     /// that it can be sent from a separate buffer.
-    pub fn leaves_body_alone(&self) -> bool {
+    pub fn is_body_verbatim(&self) -> bool {
         let has_checksum = self.flags.contains(MessageFlags::CHECKSUM_PRESENT);
-        self.compressor.is_none() && self.unfolds.is_none() && !has_checksum
+        self.compressor.is_none() && self.legacy_starting_from.is_none() && !has_checksum
     }
 
     /// Completes a reply whose body is sent from a separate buffer. Valid only if the body needs no
     /// compression, checksum or legacy rewrite.
-    pub fn finish_before(
+    pub fn finish_with_external_body(
         self,
         out: &mut Vec<u8>,
         body_bytes: usize,
         message_bytes_max: usize,
     ) -> Result<(), ReplyTooLarge> {
-        debug_assert!(self.leaves_body_alone(), "the body needs compression, a checksum or rewriting");
+        debug_assert!(
+            self.is_body_verbatim(),
+            "the body needs compression, a checksum or rewriting"
+        );
         let reply_bytes = out.len().saturating_sub(self.start).saturating_add(body_bytes);
         if reply_bytes > message_bytes_max {
             out.truncate(self.start);
@@ -179,9 +182,9 @@ impl OpenReply {
         out: &mut Vec<u8>,
         message_bytes_max: usize,
     ) -> Result<Option<Compression>, ReplyTooLarge> {
-        let OpenReply { start, mut header, flags, unfolds, compressor } = self;
-        if let Some(starting_from) = unfolds {
-            op_reply::unfold(out, start.saturating_add(HEADER_BYTES), starting_from);
+        let OpenReply { start, mut header, flags, legacy_starting_from, compressor } = self;
+        if let Some(starting_from) = legacy_starting_from {
+            op_reply::rewrite_response(out, start.saturating_add(HEADER_BYTES), starting_from);
         }
         let reply_bytes = out.len().saturating_sub(start) + op_msg::checksum_bytes(flags);
         if reply_bytes > message_bytes_max {
@@ -193,7 +196,8 @@ impl OpenReply {
         if flags.contains(MessageFlags::CHECKSUM_PRESENT) {
             op_msg::append_checksum(out, start);
         }
-        Ok(compressor.and_then(|compressor| compressed::close(out, start, header, compressor)))
+        Ok(compressor
+            .and_then(|compressor| compressed::compress_message(out, start, header, compressor)))
     }
 }
 

@@ -42,7 +42,7 @@ pub struct Request {
 
 impl Request {
     /// Builds a request for a command embedded in another command.
-    pub fn part(database: &str, body: RawDoc<'_>) -> Request {
+    pub fn embedded(database: &str, body: RawDoc<'_>) -> Request {
         let mut message = body.as_bytes().to_vec();
         let body = 0..message.len();
         message.extend_from_slice(database.as_bytes());
@@ -101,9 +101,9 @@ impl Request {
             side.append_element(field);
         }
         // Append the new body and keep the old one, which the database range still points into.
-        let begins = self.message.len();
+        let body_start = self.message.len();
         self.message.extend_from_slice(kept.finish().as_bytes());
-        self.body = begins..self.message.len();
+        self.body = body_start..self.message.len();
         Some(taken.finish())
     }
 
@@ -148,7 +148,8 @@ impl Request {
     /// Returns the encoding parameters for the reply. Handshake and authentication replies are
     /// never compressed.
     pub fn reply_to(&self) -> ReplyTo {
-        let compressor = self.compressor().filter(|_| Compressor::may_carry(self.command_name()));
+        let compressor =
+            self.compressor().filter(|_| Compressor::allows_command(self.command_name()));
         match self.kind {
             RequestKind::Msg => ReplyTo::msg(self.request_id, self.flags, compressor),
             RequestKind::Query => ReplyTo::query(self.request_id, compressor),

@@ -15,24 +15,24 @@ pub struct TestAuthority {
 
 /// The subject of a test certificate.
 #[derive(Clone, Copy, Debug)]
-pub struct TestOwner<'a> {
+pub struct TestSubject<'a> {
     pub name: &'a str,
     pub organisation: &'a str,
     /// Host names and IP addresses; empty for a client certificate.
     pub hosts: &'a [&'a str],
     pub serial: u8,
     /// The year at whose end the certificate expires.
-    pub until: i32,
+    pub expiry_year: i32,
 }
 
-impl Default for TestOwner<'_> {
+impl Default for TestSubject<'_> {
     fn default() -> Self {
         let hosts = &["localhost", "127.0.0.1"];
-        TestOwner { name: "db", organisation: "Quire", hosts, serial: 2, until: 2100 }
+        TestSubject { name: "db", organisation: "Quire", hosts, serial: 2, expiry_year: 2100 }
     }
 }
 
-impl TestOwner<'_> {
+impl TestSubject<'_> {
     fn params(&self) -> CertificateParams {
         let hosts: Vec<String> = self.hosts.iter().map(|host| (*host).to_owned()).collect();
         let mut params = CertificateParams::new(hosts).expect("invalid host names");
@@ -40,12 +40,12 @@ impl TestOwner<'_> {
         params.distinguished_name.push(DnType::OrganizationName, self.organisation);
         params.distinguished_name.push(DnType::CommonName, self.name);
         params.serial_number = Some(SerialNumber::from_slice(&[self.serial]));
-        params.not_after = date_time_ymd(self.until, 12, 31);
+        params.not_after = date_time_ymd(self.expiry_year, 12, 31);
         params
     }
 
     /// Returns a self-signed certificate and its private key, in PEM.
-    pub fn certified_by_itself(&self) -> String {
+    pub fn self_signed_pem(&self) -> String {
         let key = new_key();
         let mut params = self.params();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
@@ -56,7 +56,7 @@ impl TestOwner<'_> {
 impl TestAuthority {
     pub fn new(name: &str) -> TestAuthority {
         let key = new_key();
-        let mut params = TestOwner { name, hosts: &[], ..TestOwner::default() }.params();
+        let mut params = TestSubject { name, hosts: &[], ..TestSubject::default() }.params();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let pem = params.self_signed(&key).expect("signed").pem();
@@ -64,9 +64,9 @@ impl TestAuthority {
     }
 
     /// Returns a signed certificate and its private key, in PEM.
-    pub fn certify(&self, owner: &TestOwner<'_>) -> String {
+    pub fn certify(&self, subject: &TestSubject<'_>) -> String {
         let key = new_key();
-        let certificate = owner.params().signed_by(&key, &self.issuer).expect("signed");
+        let certificate = subject.params().signed_by(&key, &self.issuer).expect("signed");
         certificate.pem() + &key.serialize_pem()
     }
 

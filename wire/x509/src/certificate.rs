@@ -18,7 +18,7 @@ const ROLES: ObjectIdentifier = ObjectIdentifier::new_unwrap("1.3.6.1.4.1.34601.
 pub struct X509Certificate {
     parsed: CertificateInner<Raw>,
     /// The validity period: `notBefore` and `notAfter` in milliseconds since 1970.
-    pub holds: (i64, i64),
+    pub validity: (i64, i64),
 }
 
 /// A role that the certificate authority has granted to the subject.
@@ -35,7 +35,7 @@ impl X509Certificate {
         let validity = parsed.tbs_certificate().validity();
         let not_before = millis(validity.not_before.to_unix_duration())?;
         let not_after = millis(validity.not_after.to_unix_duration())?;
-        Some(X509Certificate { parsed, holds: (not_before, not_after) })
+        Some(X509Certificate { parsed, validity: (not_before, not_after) })
     }
 
     pub(crate) fn fields(&self) -> &TbsCertificateInner<Raw> {

@@ -14,4 +14,4 @@ mod tests;
 
 pub use certificate::{CertificateRole, X509Certificate};
 pub use names::{DistinguishedName, NameAttribute};
-pub use ocsp::{OcspAnswer, OcspQuestion, OcspStatus};
+pub use ocsp::{OcspRequest, OcspResponse, OcspStatus};

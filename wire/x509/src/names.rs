@@ -12,7 +12,7 @@ use x509_cert::name::Name;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DistinguishedName {
     /// The relative distinguished names, usually with one attribute each.
-    places: Vec<Vec<NameAttribute>>,
+    rdns: Vec<Vec<NameAttribute>>,
 }
 
 /// One attribute of a distinguished name, such as `CN=client`.
@@ -52,12 +52,12 @@ const ESCAPED: &[char] = &[',', '+', '"', '\\', '<', '>', ';'];
 impl DistinguishedName {
     /// Returns `None` if an attribute is not a string.
     pub(crate) fn read(name: &Name) -> Option<DistinguishedName> {
-        let places = name.iter_rdn().map(|rdn| rdn.iter().map(attribute).collect());
-        Some(DistinguishedName { places: places.collect::<Option<_>>()? })
+        let rdns = name.iter_rdn().map(|rdn| rdn.iter().map(attribute).collect());
+        Some(DistinguishedName { rdns: rdns.collect::<Option<_>>()? })
     }
 
     pub fn attributes(&self) -> impl Iterator<Item = &NameAttribute> {
-        self.places.iter().flatten()
+        self.rdns.iter().flatten()
     }
 
     /// Returns the last value of the attribute `name`.
@@ -69,8 +69,8 @@ impl DistinguishedName {
     /// Formats the name as MongoDB does (RFC 2253).
     pub fn text(&self) -> String {
         let mut text = String::new();
-        for place in self.places.iter().rev() {
-            for (n, attribute) in place.iter().enumerate() {
+        for rdn in self.rdns.iter().rev() {
+            for (n, attribute) in rdn.iter().enumerate() {
                 if !text.is_empty() {
                     text.push(if n == 0 { ',' } else { '+' });
                 }

@@ -68,7 +68,7 @@ struct SingleResponse {
 
 /// An OCSP request for one certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct OcspQuestion {
+pub struct OcspRequest {
     /// The DER-encoded request.
     pub bytes: Vec<u8>,
     serial: SerialNumber<Raw>,
@@ -84,18 +84,15 @@ pub enum OcspStatus {
 
 /// The part of an OCSP response that concerns the requested certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct OcspAnswer {
+pub struct OcspResponse {
     pub status: OcspStatus,
     /// The `nextUpdate` time, if present, in milliseconds since the Unix epoch.
-    pub holds_until: Option<i64>,
+    pub next_update: Option<i64>,
 }
 
-impl OcspQuestion {
+impl OcspRequest {
     /// Builds the request for a certificate that `authority` has issued. Returns `None` if encoding fails.
-    pub fn about(
-        certificate: &X509Certificate,
-        authority: &X509Certificate,
-    ) -> Option<OcspQuestion> {
+    pub fn new(certificate: &X509Certificate, authority: &X509Certificate) -> Option<OcspRequest> {
         // SHA-1 only identifies the issuer here, and every responder supports it (RFC 5019).
         let hash = |bytes: &[u8]| OctetString::new(Sha1::digest(bytes).as_slice()).ok();
         let key = &authority.fields().subject_public_key_info().subject_public_key;
@@ -110,11 +107,11 @@ impl OcspQuestion {
             serial_number: serial.clone(),
         };
         // OCSPRequest, TBSRequest, requestList and Request: each is a sequence with one element.
-        Some(OcspQuestion { bytes: [[[[id]]]].to_der().ok()?, serial })
+        Some(OcspRequest { bytes: [[[[id]]]].to_der().ok()?, serial })
     }
 
     /// Returns `None` unless `bytes` is a successful response that covers the certificate.
-    pub fn answered_by(&self, bytes: &[u8]) -> Option<OcspAnswer> {
+    pub fn parse_response(&self, bytes: &[u8]) -> Option<OcspResponse> {
         let body = Response::from_der(bytes).ok()?.body;
         let signed = Vec::<AnyRef<'_>>::from_der(body.response.as_bytes()).ok()?;
         let data: ResponseData = signed.first()?.decode_as().ok()?;
@@ -124,7 +121,7 @@ impl OcspQuestion {
             Tag::ContextSpecific { constructed: true, number: TagNumber(1) } => OcspStatus::Revoked,
             _ => OcspStatus::Unknown,
         };
-        let holds_until = single.next_update.and_then(|time| millis(time.to_unix_duration()));
-        Some(OcspAnswer { status, holds_until })
+        let next_update = single.next_update.and_then(|time| millis(time.to_unix_duration()));
+        Some(OcspResponse { status, next_update })
     }
 }

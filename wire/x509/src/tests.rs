@@ -1,4 +1,4 @@
-use crate::{CertificateRole, OcspAnswer, OcspQuestion, OcspStatus, X509Certificate};
+use crate::{CertificateRole, OcspRequest, OcspResponse, OcspStatus, X509Certificate};
 use der::asn1::AnyRef;
 use der::{Decode, Encode, Tag};
 use rcgen::{
@@ -67,7 +67,7 @@ fn parses_roles_names_and_validity() {
     let role = |role: &str| CertificateRole { role: role.to_owned(), database: "admin".to_owned() };
     assert_eq!(read.roles(), Some(vec![role("backup"), role("readAnyDatabase")]));
     assert!(read.has_alternative_names() && read.may_be_signed_by(&read));
-    assert_eq!(read.holds, (1_772_323_200_000, 2_524_608_000_000));
+    assert_eq!(read.validity, (1_772_323_200_000, 2_524_608_000_000));
     assert_eq!(read.subject().unwrap().get("CN"), Some("db"));
     assert_eq!(read.ocsp_responder(), None);
 
@@ -82,10 +82,10 @@ fn corrupt_certificates_do_not_panic() {
     for cut in 0..bytes.len() {
         assert!(X509Certificate::read(&bytes[..cut]).is_none(), "{cut}");
     }
-    for place in 0..bytes.len() {
+    for offset in 0..bytes.len() {
         for value in [0, 0x7f, 0x80, 0x84, 0xff] {
             let mut other = bytes.clone();
-            other[place] = value;
+            other[offset] = value;
             let Some(read) = X509Certificate::read(&other) else { continue };
             let _ = (read.subject(), read.roles(), read.ocsp_responder());
         }
@@ -125,9 +125,9 @@ fn ocsp_responder_is_read_from_authority_information_access() {
 }
 
 /// Builds an OCSP response to a request.
-fn answer(question: &OcspQuestion, status: &[u8], until: Option<&str>) -> Vec<u8> {
+fn ocsp_response(request: &OcspRequest, status: &[u8], until: Option<&str>) -> Vec<u8> {
     // The certificate id is nested in four sequences.
-    let mut id = question.bytes.as_slice();
+    let mut id = request.bytes.as_slice();
     for _ in 0..4 {
         id = AnyRef::from_der(id).unwrap().value();
     }
@@ -158,22 +158,22 @@ fn ocsp_response_is_matched_to_request() {
     let read = |bytes| X509Certificate::read(bytes).unwrap();
     let (own, other, authority) = (read(own.der()), read(other.der()), read(authority.der()));
     assert!(own.may_be_signed_by(&authority) && !authority.may_be_signed_by(&own));
-    let question = OcspQuestion::about(&own, &authority).unwrap();
+    let request = OcspRequest::new(&own, &authority).unwrap();
 
-    let holds_until = Some(1_798_761_600_000);
+    let next_update = Some(1_798_761_600_000);
     for (status, expected) in [
         (&[0x80, 0][..], OcspStatus::Good),
         (&[0xa1, 0], OcspStatus::Revoked),
         (&[0x82, 0], OcspStatus::Unknown),
     ] {
-        let told = answer(&question, status, Some("20270101000000Z"));
-        let expected = OcspAnswer { status: expected, holds_until };
-        assert_eq!(question.answered_by(&told), Some(expected));
+        let response = ocsp_response(&request, status, Some("20270101000000Z"));
+        let expected = OcspResponse { status: expected, next_update };
+        assert_eq!(request.parse_response(&response), Some(expected));
     }
-    let open = answer(&question, &[0x80, 0], None);
-    assert_eq!(question.answered_by(&open).unwrap().holds_until, None);
-    assert_eq!(OcspQuestion::about(&other, &authority).unwrap().answered_by(&open), None);
+    let open = ocsp_response(&request, &[0x80, 0], None);
+    assert_eq!(request.parse_response(&open).unwrap().next_update, None);
+    assert_eq!(OcspRequest::new(&other, &authority).unwrap().parse_response(&open), None);
     for cut in 0..open.len() {
-        assert_eq!(question.answered_by(&open[..cut]), None);
+        assert_eq!(request.parse_response(&open[..cut]), None);
     }
 }

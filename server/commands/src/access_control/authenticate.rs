@@ -8,14 +8,14 @@ use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_request::command::{Authorization, DataUse};
 use quire_request::reply::Reply;
-use quire_security::access::enter_by_certificate;
+use quire_security::access::log_in_with_certificate;
 
 pub const COMMAND: Command = Command::new(
     "authenticate",
     "Authenticates with an X.509 client certificate",
     Authorization::Anyone,
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .in_api(Api::V1);
 
@@ -38,10 +38,10 @@ pub fn log_in(
     }
     let claimed = arguments.optional_str("user")?;
     if database != EXTERNAL {
-        let words = "X.509 authentication must always use the $external database.";
-        return Err(CommandError::new(Code::ProtocolError, words));
+        let message = "X.509 authentication must always use the $external database.";
+        return Err(CommandError::new(Code::ProtocolError, message));
     }
-    enter_by_certificate(context.server.security(), context.client, claimed, is_speculative)
+    log_in_with_certificate(context.server.security(), context.client, claimed, is_speculative)
 }
 
 /// Appends the authenticated user to the reply.

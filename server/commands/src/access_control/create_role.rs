@@ -1,6 +1,6 @@
 //! `createRole`: creates a user-defined role.
 
-use super::demands;
+use super::required_privileges;
 use super::stored::{self, Principals};
 use quire_access::{
     EXTERNAL, Privileges, Restrictions, RoleName, RoleRecord, is_builtin, resolve, role_names,
@@ -8,7 +8,7 @@ use quire_access::{
 use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_request::command::{
-    AccessRequest, Authorization, DataUse, Demands, PrivilegeAction, Resource,
+    AccessRequest, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
 use quire_security::access::read_role;
@@ -16,16 +16,23 @@ use quire_security::access::read_role;
 pub const COMMAND: Command = Command::new(
     "createRole",
     "Creates a role",
-    Authorization::ByRequest(Resource::Database, &[PrivilegeAction::CreateRole], takes),
+    Authorization::ByRequest(
+        Resource::Database,
+        &[PrivilegeAction::CreateRole],
+        required_privileges,
+    ),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 );
 
-fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
-    demands.add(demands::own_database(asked), &[PrivilegeAction::CreateRole]);
-    demands::on_restrictions(asked, demands);
-    demands::on_privileges(asked, PrivilegeAction::GrantRole, demands)?;
-    demands::on_roles(asked, "roles", PrivilegeAction::GrantRole, demands)
+fn required_privileges(
+    access: &AccessRequest<'_>,
+    required: &mut RequiredPrivileges,
+) -> Result<()> {
+    required.add(required_privileges::command_database(access), &[PrivilegeAction::CreateRole]);
+    required_privileges::on_restrictions(access, required);
+    required_privileges::on_privileges(access, PrivilegeAction::GrantRole, required)?;
+    required_privileges::on_roles(access, "roles", PrivilegeAction::GrantRole, required)
 }
 
 async fn run(context: &Context<'_>) -> Result<Reply> {
@@ -35,14 +42,14 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let roles = role_names(arguments.array("roles")?, &name.database)?;
     let restrictions = arguments.optional_array("authenticationRestrictions")?;
     arguments.finish()?;
-    let refused = match &*name.database {
+    let problem = match &*name.database {
         _ if name.role.is_empty() => Some("Role name must be non-empty"),
         "local" => Some("Cannot create roles in the local database"),
         EXTERNAL => Some("Cannot create roles in the $external database"),
         _ if is_builtin(&name) => Some("Cannot create roles with the same name as a built-in role"),
         _ => None,
     };
-    if let Some(why) = refused {
+    if let Some(why) = problem {
         return Err(CommandError::bad_value(why));
     }
     check_privileges(&name, &privileges)?;

@@ -1,13 +1,13 @@
 //! `createUser`: creates a user.
 
 use super::new_password::NewPassword;
-use super::{demands, stored};
+use super::{required_privileges, stored};
 use quire_access::{Restrictions, UserName, append_role_names, role_names};
 use quire_bson::{Binary, BinarySubtype, DocBuilder, RawDoc, RawValue};
 use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
 use quire_request::command::{
-    AccessRequest, Authorization, DataUse, Demands, PrivilegeAction, Resource,
+    AccessRequest, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
 use stored::Principals;
@@ -15,15 +15,22 @@ use stored::Principals;
 pub const COMMAND: Command = Command::new(
     "createUser",
     "Creates a user",
-    Authorization::ByRequest(Resource::Database, &[PrivilegeAction::CreateUser], takes),
+    Authorization::ByRequest(
+        Resource::Database,
+        &[PrivilegeAction::CreateUser],
+        required_privileges,
+    ),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 );
 
-fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
-    demands.add(demands::own_database(asked), &[PrivilegeAction::CreateUser]);
-    demands::on_restrictions(asked, demands);
-    demands::on_roles(asked, "roles", PrivilegeAction::GrantRole, demands)
+fn required_privileges(
+    access: &AccessRequest<'_>,
+    required: &mut RequiredPrivileges,
+) -> Result<()> {
+    required.add(required_privileges::command_database(access), &[PrivilegeAction::CreateUser]);
+    required_privileges::on_restrictions(access, required);
+    required_privileges::on_roles(access, "roles", PrivilegeAction::GrantRole, required)
 }
 
 async fn run(context: &Context<'_>) -> Result<Reply> {
@@ -34,13 +41,13 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let roles = role_names(arguments.array("roles")?, &name.database)?;
     let restrictions = arguments.optional_array("authenticationRestrictions")?;
     arguments.finish()?;
-    let refused = match &*name.database {
+    let problem = match &*name.database {
         "local" => Some("Cannot create users in the local database"),
         _ if name.user.contains('\0') => Some("Username cannot contain NULL characters"),
         _ if name.user.is_empty() => Some("User document needs 'user' field to be non-empty"),
         _ => None,
     };
-    if let Some(why) = refused {
+    if let Some(why) = problem {
         return Err(CommandError::bad_value(why));
     }
     if let Some(restrictions) = restrictions {
@@ -53,7 +60,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     document.append_bson("userId", &new_id(context).into());
     name.append(&mut document);
     document.append_bson("credentials", &credentials.into());
-    if let Some(restrictions) = restrictions.filter(|given| !given.is_empty()) {
+    if let Some(restrictions) = restrictions.filter(|present| !present.is_empty()) {
         document.append("authenticationRestrictions", RawValue::Array(restrictions));
     }
     if let Some(custom) = custom {
@@ -88,6 +95,6 @@ fn new_id(context: &Context<'_>) -> Binary {
 }
 
 /// Returns a field's value unless it is absent, null or undefined.
-pub fn given<'a>(body: RawDoc<'a>, name: &str) -> Option<RawValue<'a>> {
+pub fn present<'a>(body: RawDoc<'a>, name: &str) -> Option<RawValue<'a>> {
     body.get(name).filter(|value| !matches!(value, RawValue::Null | RawValue::Undefined))
 }

@@ -16,7 +16,7 @@ pub const ONE: Command = Command::new(
     "Drops a role",
     Authorization::On(Resource::Database, &[PrivilegeAction::DropRole]),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(drop_one(context))),
+    Handler::Async(|context| Box::pin(drop_one(context))),
 );
 
 pub const ALL: Command = Command::new(
@@ -24,7 +24,7 @@ pub const ALL: Command = Command::new(
     "Drops all user-defined roles of a database",
     Authorization::On(Resource::Database, &[PrivilegeAction::DropRole]),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(drop_all(context))),
+    Handler::Async(|context| Box::pin(drop_all(context))),
 );
 
 async fn drop_one(context: &Context<'_>) -> Result<Reply> {
@@ -52,10 +52,10 @@ async fn drop_all(context: &Context<'_>) -> Result<Reply> {
 /// Returns the number deleted.
 async fn drop_roles(context: &Context<'_>, names: &[RoleName]) -> Result<u64> {
     let which = doc! { "$in": role_documents(names) };
-    let whose = doc! { "roles": which.clone() };
+    let holders = doc! { "roles": which.clone() };
     let pull = doc! { "$pull": { "roles": which } };
-    Principals::Users.update(context, &whose, &pull).await?;
-    Principals::Roles.update(context, &whose, &pull).await?;
+    Principals::Users.update(context, &holders, &pull).await?;
+    Principals::Roles.update(context, &holders, &pull).await?;
     let ids: Vec<String> = names.iter().map(RoleName::id).collect();
     Principals::Roles.delete(context, &doc! { "_id": { "$in": ids } }).await
 }

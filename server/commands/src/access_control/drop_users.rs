@@ -14,7 +14,7 @@ pub const ONE: Command = Command::new(
     "Drops a user",
     Authorization::On(Resource::Database, &[PrivilegeAction::DropUser]),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(drop_one(context))),
+    Handler::Async(|context| Box::pin(drop_one(context))),
 );
 
 pub const ALL: Command = Command::new(
@@ -22,7 +22,7 @@ pub const ALL: Command = Command::new(
     "Drops all users of a database",
     Authorization::On(Resource::Database, &[PrivilegeAction::DropUser]),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(drop_all(context))),
+    Handler::Async(|context| Box::pin(drop_all(context))),
 );
 
 async fn drop_one(context: &Context<'_>) -> Result<Reply> {

@@ -9,7 +9,7 @@ pub const COMMAND: Command = Command::new(
     "No-op: the user cache is invalidated automatically",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::InvalidateUserCache]),
     DataUse::None,
-    Handler::Now(|context| {
+    Handler::Sync(|context| {
         context.arguments()?.finish()?;
         Ok(Reply::ok())
     }),

@@ -9,12 +9,12 @@ pub const COMMAND: Command = Command::new(
     "Logs out the connection's user",
     Authorization::Anyone,
     DataUse::None,
-    Handler::Now(|context| {
+    Handler::Sync(|context| {
         context.arguments()?.finish()?;
         let login = &context.client.login;
         // `logout` applies only in the user's authentication database.
         if login.current().is_some_and(|user| user.name.database == context.database()) {
-            login.leave();
+            login.log_out();
         }
         Ok(Reply::ok())
     }),

@@ -7,7 +7,8 @@ use quire_bson::{DocBuf, RawDoc, RawValue, doc};
 use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, Demands, PrivilegeAction, Resource,
+    AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
+    Resource,
 };
 use quire_request::reply::Reply;
 use std::collections::HashSet;
@@ -15,9 +16,9 @@ use std::collections::HashSet;
 pub const COMMAND: Command = Command::new(
     "_mergeAuthzCollections",
     "Merges restored users and roles into the existing ones (used by mongorestore)",
-    Authorization::ByRequest(Resource::Named, &[PrivilegeAction::CreateUser], takes),
+    Authorization::ByRequest(Resource::Named, &[PrivilegeAction::CreateUser], required_privileges),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .in_admin();
 
@@ -25,18 +26,21 @@ pub const COMMAND: Command = Command::new(
 const SOURCES: [(&str, Principals); 2] =
     [("tempUsersCollection", Principals::Users), ("tempRolesCollection", Principals::Roles)];
 
-fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
+fn required_privileges(
+    access: &AccessRequest<'_>,
+    required: &mut RequiredPrivileges,
+) -> Result<()> {
     use PrivilegeAction::{
         CreateRole, CreateUser, DropRole, DropUser, Find, GrantRole, RevokeRole,
     };
-    demands.add(AccessTarget::AnyNormal, &[CreateRole, CreateUser, GrantRole, RevokeRole]);
-    if asked.asks_for("drop") {
-        demands.add(AccessTarget::AnyNormal, &[DropRole, DropUser]);
+    required.add(AccessTarget::AnyNormal, &[CreateRole, CreateUser, GrantRole, RevokeRole]);
+    if access.has_flag("drop") {
+        required.add(AccessTarget::AnyNormal, &[DropRole, DropUser]);
     }
     for (field, _) in SOURCES {
-        let named = asked.body().get(field).and_then(RawValue::as_str).unwrap_or_default();
+        let named = access.body().get(field).and_then(RawValue::as_str).unwrap_or_default();
         if let Some((database, collection)) = named.split_once('.') {
-            demands.add(AccessTarget::collection(database, collection), &[Find]);
+            required.add(AccessTarget::collection(database, collection), &[Find]);
         }
     }
     Ok(())
@@ -59,7 +63,9 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     }
     for (source, kind) in sources {
         let Some(("admin", collection)) = source.split_once('.') else {
-            return Err(CommandError::bad_value(format!("temporary collection {source} must be in the admin database")));
+            return Err(CommandError::bad_value(format!(
+                "temporary collection {source} must be in the admin database"
+            )));
         };
         context.require(AccessTarget::collection("admin", collection), &[PrivilegeAction::Find])?;
         merge(context, kind, collection, (database, drops)).await?;
@@ -75,17 +81,17 @@ async fn merge(
     source: &str,
     (database, drops): (&str, bool),
 ) -> Result<()> {
-    let is_meant = |doc: RawDoc<'_>| {
+    let is_selected = |doc: RawDoc<'_>| {
         database.is_empty() || doc.get("db").and_then(RawValue::as_str) == Some(database)
     };
-    let brought = documents_of(context, source, is_meant)?;
-    for document in &brought {
+    let imported = documents_of(context, source, is_selected)?;
+    for document in &imported {
         match kind {
             Principals::Users => UserRecord::check(document.as_raw()).map(drop)?,
             Principals::Roles => RoleRecord::read(document.as_raw()).map(drop)?,
         }
     }
-    for document in &brought {
+    for document in &imported {
         let is_new = kind.insert(context, document).await?;
         if !is_new && drops {
             let replacement = document.as_raw().to_document();
@@ -93,10 +99,10 @@ async fn merge(
         }
     }
     if drops {
-        let kept: HashSet<&str> = brought.iter().filter_map(id_of).collect();
+        let kept: HashSet<&str> = imported.iter().filter_map(id_of).collect();
         let gone = kind.list(context, |doc| {
             let id = doc.get("_id").and_then(RawValue::as_str);
-            is_meant(doc) && id.is_none_or(|id| !kept.contains(id))
+            is_selected(doc) && id.is_none_or(|id| !kept.contains(id))
         })?;
         let ids: Vec<_> = gone.iter().filter_map(|doc| doc.as_raw().get("_id")).collect();
         let ids: Vec<_> = ids.into_iter().map(|id| id.to_bson()).collect();

@@ -4,7 +4,7 @@
 
 use parking_lot::Mutex;
 use quire_access::{EXTERNAL, UserName, append_credentials};
-use quire_auth::{ScramCredentials, ScramFault, ScramMechanism, Zeroizing};
+use quire_auth::{ScramCredentials, ScramError, ScramMechanism, Zeroizing};
 use quire_bson::{DocBuilder, Document, FieldReader, RawDoc, RawValue};
 use quire_context::Context;
 use quire_errors::{CommandError, Result};
@@ -34,7 +34,7 @@ impl NewPassword {
         Ok(NewPassword { text, is_digested, mechanisms })
     }
 
-    pub fn is_given(&self) -> bool {
+    pub fn is_set(&self) -> bool {
         self.text.is_some()
     }
 
@@ -55,7 +55,7 @@ impl NewPassword {
     /// Derives the `credentials` field of a user document.
     pub async fn credentials(self, context: &Context<'_>, user: &UserName) -> Result<Document> {
         if user.database == EXTERNAL {
-            if self.is_given() {
+            if self.is_set() {
                 return Err(CommandError::bad_value(
                     "Cannot set the password for users defined on the '$external' database",
                 ));
@@ -70,42 +70,42 @@ impl NewPassword {
             ));
         };
         let server = context.server;
-        let recipe = |mechanism| {
+        let derivation = |mechanism| {
             let iterations = server.parameters().scram_iterations(mechanism);
             (mechanism, salt(server.security(), mechanism), iterations)
         };
-        let recipes: Vec<_> = wanted.into_iter().map(recipe).collect();
+        let derivations: Vec<_> = wanted.into_iter().map(derivation).collect();
         let (name, is_digested) = (user.user.clone(), self.is_digested);
         let made = Arc::new(Mutex::new(None));
-        let told = made.clone();
+        let slot = made.clone();
         // Key derivation is deliberately slow, so run it on a blocking thread.
-        let make = move || *told.lock() = Some(derive(&name, &text, is_digested, &recipes));
-        server.host().beside(Box::new(make)).await;
+        let make = move || *slot.lock() = Some(derive(&name, &text, is_digested, &derivations));
+        server.host().spawn_blocking(Box::new(make)).await;
         let made = made.lock().take();
         let made =
             made.ok_or_else(|| CommandError::internal("failed to derive SCRAM credentials"))??;
-        let mut shown = DocBuilder::new();
-        append_credentials(&mut shown, &made);
-        Ok(shown.finish().as_raw().to_document())
+        let mut builder = DocBuilder::new();
+        append_credentials(&mut builder, &made);
+        Ok(builder.finish().as_raw().to_document())
     }
 }
 
 /// A SCRAM mechanism with its salt and iteration count.
-type Recipe = (ScramMechanism, Vec<u8>, u32);
+type ScramDerivation = (ScramMechanism, Vec<u8>, u32);
 
 fn derive(
     user: &str,
     password: &str,
     is_digested: bool,
-    recipes: &[Recipe],
+    derivations: &[ScramDerivation],
 ) -> Result<Vec<ScramCredentials>> {
-    let made = recipes.iter().map(|(mechanism, salt, iterations)| match is_digested {
-        true => ScramCredentials::of_prepared(*mechanism, password, salt, *iterations),
-        false => ScramCredentials::of_password(*mechanism, (user, password), salt, *iterations),
+    let made = derivations.iter().map(|(mechanism, salt, iterations)| match is_digested {
+        true => ScramCredentials::from_prepared(*mechanism, password, salt, *iterations),
+        false => ScramCredentials::from_password(*mechanism, (user, password), salt, *iterations),
     });
     let made: std::result::Result<Vec<_>, _> = made.collect();
     made.map_err(|fault| match fault {
-        ScramFault::Unprintable => CommandError::location(
+        ScramError::InvalidPassword => CommandError::location(
             50692,
             "Error preflighting normalization: U_STRINGPREP_PROHIBITED_ERROR",
         ),
@@ -113,12 +113,12 @@ fn derive(
     })
 }
 
-fn read_mechanisms(given: RawDoc<'_>) -> Result<Vec<ScramMechanism>> {
-    if given.is_empty() {
+fn read_mechanisms(names: RawDoc<'_>) -> Result<Vec<ScramMechanism>> {
+    if names.is_empty() {
         return Err(CommandError::bad_value("mechanisms field must not be empty"));
     }
     let mut mechanisms = Vec::new();
-    for element in given {
+    for element in names {
         let name = element.value().as_str().unwrap_or_default();
         let known = ScramMechanism::named(name);
         let known = known

@@ -11,7 +11,7 @@ pub const LIST: Command = Command::new(
     "Lists the cached signing keys of the OIDC identity providers",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::OidcListKeys]),
     DataUse::None,
-    Handler::Now(list),
+    Handler::Sync(list),
 )
 .in_admin();
 
@@ -20,7 +20,7 @@ pub const REFRESH: Command = Command::new(
     "Refreshes the signing keys of the OIDC identity providers",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::OidcRefreshKeys]),
     DataUse::None,
-    Handler::Later(|context| Box::pin(refresh(context))),
+    Handler::Async(|context| Box::pin(refresh(context))),
 )
 .in_admin();
 
@@ -54,8 +54,8 @@ async fn refresh(context: &Context<'_>) -> Result<Reply> {
     if failed.is_empty() {
         return Ok(Reply::ok());
     }
-    let told: Vec<String> =
+    let failures: Vec<String> =
         failed.iter().map(|(issuer, why)| format!("{issuer} ({why})")).collect();
-    let message = format!("failed to refresh OIDC keys from {}", told.join(", "));
+    let message = format!("failed to refresh OIDC keys from {}", failures.join(", "));
     Err(CommandError::new(Code::OperationFailed, message))
 }

@@ -2,10 +2,10 @@
 //! `revokeRolesFromRole`.
 
 use super::create_role::{changed_role_name, check_inherited, check_privileges};
-use super::demands;
+use super::required_privileges;
 use super::stored::{Principals, missing_role};
 use super::update_role::{change, privilege_documents};
-use super::update_user::{role_documents, some};
+use super::update_user::{require_non_empty, role_documents};
 use quire_access::{Privileges, role_names};
 use quire_bson::doc;
 use quire_context::{Command, Context, Handler};
@@ -17,47 +17,55 @@ use quire_security::access::read_role;
 pub const GRANT_PRIVILEGES: Command = Command::new(
     "grantPrivilegesToRole",
     "Grants privileges to a role",
-    Authorization::ByRequest(Resource::Named, &[PrivilegeAction::GrantRole], |asked, demands| {
-        demands::on_privileges(asked, PrivilegeAction::GrantRole, demands)
+    Authorization::ByRequest(Resource::Named, &[PrivilegeAction::GrantRole], |access, required| {
+        required_privileges::on_privileges(access, PrivilegeAction::GrantRole, required)
     }),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(change_privileges(context, Grant::Give))),
+    Handler::Async(|context| Box::pin(change_privileges(context, GrantChange::Add))),
 );
 
 pub const REVOKE_PRIVILEGES: Command = Command::new(
     "revokePrivilegesFromRole",
     "Revokes privileges from a role",
-    Authorization::ByRequest(Resource::Named, &[PrivilegeAction::RevokeRole], |asked, demands| {
-        demands::on_privileges(asked, PrivilegeAction::RevokeRole, demands)
-    }),
+    Authorization::ByRequest(
+        Resource::Named,
+        &[PrivilegeAction::RevokeRole],
+        |access, required| {
+            required_privileges::on_privileges(access, PrivilegeAction::RevokeRole, required)
+        },
+    ),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(change_privileges(context, Grant::Take))),
+    Handler::Async(|context| Box::pin(change_privileges(context, GrantChange::Remove))),
 );
 
 pub const GRANT_ROLES: Command = Command::new(
     "grantRolesToRole",
     "Grants roles to a role",
-    Authorization::ByRequest(Resource::Named, &[PrivilegeAction::GrantRole], |asked, demands| {
-        demands::on_roles(asked, "roles", PrivilegeAction::GrantRole, demands)
+    Authorization::ByRequest(Resource::Named, &[PrivilegeAction::GrantRole], |access, required| {
+        required_privileges::on_roles(access, "roles", PrivilegeAction::GrantRole, required)
     }),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(change_roles(context, Grant::Give))),
+    Handler::Async(|context| Box::pin(change_roles(context, GrantChange::Add))),
 );
 
 pub const REVOKE_ROLES: Command = Command::new(
     "revokeRolesFromRole",
     "Revokes roles from a role",
-    Authorization::ByRequest(Resource::Named, &[PrivilegeAction::RevokeRole], |asked, demands| {
-        demands::on_roles(asked, "roles", PrivilegeAction::RevokeRole, demands)
-    }),
+    Authorization::ByRequest(
+        Resource::Named,
+        &[PrivilegeAction::RevokeRole],
+        |access, required| {
+            required_privileges::on_roles(access, "roles", PrivilegeAction::RevokeRole, required)
+        },
+    ),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(change_roles(context, Grant::Take))),
+    Handler::Async(|context| Box::pin(change_roles(context, GrantChange::Remove))),
 );
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Grant {
-    Give,
-    Take,
+enum GrantChange {
+    Add,
+    Remove,
 }
 
 /// Maximum compare-and-swap attempts when a role is modified concurrently.
@@ -65,23 +73,23 @@ const ATTEMPTS_MAX: usize = 100;
 
 /// Grants or revokes privileges by compare-and-swap on the whole list, because privileges on one
 /// resource are merged into one entry.
-async fn change_privileges(context: &Context<'_>, grant: Grant) -> Result<Reply> {
+async fn change_privileges(context: &Context<'_>, grant: GrantChange) -> Result<Reply> {
     let name = changed_role_name(context)?;
     let mut arguments = context.arguments()?;
-    let given = arguments.array("privileges")?;
+    let privileges = arguments.array("privileges")?;
     arguments.finish()?;
-    some(context.operation.command.name, "privileges", given)?;
-    let given = Privileges::read(given)?;
-    if grant == Grant::Give {
-        check_privileges(&name, &given)?;
+    require_non_empty(context.operation.command.name, "privileges", privileges)?;
+    let privileges = Privileges::read(privileges)?;
+    if grant == GrantChange::Add {
+        check_privileges(&name, &privileges)?;
     }
     for _ in 0..ATTEMPTS_MAX {
         let role = read_role(&context.server.groups().metadata().documents, &name)?;
         let before = role.ok_or_else(|| missing_role(&name))?.privileges;
         let mut after = before.clone();
         match grant {
-            Grant::Give => after.grant_all(&given),
-            Grant::Take => after.revoke_all(&given),
+            GrantChange::Add => after.grant_all(&privileges),
+            GrantChange::Remove => after.revoke_all(&privileges),
         }
         let seen = doc! { "_id": name.id(), "privileges": { "$eq": privilege_documents(&before) } };
         let set = doc! { "$set": { "privileges": privilege_documents(&after) } };
@@ -93,23 +101,25 @@ async fn change_privileges(context: &Context<'_>, grant: Grant) -> Result<Reply>
         let rewritten = doc! { "$set": { "privileges": privilege_documents(&before) } };
         change(context, &name, &rewritten).await?;
     }
-    Err(CommandError::internal(format!("failed to update role {name}: too many concurrent modifications")))
+    Err(CommandError::internal(format!(
+        "failed to update role {name}: too many concurrent modifications"
+    )))
 }
 
-async fn change_roles(context: &Context<'_>, grant: Grant) -> Result<Reply> {
+async fn change_roles(context: &Context<'_>, grant: GrantChange) -> Result<Reply> {
     let name = changed_role_name(context)?;
     let mut arguments = context.arguments()?;
     let roles = arguments.array("roles")?;
     arguments.finish()?;
-    some(context.operation.command.name, "roles", roles)?;
+    require_non_empty(context.operation.command.name, "roles", roles)?;
     let roles = role_names(roles, &name.database)?;
     let update = match grant {
-        Grant::Give => {
+        GrantChange::Add => {
             check_inherited(context, &name, &roles)?;
             doc! { "$addToSet": { "roles": { "$each": role_documents(&roles) } } }
         }
         // Revoked roles need not exist.
-        Grant::Take => doc! { "$pull": { "roles": { "$in": role_documents(&roles) } } },
+        GrantChange::Remove => doc! { "$pull": { "roles": { "$in": role_documents(&roles) } } },
     };
     change(context, &name, &update).await?;
     Ok(Reply::ok())

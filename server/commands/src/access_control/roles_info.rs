@@ -1,6 +1,6 @@
 //! `rolesInfo`: returns roles with their inherited roles and privileges.
 
-use super::demands;
+use super::required_privileges;
 use super::stored::Principals;
 use quire_access::{
     Privileges, RoleName, RoleRecord, append_privileges, append_role_names, builtin_roles,
@@ -11,7 +11,8 @@ use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_request::arguments::{integer, is_true};
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, Demands, PrivilegeAction, Resource,
+    AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
+    Resource,
 };
 use quire_request::reply::Reply;
 use quire_security::access::read_role;
@@ -19,9 +20,9 @@ use quire_security::access::read_role;
 pub const COMMAND: Command = Command::new(
     "rolesInfo",
     "Returns information about roles",
-    Authorization::ByRequest(Resource::Database, &[PrivilegeAction::ViewRole], takes),
+    Authorization::ByRequest(Resource::Database, &[PrivilegeAction::ViewRole], required_privileges),
     DataUse::Lists,
-    Handler::Now(run),
+    Handler::Sync(run),
 );
 
 /// Parses the requested role names; `None` means all roles of the database.
@@ -34,13 +35,16 @@ fn named(value: RawValue<'_>, database: &str) -> Result<Option<Vec<RoleName>>> {
 }
 
 /// Requires `viewRole`, except for roles that the user holds.
-fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
+fn required_privileges(
+    access: &AccessRequest<'_>,
+    required: &mut RequiredPrivileges,
+) -> Result<()> {
     let view = &[PrivilegeAction::ViewRole];
-    match named(asked.named(), asked.database())? {
-        None => demands.add(demands::own_database(asked), view),
+    match named(access.named(), access.database())? {
+        None => required.add(required_privileges::command_database(access), view),
         Some(names) => {
-            for name in names.into_iter().filter(|name| !asked.rights.all_roles.contains(name)) {
-                demands.add(AccessTarget::Database(name.database), view);
+            for name in names.into_iter().filter(|name| !access.rights.all_roles.contains(name)) {
+                required.add(AccessTarget::Database(name.database), view);
             }
         }
     }
@@ -52,16 +56,16 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     let mut arguments = context.arguments()?;
     let with_builtin = arguments.flag("showBuiltinRoles")?;
     let with_restrictions = arguments.flag("showAuthenticationRestrictions")?;
-    let shows = arguments.take("showPrivileges");
+    let show_privileges = arguments.take("showPrivileges");
     arguments.finish()?;
-    if let Some(RawValue::String("asUserFragment")) = shows {
+    if let Some(RawValue::String("asUserFragment")) = show_privileges {
         let names = names.ok_or_else(|| {
-            let words = "Cannot get user fragment for all roles in a database";
-            CommandError::new(Code::IllegalOperation, words)
+            let message = "Cannot get user fragment for all roles in a database";
+            CommandError::new(Code::IllegalOperation, message)
         })?;
         return fragment(context, &names);
     }
-    let with_privileges = match shows {
+    let with_privileges = match show_privileges {
         None => false,
         Some(flag) if flag.is_number() || flag.as_bool().is_some() => is_true(flag),
         Some(_) => {
@@ -91,8 +95,8 @@ fn of_database(context: &Context<'_>, with_builtin: bool) -> Result<Vec<RoleName
     let database = context.database();
     let found = Principals::Roles
         .list(context, |doc| doc.get("db").and_then(RawValue::as_str) == Some(database))?;
-    let made = found.iter().filter_map(|doc| doc.as_raw().get("role")?.as_str());
-    let mut names: Vec<RoleName> = made.map(|role| RoleName::new(role, database)).collect();
+    let stored = found.iter().filter_map(|doc| doc.as_raw().get("role")?.as_str());
+    let mut names: Vec<RoleName> = stored.map(|role| RoleName::new(role, database)).collect();
     if with_builtin {
         names.extend(builtin_roles(database));
     }
@@ -107,12 +111,12 @@ fn describe(
     (with_privileges, with_restrictions): (bool, bool),
 ) -> Result<Option<DocBuf>> {
     let documents = &context.server.groups().metadata().documents;
-    let made = read_role(documents, name)?;
-    if made.is_none() && !is_builtin(name) {
+    let stored = read_role(documents, name)?;
+    if stored.is_none() && !is_builtin(name) {
         return Ok(None);
     }
     let whole = resolve(std::slice::from_ref(name), &mut |role| read_role(documents, role))?;
-    let (own, roles) = match &made {
+    let (own, roles) = match &stored {
         Some(RoleRecord { privileges, roles, .. }) => (privileges.clone(), roles.clone()),
         None => (whole.privileges.clone(), Vec::new()),
     };
@@ -124,7 +128,7 @@ fn describe(
     }
     b.append_array("roles", |list| append_role_names(list, &roles));
     if with_restrictions {
-        let own = made.map(|made| made.restrictions).unwrap_or_default();
+        let own = stored.map(|stored| stored.restrictions).unwrap_or_default();
         b.append("authenticationRestrictions", own.to_raw());
         super::users_info::append_inherited_restrictions(&mut b, &whole);
     }

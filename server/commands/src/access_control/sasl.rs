@@ -18,7 +18,7 @@ pub const START: Command = Command::new(
     "Starts SASL authentication",
     Authorization::Anyone,
     DataUse::None,
-    Handler::Later(|context| Box::pin(start(context))),
+    Handler::Async(|context| Box::pin(start(context))),
 )
 .in_api(Api::V1);
 
@@ -27,14 +27,14 @@ pub const CONTINUE: Command = Command::new(
     "Continues SASL authentication",
     Authorization::Anyone,
     DataUse::None,
-    Handler::Later(|context| Box::pin(proceed(context))),
+    Handler::Async(|context| Box::pin(proceed(context))),
 )
 .in_api(Api::V1);
 
 async fn start(context: &Context<'_>) -> Result<Reply> {
-    let given = |name| context.body().get(name);
+    let field = |name| context.body().get(name);
     if let (Some(RawValue::String(mechanism)), Some(RawValue::Binary { bytes, .. })) =
-        (given("mechanism"), given("payload"))
+        (field("mechanism"), field("payload"))
     {
         access::await_keys(context.server.security(), mechanism, bytes).await;
     }
@@ -56,9 +56,10 @@ fn begin(
     // A successful authentication always authorises the user.
     arguments.ignore("autoAuthorize");
     let options = arguments.optional_doc("options")?.unwrap_or(RawDoc::EMPTY);
-    let skips_last = options.get("skipEmptyExchange").and_then(RawValue::as_bool).unwrap_or(false);
+    let skip_empty_exchange =
+        options.get("skipEmptyExchange").and_then(RawValue::as_bool).unwrap_or(false);
     let payload = payload.as_slice();
-    let message = SaslMessage { database, mechanism, payload, skips_last, is_speculative };
+    let message = SaslMessage { database, mechanism, payload, skip_empty_exchange, is_speculative };
     access::begin(context.server.security(), context.client, &message)
 }
 
@@ -70,16 +71,16 @@ pub fn speculate(context: &Context<'_>, command: RawDoc<'_>) -> Option<DocBuf> {
     let mut arguments = read_arguments(name, command).ok()?;
     // Some drivers omit `db` for X.509, where it is always `$external`.
     let database = arguments.optional_str("db").ok()?;
-    let mut told = DocBuilder::new();
+    let mut reply = DocBuilder::new();
     if name == START.properties.name {
         let database = database?;
-        append(&mut told, &begin(context, &mut arguments, database, true).ok()?);
+        append(&mut reply, &begin(context, &mut arguments, database, true).ok()?);
     } else {
         let database = database.unwrap_or(EXTERNAL);
         let user = authenticate::log_in(context, &mut arguments, database, true).ok()?;
-        authenticate::append(&mut told, &user);
+        authenticate::append(&mut reply, &user);
     }
-    Some(told.finish())
+    Some(reply.finish())
 }
 
 async fn proceed(context: &Context<'_>) -> Result<Reply> {

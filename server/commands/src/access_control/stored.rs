@@ -19,7 +19,7 @@ use std::ops::ControlFlow;
 const DATABASE: &str = "admin";
 
 /// Maximum total size of the users or roles returned in one reply.
-const SHOWN_BYTES_MAX: usize = 16 << 20;
+const RESULT_BYTES_MAX: usize = 16 << 20;
 
 /// Selects the user collection or the role collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,7 +38,7 @@ impl Principals {
 
     /// Inserts a user or role. Returns false if it already exists.
     pub async fn insert(self, context: &Context<'_>, document: &DocBuf) -> Result<bool> {
-        let options = InsertOptions { ordered: true, keep_empty_timestamps: false, refuse: None };
+        let options = InsertOptions { ordered: true, keep_empty_timestamps: false, validate: None };
         let namespace = namespace(DATABASE, self.collection())?;
         let constants = context.constants(None, ValueOrder::BYTES)?;
         let writer = context.principals_writer(&namespace, &constants)?;
@@ -106,9 +106,9 @@ impl Principals {
     pub fn list(
         self,
         context: &Context<'_>,
-        picks: impl Fn(RawDoc<'_>) -> bool,
+        predicate: impl Fn(RawDoc<'_>) -> bool,
     ) -> Result<Vec<DocBuf>> {
-        documents_of(context, self.collection(), picks)
+        documents_of(context, self.collection(), predicate)
     }
 }
 
@@ -116,7 +116,7 @@ impl Principals {
 pub fn documents_of(
     context: &Context<'_>,
     collection: &str,
-    picks: impl Fn(RawDoc<'_>) -> bool,
+    predicate: impl Fn(RawDoc<'_>) -> bool,
 ) -> Result<Vec<DocBuf>> {
     let view = context.view()?;
     let Some(collection) = view.catalog().find_by_name(DATABASE, collection) else {
@@ -125,11 +125,11 @@ pub fn documents_of(
     let (mut found, mut bytes, mut stopped) = (Vec::new(), 0usize, Ok(()));
     let (all, forward) = (quire_documents::Range::ALL, quire_documents::Direction::Forward);
     view.scan_rows(collection.id, &all, forward, &mut |_, row| {
-        if picks(row.doc) {
+        if predicate(row.doc) {
             bytes = bytes.saturating_add(row.doc.as_bytes().len());
             found.push(DocBuf::from(row.doc));
         }
-        stopped = match bytes > SHOWN_BYTES_MAX {
+        stopped = match bytes > RESULT_BYTES_MAX {
             true => Err(CommandError::new(
                 Code::BSONObjectTooLarge,
                 "too many users or roles to fit in one reply; request specific ones instead",

@@ -1,12 +1,12 @@
 //! Tests for authentication and authorisation.
 
-mod intruders;
-mod readers;
-mod roles_shown;
-mod tokens;
+mod attacks;
+mod oidc;
+mod status_page;
+mod user_roles_variable;
 
 use quire_access::{PresentedCertificate, RoleName};
-use quire_auth::{ScramAsking, ScramMechanism};
+use quire_auth::{ScramClientFirst, ScramMechanism};
 use quire_bson::{Bson, Document, doc};
 use quire_rig::login::binary;
 use quire_rig::{Rig, first_batch};
@@ -17,8 +17,8 @@ const SHA256: ScramMechanism = ScramMechanism::Sha256;
 
 /// Starts a server with access control and a user `root` (password `secret`). Returns an
 /// unauthenticated and a `root` connection.
-fn guarded() -> (Rig, Rig) {
-    let rig = Rig::guarded(&[]);
+fn secured() -> (Rig, Rig) {
+    let rig = Rig::secured(&[]);
     rig.ok("admin", doc! {"createUser": "root", "pwd": "secret", "roles": ["root"]});
     let root = rig.connect_as("root", "secret");
     (rig, root)
@@ -32,22 +32,22 @@ fn connect(root: &Rig, user: &str, roles: &[&str]) -> Rig {
 }
 
 fn code(rig: &Rig, command: Document) -> i32 {
-    rig.refused("db", command).0
+    rig.rejected("db", command).0
 }
 
 #[test]
 fn localhost_exception_allows_only_first_user() {
-    let rig = Rig::guarded(&[]);
+    let rig = Rig::secured(&[]);
     let away: SocketAddr = "192.0.2.1:5000".parse().unwrap();
     let create = doc! {"createUser": "root", "pwd": "secret", "roles": ["root"]};
     let find = doc! {"find": "c"};
-    assert_eq!(rig.connect_from(Some(away)).refused("admin", create.clone()).0, 13);
+    assert_eq!(rig.connect_from(Some(away)).rejected("admin", create.clone()).0, 13);
     assert_eq!(code(&rig, find.clone()), 13, "the localhost exception must not allow reads");
     let elsewhere = doc! {"createUser": "u", "pwd": "p", "roles": []};
     assert_eq!(code(&rig, elsewhere), 13, "the first user must be created in admin");
     rig.ok("admin", create);
     let again = doc! {"createUser": "second", "pwd": "p", "roles": []};
-    let refused = rig.refused("admin", again);
+    let refused = rig.rejected("admin", again);
     assert_eq!(refused, (13, "Command createUser requires authentication".to_owned()));
     for open in [doc! {"hello": 1}, doc! {"ping": 1}, doc! {"buildInfo": 1}] {
         rig.ok("admin", open);
@@ -57,7 +57,7 @@ fn localhost_exception_allows_only_first_user() {
 
 #[test]
 fn scram_failures_are_indistinguishable() {
-    let (rig, _) = guarded();
+    let (rig, _) = secured();
     for mechanism in ScramMechanism::ALL {
         let try_in =
             |user, password, database| rig.connect().log_in(mechanism, database, (user, password));
@@ -70,9 +70,9 @@ fn scram_failures_are_indistinguishable() {
 
 #[test]
 fn speculative_authentication_starts_scram() {
-    let (rig, _) = guarded();
+    let (rig, _) = secured();
     let client = rig.connect();
-    let (asking, first) = ScramAsking::begin(SHA256, ("root", "secret"), "n").unwrap();
+    let (asking, first) = ScramClientFirst::start(SHA256, ("root", "secret"), "n").unwrap();
     let begin = doc! {
         "saslStart": 1, "mechanism": "SCRAM-SHA-256", "payload": binary(first), "db": "admin",
         "options": {"skipEmptyExchange": true},
@@ -92,7 +92,7 @@ fn speculative_authentication_starts_scram() {
     assert_eq!(last.get_bool("done").ok(), Some(true));
     assert_eq!(proving.confirm(last.get_binary_generic("payload").unwrap()), Ok(()));
     client.ok("db", doc! {"find": "c"});
-    assert_eq!(client.refused("admin", go_on).0, 17, "the conversation is over");
+    assert_eq!(client.rejected("admin", go_on).0, 17, "the conversation is over");
     // A speculative authentication that cannot start is ignored, as drivers expect.
     let other = doc! {"saslStart": 1, "mechanism": "PLAIN", "payload": "", "db": "admin"};
     let reply = client.ok("admin", doc! {"hello": 1, "speculativeAuthenticate": other});
@@ -102,13 +102,13 @@ fn speculative_authentication_starts_scram() {
 /// Drivers send the Stable API parameters with authentication commands too.
 #[test]
 fn authentication_works_with_api_strict() {
-    let (rig, _) = guarded();
+    let (rig, _) = secured();
     let strict = |mut command: Document| {
         command.extend(doc! {"apiVersion": "1", "apiStrict": true});
         command
     };
     let client = rig.connect();
-    let (asking, first) = ScramAsking::begin(SHA256, ("root", "secret"), "n").unwrap();
+    let (asking, first) = ScramClientFirst::start(SHA256, ("root", "secret"), "n").unwrap();
     let begin = doc! {
         "saslStart": 1, "mechanism": "SCRAM-SHA-256", "payload": binary(first),
         "options": {"skipEmptyExchange": true},
@@ -119,12 +119,12 @@ fn authentication_works_with_api_strict() {
     client.ok("admin", strict(go_on));
     client.ok("db", strict(doc! {"find": "c"}));
     let show = doc! {"authenticate": 1, "mechanism": "MONGODB-X509"};
-    assert_eq!(rig.connect().refused("$external", strict(show)).0, 18, "without a certificate");
+    assert_eq!(rig.connect().rejected("$external", strict(show)).0, 18, "without a certificate");
 }
 
 #[test]
 fn speculative_authentication_requires_user_mechanism() {
-    let (rig, root) = guarded();
+    let (rig, root) = secured();
     let create = |user: &str, mechanism: &str| {
         root.ok(
             "admin",
@@ -136,7 +136,7 @@ fn speculative_authentication_requires_user_mechanism() {
     create("old", "SCRAM-SHA-1");
     create("new", "SCRAM-SHA-256");
     for (user, begins) in [("old", false), ("new", true), ("nobody", true)] {
-        let (_, first) = ScramAsking::begin(SHA256, (user, "p"), "n").unwrap();
+        let (_, first) = ScramClientFirst::start(SHA256, (user, "p"), "n").unwrap();
         let begin = doc! {
             "saslStart": 1, "mechanism": "SCRAM-SHA-256", "payload": binary(first), "db": "admin",
         };
@@ -150,7 +150,7 @@ fn speculative_authentication_requires_user_mechanism() {
 /// User names are not normalised with SASLprep, because drivers send them unchanged.
 #[test]
 fn user_names_are_not_normalised() {
-    let (rig, root) = guarded();
+    let (rig, root) = secured();
     for (user, password) in [("IX", "one"), ("\u{2168}", "two")] {
         root.ok("admin", doc! {"createUser": user, "pwd": password, "roles": []});
     }
@@ -164,9 +164,9 @@ fn user_names_are_not_normalised() {
 
 #[test]
 fn scram_ends_with_empty_exchange_by_default() {
-    let (rig, _) = guarded();
+    let (rig, _) = secured();
     let client = rig.connect();
-    let (asking, first) = ScramAsking::begin(SHA1, ("root", "secret"), "n").unwrap();
+    let (asking, first) = ScramClientFirst::start(SHA1, ("root", "secret"), "n").unwrap();
     let begin = doc! {"saslStart": 1, "mechanism": "SCRAM-SHA-1", "payload": binary(first)};
     let begun = client.ok("admin", begin);
     let answer = begun.get_binary_generic("payload").unwrap();
@@ -180,7 +180,7 @@ fn scram_ends_with_empty_exchange_by_default() {
 
 #[test]
 fn connection_has_one_user_until_logout() {
-    let (_, root) = guarded();
+    let (_, root) = secured();
     let client = connect(&root, "u", &["read"]);
     let status = |client: &Rig| {
         let reply = client.ok("admin", doc! {"connectionStatus": 1});
@@ -198,14 +198,14 @@ fn connection_has_one_user_until_logout() {
 
 #[test]
 fn user_changes_apply_to_open_connections() {
-    let (_, root) = guarded();
+    let (_, root) = secured();
     let client = connect(&root, "u", &["read"]);
     let insert = doc! {"insert": "c", "documents": [{"_id": 1}]};
-    let (code_, words) = client.refused("db", insert.clone());
+    let (code_, message) = client.rejected("db", insert.clone());
     assert_eq!(code_, 13);
     assert!(
-        words.starts_with("not authorized on db to execute command { insert: \"c\""),
-        "{words}"
+        message.starts_with("not authorized on db to execute command { insert: \"c\""),
+        "{message}"
     );
     let write = doc! {"role": "readWrite", "db": "db"};
     root.ok("admin", doc! {"grantRolesToUser": "u", "roles": [write.clone()]});
@@ -222,11 +222,11 @@ fn user_changes_apply_to_open_connections() {
 
 #[test]
 fn authentication_restrictions_are_enforced() {
-    let (rig, root) = guarded();
+    let (rig, root) = secured();
     let inside = [doc! {"clientSource": ["10.0.0.0/8"]}];
     root.ok("admin", doc! {"createRole": "r", "privileges": [], "roles": []});
     root.ok("admin", doc! {"createUser": "u", "pwd": "p", "roles": ["r"]});
-    let gets_in = |address: &str| {
+    let try_login = |address: &str| {
         let client = rig.connect_from(Some(address.parse().unwrap()));
         client.log_in(SHA256, "admin", ("u", "p"))
     };
@@ -237,16 +237,16 @@ fn authentication_restrictions_are_enforced() {
             root.ok("admin", update);
         };
         restrict(&inside);
-        assert_eq!(gets_in("10.1.2.3:5000"), Ok(()), "{update}");
-        assert_eq!(gets_in("192.0.2.1:5000"), Err(18), "{update}");
+        assert_eq!(try_login("10.1.2.3:5000"), Ok(()), "{update}");
+        assert_eq!(try_login("192.0.2.1:5000"), Err(18), "{update}");
         restrict(&[]);
-        assert_eq!(gets_in("192.0.2.1:5000"), Ok(()), "{update}");
+        assert_eq!(try_login("192.0.2.1:5000"), Ok(()), "{update}");
     }
 }
 
 #[test]
 fn recreated_user_does_not_revive_connections() {
-    let (_, root) = guarded();
+    let (_, root) = secured();
     let client = connect(&root, "u", &["read"]);
     root.ok("admin", doc! {"dropUser": "u"});
     let write = doc! {"role": "readWrite", "db": "db"};
@@ -256,11 +256,11 @@ fn recreated_user_does_not_revive_connections() {
 
 #[test]
 fn custom_role_changes_apply_immediately() {
-    let (_, root) = guarded();
+    let (_, root) = secured();
     let find = doc! {"resource": {"db": "db", "collection": "c"}, "actions": ["find"]};
     let role = doc! {"createRole": "r", "privileges": [find.clone()], "roles": []};
     root.ok("admin", role.clone());
-    assert_eq!(root.refused("admin", role).0, 51002);
+    assert_eq!(root.rejected("admin", role).0, 51002);
     let user = doc! {"createUser": "u", "pwd": "p", "roles": ["r"]};
     root.ok("admin", user);
     let client = root.connect_as("u", "p");
@@ -288,7 +288,7 @@ fn custom_role_changes_apply_immediately() {
         (doc! {"rolesInfo": 2}, 2),
         (doc! {"dropRole": "read"}, 2),
     ] {
-        assert_eq!(root.refused("admin", command.clone()).0, code, "{command}");
+        assert_eq!(root.rejected("admin", command.clone()).0, code, "{command}");
     }
     let beyond = doc! {"resource": {"db": "other", "collection": ""}, "actions": ["find"]};
     assert_eq!(code_of_role(&root, beyond), 49);
@@ -300,7 +300,7 @@ fn code_of_role(root: &Rig, privilege: Document) -> i32 {
 
 #[test]
 fn pipeline_requires_privileges_of_all_stages() {
-    let (_, root) = guarded();
+    let (_, root) = secured();
     let resource = |name: &str| doc! {"db": "db", "collection": name};
     let privileges = [
         doc! {"resource": resource("a"), "actions": ["find"]},
@@ -339,7 +339,7 @@ fn pipeline_requires_privileges_of_all_stages() {
 
 #[test]
 fn cursors_and_sessions_belong_to_their_user() {
-    let (_, root) = guarded();
+    let (_, root) = secured();
     let (a, b) = (connect(&root, "a", &["read"]), connect(&root, "b", &["read"]));
     root.ok("db", doc! {"insert": "c", "documents": [{"_id": 1}, {"_id": 2}]});
     let open = |rig: &Rig| {
@@ -366,7 +366,7 @@ fn cursors_and_sessions_belong_to_their_user() {
 
 #[test]
 fn listings_are_filtered_by_privileges() {
-    let (_, root) = guarded();
+    let (_, root) = secured();
     let client = connect(&root, "u", &["read"]);
     for database in ["db", "other"] {
         root.ok(database, doc! {"insert": "c", "documents": [{}]});
@@ -381,16 +381,16 @@ fn listings_are_filtered_by_privileges() {
     assert_eq!(names(&client), ["db"]);
     assert_eq!(names(&root), ["admin", "config", "db", "local", "other"]);
     let all = doc! {"listDatabases": 1, "authorizedDatabases": false};
-    assert_eq!(client.refused("admin", all).0, 13);
-    assert_eq!(client.refused("other", doc! {"listCollections": 1}).0, 13);
-    assert_eq!(client.refused("admin", doc! {"currentOp": 1}).0, 13);
+    assert_eq!(client.rejected("admin", all).0, 13);
+    assert_eq!(client.rejected("other", doc! {"listCollections": 1}).0, 13);
+    assert_eq!(client.rejected("admin", doc! {"currentOp": 1}).0, 13);
     let own = client.ok("admin", doc! {"currentOp": 1, "$ownOps": true});
     assert_eq!(own.get_array("inprog").unwrap().len(), 1);
 }
 
 #[test]
 fn imported_mongodb_users_keep_passwords() {
-    let (_, root) = guarded();
+    let (_, root) = secured();
     // The user from the SCRAM specification examples, with password `pencil`.
     let credentials = doc! {
         "SCRAM-SHA-1": {
@@ -418,12 +418,12 @@ fn imported_mongodb_users_keep_passwords() {
 
 #[test]
 fn passwords_are_never_stored() {
-    let (_, root) = guarded();
+    let (_, root) = secured();
     root.ok("admin", doc! {"profile": 2});
     root.ok("admin", doc! {"createUser": "u", "pwd": "hunter2", "roles": []});
     root.ok("admin", doc! {"updateUser": "u", "pwd": "hunter2hunter2"});
     assert_eq!(
-        root.refused("admin", doc! {"createUser": "u", "pwd": "hunter2", "roles": []}).0,
+        root.rejected("admin", doc! {"createUser": "u", "pwd": "hunter2", "roles": []}).0,
         51003
     );
     root.ok("admin", doc! {"profile": 0});
@@ -436,7 +436,7 @@ fn passwords_are_never_stored() {
 
 #[test]
 fn profiler_records_user() {
-    let (_, root) = guarded();
+    let (_, root) = secured();
     root.ok("db", doc! {"profile": 2});
     root.ok("db", doc! {"find": "c"});
     let records = root.stored("db", "system.profile");
@@ -477,9 +477,9 @@ fn invalid_user_commands_are_rejected() {
         (doc! {"authenticate": 1, "mechanism": "MONGODB-X509"}, 17),
         (doc! {"authenticate": 1, "mechanism": "MONGODB-CR"}, 2),
     ] {
-        assert_eq!(rig.refused("admin", command.clone()).0, code, "{command}");
+        assert_eq!(rig.rejected("admin", command.clone()).0, code, "{command}");
     }
-    assert_eq!(rig.refused("local", doc! {"createUser": "u", "pwd": "p", "roles": []}).0, 2);
+    assert_eq!(rig.rejected("local", doc! {"createUser": "u", "pwd": "p", "roles": []}).0, 2);
 }
 
 #[test]
@@ -500,7 +500,7 @@ fn users_info_validates_user_names() {
             "UserName contains an unknown field named: 'other",
         ),
     ] {
-        let refused = rig.refused("admin", doc! {"usersInfo": named});
+        let refused = rig.rejected("admin", doc! {"usersInfo": named});
         assert_eq!(refused, (2, text.to_owned()));
     }
     let nobody = rig.ok("admin", doc! {"usersInfo": ["u", {"user": "v", "db": "db"}]});
@@ -509,7 +509,7 @@ fn users_info_validates_user_names() {
 
 #[test]
 fn users_info_omits_credentials() {
-    let (_, root) = guarded();
+    let (_, root) = secured();
     let custom = doc! {"createUser": "u", "pwd": "p", "roles": ["read"], "customData": {"a": 1}};
     root.ok("admin", custom);
     let users = |command: Document| {
@@ -524,37 +524,37 @@ fn users_info_omits_credentials() {
     assert_eq!(one.get_array("mechanisms").unwrap().len(), 2);
     let whole = &users(doc! {"usersInfo": {"user": "u", "db": "admin"}, "showPrivileges": true})[0];
     assert!(!whole.get_array("inheritedPrivileges").unwrap().is_empty());
-    assert_eq!(root.refused("admin", doc! {"usersInfo": 1, "showPrivileges": true}).0, 20);
-    let himself = root.connect_as("u", "p");
-    himself.ok("admin", doc! {"usersInfo": "u"});
-    assert_eq!(himself.refused("admin", doc! {"usersInfo": "root"}).0, 13);
+    assert_eq!(root.rejected("admin", doc! {"usersInfo": 1, "showPrivileges": true}).0, 20);
+    let user_connection = root.connect_as("u", "p");
+    user_connection.ok("admin", doc! {"usersInfo": "u"});
+    assert_eq!(user_connection.rejected("admin", doc! {"usersInfo": "root"}).0, 13);
 }
 
 #[test]
 fn key_file_authenticates_system_user() {
-    let rig = Rig::guarded(&["newkey", "oldkey"]);
+    let rig = Rig::secured(&["newkey", "oldkey"]);
     for key in ["newkey", "oldkey"] {
         let member = rig.connect();
         assert_eq!(member.log_in(SHA256, "local", ("__system", key)), Ok(()));
         member.ok("db", doc! {"insert": "c", "documents": [{}]});
     }
-    let stranger = rig.connect();
-    assert_eq!(stranger.log_in(SHA256, "local", ("__system", "wrongkey")), Err(18));
+    let unauthenticated = rig.connect();
+    assert_eq!(unauthenticated.log_in(SHA256, "local", ("__system", "wrongkey")), Err(18));
 }
 
 #[test]
 fn fail_command_applies_to_authentication() {
-    let rig = Rig::new().for_tests();
+    let rig = Rig::new().with_test_commands();
     let data = doc! {"failCommands": ["saslStart"], "errorCode": 11};
     rig.ok("admin", doc! {"configureFailPoint": "failCommand", "mode": {"times": 1}, "data": data});
     let begin = || doc! {"saslStart": 1, "mechanism": "PLAIN", "payload": ""};
-    assert_eq!(rig.refused("admin", begin()).0, 11);
-    assert_eq!(rig.refused("admin", begin()).0, 334);
+    assert_eq!(rig.rejected("admin", begin()).0, 11);
+    assert_eq!(rig.rejected("admin", begin()).0, 334);
 }
 
 #[test]
 fn x509_authenticates_certificate_subject() {
-    let (rig, root) = guarded();
+    let (rig, root) = secured();
     let login = || doc! {"authenticate": 1, "mechanism": "MONGODB-X509"};
     let come = |subject: &str, roles: Option<Vec<RoleName>>| {
         let rig = rig.connect();
@@ -566,13 +566,13 @@ fn x509_authenticates_certificate_subject() {
         rig.client.certificate.set(certificate).unwrap();
         rig
     };
-    assert_eq!(rig.connect().refused("$external", login()).0, 18, "no client certificate");
+    assert_eq!(rig.connect().rejected("$external", login()).0, 18, "no client certificate");
     let known = come("CN=known", None);
-    assert_eq!(known.refused("$external", login()).0, 18, "the user does not exist yet");
+    assert_eq!(known.rejected("$external", login()).0, 18, "the user does not exist yet");
     root.ok("$external", doc! {"createUser": "CN=known", "roles": [{"role": "read", "db": "db"}]});
     let mut as_another = login();
     as_another.insert("user", "CN=other");
-    assert_eq!(known.refused("$external", as_another).0, 18);
+    assert_eq!(known.rejected("$external", as_another).0, 18);
     assert_eq!(known.ok("$external", login()).get_str("user").ok(), Some("CN=known"));
     known.ok("db", doc! {"find": "c"});
     assert_eq!(code(&known, doc! {"insert": "c", "documents": [{}]}), 13);
@@ -595,7 +595,7 @@ fn x509_authenticates_certificate_subject() {
 
 #[test]
 fn any_database_roles_cannot_access_users() {
-    let (_, root) = guarded();
+    let (_, root) = secured();
     let roles = ["readWriteAnyDatabase", "dbAdminAnyDatabase"];
     root.ok("admin", doc! {"createUser": "writer", "pwd": "p", "roles": roles});
     let writer = root.connect_as("writer", "p");
@@ -622,6 +622,6 @@ fn any_database_roles_cannot_access_users() {
         doc! {"createUser": "x", "pwd": "p", "roles": ["root"]},
         doc! {"grantRolesToUser": "writer", "roles": ["root"]},
     ] {
-        assert_eq!(writer.refused("admin", command.clone()).0, 13, "{command}");
+        assert_eq!(writer.rejected("admin", command.clone()).0, 13, "{command}");
     }
 }

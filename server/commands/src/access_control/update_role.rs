@@ -1,8 +1,8 @@
 //! `updateRole`: replaces a role's privileges, inherited roles or authentication restrictions.
 
 use super::create_role::{check_inherited, check_privileges, role_name};
-use super::create_user::given;
-use super::demands;
+use super::create_user::present;
+use super::required_privileges;
 use super::stored::{Principals, missing_role};
 use super::update_user::{change_restrictions, changes, role_documents};
 use quire_access::{Privileges, RoleName, append_privileges, role_names};
@@ -10,27 +10,35 @@ use quire_bson::{ArrayBuilder, Bson, Document, RawValue, doc};
 use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, Demands, PrivilegeAction, Resource,
+    AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
+    Resource,
 };
 use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "updateRole",
     "Updates a role",
-    Authorization::ByRequest(Resource::Database, &[PrivilegeAction::RevokeRole], takes),
+    Authorization::ByRequest(
+        Resource::Database,
+        &[PrivilegeAction::RevokeRole],
+        required_privileges,
+    ),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 );
 
-fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
+fn required_privileges(
+    access: &AccessRequest<'_>,
+    required: &mut RequiredPrivileges,
+) -> Result<()> {
     use PrivilegeAction::{GrantRole, RevokeRole};
     // The privileges being replaced may target any database.
-    demands.add(AccessTarget::AnyNormal, &[RevokeRole]);
-    demands::on_restrictions(asked, demands);
-    if given(asked.body(), "privileges").is_some() {
-        demands::on_privileges(asked, GrantRole, demands)?;
+    required.add(AccessTarget::AnyNormal, &[RevokeRole]);
+    required_privileges::on_restrictions(access, required);
+    if present(access.body(), "privileges").is_some() {
+        required_privileges::on_privileges(access, GrantRole, required)?;
     }
-    demands::on_roles(asked, "roles", GrantRole, demands)
+    required_privileges::on_roles(access, "roles", GrantRole, required)
 }
 
 async fn run(context: &Context<'_>) -> Result<Reply> {

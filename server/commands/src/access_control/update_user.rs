@@ -1,8 +1,8 @@
 //! `updateUser`: changes a user's password, roles, custom data or authentication restrictions.
 
-use super::create_user::{given, user_name};
-use super::demands;
+use super::create_user::{present, user_name};
 use super::new_password::{self, NewPassword};
+use super::required_privileges;
 use super::stored::{self, Principals};
 use quire_access::{Restrictions, UserName, role_names};
 use quire_auth::ScramMechanism;
@@ -10,7 +10,8 @@ use quire_bson::{Bson, Document, RawDoc, RawValue, doc};
 use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, Demands, PrivilegeAction, Resource,
+    AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
+    Resource,
 };
 use quire_request::reply::Reply;
 use quire_security::access::read_user;
@@ -21,42 +22,45 @@ pub const COMMAND: Command = Command::new(
     Authorization::ByRequest(
         Resource::Database,
         &[PrivilegeAction::ChangeCustomData, PrivilegeAction::ChangePassword],
-        takes,
+        required_privileges,
     ),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 );
 
-fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
+fn required_privileges(
+    access: &AccessRequest<'_>,
+    required: &mut RequiredPrivileges,
+) -> Result<()> {
     use PrivilegeAction::{
         ChangeCustomData, ChangeOwnCustomData, ChangeOwnPassword, ChangePassword, GrantRole,
         RevokeRole,
     };
-    let body = asked.body();
-    let changes_login = new_password::is_in(body) || given(body, "mechanisms").is_some();
-    let changes_data = given(body, "customData").is_some();
+    let body = access.body();
+    let changes_login = new_password::is_in(body) || present(body, "mechanisms").is_some();
+    let changes_data = present(body, "customData").is_some();
     for (changes, any, own) in [
         (changes_login, ChangePassword, ChangeOwnPassword),
         (changes_data, ChangeCustomData, ChangeOwnCustomData),
     ] {
-        let database = demands::own_database(asked);
-        if changes && !(is_himself(asked) && asked.may(&database, &[own])) {
-            demands.add(database, &[any]);
+        let database = required_privileges::command_database(access);
+        if changes && !(is_self(access) && access.may(&database, &[own])) {
+            required.add(database, &[any]);
         }
     }
-    if given(body, "roles").is_some() {
+    if present(body, "roles").is_some() {
         // The roles being replaced may belong to any database.
-        demands.add(AccessTarget::AnyNormal, &[RevokeRole]);
-        demands::on_roles(asked, "roles", GrantRole, demands)?;
+        required.add(AccessTarget::AnyNormal, &[RevokeRole]);
+        required_privileges::on_roles(access, "roles", GrantRole, required)?;
     }
-    demands::on_restrictions(asked, demands);
+    required_privileges::on_restrictions(access, required);
     Ok(())
 }
 
 /// Returns whether the command targets the authenticated user.
-fn is_himself(asked: &AccessRequest<'_>) -> bool {
-    let named = asked.named().as_str().map(|user| UserName::new(user, asked.database()));
-    named.is_some() && named.as_ref() == asked.user
+fn is_self(access: &AccessRequest<'_>) -> bool {
+    let named = access.named().as_str().map(|user| UserName::new(user, access.database()));
+    named.is_some() && named.as_ref() == access.user
 }
 
 async fn run(context: &Context<'_>) -> Result<Reply> {
@@ -79,7 +83,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     if let Some(restrictions) = restrictions {
         change_restrictions(restrictions, &mut set, &mut unset)?;
     }
-    if password.is_given() {
+    if password.is_set() {
         set.insert("credentials", password.credentials(context, &name).await?);
     } else if let Some(kept) = &password.mechanisms {
         drop_mechanisms(context, &name, kept, &mut unset)?;
@@ -161,8 +165,8 @@ pub fn role_documents<'a>(
 }
 
 /// Rejects an empty array argument.
-pub fn some(command: &str, field: &str, given: RawDoc<'_>) -> Result<()> {
-    match given.is_empty() {
+pub fn require_non_empty(command: &str, field: &str, array: RawDoc<'_>) -> Result<()> {
+    match array.is_empty() {
         false => Ok(()),
         true => Err(CommandError::bad_value(format!(
             "{command} command requires a non-empty \"{field}\" array"

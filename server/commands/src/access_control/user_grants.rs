@@ -1,14 +1,14 @@
 //! `grantRolesToUser` and `revokeRolesFromUser`.
 
 use super::create_user::user_name;
-use super::update_user::{change, missing, role_documents, some};
-use super::{demands, stored};
+use super::update_user::{change, missing, require_non_empty, role_documents};
+use super::{required_privileges, stored};
 use quire_access::role_names;
 use quire_bson::doc;
 use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
 use quire_request::command::{
-    AccessRequest, Authorization, DataUse, Demands, PrivilegeAction, Resource,
+    AccessRequest, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
 use quire_security::access::read_user;
@@ -16,25 +16,31 @@ use quire_security::access::read_user;
 pub const GRANT: Command = Command::new(
     "grantRolesToUser",
     "Grants roles to a user",
-    Authorization::ByRequest(Resource::Named, &[PrivilegeAction::GrantRole], |asked, demands| {
-        takes(asked, PrivilegeAction::GrantRole, demands)
+    Authorization::ByRequest(Resource::Named, &[PrivilegeAction::GrantRole], |access, required| {
+        required_privileges(access, PrivilegeAction::GrantRole, required)
     }),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(run(context, "$addToSet"))),
+    Handler::Async(|context| Box::pin(run(context, "$addToSet"))),
 );
 
 pub const REVOKE: Command = Command::new(
     "revokeRolesFromUser",
     "Revokes roles from a user",
-    Authorization::ByRequest(Resource::Named, &[PrivilegeAction::RevokeRole], |asked, demands| {
-        takes(asked, PrivilegeAction::RevokeRole, demands)
-    }),
+    Authorization::ByRequest(
+        Resource::Named,
+        &[PrivilegeAction::RevokeRole],
+        |access, required| required_privileges(access, PrivilegeAction::RevokeRole, required),
+    ),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(run(context, "$pull"))),
+    Handler::Async(|context| Box::pin(run(context, "$pull"))),
 );
 
-fn takes(asked: &AccessRequest<'_>, action: PrivilegeAction, demands: &mut Demands) -> Result<()> {
-    demands::on_roles(asked, "roles", action, demands)
+fn required_privileges(
+    access: &AccessRequest<'_>,
+    action: PrivilegeAction,
+    required: &mut RequiredPrivileges,
+) -> Result<()> {
+    required_privileges::on_roles(access, "roles", action, required)
 }
 
 /// Grants or revokes roles in one atomic update, so that concurrent changes are not lost.
@@ -43,7 +49,7 @@ async fn run(context: &Context<'_>, operator: &str) -> Result<Reply> {
     let mut arguments = context.arguments()?;
     let roles = arguments.array("roles")?;
     arguments.finish()?;
-    some(context.operation.command.name, "roles", roles)?;
+    require_non_empty(context.operation.command.name, "roles", roles)?;
     let roles = role_names(roles, &name.database)?;
     read_user(&context.server.groups().metadata().documents, &name)?
         .ok_or_else(|| missing(&name))?;

@@ -1,6 +1,6 @@
 //! `usersInfo`: returns information about users.
 
-use super::demands;
+use super::required_privileges;
 use super::stored::Principals;
 use quire_access::{
     GrantedRoles, UserName, UserRecord, append_privileges, append_role_names, resolve,
@@ -12,7 +12,8 @@ use quire_query::ValueOrder;
 use quire_query::filter::Filter;
 use quire_request::arguments::{integer, is_true};
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, Demands, PrivilegeAction, Resource,
+    AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
+    Resource,
 };
 use quire_request::reply::Reply;
 use quire_security::access::read_role;
@@ -20,25 +21,25 @@ use quire_security::access::read_role;
 pub const COMMAND: Command = Command::new(
     "usersInfo",
     "Returns information about users",
-    Authorization::ByRequest(Resource::Database, &[PrivilegeAction::ViewUser], takes),
+    Authorization::ByRequest(Resource::Database, &[PrivilegeAction::ViewUser], required_privileges),
     DataUse::Lists,
-    Handler::Now(run),
+    Handler::Sync(run),
 );
 
 /// The users that a `usersInfo` command selects.
 #[derive(Debug, PartialEq, Eq)]
-enum Whom {
-    Everybody,
+enum UserSelection {
+    All,
     OfDatabase,
-    These(Vec<UserName>),
+    Named(Vec<UserName>),
 }
 
-impl Whom {
+impl UserSelection {
     /// Parses a name, `{user, db}`, an array of these, `1` or `{forAllDBs: true}`.
-    fn read(value: RawValue<'_>, database: &str) -> Result<Whom> {
+    fn read(value: RawValue<'_>, database: &str) -> Result<UserSelection> {
         match value {
             RawValue::Document(all) if all.get("forAllDBs").is_some_and(is_true) => {
-                Ok(Whom::Everybody)
+                Ok(UserSelection::All)
             }
             // MongoDB builds an empty `$or` here and reports its error.
             RawValue::Array(names) if names.is_empty() => {
@@ -46,19 +47,19 @@ impl Whom {
             }
             RawValue::Array(names) => {
                 let names = names.iter().map(|element| read_name(element.value(), database));
-                names.collect::<Result<_>>().map(Whom::These)
+                names.collect::<Result<_>>().map(UserSelection::Named)
             }
-            one if integer(one) == Some(1) => Ok(Whom::OfDatabase),
-            one => read_name(one, database).map(|name| Whom::These(vec![name])),
+            one if integer(one) == Some(1) => Ok(UserSelection::OfDatabase),
+            one => read_name(one, database).map(|name| UserSelection::Named(vec![name])),
         }
     }
 
     fn includes(&self, doc: RawDoc<'_>, database: &str) -> bool {
         let text = |field: &str| doc.get(field).and_then(RawValue::as_str).unwrap_or_default();
         match self {
-            Whom::Everybody => true,
-            Whom::OfDatabase => text("db") == database,
-            Whom::These(names) => {
+            UserSelection::All => true,
+            UserSelection::OfDatabase => text("db") == database,
+            UserSelection::Named(names) => {
                 names.iter().any(|name| name.user == text("user") && name.database == text("db"))
             }
         }
@@ -67,38 +68,43 @@ impl Whom {
 
 /// Parses a user name: a string in the given database, or `{user, db}`.
 fn read_name(value: RawValue<'_>, database: &str) -> Result<UserName> {
-    let refused = |why: String| CommandError::bad_value(format!("UserName {why}"));
+    let invalid = |why: String| CommandError::bad_value(format!("UserName {why}"));
     let named = match value {
         RawValue::String(user) => return Ok(UserName::new(user, database)),
         RawValue::Document(named) => named,
-        _ => return Err(refused("must be either a string or an object".to_owned())),
+        _ => return Err(invalid("must be either a string or an object".to_owned())),
     };
     // MongoDB's message also lacks the closing quote.
     if let Some(unknown) = named.iter().find(|field| !matches!(field.key(), "user" | "db")) {
-        return Err(refused(format!("contains an unknown field named: '{}", unknown.key())));
+        return Err(invalid(format!("contains an unknown field named: '{}", unknown.key())));
     }
     let text = |field: &str| match named.get(field) {
         Some(RawValue::String(text)) => Ok(text),
         Some(other) => {
             let found = other.type_name();
-            Err(refused(format!(
+            Err(invalid(format!(
                 "must contain a string field named: {field}. But, has type {found}"
             )))
         }
-        None => Err(refused(format!("must contain a field named: {field}"))),
+        None => Err(invalid(format!("must contain a field named: {field}"))),
     };
     Ok(UserName::new(text("user")?, text("db")?))
 }
 
 /// Requires `viewUser`, except for the authenticated user's own record.
-fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
+fn required_privileges(
+    access: &AccessRequest<'_>,
+    required: &mut RequiredPrivileges,
+) -> Result<()> {
     let view = &[PrivilegeAction::ViewUser];
-    match Whom::read(asked.named(), asked.database())? {
-        Whom::Everybody => demands.add(AccessTarget::Cluster, view),
-        Whom::OfDatabase => demands.add(demands::own_database(asked), view),
-        Whom::These(names) => {
-            for name in names.into_iter().filter(|name| Some(name) != asked.user) {
-                demands.add(AccessTarget::Database(name.database), view);
+    match UserSelection::read(access.named(), access.database())? {
+        UserSelection::All => required.add(AccessTarget::Cluster, view),
+        UserSelection::OfDatabase => {
+            required.add(required_privileges::command_database(access), view)
+        }
+        UserSelection::Named(names) => {
+            for name in names.into_iter().filter(|name| Some(name) != access.user) {
+                required.add(AccessTarget::Database(name.database), view);
             }
         }
     }
@@ -107,7 +113,7 @@ fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
 
 /// The optional fields to include for each user.
 #[derive(Clone, Copy)]
-struct Shown {
+struct UsersInfoOptions {
     credentials: bool,
     custom_data: bool,
     privileges: bool,
@@ -115,9 +121,9 @@ struct Shown {
 }
 
 fn run(context: &Context<'_>) -> Result<Reply> {
-    let whom = Whom::read(context.target(), context.database())?;
+    let selection = UserSelection::read(context.target(), context.database())?;
     let mut arguments = context.arguments()?;
-    let shown = Shown {
+    let options = UsersInfoOptions {
         credentials: arguments.flag("showCredentials")?,
         custom_data: arguments.optional_flag("showCustomData")?.unwrap_or(true),
         privileges: arguments.flag("showPrivileges")?,
@@ -125,8 +131,8 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     };
     let filter = arguments.optional_doc("filter")?;
     arguments.finish()?;
-    let is_exact = matches!(whom, Whom::These(_)) && filter.is_none();
-    if (shown.privileges || shown.restrictions) && !is_exact {
+    let is_exact = matches!(selection, UserSelection::Named(_)) && filter.is_none();
+    if (options.privileges || options.restrictions) && !is_exact {
         return Err(CommandError::new(
             Code::IllegalOperation,
             "Privilege or restriction details require exact-match usersInfo queries",
@@ -136,10 +142,11 @@ fn run(context: &Context<'_>) -> Result<Reply> {
         Some(filter) => Filter::parse(filter, &context.constants(None, ValueOrder::BYTES)?)?,
         None => Filter::everything(),
     };
-    let found = Principals::Users.list(context, |doc| whom.includes(doc, context.database()))?;
+    let found =
+        Principals::Users.list(context, |doc| selection.includes(doc, context.database()))?;
     let mut users = Vec::new();
     for user in &found {
-        let described = describe(context, user.as_raw(), shown)?;
+        let described = describe(context, user.as_raw(), options)?;
         if filter.matches(described.as_raw())? {
             users.push(described);
         }
@@ -160,13 +167,13 @@ fn name_of(user: &DocBuf) -> (&str, &str) {
     (text("user").unwrap_or_default(), text("db").unwrap_or_default())
 }
 
-fn describe(context: &Context<'_>, user: RawDoc<'_>, shown: Shown) -> Result<DocBuf> {
+fn describe(context: &Context<'_>, user: RawDoc<'_>, options: UsersInfoOptions) -> Result<DocBuf> {
     let mut b = DocBuilder::new();
     for element in user {
         let is_shown = match element.key() {
-            "credentials" => shown.credentials,
-            "customData" => shown.custom_data,
-            "authenticationRestrictions" => shown.restrictions,
+            "credentials" => options.credentials,
+            "customData" => options.custom_data,
+            "authenticationRestrictions" => options.restrictions,
             _ => true,
         };
         if is_shown {
@@ -179,10 +186,10 @@ fn describe(context: &Context<'_>, user: RawDoc<'_>, shown: Shown) -> Result<Doc
             list.push(RawValue::String(mechanism.key()));
         }
     });
-    if shown.restrictions && user.get("authenticationRestrictions").is_none() {
+    if options.restrictions && user.get("authenticationRestrictions").is_none() {
         b.append_array("authenticationRestrictions", |_| ());
     }
-    if shown.privileges || shown.restrictions {
+    if options.privileges || options.restrictions {
         append_inherited(context, &mut b, &UserRecord::read(user)?)?;
     }
     Ok(b.finish())

@@ -14,7 +14,7 @@ pub const GET: Command = Command::new(
     "Returns cluster parameters",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::GetClusterParameter]),
     DataUse::Lists,
-    Handler::Now(get),
+    Handler::Sync(get),
 )
 .in_admin();
 
@@ -23,7 +23,7 @@ pub const SET: Command = Command::new(
     "Sets a cluster parameter",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::SetClusterParameter]),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(set(context))),
+    Handler::Async(|context| Box::pin(set(context))),
 )
 .in_admin();
 
@@ -66,7 +66,7 @@ const TIME: &str = "clusterParameterTime";
 pub fn default_read_limit(server: &Server) -> Result<Option<Duration>> {
     let millis = MAX_TIME
         .setting
-        .look(server.groups(), |doc| doc.get(READS).and_then(quire_bson::as_exact_i64))?;
+        .read_with(server.groups(), |doc| doc.get(READS).and_then(quire_bson::as_exact_i64))?;
     let millis = millis.flatten().and_then(|millis| u64::try_from(millis).ok());
     Ok(millis.filter(|millis| *millis > 0).map(Duration::from_millis))
 }
@@ -74,7 +74,7 @@ pub fn default_read_limit(server: &Server) -> Result<Option<Duration>> {
 /// Returns how many seconds pre-images and post-images stay available; `None` means as long as the
 /// log retains them.
 pub fn image_lifetime(server: &Server) -> Result<Option<u32>> {
-    let seconds = CHANGE_STREAMS.setting.look(server.groups(), |doc| {
+    let seconds = CHANGE_STREAMS.setting.read_with(server.groups(), |doc| {
         let seconds = doc.get(IMAGES)?.as_document()?.get(EXPIRY)?;
         u32::try_from(quire_bson::as_exact_i64(seconds)?).ok()
     })?;
@@ -91,7 +91,7 @@ fn get(context: &Context<'_>) -> Result<Reply> {
     let wrong_type = |value: RawValue<'_>| {
         fields::wrong_type("getClusterParameter.getClusterParameter", value, "[string, array]")
     };
-    let asked = match context.target() {
+    let requested = match context.target() {
         RawValue::String("*") => PARAMETERS.to_vec(),
         RawValue::String(name) => vec![find(name)?],
         RawValue::Array(names) if names.is_empty() => {
@@ -110,30 +110,30 @@ fn get(context: &Context<'_>) -> Result<Reply> {
         }
         other => return Err(wrong_type(other)),
     };
-    let shown: Vec<Document> = asked
+    let current: Vec<Document> = requested
         .into_iter()
-        .map(|parameter| shown(context.server, parameter))
+        .map(|parameter| current(context.server, parameter))
         .collect::<Result<_>>()?;
-    Ok(Reply::of(&doc! { "clusterParameters": shown }))
+    Ok(Reply::of(&doc! { "clusterParameters": current }))
 }
 
-fn shown(server: &Server, parameter: &Parameter) -> Result<Document> {
-    let stored = parameter.setting.look(server.groups(), |doc| doc.to_document())?;
+fn current(server: &Server, parameter: &Parameter) -> Result<Document> {
+    let stored = parameter.setting.read_with(server.groups(), |doc| doc.to_document())?;
     Ok(stored.unwrap_or_else(|| {
-        let mut shown = doc! { "_id": parameter.setting.id };
-        shown.insert(TIME, Timestamp { time: 0, increment: 0 });
-        shown.extend((parameter.defaults)());
-        shown
+        let mut current = doc! { "_id": parameter.setting.id };
+        current.insert(TIME, Timestamp { time: 0, increment: 0 });
+        current.extend((parameter.defaults)());
+        current
     }))
 }
 
 async fn set(context: &Context<'_>) -> Result<Reply> {
     // MongoDB ignores all other fields.
-    let RawValue::Document(given) = context.target() else {
+    let RawValue::Document(value_doc) = context.target() else {
         return Err(context.arguments()?.wrong_target(context.target(), "object"));
     };
-    let (Some(named), 1) = (given.nth(0), given.count()) else {
-        let (code, why) = match given.is_empty() {
+    let (Some(named), 1) = (value_doc.nth(0), value_doc.count()) else {
+        let (code, why) = match value_doc.is_empty() {
             true => (Code::NoSuchKey, "No cluster parameter provided"),
             false => (
                 Code::InvalidOptions,
@@ -194,29 +194,29 @@ mod tests {
     use quire_bson::{Bson, Document, doc};
     use quire_rig::Rig;
 
-    fn shown(rig: &Rig, asked: impl Into<Bson>) -> Vec<Document> {
-        let reply = rig.ok("admin", doc! {"getClusterParameter": asked.into()});
-        let shown = reply.get_array("clusterParameters").unwrap();
-        shown.iter().map(|one| one.as_document().unwrap().clone()).collect()
+    fn current(rig: &Rig, requested: impl Into<Bson>) -> Vec<Document> {
+        let reply = rig.ok("admin", doc! {"getClusterParameter": requested.into()});
+        let current = reply.get_array("clusterParameters").unwrap();
+        current.iter().map(|one| one.as_document().unwrap().clone()).collect()
     }
 
     #[test]
     fn parameters_are_returned_by_name() {
         let rig = Rig::new();
-        assert_eq!(shown(&rig, "*").len(), 2);
+        assert_eq!(current(&rig, "*").len(), 2);
         let names = vec![Bson::from("defaultMaxTimeMS"), Bson::from("changeStreamOptions")];
-        let both = shown(&rig, names);
+        let both = current(&rig, names);
         assert_eq!(both[0].get_i64("readOperations").unwrap(), 0);
         assert_eq!(both[1].get_str("_id").unwrap(), "changeStreamOptions");
         let many = |names: Vec<Bson>| Bson::from(names);
-        for (asked, code) in [
+        for (requested, code) in [
             (Bson::from("nonesuch"), 4),
             (Bson::from(1), 14),
             (many(vec![]), 2),
             (many(vec!["*".into()]), 4),
             (many(vec!["nonesuch".into(), 1.into()]), 14),
         ] {
-            assert_eq!(rig.refused("admin", doc! {"getClusterParameter": asked}).0, code);
+            assert_eq!(rig.rejected("admin", doc! {"getClusterParameter": requested}).0, code);
         }
     }
 
@@ -226,9 +226,9 @@ mod tests {
         rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1}]});
         let limit = doc! {"defaultMaxTimeMS": {"readOperations": 20}};
         rig.ok("admin", doc! {"setClusterParameter": limit});
-        assert_eq!(shown(&rig, "defaultMaxTimeMS")[0].get_i64("readOperations").unwrap(), 20);
+        assert_eq!(current(&rig, "defaultMaxTimeMS")[0].get_i64("readOperations").unwrap(), 20);
         let slow = doc! {"find": "c", "filter": {"$where": "sleep(200); return true"}};
-        assert_eq!(rig.refused("db", slow.clone()).0, 50);
+        assert_eq!(rig.rejected("db", slow.clone()).0, 50);
         let mut patient = slow;
         patient.insert("maxTimeMS", 0);
         rig.ok("db", patient);
@@ -243,7 +243,7 @@ mod tests {
         for expiry in [Bson::from(5), "off".into()] {
             rig.ok("admin", doc! {"setClusterParameter": images(expiry)});
         }
-        for (given, code) in [
+        for (value_doc, code) in [
             (images(0.into()), 2),
             (images("on".into()), 2),
             (doc! {"changeStreamOptions": {}}, 40414),
@@ -254,9 +254,9 @@ mod tests {
             (doc! {}, 4),
             (doc! {"changeStreamOptions": {}, "defaultMaxTimeMS": {}}, 72),
         ] {
-            let command = doc! {"setClusterParameter": given};
-            assert_eq!(rig.refused("admin", command.clone()).0, code, "{command}");
+            let command = doc! {"setClusterParameter": value_doc};
+            assert_eq!(rig.rejected("admin", command.clone()).0, code, "{command}");
         }
-        assert_eq!(rig.refused("admin", doc! {"setClusterParameter": 1}).0, 14);
+        assert_eq!(rig.rejected("admin", doc! {"setClusterParameter": 1}).0, 14);
     }
 }

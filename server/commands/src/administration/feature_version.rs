@@ -4,7 +4,7 @@
 //! scripts run this command as their last step.
 
 use quire_bson::RawValue;
-use quire_compat::persona::{Behaviour, Persona};
+use quire_compat::emulated_version::{Behaviour, EmulatedVersion};
 use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
@@ -15,7 +15,7 @@ pub const COMMAND: Command = Command::new(
     "Sets the feature compatibility version",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::SetFeatureCompatibilityVersion]),
     DataUse::Alters,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .in_admin();
 
@@ -27,13 +27,13 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     let confirmed = args.flag("confirm")?;
     args.ignore("fromConfigServer");
     args.finish()?;
-    check(context.server.facts().persona, wanted, confirmed)?;
+    check(context.server.facts().emulated_version, wanted, confirmed)?;
     Ok(Reply::ok())
 }
 
-fn check(persona: Persona, wanted: &str, confirmed: bool) -> Result<()> {
-    let own = persona.feature_compatibility_version();
-    let before = persona.predecessor().map(Persona::feature_compatibility_version);
+fn check(version: EmulatedVersion, wanted: &str, confirmed: bool) -> Result<()> {
+    let own = version.feature_compatibility_version();
+    let before = version.predecessor().map(EmulatedVersion::feature_compatibility_version);
     if wanted != own && before.as_deref() != Some(wanted) {
         let before = before.map(|before| format!("'{before}' or ")).unwrap_or_default();
         return Err(CommandError::location(
@@ -54,7 +54,7 @@ fn check(persona: Persona, wanted: &str, confirmed: bool) -> Result<()> {
             ),
         ));
     }
-    if !confirmed && persona.has(Behaviour::ConfirmedFeatureVersion) {
+    if !confirmed && version.has(Behaviour::ConfirmedFeatureVersion) {
         return Err(CommandError::location(
             7_369_100,
             format!(

@@ -16,7 +16,7 @@ pub const FSYNC: Command = Command::new(
     "Flushes data to disk and optionally blocks writes",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::Fsync]),
     DataUse::None,
-    Handler::Later(|context| Box::pin(fsync(context))),
+    Handler::Async(|context| Box::pin(fsync(context))),
 )
 .in_admin();
 
@@ -25,36 +25,36 @@ pub const UNLOCK: Command = Command::new(
     "Releases one fsync lock",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::Unlock]),
     DataUse::None,
-    Handler::Now(unlock),
+    Handler::Sync(unlock),
 )
 .in_admin();
 
 /// Default time to wait for running writes before the lock fails, as in MongoDB.
-const PATIENCE: Duration = Duration::from_secs(90);
+const DEFAULT_LOCK_TIMEOUT: Duration = Duration::from_secs(90);
 
 async fn fsync(context: &Context<'_>) -> Result<Reply> {
     let mut args = context.arguments()?;
     // As in MongoDB, any truthy value locks and unknown fields are ignored.
     let lock = args.take("lock").is_some_and(is_true);
-    let patience = args.optional_count("fsyncLockAcquisitionTimeoutMillis")?;
-    let patience = patience.map_or(PATIENCE, Duration::from_millis);
+    let timeout = args.optional_count("fsyncLockAcquisitionTimeoutMillis")?;
+    let timeout = timeout.map_or(DEFAULT_LOCK_TIMEOUT, Duration::from_millis);
     if !lock {
         make_durable(context)?;
         return Ok(Reply::with(|b| {
             b.append_i32("numFiles", 1);
         }));
     }
-    let hold = Hold::take(context);
+    let guard = FsyncLockGuard::take(context);
     let caught_up = async {
         for group in context.server.groups().all() {
             group.sequencer.caught_up().await;
         }
     };
-    if let Either::Second(()) = race(caught_up, context.server.host().sleep(patience)).await {
+    if let Either::Second(()) = race(caught_up, context.server.host().sleep(timeout)).await {
         return Err(CommandError::new(Code::LockTimeout, "Fsync lock timed out"));
     }
     make_durable(context)?;
-    let count = hold.keep();
+    let count = guard.keep();
     tracing::warn!(
         target: "COMMAND",
         id = 20461,
@@ -69,15 +69,15 @@ async fn fsync(context: &Context<'_>) -> Result<Reply> {
 }
 
 /// Holds the fsync lock and releases it on drop, unless it is kept.
-pub(crate) struct Hold<'a> {
+pub(crate) struct FsyncLockGuard<'a> {
     context: &'a Context<'a>,
     count: u32,
     kept: bool,
 }
 
-impl<'a> Hold<'a> {
-    pub(crate) fn take(context: &'a Context<'a>) -> Hold<'a> {
-        Hold { context, count: context.server.groups().hold_writes(), kept: false }
+impl<'a> FsyncLockGuard<'a> {
+    pub(crate) fn take(context: &'a Context<'a>) -> FsyncLockGuard<'a> {
+        FsyncLockGuard { context, count: context.server.groups().fsync_lock(), kept: false }
     }
 
     fn keep(mut self) -> u32 {
@@ -86,7 +86,7 @@ impl<'a> Hold<'a> {
     }
 }
 
-impl Drop for Hold<'_> {
+impl Drop for FsyncLockGuard<'_> {
     fn drop(&mut self) {
         if !self.kept {
             release(self.context.server);
@@ -97,8 +97,7 @@ impl Drop for Hold<'_> {
 /// Releases one fsync lock on every Raft group. Returns the remaining lock count, or `None` if it
 /// was not locked.
 fn release(server: &Server) -> Option<u32> {
-    let left: Vec<_> =
-        server.groups().all().map(|group| group.sequencer.release_writes()).collect();
+    let left: Vec<_> = server.groups().all().map(|group| group.sequencer.fsync_unlock()).collect();
     // Report the count of the replicated group, which comes first.
     left.into_iter().next().flatten()
 }

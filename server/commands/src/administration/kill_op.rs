@@ -4,18 +4,18 @@ use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_request::arguments::integer;
 use quire_request::command::{
-    AccessTarget, Authorization, DataUse, PrivilegeAction, Resource, own_things,
+    AccessTarget, Authorization, DataUse, PrivilegeAction, Resource, own_resources,
 };
 use quire_request::operations::Stop;
 use quire_request::reply::Reply;
-use quire_security::access::{is_own, may};
+use quire_security::access::{is_allowed, is_owner};
 
 pub const COMMAND: Command = Command::new(
     "killOp",
     "Interrupts a running operation",
-    Authorization::ByRequest(Resource::Cluster, &[PrivilegeAction::Killop], own_things),
+    Authorization::ByRequest(Resource::Cluster, &[PrivilegeAction::Killop], own_resources),
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .in_admin();
 
@@ -35,9 +35,9 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     // An unknown or finished operation is not an error.
     if let Some(operation) = context.server.operations().find(id) {
         let is_own =
-            is_own(context.server.security(), context.client, operation.client.login.digest());
+            is_owner(context.server.security(), context.client, operation.client.login.digest());
         if !is_own
-            && !may(
+            && !is_allowed(
                 context.server.security(),
                 context.client,
                 &AccessTarget::Cluster,

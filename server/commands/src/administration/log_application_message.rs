@@ -10,7 +10,7 @@ pub const COMMAND: Command = Command::new(
     "Writes a message to the audit log",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ApplicationMessage]),
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .in_admin();
 

@@ -11,7 +11,7 @@ pub const COMMAND: Command = Command::new(
     "Rotates the log files",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::LogRotate]),
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .in_admin();
 

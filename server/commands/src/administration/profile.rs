@@ -5,7 +5,8 @@ use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
 use quire_request::arguments::{integer, number};
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, Demands, PrivilegeAction, Resource,
+    AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
+    Resource,
 };
 use quire_request::reply::Reply;
 use quire_telemetry::profiling::{ProfileFilter, ProfilingLevel};
@@ -14,20 +15,27 @@ use std::sync::Arc;
 pub const COMMAND: Command = Command::new(
     "profile",
     "Gets or sets the database profiler's level and thresholds",
-    Authorization::ByRequest(Resource::Database, &[PrivilegeAction::EnableProfiler], takes),
+    Authorization::ByRequest(
+        Resource::Database,
+        &[PrivilegeAction::EnableProfiler],
+        required_privileges,
+    ),
     DataUse::None,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 );
 
 /// Requires `enableProfiler`, except that a user who can read `system.profile` may query the
 /// settings.
-fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
-    let only_looks = integer(asked.named()) == Some(-1)
-        && !["slowms", "sampleRate", "filter"].iter().any(|one| asked.body().get(one).is_some());
-    let records = asked.collection("system.profile");
-    if !(only_looks && asked.may(&records, &[PrivilegeAction::Find])) {
-        let database = AccessTarget::database(asked.database());
-        demands.add(database, &[PrivilegeAction::EnableProfiler]);
+fn required_privileges(
+    access: &AccessRequest<'_>,
+    required: &mut RequiredPrivileges,
+) -> Result<()> {
+    let is_query = integer(access.named()) == Some(-1)
+        && !["slowms", "sampleRate", "filter"].iter().any(|one| access.body().get(one).is_some());
+    let records = access.collection("system.profile");
+    if !(is_query && access.may(&records, &[PrivilegeAction::Find])) {
+        let database = AccessTarget::database(access.database());
+        required.add(database, &[PrivilegeAction::EnableProfiler]);
     }
     Ok(())
 }
@@ -48,7 +56,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let (slow_millis, sample_rate) = (profiling.slow_millis(), profiling.sample_rate());
     let records = matches!(change.level, Some(ProfilingLevel::Slow | ProfilingLevel::All));
     // Profiler records are replicated, so a non-primary member only writes log lines.
-    if records && context.server.groups().takes_writes() {
+    if records && context.server.groups().accepts_writes() {
         quire_context::profiler::ensure_collection(context.server, context.database()).await?;
     }
     apply(context, change);

@@ -5,8 +5,8 @@ use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::BoxedFuture;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
-use quire_request::encryption::not_encrypted;
 use quire_request::reply::Reply;
+use quire_request::tls::tls_not_enabled;
 use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(
@@ -14,7 +14,7 @@ pub const COMMAND: Command = Command::new(
     "Reloads the TLS certificates for new connections",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::RotateCertificates]),
     DataUse::None,
-    Handler::Later(run),
+    Handler::Async(run),
 )
 .in_admin();
 
@@ -28,7 +28,7 @@ async fn rotate(context: &Context<'_>) -> Result<Reply> {
     arguments.finish()?;
     let host = context.server.host().clone();
     if host.tls().is_none() {
-        return Err(not_encrypted());
+        return Err(tls_not_enabled());
     }
     tracing::info!(
         target: "NETWORK",
@@ -37,9 +37,9 @@ async fn rotate(context: &Context<'_>) -> Result<Reply> {
         "Rotating certificates"
     );
     let outcome = Arc::new(Mutex::new(None));
-    let (told, reading) = (outcome.clone(), host.clone());
-    let read = move || *told.lock() = reading.tls().map(|tls| tls.rotate());
-    host.beside(Box::new(read)).await;
+    let (slot, reading) = (outcome.clone(), host.clone());
+    let read = move || *slot.lock() = reading.tls().map(|tls| tls.rotate());
+    host.spawn_blocking(Box::new(read)).await;
     let outcome = outcome.lock().take();
     match outcome {
         Some(Ok(())) => Ok(Reply::ok()),
@@ -52,13 +52,13 @@ async fn rotate(context: &Context<'_>) -> Result<Reply> {
 mod tests {
     use parking_lot::Mutex;
     use quire_bson::doc;
-    use quire_request::encryption::{TlsHost, TlsStatus};
+    use quire_request::tls::{TlsHost, TlsStatus};
     use quire_rig::Rig;
 
     /// A TLS host whose certificates can be rotated only once.
-    struct OnceRead(Mutex<Vec<String>>);
+    struct RotateOnce(Mutex<Vec<String>>);
 
-    impl TlsHost for OnceRead {
+    impl TlsHost for RotateOnce {
         fn mode(&self) -> &'static str {
             "allowTLS"
         }
@@ -81,23 +81,23 @@ mod tests {
     #[test]
     fn rotation_and_tls_mode_require_tls() {
         let rig = Rig::primary();
-        assert_eq!(rig.refused("admin", doc! {"rotateCertificates": 1}).0, 20);
-        assert_eq!(rig.refused("db", doc! {"rotateCertificates": 1}).0, 13);
-        assert_eq!(rig.refused("admin", doc! {"setParameter": 1, "tlsMode": "allowTLS"}).0, 20);
+        assert_eq!(rig.rejected("admin", doc! {"rotateCertificates": 1}).0, 20);
+        assert_eq!(rig.rejected("db", doc! {"rotateCertificates": 1}).0, 13);
+        assert_eq!(rig.rejected("admin", doc! {"setParameter": 1, "tlsMode": "allowTLS"}).0, 20);
     }
 
     #[test]
     fn certificates_rotate_and_tls_mode_advances() {
         let rig = Rig::primary();
-        let _ = rig.host.tls.set(Box::new(OnceRead(Mutex::default())));
+        let _ = rig.host.tls.set(Box::new(RotateOnce(Mutex::default())));
         rig.ok("admin", doc! {"rotateCertificates": 1, "message": "as every month"});
-        let (code, why) = rig.refused("admin", doc! {"rotateCertificates": 1});
+        let (code, why) = rig.rejected("admin", doc! {"rotateCertificates": 1});
         assert_eq!((code, &*why), (140, "the file is gone"));
         rig.ok("admin", doc! {"setParameter": 1, "sslMode": "preferSSL"});
         let shown = rig.ok("admin", doc! {"getParameter": 1, "tlsMode": 1, "sslMode": 1});
         assert_eq!(shown.get_str("tlsMode").ok(), Some("preferTLS"));
         assert_eq!(shown.get_str("sslMode").ok(), Some("preferSSL"));
-        assert_eq!(rig.refused("admin", doc! {"setParameter": 1, "tlsMode": "allowTLS"}).0, 2);
-        assert_eq!(rig.refused("admin", doc! {"setParameter": 1, "tlsMode": "maybe"}).0, 2);
+        assert_eq!(rig.rejected("admin", doc! {"setParameter": 1, "tlsMode": "allowTLS"}).0, 2);
+        assert_eq!(rig.rejected("admin", doc! {"setParameter": 1, "tlsMode": "maybe"}).0, 2);
     }
 }

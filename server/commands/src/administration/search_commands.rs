@@ -14,44 +14,44 @@ const fn search(
     name: &'static str,
     help: &'static str,
     actions: &'static [PrivilegeAction],
-    refuse: fn(&Context<'_>) -> Result<Reply>,
+    reject: fn(&Context<'_>) -> Result<Reply>,
 ) -> Command {
     let authorization = Authorization::On(Resource::Collection, actions);
-    Command::new(name, help, authorization, DataUse::None, Handler::Now(refuse)).on_collection()
+    Command::new(name, help, authorization, DataUse::None, Handler::Sync(reject)).on_collection()
 }
 
 const CREATE_SEARCH_INDEXES: Command = search(
     "createSearchIndexes",
     "Creates search indexes (not supported)",
     &[PrivilegeAction::CreateSearchIndexes],
-    refuse_creation,
+    reject_create,
 );
 
 const DROP_SEARCH_INDEX: Command = search(
     "dropSearchIndex",
     "Drops a search index (not supported)",
     &[PrivilegeAction::DropSearchIndex],
-    refuse_named,
+    reject_named,
 );
 
 const LIST_SEARCH_INDEXES: Command = search(
     "listSearchIndexes",
     "Lists search indexes (not supported)",
     &[PrivilegeAction::ListSearchIndexes],
-    refuse_named,
+    reject_named,
 );
 
 const UPDATE_SEARCH_INDEX: Command = search(
     "updateSearchIndex",
     "Updates a search index (not supported)",
     &[PrivilegeAction::UpdateSearchIndex],
-    refuse_update,
+    reject_update,
 );
 
 pub const COMMANDS: &[&Command] =
     &[&CREATE_SEARCH_INDEXES, &DROP_SEARCH_INDEX, &LIST_SEARCH_INDEXES, &UPDATE_SEARCH_INDEX];
 
-fn refuse_creation(context: &Context<'_>) -> Result<Reply> {
+fn reject_create(context: &Context<'_>) -> Result<Reply> {
     let mut arguments = context.arguments()?;
     for (n, index) in arguments.array("indexes")?.iter().enumerate() {
         let index = index.value().as_document().ok_or_else(|| {
@@ -67,18 +67,18 @@ fn refuse_creation(context: &Context<'_>) -> Result<Reply> {
     Err(no_search_service())
 }
 
-fn refuse_update(context: &Context<'_>) -> Result<Reply> {
+fn reject_update(context: &Context<'_>) -> Result<Reply> {
     let mut arguments = context.arguments()?;
     arguments.doc("definition")?;
-    refuse(arguments)
+    reject(arguments)
 }
 
-fn refuse_named(context: &Context<'_>) -> Result<Reply> {
-    refuse(context.arguments()?)
+fn reject_named(context: &Context<'_>) -> Result<Reply> {
+    reject(context.arguments()?)
 }
 
 /// Validates the `name` and `id` arguments and fails as unsupported.
-fn refuse(mut arguments: FieldReader<'_>) -> Result<Reply> {
+fn reject(mut arguments: FieldReader<'_>) -> Result<Reply> {
     arguments.optional_str("name")?;
     arguments.optional_str("id")?;
     arguments.finish()?;

@@ -5,16 +5,16 @@ use quire_compat::parameters::{Levels, tls_mode};
 use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
-use quire_request::encryption::not_encrypted;
-use quire_request::generic::is_generic;
+use quire_request::generic_arguments::is_generic;
 use quire_request::reply::Reply;
+use quire_request::tls::tls_not_enabled;
 
 pub const COMMAND: Command = Command::new(
     "setParameter",
     "Sets server parameters",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::SetParameter]),
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .in_admin();
 
@@ -68,7 +68,7 @@ fn set(context: &Context<'_>, name: &str, value: Bson) -> Result<Option<Bson>> {
     let text = value.to_string();
     let levels = Levels::of(name, &value);
     if let Some(mode) = tls_mode(name, &value) {
-        let tls = server.host().tls().ok_or_else(not_encrypted)?;
+        let tls = server.host().tls().ok_or_else(tls_not_enabled)?;
         tls.set_mode(&mode).map_err(CommandError::bad_value)?;
     }
     let (was, warning) = server.parameters().set(name, value);

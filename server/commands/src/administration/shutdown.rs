@@ -1,6 +1,6 @@
 //! `shutdown`: shuts the server down gracefully.
 
-use quire_compat::persona::Behaviour;
+use quire_compat::emulated_version::Behaviour;
 use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
@@ -13,22 +13,22 @@ pub const COMMAND: Command = Command::new(
     "Shuts down the server",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::Shutdown]),
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .in_admin();
 
 /// Default grace period for running operations. It was shorter before MongoDB 5.0.
-const PATIENCE_SECONDS: u64 = 15;
-const PATIENCE_SECONDS_BEFORE: u64 = 10;
+const GRACE_SECONDS: u64 = 15;
+const LEGACY_GRACE_SECONDS: u64 = 10;
 
 fn run(context: &Context<'_>) -> Result<Reply> {
     let mut args = context.arguments()?;
     let force = args.optional_bool("force")?.unwrap_or(false);
-    let patience = match context.server.facts().persona.has(Behaviour::Quiesce) {
-        true => PATIENCE_SECONDS,
-        false => PATIENCE_SECONDS_BEFORE,
+    let default_seconds = match context.server.facts().emulated_version.has(Behaviour::Quiesce) {
+        true => GRACE_SECONDS,
+        false => LEGACY_GRACE_SECONDS,
     };
-    let seconds = args.optional_count("timeoutSecs")?.unwrap_or(patience);
+    let seconds = args.optional_count("timeoutSecs")?.unwrap_or(default_seconds);
     args.finish()?;
     let request = ShutdownRequest { force, timeout: Duration::from_secs(seconds) };
     tracing::info!(

@@ -42,7 +42,7 @@ fn invalid_set_parameter_changes_nothing() {
     for (settings, code, message) in cases {
         let mut command = doc! {"setParameter": 1};
         command.extend(settings);
-        assert_eq!(rig.refused("admin", command), (code, message.to_owned()));
+        assert_eq!(rig.rejected("admin", command), (code, message.to_owned()));
     }
     assert!(!rig.server.parameters().quiet());
 }
@@ -64,10 +64,10 @@ fn component_verbosity_is_merged() {
 fn shutdown_is_passed_to_host() {
     let rig = Rig::new();
     rig.ok("admin", doc! {"shutdown": 1, "force": true, "timeoutSecs": 1});
-    let asked = rig.host.shutdown.lock().expect("a request");
-    assert!(asked.force && asked.timeout == Duration::from_secs(1));
-    assert_eq!(rig.refused("test", doc! {"shutdown": 1}).0, 13);
-    assert_eq!(rig.refused("admin", doc! {"shutdown": 1, "force": 1}).0, 14);
+    let shutdown = rig.host.shutdown.lock().expect("a request");
+    assert!(shutdown.force && shutdown.timeout == Duration::from_secs(1));
+    assert_eq!(rig.rejected("test", doc! {"shutdown": 1}).0, 13);
+    assert_eq!(rig.rejected("admin", doc! {"shutdown": 1, "force": 1}).0, 14);
 }
 
 #[test]
@@ -85,7 +85,7 @@ fn fsync_lock_blocks_writes_until_unlock() {
     rig.ok("admin", doc! {"fsyncUnlock": 1});
     let reply = answer(block_on(waiting)).body.as_raw().to_document();
     assert_eq!(reply.get_i32("n").unwrap(), 1, "{reply}");
-    let refused = rig.refused("admin", doc! {"fsyncUnlock": 1});
+    let refused = rig.rejected("admin", doc! {"fsyncUnlock": 1});
     assert_eq!(refused, (20, "fsyncUnlock called when not locked".to_owned()));
     let flushed = doc! {"numFiles": 1, "ok": 1.0};
     assert_eq!(rig.ok("admin", doc! {"fsync": 1, "lock": 0, "unheard": 1}), flushed);
@@ -125,7 +125,7 @@ fn kill_op_requires_numeric_id() {
         (doc! {"killOp": 1, "op": "x"}, 14),
         (doc! {"killOp": 1, "op": 1_i64 << 40}, 26823),
     ] {
-        assert_eq!(rig.refused("admin", command.clone()).0, code, "{command}");
+        assert_eq!(rig.rejected("admin", command.clone()).0, code, "{command}");
     }
     rig.ok("admin", doc! {"killOp": 1, "op": 999_999});
 }
@@ -148,7 +148,7 @@ fn profiling_level_2_records_all_operations() {
     assert_eq!(record.get_i64("ninserted").unwrap(), 1);
     assert_eq!(record.get_document("command").unwrap().get_str("comment").unwrap(), "mine");
     assert!(rig.stored("other", "system.profile").is_empty());
-    let refused = rig.refused("test", doc! {"insert": "system.profile", "documents": [{}]});
+    let refused = rig.rejected("test", doc! {"insert": "system.profile", "documents": [{}]});
     assert_eq!(refused.0, 73);
 }
 
@@ -176,8 +176,8 @@ fn profiling_level_1_records_only_slow_operations() {
     let settings = rig.ok("test", doc! {"profile": -1});
     assert_eq!(settings.get_i32("slowms").unwrap(), 60_000);
     assert_eq!(settings.get_f64("sampleRate").unwrap(), 0.5);
-    assert_eq!(rig.refused("test", doc! {"profile": 1, "sampleRate": 2}).0, 2);
-    assert_eq!(rig.refused("test", doc! {"profile": "on"}).0, 14);
+    assert_eq!(rig.rejected("test", doc! {"profile": 1, "sampleRate": 2}).0, 2);
+    assert_eq!(rig.rejected("test", doc! {"profile": "on"}).0, 14);
 }
 
 #[test]
@@ -197,11 +197,11 @@ fn top_counts_operations_by_type() {
 fn standalone_rejects_replica_set_commands() {
     let rig = Rig::new();
     for name in ["replSetGetStatus", "replSetGetConfig", "replSetStepDown", "replSetFreeze"] {
-        let refused = rig.refused("admin", doc! {name: 1});
+        let refused = rig.rejected("admin", doc! {name: 1});
         assert_eq!(refused, (76, "not running with --replSet".to_owned()), "{name}");
     }
-    assert_eq!(rig.refused("admin", doc! {"replSetInitiate": {}}).0, 76);
-    assert_eq!(rig.refused("admin", doc! {"getDefaultRWConcern": 1}).0, 51300);
+    assert_eq!(rig.rejected("admin", doc! {"replSetInitiate": {}}).0, 76);
+    assert_eq!(rig.rejected("admin", doc! {"getDefaultRWConcern": 1}).0, 51300);
 }
 
 #[test]
@@ -212,7 +212,7 @@ fn search_commands_fail_with_atlas_error() {
         doc! {"aggregate": "c", "pipeline": [{"$listSearchIndexes": {}}], "cursor": {}},
         doc! {"aggregate": "c", "pipeline": [{"$vectorSearch": {}}], "cursor": {}},
     ] {
-        let (code, message) = rig.refused("test", command);
+        let (code, message) = rig.rejected("test", command);
         assert!(code == 31082 && message.contains("Atlas"), "{code} {message}");
     }
     for (command, code) in [
@@ -223,7 +223,7 @@ fn search_commands_fail_with_atlas_error() {
         (doc! {"listSearchIndexes": "c", "nonesuch": 1}, 40415),
         (doc! {"updateSearchIndex": "c", "name": "a"}, 40414),
     ] {
-        assert_eq!(rig.refused("test", command.clone()).0, code, "{command}");
+        assert_eq!(rig.rejected("test", command.clone()).0, code, "{command}");
     }
 }
 
@@ -232,7 +232,7 @@ fn log_rotate_accepts_name_or_number() {
     let rig = Rig::new();
     rig.ok("admin", doc! {"logRotate": 1});
     rig.ok("admin", doc! {"logRotate": "server"});
-    assert_eq!(rig.refused("admin", doc! {"logRotate": "nonesuch"}).0, 4);
+    assert_eq!(rig.rejected("admin", doc! {"logRotate": "nonesuch"}).0, 4);
 }
 
 #[test]
@@ -247,9 +247,9 @@ fn set_fcv_accepts_only_confirmed_current_version() {
         (doc! { name: "8.0", "confirm": true, "force": true }, 40_415),
     ];
     for (command, code) in table {
-        assert_eq!(rig.refused("admin", command.clone()).0, code, "{command}");
+        assert_eq!(rig.rejected("admin", command.clone()).0, code, "{command}");
     }
     rig.ok("admin", doc! { name: "8.0", "confirm": true });
     let secondary = Rig::secondary();
-    assert_eq!(secondary.refused("admin", doc! { name: "8.0", "confirm": true }).0, 10_107);
+    assert_eq!(secondary.rejected("admin", doc! { name: "8.0", "confirm": true }).0, 10_107);
 }

@@ -10,7 +10,7 @@ pub const COMMAND: Command = Command::new(
     "Blocks or unblocks writes to user databases",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::SetUserWriteBlockMode]),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .in_admin();
 
@@ -41,10 +41,10 @@ mod tests {
         rig.ok("db", insert.clone());
         let block = |global: bool| doc! {"setUserWriteBlockMode": 1, "global": global};
         rig.ok("admin", block(true));
-        assert_eq!(rig.refused("db", insert.clone()), (371, "User writes blocked".to_owned()));
-        assert_eq!(rig.refused("db", doc! {"drop": "c"}).0, 371);
+        assert_eq!(rig.rejected("db", insert.clone()), (371, "User writes blocked".to_owned()));
+        assert_eq!(rig.rejected("db", doc! {"drop": "c"}).0, 371);
         let rename = doc! {"renameCollection": "db.c", "to": "db.d"};
-        assert_eq!(rig.refused("admin", rename).0, 371);
+        assert_eq!(rig.rejected("admin", rename).0, 371);
         rig.ok("db", doc! {"find": "c"});
         rig.ok("config", insert.clone());
         rig.ok("admin", block(false));
@@ -66,13 +66,13 @@ mod tests {
         insert.insert("startTransaction", true);
         rig.ok("db", insert);
         rig.ok("admin", doc! {"setUserWriteBlockMode": 1, "global": true});
-        assert_eq!(rig.refused("admin", within(doc! {"commitTransaction": 1})).0, 371);
+        assert_eq!(rig.rejected("admin", within(doc! {"commitTransaction": 1})).0, 371);
         assert!(rig.stored("db", "c").is_empty());
     }
 
     #[test]
     fn write_block_waits_for_admitted_writes() {
-        const A_WHILE: Duration = Duration::from_millis(20);
+        const PAUSE: Duration = Duration::from_millis(20);
         let rig = Rig::primary();
         rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1}]});
         let group = rig.server.groups().replicated();
@@ -84,7 +84,7 @@ mod tests {
                 scope.spawn(|| rig.connect().ok("db", doc! {"update": "c", "updates": [one]}));
             // A write that has a plan has already been admitted.
             let running = || rig.server.operations().list();
-            while !running().iter().any(|write| write.figures.plan.lock().is_some()) {
+            while !running().iter().any(|write| write.stats.plan.lock().is_some()) {
                 assert!(!writing.is_finished());
                 std::thread::sleep(Duration::from_millis(1));
             }
@@ -93,7 +93,7 @@ mod tests {
             while rig.run("db", doc! {"insert": "d", "documents": [{}]}).get("code").is_none() {
                 std::thread::sleep(Duration::from_millis(1));
             }
-            std::thread::sleep(A_WHILE);
+            std::thread::sleep(PAUSE);
             assert!(!blocking.is_finished(), "the block must wait for the admitted write");
             drop(hold);
             blocking.join().unwrap();
@@ -104,12 +104,12 @@ mod tests {
 
     #[test]
     fn write_block_prevents_fork_and_restore() {
-        let rig = Rig::primary().for_tests();
+        let rig = Rig::primary().with_test_commands();
         rig.ok("db", doc! {"insert": "c", "documents": [{}]});
         rig.ok("admin", doc! {"quireSnapshot": "clean"});
         rig.ok("admin", doc! {"setUserWriteBlockMode": 1, "global": true});
         for command in [doc! {"quireRestore": "clean"}, doc! {"quireFork": "db", "to": "other"}] {
-            assert_eq!(rig.refused("admin", command.clone()).0, 371, "{command}");
+            assert_eq!(rig.rejected("admin", command.clone()).0, 371, "{command}");
         }
         assert_eq!(rig.stored("db", "c").len(), 1);
     }
@@ -117,6 +117,6 @@ mod tests {
     #[test]
     fn standalone_rejects_write_block() {
         let block = doc! {"setUserWriteBlockMode": 1, "global": true};
-        assert_eq!(Rig::new().refused("admin", block).0, 20);
+        assert_eq!(Rig::new().rejected("admin", block).0, 20);
     }
 }

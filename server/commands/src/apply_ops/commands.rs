@@ -21,7 +21,7 @@ const COMMANDS: &[(&str, &[Code])] = &[
     ("renameCollection", &[Code::NamespaceNotFound, Code::NamespaceExists]),
 ];
 
-pub(super) async fn carry_out(context: &Context<'_>, change: &CatalogOperation<'_>) -> Result<()> {
+pub(super) async fn apply(context: &Context<'_>, change: &CatalogOperation<'_>) -> Result<()> {
     let name = change.o.nth(0).map_or("", |first| first.key());
     let Some((name, done)) = COMMANDS.iter().find(|(known, _)| *known == name) else {
         return Err(unsupported(format!(
@@ -37,18 +37,18 @@ pub(super) async fn carry_out(context: &Context<'_>, change: &CatalogOperation<'
         o: o.as_raw(),
     });
     let change = on_series.as_ref().unwrap_or(change);
-    if is_of_another(context, change, name) {
+    if targets_dropped_collection(context, change, name) {
         return Ok(());
     }
     let database =
         if command.properties.scope == DatabaseScope::Admin { "admin" } else { change.database };
-    let request = Request::part(database, change.o);
-    let context = context.at_part(&request);
+    let request = Request::embedded(database, change.o);
+    let context = context.for_nested(&request);
     let outcome = match (*name, change.uuid) {
         ("create", Some(uuid)) => return crate::catalog::create_as(&context, uuid).await,
         _ => match command.run {
-            Handler::Now(run) => run(&context),
-            Handler::Later(run) => run(&context).await,
+            Handler::Sync(run) => run(&context),
+            Handler::Async(run) => run(&context).await,
         },
     };
     match outcome {
@@ -76,7 +76,11 @@ fn for_time_series(
 
 /// Returns whether the operation's collection UUID no longer exists; its name may now belong to
 /// another collection.
-fn is_of_another(context: &Context<'_>, change: &CatalogOperation<'_>, name: &str) -> bool {
+fn targets_dropped_collection(
+    context: &Context<'_>,
+    change: &CatalogOperation<'_>,
+    name: &str,
+) -> bool {
     let Some(uuid) = change.uuid.filter(|_| !matches!(name, "create" | "dropDatabase")) else {
         return false;
     };

@@ -4,7 +4,7 @@
 
 use super::views::ViewOperation;
 use quire_bson::{RawDoc, RawValue, fields};
-use quire_context::computed::views;
+use quire_context::virtual_collections::views;
 use quire_documents::Namespace;
 use quire_errors::{Code, CommandError, Result};
 use quire_request::arguments::is_true;

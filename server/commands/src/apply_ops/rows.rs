@@ -3,22 +3,22 @@
 //! They are idempotent, because a dump may already contain their effects: an insert replaces an
 //! existing document, and deleting a missing one succeeds.
 
-use super::Manner;
+use super::ApplyOpsOptions;
 use super::operation::{RowOperation, RowOperationKind};
 use crate::crud::{order_of_collection, restored_buckets};
 use quire_bson::{DocBuf, DocBuilder, RawValue};
 use quire_context::Context;
-use quire_context::computed::buckets;
+use quire_context::virtual_collections::buckets;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::check_writable;
 use quire_execution::writes::{self, DeleteStatement, Selection, UpdateStatement, WriteContext};
 use quire_query::update::Update;
 use quire_request::command::PrivilegeAction;
 
-pub(super) async fn carry_out(
+pub(super) async fn apply(
     context: &Context<'_>,
     row: &RowOperation<'_>,
-    manner: Manner,
+    options: ApplyOpsOptions,
 ) -> Result<()> {
     let namespace = &row.namespace;
     let actions: &[_] = match row.kind {
@@ -54,14 +54,14 @@ pub(super) async fn carry_out(
         ));
     }
     let constants = context.constants(None, order_of_collection(context, namespace))?;
-    let writer = context.writer(namespace, actions, &constants, manner.bypass_validation)?;
-    let writer = WriteContext { only: Some(collection.uuid), ..writer };
-    let selection = Selection::parse(of_id(row.id).as_raw(), None, None, &constants)?;
+    let writer = context.writer(namespace, actions, &constants, options.bypass_validation)?;
+    let writer = WriteContext { required_uuid: Some(collection.uuid), ..writer };
+    let selection = Selection::parse(id_filter(row.id).as_raw(), None, None, &constants)?;
     if row.kind == RowOperationKind::Delete {
         writes::delete(&writer, &DeleteStatement { selection, multi: false }).await?;
         return Ok(());
     }
-    let upsert = row.kind == RowOperationKind::Insert || row.upserts || manner.upserts;
+    let upsert = row.kind == RowOperationKind::Insert || row.upserts || options.upserts;
     let update = Update::from_oplog(row.o, &constants)?;
     let statement = UpdateStatement { selection, update, multi: false, upsert };
     let updated = writes::update(&writer, &statement).await;
@@ -76,7 +76,7 @@ pub(super) async fn carry_out(
 }
 
 /// Builds an `_id` filter with `$eq`, so that the value is never parsed as an operator.
-fn of_id(id: RawValue<'_>) -> DocBuf {
+fn id_filter(id: RawValue<'_>) -> DocBuf {
     let mut filter = DocBuilder::new();
     filter.append_with("_id", |equal| {
         equal.append("$eq", id);

@@ -83,12 +83,12 @@ fn create_preserves_collection_uuid() {
     rig.ok("admin", apply(&[create("c", 7)]));
     let listed = first_batch(&rig.ok("db", doc! {"listCollections": 1}));
     assert_eq!(listed[0].get_document("info").unwrap().get("uuid"), Some(&uuid(7)));
-    assert_eq!(rig.refused("admin", apply(&[create("c", 8)])).0, 48);
+    assert_eq!(rig.rejected("admin", apply(&[create("c", 8)])).0, 48);
     // The UUID identifies the collection under any name.
     rig.ok("admin", apply(&[create("d", 7)]));
     rig.ok("admin", apply(&[create("c", 7)]));
     let insert = |id: u8| doc! {"op": "i", "ns": "db.c", "ui": uuid(id), "o": {"_id": 1}};
-    assert_eq!(rig.refused("admin", apply(&[insert(9)])).0, 3_318_200);
+    assert_eq!(rig.rejected("admin", apply(&[insert(9)])).0, 3_318_200);
     rig.ok("admin", apply(&[insert(7)]));
     // A drop with another collection's UUID is ignored.
     let drop = |id: u8| doc! {"op": "c", "ns": "db.$cmd", "ui": uuid(id), "o": {"drop": "c"}};
@@ -109,7 +109,11 @@ fn applies_mongodb_update_formats() {
     assert_eq!(rig.stored("db", "c"), [expected]);
     let empty = quire_bson::Timestamp { time: 0, increment: 0 };
     rig.ok("admin", apply(&[update(doc! {"_id": 1, "t": empty})]));
-    assert_eq!(rig.stored("db", "c"), [doc! {"_id": 1, "t": empty}], "an empty timestamp must not be replaced");
+    assert_eq!(
+        rig.stored("db", "c"),
+        [doc! {"_id": 1, "t": empty}],
+        "an empty timestamp must not be replaced"
+    );
 }
 
 #[test]
@@ -124,7 +128,7 @@ fn id_is_immutable() {
         (5, doc! {"_id": 6}),
         (5, difference(doc! {"i": {"_id": 6}})),
     ] {
-        assert_eq!(rig.refused("admin", apply(&[update(id, o.clone())])).0, 66, "{o}");
+        assert_eq!(rig.rejected("admin", apply(&[update(id, o.clone())])).0, 66, "{o}");
     }
     rig.ok("admin", apply(&[update(1, difference(doc! {"d": {"_id": false}, "u": {"a": 2}}))]));
     rig.ok("admin", apply(&[update(5, doc! {"a": 5})]));
@@ -183,23 +187,23 @@ fn failure_keeps_earlier_operations() {
         (nested, 9),
     ] {
         assert_eq!(
-            rig.refused("admin", apply(std::slice::from_ref(&operation))).0,
+            rig.rejected("admin", apply(std::slice::from_ref(&operation))).0,
             code,
             "{operation}"
         );
     }
-    assert_eq!(rig.refused("admin", doc! {"applyOps": 1}).0, 14);
+    assert_eq!(rig.rejected("admin", doc! {"applyOps": 1}).0, 14);
 }
 
 #[test]
 fn local_database_is_rejected() {
-    let rig = Rig::with_own_group();
+    let rig = Rig::with_local_group();
     rig.ok("admin", doc! {"replSetInitiate": {}});
     for operation in [
         doc! {"op": "c", "ns": "local.$cmd", "o": {"create": "marks"}},
         doc! {"op": "d", "ns": "local.marks", "o": {"_id": 1}},
     ] {
-        assert_eq!(rig.refused("admin", apply(&[operation])).0, 115);
+        assert_eq!(rig.rejected("admin", apply(&[operation])).0, 115);
     }
     assert!(!rig.server.groups().replicated().documents.catalog().has_database("local"));
 }

@@ -52,7 +52,7 @@ impl ViewOperation {
         all.map(|command| CatalogOperation { database, uuid: None, o: command.as_raw() }).collect()
     }
 
-    pub(super) async fn carry_out(&self, context: &Context<'_>) -> Result<()> {
+    pub(super) async fn apply(&self, context: &Context<'_>) -> Result<()> {
         let catalog = context.group().documents.catalog();
         // The name belongs to a time series, or to a collection created later and already in the
         // dump.
@@ -60,7 +60,7 @@ impl ViewOperation {
             return Ok(());
         }
         for command in self.commands() {
-            commands::carry_out(context, &command).await?;
+            commands::apply(context, &command).await?;
         }
         Ok(())
     }

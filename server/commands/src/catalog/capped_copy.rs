@@ -3,11 +3,11 @@
 //! The newest documents that fit are copied in order from one snapshot into a temporary collection,
 //! which then replaces the target.
 
-use super::create::{append_whole, capped_size};
+use super::create::{append_integer, capped_size};
 use crate::crud::PipelineDocuments;
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc};
 use quire_context::Context;
-use quire_context::views::{self, Resolved};
+use quire_context::views::{self, ResolvedNamespace};
 use quire_documents::{Collection, Layout, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::writes::WriteContext;
@@ -30,7 +30,7 @@ pub(super) fn take_size(arguments: &mut FieldReader<'_>) -> Result<i64> {
 pub(super) fn shape(from: &Collection, size: i64) -> CollectionShape {
     let mut options = DocBuilder::new();
     options.append_bool("capped", true);
-    append_whole(&mut options, "size", size);
+    append_integer(&mut options, "size", size);
     for option in from.options.as_raw().iter().filter(|option| !DROPPED.contains(&option.key())) {
         options.append_element(option);
     }
@@ -53,7 +53,7 @@ pub(super) async fn copy(
     // The documents were validated when they were first written.
     let writer = WriteContext { bypass_validation: true, ..writer };
     let sequencer = writer.sequencer;
-    let shape = |there: Option<&Collection>| check(there).map(|()| shape(from, size));
+    let shape = |existing: Option<&Collection>| check(existing).map(|()| shape(from, size));
     let replacement =
         Replacement::begin(sequencer, server, server.temporaries(), to, shape).await?;
     Watch::wrote(context.operation.as_ref());
@@ -71,14 +71,14 @@ pub(super) async fn copy(
 
 async fn fill(
     context: &Context<'_>,
-    (from, source): (&Collection, &Resolved),
+    (from, source): (&Collection, &ResolvedNamespace),
     size: i64,
     writer: WriteContext<'_>,
     to: &Replacement<'_>,
 ) -> Result<()> {
     let mut documents = PipelineDocuments::of_collection(context, source, writer.constants)?;
     let counts = context.group().documents.view().counts(from.id).map_err(local_failure)?;
-    let mut too_many = counts.bytes.saturating_sub(u64::try_from(size).unwrap_or(0));
+    let mut excess = counts.bytes.saturating_sub(u64::try_from(size).unwrap_or(0));
     loop {
         let batch = documents.next_batch().await?;
         if batch.is_empty() {
@@ -87,9 +87,9 @@ async fn fill(
         let mut kept: Vec<RawDoc<'_>> = batch.iter().map(DocBuf::as_raw).collect();
         // Skip the oldest documents, which the cap would evict anyway.
         kept.retain(|doc| {
-            let goes = too_many > 0;
-            too_many = too_many.saturating_sub(doc.as_bytes().len() as u64);
-            !goes
+            let is_skipped = excess > 0;
+            excess = excess.saturating_sub(doc.as_bytes().len() as u64);
+            !is_skipped
         });
         to.insert(writer, &kept, true).await?;
     }

@@ -6,7 +6,7 @@ use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::check_creatable;
 use quire_request::command::{
-    AccessRequest, Authorization, DataUse, Demands, PrivilegeAction, Resource,
+    AccessRequest, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
 };
 use quire_request::namespaces::namespace;
 use quire_request::reply::Reply;
@@ -14,17 +14,20 @@ use quire_request::reply::Reply;
 pub const COMMAND: Command = Command::new(
     "cloneCollectionAsCapped",
     "Copies a collection into a new capped collection",
-    Authorization::ByRequest(Resource::Collection, &[PrivilegeAction::Find], takes),
+    Authorization::ByRequest(Resource::Collection, &[PrivilegeAction::Find], required_privileges),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .on_collection();
 
-fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
+fn required_privileges(
+    access: &AccessRequest<'_>,
+    required: &mut RequiredPrivileges,
+) -> Result<()> {
     use PrivilegeAction::{ConvertToCapped, CreateIndex, Find, Insert};
-    demands.add(asked.target(), &[Find]);
-    if let Some(to) = asked.body().get("toCollection").and_then(RawValue::as_str) {
-        demands.add(asked.collection(to), &[ConvertToCapped, CreateIndex, Insert]);
+    required.add(access.target(), &[Find]);
+    if let Some(to) = access.body().get("toCollection").and_then(RawValue::as_str) {
+        required.add(access.collection(to), &[ConvertToCapped, CreateIndex, Insert]);
     }
     Ok(())
 }
@@ -47,15 +50,15 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     // MongoDB ignores all other fields.
     let size = capped_copy::take_size(&mut arguments)?;
     let catalog = context.group().documents.catalog();
-    target::refuse_series(&from, catalog.find(&from).map(|from| &**from))?;
+    target::reject_time_series(&from, catalog.find(&from).map(|from| &**from))?;
     let missing = || format!("source collection {from} does not exist");
     let collection = target::existing(&catalog, &from, missing)?;
     // `system.profile` is allowed as the target; this is how it is resized.
     check_creatable(&to)?;
-    let refuse_existing = |there: Option<&quire_documents::Collection>| match there {
+    let reject_existing = |there: Option<&quire_documents::Collection>| match there {
         None => Ok(()),
         Some(there) => {
-            target::refuse_view(there)?;
+            target::reject_view(there)?;
             Err(CommandError::new(
                 Code::NamespaceExists,
                 format!(
@@ -65,7 +68,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         }
     };
     context.require_on(&to, &[PrivilegeAction::CreateIndex, PrivilegeAction::Insert])?;
-    capped_copy::copy(context, (collection, PrivilegeAction::Find), size, &to, refuse_existing)
+    capped_copy::copy(context, (collection, PrivilegeAction::Find), size, &to, reject_existing)
         .await?;
     Ok(Reply::ok())
 }

@@ -6,7 +6,7 @@ use quire_bson::{DocBuf, DocBuilder, FieldReader, RawValue};
 use quire_context::Context;
 use quire_errors::{CommandError, Result};
 use quire_request::command::{AccessTarget, PrivilegeAction};
-use quire_security::access::may;
+use quire_security::access::is_allowed;
 
 /// Returns the stage's documents, for the databases in which the user may run `listCollections`.
 pub fn stage(context: &Context<'_>, options: RawValue<'_>) -> Result<Vec<DocBuf>> {
@@ -25,7 +25,7 @@ pub fn stage(context: &Context<'_>, options: RawValue<'_>) -> Result<Vec<DocBuf>
     };
     let mut documents = Vec::new();
     for database in databases {
-        if !may(
+        if !is_allowed(
             context.server.security(),
             context.client,
             &AccessTarget::database(database),

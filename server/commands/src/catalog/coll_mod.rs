@@ -15,7 +15,7 @@ use quire_errors::{Code, CommandError, Result};
 use quire_oplog::oplog_view::Modification;
 use quire_query::Vocabulary;
 use quire_request::command::{
-    AccessRequest, Authorization, DataUse, Demands, PrivilegeAction, Resource,
+    AccessRequest, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
 use std::sync::Arc;
@@ -23,12 +23,16 @@ use std::sync::Arc;
 pub const COMMAND: Command = Command::new(
     "collMod",
     "Modifies the options of a collection, view or index",
-    Authorization::ByRequest(Resource::Collection, &[PrivilegeAction::CollMod], takes),
+    Authorization::ByRequest(
+        Resource::Collection,
+        &[PrivilegeAction::CollMod],
+        required_privileges,
+    ),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .on_collection()
-.in_api(Api::V1.looking_within(stable_index));
+.in_api(Api::V1.with_nested_check(stable_index));
 
 /// Rejects index options that are not in the Stable API.
 fn stable_index(_: Vocabulary, body: RawDoc<'_>) -> Result<()> {
@@ -39,19 +43,22 @@ fn stable_index(_: Vocabulary, body: RawDoc<'_>) -> Result<()> {
     }
 }
 
-fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
-    let names = |field: &str| asked.body().get(field).is_some_and(|given| !is_absent(given));
+fn required_privileges(
+    access: &AccessRequest<'_>,
+    required: &mut RequiredPrivileges,
+) -> Result<()> {
+    let names = |field: &str| access.body().get(field).is_some_and(|value| !is_absent(value));
     if names("viewOn") != names("pipeline") {
         return Err(invalid(
             "Must specify both 'viewOn' and 'pipeline' when modifying a view and auth is enabled",
         ));
     }
-    demands.add(asked.target(), &[PrivilegeAction::CollMod]);
-    view_definition::demand(asked, demands)
+    required.add(access.target(), &[PrivilegeAction::CollMod]);
+    view_definition::required_privileges(access, required)
 }
 
 async fn run(context: &Context<'_>) -> Result<Reply> {
-    let namespace = context.sought_namespace()?;
+    let namespace = context.lookup_namespace()?;
     let mut arguments = context.arguments()?;
     let constants = context.constants(None, quire_query::ValueOrder::BYTES)?;
     let index = arguments.optional_doc("index")?.map(IndexChange::read).transpose()?;
@@ -64,29 +71,29 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         return Err(invalid("dryRun is only allowed together with an index's unique: true"));
     }
     if let Some(index) = index.as_ref().filter(|index| index.converts()) {
-        let there = find(context, &namespace)?;
-        index::check_unique(context, &there, index).await?;
+        let existing = find(context, &namespace)?;
+        index::check_unique(context, &existing, index).await?;
         if dry_run {
             return Ok(Reply::ok());
         }
     }
-    let there = find(context, &namespace)?;
-    change.check_pipeline(context.server, &there, &constants)?;
+    let existing = find(context, &namespace)?;
+    change.check_pipeline(context.server, &existing, &constants)?;
     sequencer
         .change_catalog_within(context.concerns.deadline(), |catalog| {
-            let there = catalog.find(&namespace).ok_or_else(|| missing(&namespace))?;
+            let existing = catalog.find(&namespace).ok_or_else(|| missing(&namespace))?;
             let mut reply = Reply::ok();
             let mut effects: Vec<Effect> = Vec::new();
             if let Some(index) = &index {
-                effects.extend(index.plan(there, reply.builder())?);
+                effects.extend(index.plan(existing, reply.builder())?);
             }
-            effects.extend(change.plan(catalog, there, constants.now_millis)?);
+            effects.extend(change.plan(catalog, existing, constants.now_millis)?);
             // The command is logged even if it changes nothing.
             let unchanged =
-                || Effect::ModifyCollection { id: there.id, options: there.options.clone() };
+                || Effect::ModifyCollection { id: existing.id, options: existing.options.clone() };
             let last = effects.pop().unwrap_or_else(unchanged);
-            let doc = modification(context.body(), there, index.as_ref())?.into();
-            effects.extend([Effect::KeepImage { collection: there.id, doc }, last]);
+            let doc = modification(context.body(), existing, index.as_ref())?.into();
+            effects.extend([Effect::PreImage { collection: existing.id, doc }, last]);
             Ok((effects, reply))
         })
         .await
@@ -95,17 +102,18 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
 /// Records the command for the oplog and for change streams.
 fn modification(
     body: RawDoc<'_>,
-    there: &Collection,
+    existing: &Collection,
     index: Option<&IndexChange>,
 ) -> Result<DocBuf> {
     let (mut request, mut state) = (DocBuilder::new(), DocBuilder::new());
     state.append_with("collectionOptions", |options| {
-        options.append("uuid", RawValue::Binary { subtype: 4, bytes: &there.uuid });
-        for option in there.options.as_raw() {
+        options.append("uuid", RawValue::Binary { subtype: 4, bytes: &existing.uuid });
+        for option in existing.options.as_raw() {
             options.append_element(option);
         }
     });
-    if let Some((changed, before)) = index.map(|index| index.describe(there)).transpose()?.flatten()
+    if let Some((changed, before)) =
+        index.map(|index| index.describe(existing)).transpose()?.flatten()
     {
         request.append_doc("index", changed.as_raw());
         state.append_doc("indexOptions", before.as_raw());

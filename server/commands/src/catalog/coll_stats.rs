@@ -16,9 +16,9 @@ pub const COMMAND: Command = Command::new(
     "Returns storage statistics for a collection and its indexes",
     Authorization::On(Resource::Collection, &[PrivilegeAction::CollStats]),
     DataUse::Inspects,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
-.also_called(&["collstats"])
+.with_aliases(&["collstats"])
 .on_collection();
 
 fn run(context: &Context<'_>) -> Result<Reply> {
@@ -29,17 +29,17 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     arguments.flag("waitForLock")?;
     arguments.flag("numericOnly")?;
     arguments.finish()?;
-    if let Some(figures) = oplog_of(context, &namespace) {
+    if let Some(stats) = oplog_of(context, &namespace) {
         return Ok(Reply::with(|reply| {
             reply.append_str("ns", &namespace.to_string());
-            sizes::append_oplog(reply, &figures, scale);
+            sizes::append_oplog(reply, &stats, scale);
         }));
     }
     let view = context.group().documents.view();
     let collection = view.catalog().find(&namespace).cloned();
     let sizes = match &collection {
         Some(collection) => {
-            target::refuse_view(collection)?;
+            target::reject_view(collection)?;
             Sizes::of(context.server, &view, collection)?
         }
         None => Sizes::default(),
@@ -52,9 +52,9 @@ fn run(context: &Context<'_>) -> Result<Reply> {
 
 /// Appends the oplog's `collStats` fields, if this server has an oplog.
 pub fn append_oplog_stats(b: &mut DocBuilder, server: &Server) {
-    if let Some(figures) = oplog_view::figures(server.groups()) {
+    if let Some(stats) = oplog_view::stats(server.groups()) {
         b.append_str("ns", &format!("{}.{}", oplog_view::DATABASE, oplog_view::NAME));
-        sizes::append_oplog(b, &figures, 1);
+        sizes::append_oplog(b, &stats, 1);
     }
 }
 
@@ -62,13 +62,13 @@ pub fn append_oplog_stats(b: &mut DocBuilder, server: &Server) {
 fn oplog_of(context: &Context<'_>, namespace: &Namespace) -> Option<oplog_view::OplogStats> {
     let named =
         (namespace.database(), namespace.collection()) == (oplog_view::DATABASE, oplog_view::NAME);
-    named.then(|| oplog_view::figures(context.server.groups())).flatten()
+    named.then(|| oplog_view::stats(context.server.groups())).flatten()
 }
 
 /// Returns the single output document of `$collStats`.
 pub fn stage(
     context: &Context<'_>,
-    asked: &DescribedNamespace,
+    described: &DescribedNamespace,
     options: RawValue<'_>,
 ) -> Result<Vec<DocBuf>> {
     let RawValue::Document(options) = options else {
@@ -96,8 +96,8 @@ pub fn stage(
     }
     let server = context.server;
     let mut b = DocBuilder::new();
-    let collection = asked.collection.as_deref();
-    let namespace = asked.namespace.to_string();
+    let collection = described.collection.as_deref();
+    let namespace = described.namespace.to_string();
     b.append_str("ns", &namespace);
     b.append_str("host", &server.facts().address());
     b.append("localTime", RawValue::DateTime(server.now_millis()));
@@ -108,9 +108,9 @@ pub fn stage(
             collection_usage::append_latencies(b, &usage, histograms);
         });
     }
-    append_sizes(context, &mut b, asked, (storage, count.is_some()))?;
+    append_sizes(context, &mut b, described, (storage, count.is_some()))?;
     if scans.is_some() {
-        refuse_view(collection, "queryExecStats")?;
+        reject_view(collection, "queryExecStats")?;
         b.append_with("queryExecStats", |b| collection_usage::append_scans(b, &usage));
     }
     Ok(vec![b.finish()])
@@ -120,21 +120,21 @@ pub fn stage(
 fn append_sizes(
     context: &Context<'_>,
     b: &mut DocBuilder,
-    asked: &DescribedNamespace,
+    described: &DescribedNamespace,
     (storage, counts): (Option<RawDoc<'_>>, bool),
 ) -> Result<()> {
-    let (collection, namespace) = (asked.collection.as_deref(), &asked.namespace);
+    let (collection, namespace) = (described.collection.as_deref(), &described.namespace);
     let oplog = oplog_of(context, namespace);
-    if let (Some(storage), Some(figures)) = (storage, &oplog) {
+    if let (Some(storage), Some(stats)) = (storage, &oplog) {
         let scale = scale_of(storage)?;
-        b.append_with("storageStats", |b| sizes::append_oplog(b, figures, scale));
+        b.append_with("storageStats", |b| sizes::append_oplog(b, stats, scale));
     } else if let Some(storage) = storage {
         let scale = scale_of(storage)?;
         let sizes = sizes_of(context, collection, namespace, "storageStats")?;
         b.append_with("storageStats", |b| sizes::append(b, collection, &sizes, scale));
     }
-    if let (true, Some(figures)) = (counts, &oplog) {
-        sizes::append_count(b, "count", figures.entries);
+    if let (true, Some(stats)) = (counts, &oplog) {
+        sizes::append_count(b, "count", stats.entries);
     } else if counts {
         let sizes = sizes_of(context, collection, namespace, "count")?;
         sizes::append_count(b, "count", sizes.documents);
@@ -143,10 +143,11 @@ fn append_sizes(
 }
 
 /// Rejects a view, which has no storage or execution statistics of its own.
-fn refuse_view(collection: Option<&Collection>, what: &str) -> Result<()> {
-    let refused = collection.map_or(Ok(()), target::refuse_view);
-    refused
-        .map_err(|error| error.context(&format!("Unable to retrieve {what} in $collStats stage")))
+fn reject_view(collection: Option<&Collection>, section: &str) -> Result<()> {
+    let checked = collection.map_or(Ok(()), target::reject_view);
+    checked.map_err(|error| {
+        error.context(&format!("Unable to retrieve {section} in $collStats stage"))
+    })
 }
 
 fn scale_of(storage: RawDoc<'_>) -> Result<u64> {
@@ -163,15 +164,15 @@ fn sizes_of(
     context: &Context<'_>,
     collection: Option<&Collection>,
     namespace: &Namespace,
-    what: &str,
+    section: &str,
 ) -> Result<Sizes> {
-    refuse_view(collection, what)?;
+    reject_view(collection, section)?;
     let Some(collection) = collection else {
         return Err(CommandError::new(
             Code::NamespaceNotFound,
             format!("Collection [{namespace}] not found."),
         )
-        .context(&format!("Unable to retrieve {what} in $collStats stage")));
+        .context(&format!("Unable to retrieve {section} in $collStats stage")));
     };
     Sizes::of(context.server, &context.group().documents.view(), collection)
 }

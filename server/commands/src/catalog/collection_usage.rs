@@ -3,7 +3,7 @@
 use quire_bson::{DocBuilder, FieldReader, RawDoc};
 use quire_errors::Result;
 use quire_telemetry::counters::LATENCY_BOUNDS_MICROS;
-use quire_telemetry::top::{CollectionUsage, SpreadUsage};
+use quire_telemetry::top::{CollectionUsage, LatencyUsage};
 
 /// Returns whether `latencyStats` requests histograms. Other fields are ignored, as in MongoDB; the
 /// Prometheus exporter sends some.
@@ -13,8 +13,8 @@ pub fn wants_histograms(latency_stats: RawDoc<'_>) -> Result<bool> {
 
 pub fn append_latencies(b: &mut DocBuilder, usage: &CollectionUsage, histograms: bool) {
     // MongoDB tracks transaction latency only per server and reports zeros here.
-    let transactions = SpreadUsage::default();
-    for (name, spread) in [
+    let transactions = LatencyUsage::default();
+    for (name, latencies) in [
         ("reads", &usage.reads),
         ("writes", &usage.writes),
         ("commands", &usage.others),
@@ -22,21 +22,21 @@ pub fn append_latencies(b: &mut DocBuilder, usage: &CollectionUsage, histograms:
     ] {
         b.append_with(name, |b| {
             if histograms {
-                append_histogram(b, spread);
+                append_histogram(b, latencies);
             }
-            append_long(b, "latency", spread.all.micros);
-            append_long(b, "ops", spread.all.count);
+            append_long(b, "latency", latencies.all.micros);
+            append_long(b, "ops", latencies.all.count);
         });
     }
 }
 
 /// Appends the non-empty histogram buckets, each with its lower bound.
-fn append_histogram(b: &mut DocBuilder, spread: &SpreadUsage) {
+fn append_histogram(b: &mut DocBuilder, latencies: &LatencyUsage) {
     let bounds = [0].into_iter().chain(LATENCY_BOUNDS_MICROS);
     b.append_array("histogram", |list| {
-        for (least, count) in bounds.zip(spread.buckets).filter(|(_, count)| *count > 0) {
+        for (lower_bound, count) in bounds.zip(latencies.buckets).filter(|(_, count)| *count > 0) {
             list.push_with(|entry| {
-                append_long(entry, "micros", least);
+                append_long(entry, "micros", lower_bound);
                 append_long(entry, "count", count);
             });
         }

@@ -4,7 +4,7 @@
 //! on a dedicated thread.
 
 use super::{sizes, target};
-use crate::own_thread::on_a_thread;
+use crate::dedicated_thread::run_on_thread;
 use quire_bson::FieldReader;
 use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
@@ -18,14 +18,14 @@ pub const COMMAND: Command = Command::new(
     "Reclaims a collection's unused disk space",
     Authorization::On(Resource::Collection, &[PrivilegeAction::Compact]),
     DataUse::Inspects,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .on_collection();
 
 const MIB: f64 = 1024.0 * 1024.0;
 
 async fn run(context: &Context<'_>) -> Result<Reply> {
-    let namespace = context.sought_namespace()?;
+    let namespace = context.lookup_namespace()?;
     let mut arguments = context.arguments()?;
     let dry_run = arguments.optional_bool("dryRun")?.unwrap_or(false);
     // `force` has no effect: compaction does not block reads or writes.
@@ -46,7 +46,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     // Skip a collection smaller than the target, which could not free enough.
     if target.is_none_or(|target| before as f64 >= target * MIB) {
         let (documents, compacted) = (context.group().documents.clone(), collection.clone());
-        on_a_thread("compact", move || documents.compact(&compacted))
+        run_on_thread("compact", move || documents.compact(&compacted))
             .await?
             .map_err(local_failure)?;
         freed = before.saturating_sub(context.group().documents.occupied_bytes(&collection));

@@ -3,7 +3,7 @@
 //! Writers wait during the conversion; readers see the old collection until it completes.
 
 use super::{capped_copy, target};
-use quire_context::{Command, Context, Handler, computed};
+use quire_context::{Command, Context, Handler, virtual_collections};
 use quire_errors::{CommandError, Result};
 use quire_execution::check_writable;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
@@ -14,22 +14,24 @@ pub const COMMAND: Command = Command::new(
     "Converts a collection to a capped collection",
     Authorization::On(Resource::Collection, &[PrivilegeAction::ConvertToCapped]),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .on_collection();
 
 async fn run(context: &Context<'_>) -> Result<Reply> {
-    let namespace = context.sought_namespace()?;
+    let namespace = context.lookup_namespace()?;
     let missing = || format!("source collection {namespace} does not exist");
-    target::refuse_series(&namespace, None)?;
+    target::reject_time_series(&namespace, None)?;
     // MongoDB ignores all other fields.
     let size = capped_copy::take_size(&mut context.arguments()?)?;
-    if computed::exists(context, &namespace) {
-        return Err(CommandError::bad_value(format!("{namespace} cannot be converted to a capped collection")));
+    if virtual_collections::exists(context, &namespace) {
+        return Err(CommandError::bad_value(format!(
+            "{namespace} cannot be converted to a capped collection"
+        )));
     }
     let sequencer = context.catalog_writer(&namespace, &[PrivilegeAction::ConvertToCapped])?;
     let catalog = sequencer.documents().catalog();
-    target::refuse_series(&namespace, catalog.find(&namespace).map(|there| &**there))?;
+    target::reject_time_series(&namespace, catalog.find(&namespace).map(|there| &**there))?;
     let collection = target::existing(&catalog, &namespace, missing)?;
     check_writable(&namespace)?;
     let _hold = sequencer.hold_collection(collection.id).await;

@@ -5,7 +5,7 @@ mod encrypted_fields;
 mod id_index;
 mod options;
 
-use super::{listed, view_definition};
+use super::{listing, view_definition};
 use options::CreateOptions;
 use quire_bson::{RawDoc, RawValue, shell_text};
 use quire_compat::stable_api::{Api, check_pipeline};
@@ -18,37 +18,44 @@ use quire_execution::{
 };
 use quire_query::Vocabulary;
 use quire_request::command::{
-    AccessRequest, Authorization, DataUse, Demands, PrivilegeAction, Resource,
+    AccessRequest, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
 
 pub use options::{
-    LEVELS, actions, append_images, append_whole, capped_size, check_encryption_is_enforced,
+    LEVELS, actions, append_images, append_integer, capped_size, check_encryption_is_enforced,
     check_series_expiry, check_validator, enumeration, expiry, read_images,
 };
 
 pub const COMMAND: Command = Command::new(
     "create",
     "Creates a collection or view",
-    Authorization::ByRequest(Resource::Collection, &[PrivilegeAction::CreateCollection], takes),
+    Authorization::ByRequest(
+        Resource::Collection,
+        &[PrivilegeAction::CreateCollection],
+        required_privileges,
+    ),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .on_collection()
 .in_transactions()
-.in_api(Api::V1.without(UNSTABLE).looking_within(stable_stages));
+.in_api(Api::V1.without(UNSTABLE).with_nested_check(stable_stages));
 
 /// Requires `createCollection`, or `insert` for anything but a view. A capped collection also
 /// requires `convertToCapped`.
-fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
-    let is_view = asked.body().get("viewOn").is_some();
-    if is_view || !asked.may(&asked.target(), &[PrivilegeAction::Insert]) {
-        demands.add(asked.target(), &[PrivilegeAction::CreateCollection]);
+fn required_privileges(
+    access: &AccessRequest<'_>,
+    required: &mut RequiredPrivileges,
+) -> Result<()> {
+    let is_view = access.body().get("viewOn").is_some();
+    if is_view || !access.may(&access.target(), &[PrivilegeAction::Insert]) {
+        required.add(access.target(), &[PrivilegeAction::CreateCollection]);
     }
-    if asked.asks_for("capped") {
-        demands.add(asked.target(), &[PrivilegeAction::ConvertToCapped]);
+    if access.has_flag("capped") {
+        required.add(access.target(), &[PrivilegeAction::ConvertToCapped]);
     }
-    view_definition::demand(asked, demands)
+    view_definition::required_privileges(access, required)
 }
 
 /// Options that are not in the Stable API.
@@ -67,14 +74,14 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         return Err(options::invalid("the 'temp' field is an invalid option"));
     }
     let new = wanted(context)?;
-    let unfit = match new.layout {
+    let unsupported_kind = match new.layout {
         Layout::View => Some("view"),
         _ => TimeSeries::of(new.options.as_raw()).map(|_| "time-series collection"),
     };
-    if let Some(unfit) = unfit.filter(|_| context.transaction.is_some()) {
+    if let Some(unsupported_kind) = unsupported_kind.filter(|_| context.transaction.is_some()) {
         return Err(CommandError::new(
             Code::OperationNotSupportedInTransaction,
-            format!("Cannot create a {unfit} in a multi-document transaction."),
+            format!("Cannot create a {unsupported_kind} in a multi-document transaction."),
         ));
     }
     let deadline = context.concerns.deadline();
@@ -87,11 +94,11 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         Creation::Created => {}
         // In a transaction, an existing collection is an error even with identical options, and
         // aborts the transaction.
-        Creation::Exists(there) if context.transaction.is_some() => {
-            let message = format!("Collection {} already exists.", there.namespace);
+        Creation::Exists(existing) if context.transaction.is_some() => {
+            let message = format!("Collection {} already exists.", existing.namespace);
             return Err(CommandError::new(Code::NamespaceExists, message));
         }
-        Creation::Exists(there) => check_same(&there, &new)?,
+        Creation::Exists(existing) => check_same(&existing, &new)?,
     }
     Ok(Reply::ok())
 }
@@ -112,9 +119,9 @@ pub async fn create_as(context: &Context<'_>, uuid: [u8; 16]) -> Result<()> {
     let creation =
         create_with_uuid(context.concerns.deadline(), open_catalog(context, &new)?, uuid, &new);
     match creation.await? {
-        Creation::Exists(there) if there.uuid != uuid => Err(CommandError::new(
+        Creation::Exists(existing) if existing.uuid != uuid => Err(CommandError::new(
             Code::NamespaceExists,
-            format!("namespace {} already exists, but with a different UUID", there.namespace),
+            format!("namespace {} already exists, but with a different UUID", existing.namespace),
         )),
         Creation::Exists(_) | Creation::Created => Ok(()),
     }
@@ -124,8 +131,9 @@ pub async fn create_as(context: &Context<'_>, uuid: [u8; 16]) -> Result<()> {
 fn wanted(context: &Context<'_>) -> Result<NewCollection> {
     let namespace = context.namespace()?;
     let constants = context.constants(None, quire_query::ValueOrder::BYTES)?;
-    let in_a_set = context.server.replica_set().is_some_and(|set| !set.is_lone());
-    let options = CreateOptions::read(&namespace, context.arguments()?, &constants, in_a_set)?;
+    let in_replica_set = context.server.replica_set().is_some_and(|set| !set.is_standalone());
+    let options =
+        CreateOptions::read(&namespace, context.arguments()?, &constants, in_replica_set)?;
     if let Some(view) = &options.view {
         view_definition::check(context.server, &namespace, view, &options.order, &constants)?;
     }
@@ -135,20 +143,20 @@ fn wanted(context: &Context<'_>) -> Result<NewCollection> {
         Some(series) => quire_request::namespaces::namespace(namespace.database(), series)?,
         None => namespace,
     };
-    Ok(NewCollection { namespace, layout: options.layout(), options: options.shown })
+    Ok(NewCollection { namespace, layout: options.layout(), options: options.normalised })
 }
 
 /// Succeeds if the existing collection has the requested options, which makes `create` idempotent.
-fn check_same(there: &Collection, wanted: &NewCollection) -> Result<()> {
+fn check_same(existing: &Collection, wanted: &NewCollection) -> Result<()> {
     let namespace = &wanted.namespace;
-    let (own, other) = (there.options.as_raw(), wanted.options.as_raw());
-    if there.layout == wanted.layout && same_options(own, other) {
+    let (own, other) = (existing.options.as_raw(), wanted.options.as_raw());
+    if existing.layout == wanted.layout && same_options(own, other) {
         return Ok(());
     }
-    let message = match there.option("viewOn").and_then(RawValue::as_str) {
+    let message = match existing.option("viewOn").and_then(RawValue::as_str) {
         None => format!(
             "namespace {namespace} already exists, but with different options: {}",
-            shell_text(listed::options_with_uuid(there).as_raw())
+            shell_text(listing::options_with_uuid(existing).as_raw())
         ),
         Some(view_on) => format!(
             "namespace {namespace} already exists, but is a view on {}.{view_on} rather than {}",

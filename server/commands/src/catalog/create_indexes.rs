@@ -1,20 +1,20 @@
 //! The `createIndexes` command. Builds indexes before replying, without blocking writers. On an
 //! empty or missing collection, a single log entry creates the indexes (and the collection).
 
+mod buckets_spec;
 mod in_transaction;
-mod on_buckets;
 
-use super::{index_spec, listed, target};
+use super::{index_spec, listing, target};
 use index_spec::Conflict;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, fields};
 use quire_compat::stable_api::{Api, not_stable};
-use quire_context::computed::buckets;
+use quire_context::virtual_collections::buckets;
 use quire_context::{Command, Context, Handler};
 use quire_documents::{
     Catalog, Collection, CollectionId, Effect, IndexId, IndexSpec, IndexState, Namespace,
 };
 use quire_errors::{Code, CommandError, Result};
-use quire_execution::index_build::{self, Build};
+use quire_execution::index_build::{self, IndexBuildGuard};
 use quire_execution::{CommitDeadline, plan_collection};
 use quire_groups::commit_quorums::CommitQuorum;
 use quire_query::Vocabulary;
@@ -27,11 +27,11 @@ pub const COMMAND: Command = Command::new(
     "Creates indexes on a collection",
     Authorization::On(Resource::Collection, &[PrivilegeAction::CreateIndex]),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .on_collection()
 .in_transactions()
-.in_api(Api::V1.looking_within(stable_indexes));
+.in_api(Api::V1.with_nested_check(stable_indexes));
 
 /// Rejects index specifications that `apiStrict` does not allow.
 fn stable_indexes(_: Vocabulary, body: RawDoc<'_>) -> Result<()> {
@@ -67,7 +67,7 @@ enum Plan<'a> {
         created: bool,
     },
     /// The collection is empty, so the catalog change alone creates the indexes.
-    Made {
+    Created {
         before: usize,
         after: usize,
         created: bool,
@@ -80,7 +80,7 @@ enum Plan<'a> {
     Build {
         before: usize,
         after: usize,
-        build: Build<'a>,
+        build: IndexBuildGuard<'a>,
     },
 }
 
@@ -103,13 +103,13 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         let generation = server.index_builds().changed().generation();
         match plan(context, &namespace, &specs).await? {
             Plan::Nothing { count, created } => return Ok(nothing_to_do(count, created)),
-            Plan::Made { before, after, created } => {
+            Plan::Created { before, after, created } => {
                 quorum.wait(context.server.replica_set().map(Arc::as_ref)).await?;
                 return Ok(built(before, after, created));
             }
             Plan::Wait { collection, indexes } => {
                 let watch = context.operation.as_ref();
-                match server.index_builds().claim(collection, indexes, watch) {
+                match server.index_builds().register(collection, indexes, watch) {
                     Some(build) => {
                         index_build::adopt(sequencer, server.index_builds(), build)
                             .await
@@ -137,8 +137,8 @@ fn read(
     let mut arguments = context.arguments()?;
     let given = arguments.array("indexes")?;
     // `commitQuorum` does not apply to unreplicated databases.
-    let is_own = context.server.groups().keeps_for_itself(namespace.database());
-    let quorum = arguments.take("commitQuorum").filter(|_| !is_own);
+    let is_unreplicated = context.server.groups().is_unreplicated(namespace.database());
+    let quorum = arguments.take("commitQuorum").filter(|_| !is_unreplicated);
     let drop_unknown = arguments.flag("ignoreUnknownIndexOptions")?;
     arguments.finish()?;
     let quorum = CommitQuorum::read(context.server.replica_set().map(Arc::as_ref), quorum)?;
@@ -151,16 +151,16 @@ fn read(
     for (n, element) in given.iter().enumerate() {
         let given = document(n, element.value())?;
         let own = match series.and_then(Collection::time_series) {
-            Some(series) => Some(on_buckets::on_measurements(series, given)?),
-            None => of_clustered(context, namespace, given)?,
+            Some(series) => Some(buckets_spec::to_time_series_spec(series, given)?),
+            None => normalise_clustered_spec(context, namespace, given)?,
         };
         let given = own.as_ref().map_or(given, DocBuf::as_raw);
-        let known = drop_unknown.then(|| index_spec::known_only(given));
+        let known = drop_unknown.then(|| index_spec::strip_unknown_options(given));
         let given = known.as_ref().map_or(given, DocBuf::as_raw);
         let spec = index_spec::parse(given, &inherited, &constants)?;
         // A longer list is rejected later for exceeding the limit; this check is quadratic.
         if specs.len() <= INDEXES_MAX {
-            check_among(&specs, &spec)?;
+            check_request_conflicts(&specs, &spec)?;
         }
         specs.push(spec);
     }
@@ -169,7 +169,7 @@ fn read(
 
 /// Converts the specification of a clustered index, as `listIndexes` reports it, to a plain `_id`
 /// index. Returns `None` if there is no `clustered` option.
-fn of_clustered(
+fn normalise_clustered_spec(
     context: &Context<'_>,
     namespace: &Namespace,
     given: RawDoc<'_>,
@@ -205,7 +205,7 @@ fn document(n: usize, value: RawValue<'_>) -> Result<RawDoc<'_>> {
 }
 
 /// Rejects an index that conflicts with an earlier one in the same request.
-fn check_among(specs: &[IndexSpec], spec: &IndexSpec) -> Result<()> {
+fn check_request_conflicts(specs: &[IndexSpec], spec: &IndexSpec) -> Result<()> {
     let same_name = specs.iter().find(|other| other.name == spec.name);
     match same_name {
         Some(other) if other.document != spec.document => Err(CommandError::new(
@@ -216,7 +216,7 @@ fn check_among(specs: &[IndexSpec], spec: &IndexSpec) -> Result<()> {
             Code::IndexAlreadyExists,
             format!("Identical index already exists: {}", spec.name),
         )),
-        None => match specs.iter().find(|other| index_spec::hold_the_same(other, spec)) {
+        None => match specs.iter().find(|other| index_spec::are_redundant(other, spec)) {
             Some(other) => Err(CommandError::new(
                 Code::IndexOptionsConflict,
                 format!("Index already exists with a different name: {}", other.name),
@@ -233,7 +233,7 @@ async fn plan<'a>(
 ) -> Result<Plan<'a>> {
     context
         .catalog_writer(namespace, &[PrivilegeAction::CreateIndex])?
-        .change_catalog_by_contents(&CommitDeadline::endless(), |catalog, is_empty| {
+        .change_catalog_by_contents(&CommitDeadline::unlimited(), |catalog, is_empty| {
             if catalog.find(namespace).is_none() {
                 return plan_with_collection(context, catalog, namespace, specs);
             }
@@ -253,19 +253,20 @@ fn plan_with_collection<'a>(
 ) -> Result<(Vec<Effect>, Plan<'a>)> {
     let (creation, alone) = plan_collection(catalog, context.server.as_ref(), namespace)?;
     let collection = target::existing(&alone, namespace, String::new)?;
-    let (wanted, _) = missing_in(collection, specs)?;
-    let before = listed::index_count(collection);
+    let (wanted, _) = missing_indexes(collection, specs)?;
+    let before = listing::index_count(collection);
     if wanted.is_empty() {
         return Ok((vec![creation], Plan::Nothing { count: before, created: true }));
     }
     let after = count_with(collection, &wanted)?;
     let indexes = create_effects(&alone, collection.id, &wanted)?;
-    let effects = [creation].into_iter().chain(made_at_once(collection.id, indexes)).collect();
-    Ok((effects, Plan::Made { before, after, created: true }))
+    let effects =
+        [creation].into_iter().chain(create_ready_indexes(collection.id, indexes)).collect();
+    Ok((effects, Plan::Created { before, after, created: true }))
 }
 
 /// Returns effects that create indexes and mark them ready without a build.
-fn made_at_once(
+fn create_ready_indexes(
     collection: CollectionId,
     indexes: Vec<(IndexId, Effect)>,
 ) -> impl Iterator<Item = Effect> {
@@ -281,8 +282,8 @@ fn plan_for<'a>(
     specs: &[IndexSpec],
     is_empty: bool,
 ) -> Result<(Vec<Effect>, Plan<'a>)> {
-    let (wanted, unfinished) = missing_in(collection, specs)?;
-    let before = listed::index_count(collection);
+    let (wanted, unfinished) = missing_indexes(collection, specs)?;
+    let before = listing::index_count(collection);
     if !unfinished.is_empty() {
         return Ok((Vec::new(), Plan::Wait { collection: collection.id, indexes: unfinished }));
     }
@@ -292,31 +293,33 @@ fn plan_for<'a>(
     let after = count_with(collection, &wanted)?;
     let effects = create_effects(catalog, collection.id, &wanted)?;
     if is_empty {
-        let effects = made_at_once(collection.id, effects).collect();
-        return Ok((effects, Plan::Made { before, after, created: false }));
+        let effects = create_ready_indexes(collection.id, effects).collect();
+        return Ok((effects, Plan::Created { before, after, created: false }));
     }
     let ids = effects.iter().map(|(id, _)| *id).collect();
     // Register the build before the index exists, so that no other operation starts it.
     let watch = context.operation.as_ref();
-    let Some(build) = context.server.index_builds().claim(collection.id, ids, watch) else {
-        return Err(CommandError::internal("a build is already registered for an index that does not exist yet"));
+    let Some(build) = context.server.index_builds().register(collection.id, ids, watch) else {
+        return Err(CommandError::internal(
+            "a build is already registered for an index that does not exist yet",
+        ));
     };
     let effects = effects.into_iter().map(|(_, effect)| effect).collect();
     Ok((effects, Plan::Build { before, after, build }))
 }
 
 /// Returns the requested indexes that do not exist, and the ids of those whose build is unfinished.
-fn missing_in<'s>(
+fn missing_indexes<'s>(
     collection: &Collection,
     specs: &'s [IndexSpec],
 ) -> Result<(Vec<&'s IndexSpec>, Vec<IndexId>)> {
     let (mut wanted, mut unfinished) = (Vec::new(), Vec::new());
     for spec in specs {
         index_spec::check_for(collection, spec)?;
-        match index_spec::compare(collection.shown_indexes(), spec) {
+        match index_spec::compare(collection.visible_indexes(), spec) {
             Some(Conflict::Same(index)) if index.state == IndexState::Ready => {}
             Some(Conflict::Same(index)) => unfinished.push(index.id),
-            Some(Conflict::Refused(error)) => return Err(error),
+            Some(Conflict::Rejected(error)) => return Err(error),
             None => wanted.push(spec),
         }
     }
@@ -325,7 +328,7 @@ fn missing_in<'s>(
 
 /// Returns the index count after adding `wanted`, or an error if it exceeds the limit.
 fn count_with(collection: &Collection, wanted: &[&IndexSpec]) -> Result<usize> {
-    let after = listed::index_count(collection).saturating_add(wanted.len());
+    let after = listing::index_count(collection).saturating_add(wanted.len());
     match wanted.first().filter(|_| after > INDEXES_MAX) {
         None => Ok(after),
         Some(spec) => Err(CommandError::new(
@@ -348,9 +351,8 @@ pub fn create_effects(
     let mut effects = Vec::with_capacity(specs.len());
     for spec in specs {
         let id = IndexId(next);
-        next = next
-            .checked_add(1)
-            .ok_or_else(|| CommandError::internal("index ids are exhausted"))?;
+        next =
+            next.checked_add(1).ok_or_else(|| CommandError::internal("index ids are exhausted"))?;
         effects.push((id, Effect::CreateIndex { collection, id, spec: spec.document.clone() }));
     }
     Ok(effects)

@@ -8,25 +8,29 @@ use quire_documents::{Collection, CollectionCounts, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::local_failure;
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, Demands, PrivilegeAction, Resource,
+    AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
+    Resource,
 };
 use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "dataSize",
     "Returns the size of a collection's documents",
-    Authorization::ByRequest(Resource::Named, &[PrivilegeAction::Find], takes),
+    Authorization::ByRequest(Resource::Named, &[PrivilegeAction::Find], required_privileges),
     DataUse::Inspects,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
-.also_called(&["datasize"]);
+.with_aliases(&["datasize"]);
 
-fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
+fn required_privileges(
+    request: &AccessRequest<'_>,
+    privileges: &mut RequiredPrivileges,
+) -> Result<()> {
     // An invalid namespace is rejected later, when the command runs.
-    let named = asked.named().as_str().and_then(|name| name.split_once('.'));
+    let named = request.named().as_str().and_then(|name| name.split_once('.'));
     if let Some((database, collection)) = named {
         let target = AccessTarget::collection(database, collection);
-        demands.add(target, &[PrivilegeAction::Find]);
+        privileges.add(target, &[PrivilegeAction::Find]);
     }
     Ok(())
 }
@@ -60,7 +64,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let counts = match catalog.find(&namespace) {
         None => CollectionCounts::default(),
         Some(collection) => {
-            target::refuse_view(collection)?;
+            target::reject_view(collection)?;
             match range {
                 None => documents.view().counts(collection.id).map_err(local_failure)?,
                 Some(range) => count_range(context, collection, &range).await?,
@@ -87,9 +91,9 @@ async fn count_range(
     if compare_docs(range.min, range.max).is_ge() {
         return Ok(counts);
     }
-    let find = find_in(collection, range)?;
+    let find = range_find_command(collection, range)?;
     let namespace = collection.namespace.clone();
-    crate::crud::each_found(context, namespace, find.as_raw(), |doc| {
+    crate::crud::for_each_found(context, namespace, find.as_raw(), |doc| {
         counts.documents = counts.documents.saturating_add(1);
         counts.bytes = counts.bytes.saturating_add(doc.as_bytes().len() as u64);
         Ok(())
@@ -99,7 +103,7 @@ async fn count_range(
 }
 
 /// Builds a `find` command that returns the documents in the range.
-fn find_in(collection: &Collection, range: &KeyRange<'_>) -> Result<DocBuf> {
+fn range_find_command(collection: &Collection, range: &KeyRange<'_>) -> Result<DocBuf> {
     let fields = range.pattern.unwrap_or(range.min);
     let covers = |key: RawDoc<'_>| {
         key.count() == fields.count() && key.iter().zip(fields).all(|(a, b)| a.key() == b.key())

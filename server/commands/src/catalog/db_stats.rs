@@ -13,9 +13,9 @@ pub const COMMAND: Command = Command::new(
     "Returns storage statistics for a database",
     Authorization::On(Resource::Database, &[PrivilegeAction::DbStats]),
     DataUse::Inspects,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
-.also_called(&["dbstats"]);
+.with_aliases(&["dbstats"]);
 
 /// Totals over all collections of a database.
 #[derive(Default)]

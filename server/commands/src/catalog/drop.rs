@@ -1,8 +1,8 @@
 //! The `drop` command.
 
-use quire_compat::persona::Behaviour;
+use quire_compat::emulated_version::Behaviour;
 use quire_compat::stable_api::Api;
-use quire_context::computed::views;
+use quire_context::virtual_collections::views;
 use quire_context::{Command, Context, Handler};
 use quire_documents::{Catalog, Collection, Effect, Namespace};
 use quire_errors::{Code, CommandError, Result};
@@ -17,7 +17,7 @@ pub const COMMAND: Command = Command::new(
     "Drops a collection or view, including its indexes",
     Authorization::On(Resource::Collection, &[PrivilegeAction::DropCollection]),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .on_collection()
 .in_api(Api::V1);
@@ -34,26 +34,27 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let dropped = context
         .catalog_writer(&namespace, &[PrivilegeAction::DropCollection])?
         .change_catalog_within(context.concerns.deadline(), |catalog| {
-            let going = going(catalog, &namespace);
-            let dropped = going.first().map(|first| Dropped {
+            let collections_to_drop = collections_to_drop(catalog, &namespace);
+            let dropped = collections_to_drop.first().map(|first| Dropped {
                 indexes: match (first.is_view(), namespace.collection()) {
                     // Report `system.views` as a real collection with one index.
                     (true, views::NAME) => Some(1),
                     (true, _) => None,
-                    (false, _) => Some(first.shown_indexes().len()),
+                    (false, _) => Some(first.visible_indexes().len()),
                 },
             });
-            let effects = going.iter().map(|gone| Effect::DropCollection { id: gone.id });
+            let effects =
+                collections_to_drop.iter().map(|gone| Effect::DropCollection { id: gone.id });
             Ok((effects.collect(), dropped))
         })
         .await?;
     let Some(dropped) = dropped else {
-        return match context.server.facts().persona.has(Behaviour::DropOfMissing) {
+        return match context.server.facts().emulated_version.has(Behaviour::DropOfMissing) {
             true => Ok(Reply::ok()),
             false => Err(CommandError::new(Code::NamespaceNotFound, "ns not found")),
         };
     };
-    context.server.counters().top.forget(&namespace.to_string());
+    context.server.counters().top.remove_collection(&namespace.to_string());
     Ok(Reply::with(|reply| {
         if let Some(indexes) = dropped.indexes {
             reply.append_i32("nIndexesWas", i32::try_from(indexes).unwrap_or(i32::MAX));
@@ -63,12 +64,15 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
 }
 
 /// Returns the collections to drop. Dropping `system.views` also drops all views of the database.
-fn going<'c>(catalog: &'c Catalog, namespace: &Namespace) -> Vec<&'c Arc<Collection>> {
-    let mut going: Vec<_> = catalog.find(namespace).into_iter().collect();
+fn collections_to_drop<'c>(
+    catalog: &'c Catalog,
+    namespace: &Namespace,
+) -> Vec<&'c Arc<Collection>> {
+    let mut collections_to_drop: Vec<_> = catalog.find(namespace).into_iter().collect();
     if namespace.collection() == views::NAME {
-        going.extend(views::of_database(catalog, namespace.database()));
+        collections_to_drop.extend(views::of_database(catalog, namespace.database()));
     }
-    going
+    collections_to_drop
 }
 
 /// Rejects dropping system collections, except those that clients may clean up.

@@ -1,6 +1,6 @@
 //! The `dropDatabase` command: atomically drops all collections and views of a database.
 
-use quire_compat::persona::Behaviour;
+use quire_compat::emulated_version::Behaviour;
 use quire_compat::stable_api::Api;
 use quire_context::{Command, Context, Handler};
 use quire_documents::Effect;
@@ -14,7 +14,7 @@ pub const COMMAND: Command = Command::new(
     "Drops a database and all its collections",
     Authorization::On(Resource::Database, &[PrivilegeAction::DropDatabase]),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .in_api(Api::V1);
 
@@ -43,9 +43,9 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
             Ok((drops, existed))
         })
         .await?;
-    context.server.counters().top.forget_database(database);
+    context.server.counters().top.remove_database(database);
     Ok(Reply::with(|reply| {
-        if existed && context.server.facts().persona.has(Behaviour::DropNamesDatabase) {
+        if existed && context.server.facts().emulated_version.has(Behaviour::DropNamesDatabase) {
             reply.append_str("dropped", database);
         }
     }))

@@ -1,6 +1,6 @@
 //! The `dropIndexes` command: drops indexes by name or key pattern, or all except the `_id` index.
 
-use super::{index_spec, listed, target};
+use super::{index_spec, listing, target};
 use quire_bson::{RawDoc, RawValue, fields, shell_text};
 use quire_compat::stable_api::Api;
 use quire_context::{Command, Context, Handler};
@@ -15,14 +15,14 @@ pub const COMMAND: Command = Command::new(
     "Drops indexes from a collection",
     Authorization::On(Resource::Collection, &[PrivilegeAction::DropIndex]),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
-.also_called(&["deleteIndexes"])
+.with_aliases(&["deleteIndexes"])
 .on_collection()
 .in_api(Api::V1);
 
 async fn run(context: &Context<'_>) -> Result<Reply> {
-    let namespace = context.sought_namespace()?;
+    let namespace = context.lookup_namespace()?;
     let mut arguments = context.arguments()?;
     let wanted = arguments.take("index").ok_or_else(|| arguments.missing("index"))?;
     arguments.finish()?;
@@ -35,8 +35,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
                 collection: collection.id,
                 index: index.id,
             };
-            let effects = picked(collection, wanted)?.into_iter().map(drop).collect();
-            Ok((effects, listed::index_count(collection)))
+            let effects = selected_indexes(collection, wanted)?.into_iter().map(drop).collect();
+            Ok((effects, listing::index_count(collection)))
         })
         .await?;
     Ok(Reply::with(|reply| {
@@ -48,23 +48,23 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
 }
 
 /// Resolves the `index` argument to the indexes to drop.
-fn picked(collection: &Collection, wanted: RawValue<'_>) -> Result<Vec<Arc<Index>>> {
+fn selected_indexes(collection: &Collection, wanted: RawValue<'_>) -> Result<Vec<Arc<Index>>> {
     match wanted {
-        RawValue::String("*") => Ok(collection.added_indexes().to_vec()),
+        RawValue::String("*") => Ok(collection.secondary_indexes().to_vec()),
         RawValue::String(name) => Ok(vec![by_name(collection, name)?]),
         RawValue::Document(key) => Ok(vec![by_key(collection, key)?]),
         RawValue::Array(names) => {
-            let mut picked: Vec<Arc<Index>> = Vec::new();
+            let mut selected_indexes: Vec<Arc<Index>> = Vec::new();
             for name in names {
                 let RawValue::String(name) = name.value() else { return Err(wrong_type(wanted)) };
                 let index = by_name(collection, name)?;
                 // A repeated name fails as if its first occurrence had already dropped the index.
-                if picked.iter().any(|other| other.id == index.id) {
+                if selected_indexes.iter().any(|other| other.id == index.id) {
                     return Err(not_found(name));
                 }
-                picked.push(index);
+                selected_indexes.push(index);
             }
-            Ok(picked)
+            Ok(selected_indexes)
         }
         other => Err(wrong_type(other)),
     }
@@ -76,7 +76,7 @@ fn wrong_type(value: RawValue<'_>) -> CommandError {
 
 fn by_name(collection: &Collection, name: &str) -> Result<Arc<Index>> {
     let is_shown =
-        |found: &&Arc<Index>| collection.shown_indexes().iter().any(|shown| shown.id == found.id);
+        |found: &&Arc<Index>| collection.visible_indexes().iter().any(|shown| shown.id == found.id);
     let found = collection.index_by_name(name).filter(is_shown);
     droppable(collection, found.ok_or_else(|| not_found(name))?)
 }
@@ -87,7 +87,7 @@ fn not_found(name: &str) -> CommandError {
 
 fn by_key(collection: &Collection, key: RawDoc<'_>) -> Result<Arc<Index>> {
     let like: Vec<_> = collection
-        .shown_indexes()
+        .visible_indexes()
         .iter()
         .filter(|index| index_spec::same_pattern(index.spec.key(), key))
         .collect();

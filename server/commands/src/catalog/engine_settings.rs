@@ -2,7 +2,7 @@
 //! accepts are stored unchanged but have no effect.
 
 use quire_bson::{RawDoc, RawValue};
-use quire_compat::facts::STORAGE_ENGINES;
+use quire_compat::server_info::STORAGE_ENGINES;
 use quire_errors::{Code, CommandError, Result};
 
 /// Rejects unknown storage engines and unsupported engine options.

@@ -1,17 +1,17 @@
 //! Index specifications: validation (with MongoDB's error messages), normalisation and comparison.
 
 mod compare;
+mod geospatial;
 mod key;
 mod options;
 mod partial;
-mod place;
-mod series;
 mod text;
+mod time_series;
 mod wildcard;
 
-pub use compare::{Conflict, compare, hold_the_same, same_pattern};
+pub use compare::{Conflict, are_redundant, compare, same_pattern};
 pub use key::is_on_id;
-pub use options::{expire_after, is_true, known_only};
+pub use options::{expire_after, is_true, strip_unknown_options};
 
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, shell_text};
 use quire_documents::{Collection, IndexSpec};
@@ -21,44 +21,45 @@ use std::sync::Arc;
 
 /// Parses one element of `indexes`. `inherited` is the collection's default collation.
 pub fn parse(
-    given: RawDoc<'_>,
+    spec_doc: RawDoc<'_>,
     inherited: &ValueOrder,
     constants: &Arc<Constants>,
 ) -> Result<IndexSpec> {
-    let key = match given.get("key") {
+    let key = match spec_doc.get("key") {
         Some(RawValue::Document(key)) => key,
         Some(other) => return Err(wrong_type("key", other, "object")),
         None => return Err(required("key")),
     };
-    key::check(key)
-        .map_err(|error| error.context(&format!("Error in specification {}", shell_text(given))))?;
+    key::check(key).map_err(|error| {
+        error.context(&format!("Error in specification {}", shell_text(spec_doc)))
+    })?;
     let on_id = is_on_id(key);
-    options::check(given, key, on_id, constants)?;
-    let name = name(given, key, on_id)?;
+    options::check(spec_doc, key, on_id, constants)?;
+    let name = name(spec_doc, key, on_id)?;
     let is_text = text::is_text(key);
     let mut b = DocBuilder::new();
-    let version = options::version(given)?;
+    let version = options::version(spec_doc)?;
     b.append_i32("v", version);
     match is_text {
         true => b.append_doc("key", text::key(key)?.as_raw()),
         false => b.append_doc("key", key),
     };
     b.append_str("name", &name);
-    let own = if is_text { text::OWN_OPTIONS } else { place::own_options(key) };
-    options::append(given, own, &mut b);
+    let own = if is_text { text::OWN_OPTIONS } else { geospatial::own_options(key) };
+    options::append(spec_doc, own, &mut b);
     if is_text {
-        text::append(given, &mut b)?;
+        text::append(spec_doc, &mut b)?;
     }
-    place::append(given, key, &mut b)?;
+    geospatial::append(spec_doc, key, &mut b)?;
     // Version 1 indexes do not support collations.
     let plain = ValueOrder::BYTES;
-    let order = options::order(given, if version > 1 || on_id { inherited } else { &plain })?;
+    let order = options::order(spec_doc, if version > 1 || on_id { inherited } else { &plain })?;
     text::check_collation(is_text && order.collation().is_some())?;
-    place::check_collation(key, order.collation().is_some())?;
+    geospatial::check_collation(key, order.collation().is_some())?;
     if on_id && order != *inherited {
         return Err(CommandError::bad_value(format!(
             "The _id index must have the same collation as the collection. Index spec: {}",
-            shell_text(given)
+            shell_text(spec_doc)
         )));
     }
     let collation = order.collation().map(|collation| collation.to_document());
@@ -81,11 +82,11 @@ pub fn check_for(collection: &Collection, spec: &IndexSpec) -> Result<()> {
             "Cannot create an index where the name matches the clusteredIndex but the key does not",
         ));
     }
-    collection.time_series().map_or(Ok(()), |series| series::check(series, spec))
+    collection.time_series().map_or(Ok(()), |series| time_series::check(series, spec))
 }
 
-fn name(given: RawDoc<'_>, key: RawDoc<'_>, on_id: bool) -> Result<String> {
-    let name = match given.get("name") {
+fn name(spec_doc: RawDoc<'_>, key: RawDoc<'_>, on_id: bool) -> Result<String> {
+    let name = match spec_doc.get("name") {
         // Drivers and shells generate default index names; the server does not.
         None => return Err(required("name")),
         Some(RawValue::String(name)) => name.to_owned(),

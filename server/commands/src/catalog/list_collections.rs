@@ -1,34 +1,42 @@
 //! The `listCollections` command.
 
-use super::listed;
+use super::listing;
 use crate::first_batch;
 use quire_bson::{DocBuf, RawValue};
 use quire_compat::stable_api::Api;
-use quire_context::{Command, Context, Handler, computed};
+use quire_context::{Command, Context, Handler, virtual_collections};
 use quire_documents::Catalog;
 use quire_errors::Result;
 use quire_query::filter::Filter;
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, Demands, PrivilegeAction, Resource,
+    AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
+    Resource,
 };
 use quire_request::reply::Reply;
-use quire_security::access::limits_of;
+use quire_security::access::enforced_rights;
 
 pub const COMMAND: Command = Command::new(
     "listCollections",
     "Lists the collections and views of a database",
-    Authorization::ByRequest(Resource::Database, &[PrivilegeAction::ListCollections], takes),
+    Authorization::ByRequest(
+        Resource::Database,
+        &[PrivilegeAction::ListCollections],
+        required_privileges,
+    ),
     DataUse::Lists,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .in_api(Api::V1);
 
 /// With `authorizedCollections` and `nameOnly`, any privilege in the database is enough.
-fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
-    let only_names = asked.asks_for("authorizedCollections") && asked.asks_for("nameOnly");
-    if !(only_names && asked.rights.privileges.reach_into(asked.database())) {
-        let database = AccessTarget::database(asked.database());
-        demands.add(database, &[PrivilegeAction::ListCollections]);
+fn required_privileges(
+    request: &AccessRequest<'_>,
+    privileges: &mut RequiredPrivileges,
+) -> Result<()> {
+    let only_names = request.has_flag("authorizedCollections") && request.has_flag("nameOnly");
+    if !(only_names && request.rights.privileges.covers_any_in(request.database())) {
+        let database = AccessTarget::database(request.database());
+        privileges.add(database, &[PrivilegeAction::ListCollections]);
     }
     Ok(())
 }
@@ -48,21 +56,22 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     };
     let catalog = context.group().documents.catalog();
     let mut documents: Vec<DocBuf> = Vec::new();
-    let limits = limits_of(context.server.security(), context.client)?.filter(|_| only_authorized);
-    let is_reached = |shown: &DocBuf| {
+    let limits =
+        enforced_rights(context.server.security(), context.client)?.filter(|_| only_authorized);
+    let is_authorized = |shown: &DocBuf| {
         let name = shown.as_raw().get("name").and_then(RawValue::as_str).unwrap_or_default();
         let target = AccessTarget::collection(context.database(), name);
-        limits.as_ref().is_none_or(|limits| limits.privileges.reach(&target))
+        limits.as_ref().is_none_or(|limits| limits.privileges.covers(&target))
     };
     for shown in
-        entries(context, &catalog, context.database(), name_only).into_iter().filter(is_reached)
+        entries(context, &catalog, context.database(), name_only).into_iter().filter(is_authorized)
     {
         if filter.matches(shown.as_raw())? {
             documents.push(shown);
         }
     }
     let namespace = format!("{}.$cmd.listCollections", context.database());
-    first_batch::answer(context, namespace, documents, batch_size)
+    first_batch::cursor_reply(context, namespace, documents, batch_size)
 }
 
 /// Returns the `listCollections` entries of a database. Virtual collections are included only for
@@ -73,14 +82,14 @@ pub(super) fn entries(
     database: &str,
     name_only: bool,
 ) -> Vec<DocBuf> {
-    let persona = context.server.facts().persona;
+    let persona = context.server.facts().emulated_version;
     let mut entries = Vec::new();
     for collection in catalog.collections_of(database) {
-        entries.push(listed::collection(persona, collection, name_only));
-        entries.extend(listed::buckets(collection, name_only));
+        entries.push(listing::collection(persona, collection, name_only));
+        entries.extend(listing::buckets(collection, name_only));
     }
     if database == context.database() {
-        entries.extend(computed::listed(context, name_only));
+        entries.extend(virtual_collections::listed(context, name_only));
     }
     entries
 }

@@ -7,33 +7,41 @@ use quire_context::{Command, Context, Handler, Server};
 use quire_errors::Result;
 use quire_query::filter::Filter;
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, Demands, PrivilegeAction, Resource,
+    AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
+    Resource,
 };
 use quire_request::reply::Reply;
-use quire_security::access::{limits_of, may};
+use quire_security::access::{enforced_rights, is_allowed};
 use std::collections::BTreeSet;
 
 pub const COMMAND: Command = Command::new(
     "listDatabases",
     "Lists the databases and their sizes",
-    Authorization::ByRequest(Resource::Cluster, &[PrivilegeAction::ListDatabases], takes),
+    Authorization::ByRequest(
+        Resource::Cluster,
+        &[PrivilegeAction::ListDatabases],
+        required_privileges,
+    ),
     DataUse::Lists,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .in_admin()
 .in_api(Api::V1);
 
 /// Only `authorizedDatabases: false` requires the privilege. Otherwise users without it see just
 /// the databases they can access.
-fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
-    if asked.body().get("authorizedDatabases").and_then(RawValue::as_bool) == Some(false) {
-        demands.add(AccessTarget::Cluster, &[PrivilegeAction::ListDatabases]);
+fn required_privileges(
+    request: &AccessRequest<'_>,
+    privileges: &mut RequiredPrivileges,
+) -> Result<()> {
+    if request.body().get("authorizedDatabases").and_then(RawValue::as_bool) == Some(false) {
+        privileges.add(AccessTarget::Cluster, &[PrivilegeAction::ListDatabases]);
     }
     Ok(())
 }
 
 /// Databases that are always listed, even when empty, because clients expect them.
-const ALWAYS_THERE: [&str; 3] = ["admin", "config", "local"];
+const ALWAYS_LISTED: [&str; 3] = ["admin", "config", "local"];
 
 fn run(context: &Context<'_>) -> Result<Reply> {
     let mut arguments = context.arguments()?;
@@ -47,24 +55,24 @@ fn run(context: &Context<'_>) -> Result<Reply> {
         }
         None => Filter::everything(),
     };
-    let sees_all = may(
+    let sees_all = is_allowed(
         context.server.security(),
         context.client,
         &AccessTarget::Cluster,
         &[PrivilegeAction::ListDatabases],
     )?;
-    let limits = limits_of(context.server.security(), context.client)?
+    let limits = enforced_rights(context.server.security(), context.client)?
         .filter(|_| only_authorized.unwrap_or(!sees_all));
-    let is_reached =
-        |name: &&str| limits.as_ref().is_none_or(|limits| limits.privileges.reach_into(name));
+    let is_authorized =
+        |name: &&str| limits.as_ref().is_none_or(|limits| limits.privileges.covers_any_in(name));
     let catalog = context.group().documents.catalog();
     let mut total = 0i64;
     let mut shown = Vec::new();
-    let names: BTreeSet<&str> = catalog.databases().chain(ALWAYS_THERE).collect();
-    for name in names.into_iter().filter(is_reached) {
+    let names: BTreeSet<&str> = catalog.databases().chain(ALWAYS_LISTED).collect();
+    for name in names.into_iter().filter(is_authorized) {
         let size = if name_only { None } else { Some(size_on_disk(context.server, name)?) };
         let document =
-            describe(name, size, !catalog.has_database(name) && !ALWAYS_THERE.contains(&name));
+            describe(name, size, !catalog.has_database(name) && !ALWAYS_LISTED.contains(&name));
         if filter.matches(document.as_raw())? {
             total = total.saturating_add(size.unwrap_or(0));
             shown.push(document);

@@ -1,10 +1,10 @@
 //! The `listIndexes` command. Includes indexes that are still being built.
 
-use super::{listed, target};
+use super::{listing, target};
 use crate::first_batch;
 use quire_bson::DocBuilder;
 use quire_compat::stable_api::Api;
-use quire_context::{Command, Context, Handler, computed};
+use quire_context::{Command, Context, Handler, virtual_collections};
 use quire_documents::Index;
 use quire_errors::{Code, CommandError, Result};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
@@ -16,13 +16,13 @@ pub const COMMAND: Command = Command::new(
     "Lists the indexes of a collection",
     Authorization::On(Resource::Collection, &[PrivilegeAction::ListIndexes]),
     DataUse::Lists,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .on_collection()
 .in_api(Api::V1);
 
 fn run(context: &Context<'_>) -> Result<Reply> {
-    let namespace = context.sought_namespace()?;
+    let namespace = context.lookup_namespace()?;
     let mut arguments = context.arguments()?;
     let batch_size = first_batch::batch_size(&mut arguments, "listIndexes.cursor")?;
     // Index builds have no UUIDs in Quire.
@@ -35,16 +35,16 @@ fn run(context: &Context<'_>) -> Result<Reply> {
             "Only one of 'includeBuildUUIDs' and 'includeIndexBuildInfo' can be true",
         ));
     }
-    if computed::exists(context, &namespace) {
+    if virtual_collections::exists(context, &namespace) {
         // Virtual collections have no indexes.
-        return first_batch::answer(context, namespace.to_string(), Vec::new(), batch_size);
+        return first_batch::cursor_reply(context, namespace.to_string(), Vec::new(), batch_size);
     }
     let catalog = context.group().documents.catalog();
-    let persona = context.server.facts().persona;
+    let persona = context.server.facts().emulated_version;
     let collection =
         target::existing(&catalog, &namespace, || format!("ns does not exist: {namespace}"))?;
     let describe = |index: &Arc<Index>| {
-        let spec = listed::index(persona, collection, index);
+        let spec = listing::index(persona, collection, index);
         if !with_builds {
             return spec;
         }
@@ -52,6 +52,6 @@ fn run(context: &Context<'_>) -> Result<Reply> {
         b.append_doc("spec", spec.as_raw());
         b.finish()
     };
-    let documents = collection.shown_indexes().iter().map(describe).collect();
-    first_batch::answer(context, namespace.to_string(), documents, batch_size)
+    let documents = collection.visible_indexes().iter().map(describe).collect();
+    first_batch::cursor_reply(context, namespace.to_string(), documents, batch_size)
 }

@@ -4,12 +4,12 @@
 //! interrupted, the build finishes in the background.
 
 use super::create_indexes::create_effects;
-use super::{listed, target};
+use super::{listing, target};
 use quire_context::maintenance::BackgroundWork;
 use quire_context::{Command, Context, Handler};
 use quire_documents::{Effect, IndexId, IndexState};
 use quire_errors::{Code, CommandError, Result};
-use quire_execution::index_build::{self, Build};
+use quire_execution::index_build::{self, IndexBuildGuard};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 
@@ -18,7 +18,7 @@ pub const COMMAND: Command = Command::new(
     "Rebuilds the indexes of a collection",
     Authorization::On(Resource::Collection, &[PrivilegeAction::ReIndex]),
     DataUse::AltersWithoutConcern,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .on_collection();
 
@@ -26,7 +26,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let namespace = context.namespace()?;
     context.arguments()?.finish()?;
     let server = context.server;
-    if server.replica_set().is_some_and(|set| !set.is_lone()) {
+    if server.replica_set().is_some_and(|set| !set.is_standalone()) {
         return Err(CommandError::new(
             Code::IllegalOperation,
             "reIndex is only allowed on a standalone mongod instance.",
@@ -35,7 +35,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let missing = || format!("collection does not exist: {namespace}");
     let collection =
         target::existing(&context.group().documents.catalog(), &namespace, missing)?.clone();
-    target::refuse_series(&namespace, Some(&collection))?;
+    target::reject_time_series(&namespace, Some(&collection))?;
     let sequencer = context.catalog_writer(&namespace, &[PrivilegeAction::ReIndex])?;
     let _hold = sequencer.hold_collection(collection.id).await;
     // The old indexes are dropped first, so the build must continue even if the command is
@@ -49,11 +49,11 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let rebuilt = target::existing(&catalog, &namespace, missing)?;
     let count = |n: usize| i32::try_from(n).unwrap_or(i32::MAX);
     Ok(Reply::with(|reply| {
-        reply.append_i32("nIndexesWas", count(collection.shown_indexes().len()));
-        reply.append_i32("nIndexes", count(rebuilt.shown_indexes().len()));
+        reply.append_i32("nIndexesWas", count(collection.visible_indexes().len()));
+        reply.append_i32("nIndexes", count(rebuilt.visible_indexes().len()));
         reply.append_array("indexes", |indexes| {
-            for index in rebuilt.shown_indexes() {
-                let shown = listed::index(server.facts().persona, rebuilt, index);
+            for index in rebuilt.visible_indexes() {
+                let shown = listing::index(server.facts().emulated_version, rebuilt, index);
                 indexes.push_doc(shown.as_raw());
             }
         });
@@ -65,7 +65,7 @@ async fn replace<'a>(
     context: &'a Context<'_>,
     watch: &'a BackgroundWork<'a>,
     namespace: &quire_documents::Namespace,
-) -> Result<Option<Build<'a>>> {
+) -> Result<Option<IndexBuildGuard<'a>>> {
     context
         .catalog_writer(namespace, &[PrivilegeAction::ReIndex])?
         .change_catalog(|catalog| {
@@ -80,14 +80,14 @@ async fn replace<'a>(
                     ),
                 ));
             }
-            let old = || collection.added_indexes().iter();
+            let old = || collection.secondary_indexes().iter();
             let specs: Vec<_> = old().map(|index| &*index.spec).collect();
             if specs.is_empty() {
                 return Ok((Vec::new(), None));
             }
             let created = create_effects(catalog, collection.id, &specs)?;
             let ids: Vec<IndexId> = created.iter().map(|(id, _)| *id).collect();
-            let build = context.server.index_builds().claim(collection.id, ids, watch);
+            let build = context.server.index_builds().register(collection.id, ids, watch);
             let drop = |id| Effect::DropIndex { collection: collection.id, index: id };
             let mut effects: Vec<Effect> = old().map(|index| drop(index.id)).collect();
             effects.extend(created.into_iter().map(|(_, effect)| effect));

@@ -10,7 +10,8 @@ use quire_errors::{Code, CommandError, Result};
 use quire_execution::{Sequencer, check_case, check_creatable};
 use quire_request::arguments::is_true;
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, Demands, PrivilegeAction, Resource,
+    AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
+    Resource,
 };
 use quire_request::reply::Reply;
 use std::sync::Arc;
@@ -18,25 +19,32 @@ use std::sync::Arc;
 pub const COMMAND: Command = Command::new(
     "renameCollection",
     "Renames a collection",
-    Authorization::ByRequest(Resource::Named, &[PrivilegeAction::RenameCollectionSameDB], takes),
+    Authorization::ByRequest(
+        Resource::Named,
+        &[PrivilegeAction::RenameCollectionSameDB],
+        required_privileges,
+    ),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .in_admin();
 
-fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
-    let to = asked.body().get("to").and_then(RawValue::as_str);
-    let from = asked.named().as_str().and_then(|from| from.split_once('.'));
+fn required_privileges(
+    request: &AccessRequest<'_>,
+    privileges: &mut RequiredPrivileges,
+) -> Result<()> {
+    let to = request.body().get("to").and_then(RawValue::as_str);
+    let from = request.named().as_str().and_then(|from| from.split_once('.'));
     // An invalid namespace is rejected later, when the command runs.
     let Some((from, to)) = from.zip(to.and_then(|to| to.split_once('.'))) else { return Ok(()) };
     let (source, target) =
         (AccessTarget::collection(from.0, from.1), AccessTarget::collection(to.0, to.1));
-    if asked.body().get("dropTarget").is_some_and(is_true) {
-        demands.add(target.clone(), &[PrivilegeAction::DropCollection]);
+    if request.body().get("dropTarget").is_some_and(is_true) {
+        privileges.add(target.clone(), &[PrivilegeAction::DropCollection]);
     }
-    if !is_plain_rename(from, to, |target, action| asked.may(target, &[action])) {
-        demands.add(source, MOVE_FROM);
-        demands.add(target, MOVE_TO);
+    if !is_plain_rename(from, to, |target, action| request.may(target, &[action])) {
+        privileges.add(source, MOVE_FROM);
+        privileges.add(target, MOVE_TO);
     }
     Ok(())
 }
@@ -108,8 +116,9 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     arguments.finish()?;
     let (from, to) = (parse("source", from)?, parse("target", to)?);
     check_names(&from, &to)?;
-    let is_own = |name: &Namespace| context.server.groups().keeps_for_itself(name.database());
-    if is_own(&from) != is_own(&to) {
+    let is_unreplicated =
+        |name: &Namespace| context.server.groups().is_unreplicated(name.database());
+    if is_unreplicated(&from) != is_unreplicated(&to) {
         return Err(CommandError::new(
             Code::IllegalOperation,
             "Cannot rename collections between a replicated and an unreplicated database",
@@ -175,14 +184,14 @@ fn rename(
             format!("cannot rename view: {from}"),
         ));
     }
-    target::refuse_series(from, Some(source))?;
+    target::reject_time_series(from, Some(source))?;
     check_case(catalog, to.database())?;
-    let target = catalog.find(to).map(|target| in_the_way(target, drop_target)).transpose()?;
+    let target = catalog.find(to).map(|target| target_to_drop(target, drop_target)).transpose()?;
     Ok(Effect::RenameCollection { id: source.id, to: to.clone(), drop_target: target })
 }
 
 /// Returns the id of the existing target collection if `dropTarget` allows dropping it.
-fn in_the_way(target: &Arc<Collection>, drop_target: DropTarget) -> Result<CollectionId> {
+fn target_to_drop(target: &Arc<Collection>, drop_target: DropTarget) -> Result<CollectionId> {
     let exists = |message: String| Err(CommandError::new(Code::NamespaceExists, message));
     // In MongoDB a time series is a view, and a rename never replaces a view.
     if target.is_view() || target.time_series().is_some() {

@@ -12,7 +12,7 @@ pub const COMMAND: Command = Command::new(
     "Changes the commit quorum of a running index build",
     Authorization::On(Resource::Collection, &[PrivilegeAction::CreateIndex]),
     DataUse::Alters,
-    Handler::Now(set),
+    Handler::Sync(set),
 )
 .on_collection();
 
@@ -78,13 +78,13 @@ mod tests {
                 "nonesuch": 1,
             }
         };
-        assert_eq!(rig.refused("db", set("a")).0, 27);
-        assert_eq!(Rig::new().refused("db", set("a")).0, 27);
+        assert_eq!(rig.rejected("db", set("a")).0, 27);
+        assert_eq!(Rig::new().rejected("db", set("a")).0, 27);
         let namespace = quire_documents::Namespace::new("db", "c").unwrap();
         let quorums = rig.server.commit_quorums();
         let build = quorums.begin(&namespace, vec!["b".to_owned(), "a".to_owned()], None);
         rig.ok("db", set("a"));
         drop(build);
-        assert_eq!(rig.refused("db", set("a")).0, 27);
+        assert_eq!(rig.rejected("db", set("a")).0, 27);
     }
 }

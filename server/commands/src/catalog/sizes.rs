@@ -30,7 +30,7 @@ impl Sizes {
         let counts = view.counts(collection.id).map_err(local_failure)?;
         let documents = &server.groups().of(collection.namespace.database()).documents;
         let mut stored = documents.stored_bytes(collection, counts);
-        let shown = collection.shown_indexes();
+        let shown = collection.visible_indexes();
         // Internal indexes come first and count towards the collection's storage size.
         let first_shown = stored.indexes.len().saturating_sub(shown.len());
         let hidden: u64 = stored.indexes.drain(..first_shown).sum();
@@ -70,25 +70,25 @@ pub fn scale(arguments: &mut FieldReader<'_>) -> Result<u64> {
 /// Appends a count as an int32 if it fits, as MongoDB does.
 pub fn append_count(b: &mut DocBuilder, name: &str, count: u64) {
     let count = i64::try_from(count).unwrap_or(i64::MAX);
-    super::create::append_whole(b, name, count);
+    super::create::append_integer(b, name, count);
 }
 
 /// Appends the `collStats` fields for the oplog. `count` is the number of log entries.
-pub fn append_oplog(b: &mut DocBuilder, figures: &oplog_view::OplogStats, scale: u64) {
+pub fn append_oplog(b: &mut DocBuilder, stats: &oplog_view::OplogStats, scale: u64) {
     let scaled = |bytes: u64| bytes / scale.max(1);
-    append_count(b, "size", scaled(figures.bytes));
-    append_count(b, "count", figures.entries);
-    if let Some(average) = figures.bytes.checked_div(figures.entries) {
+    append_count(b, "size", scaled(stats.bytes));
+    append_count(b, "count", stats.entries);
+    if let Some(average) = stats.bytes.checked_div(stats.entries) {
         append_count(b, "avgObjSize", average);
     }
     append_count(b, "numOrphanDocs", 0);
-    append_count(b, "storageSize", scaled(figures.bytes));
+    append_count(b, "storageSize", scaled(stats.bytes));
     b.append_bool("capped", true);
-    append_count(b, "maxSize", scaled(figures.bytes_max));
+    append_count(b, "maxSize", scaled(stats.bytes_max));
     append_count(b, "nindexes", 0);
     b.append_array("indexBuilds", |_| {});
     append_count(b, "totalIndexSize", 0);
-    append_count(b, "totalSize", scaled(figures.bytes));
+    append_count(b, "totalSize", scaled(stats.bytes));
     b.append_with("indexSizes", |_| {});
     append_count(b, "scaleFactor", scale);
 }

@@ -16,7 +16,7 @@ pub const COMPACT: Command = Command::new(
      supported)",
     Authorization::On(Resource::Collection, &[PrivilegeAction::CompactStructuredEncryptionData]),
     DataUse::AltersWithoutConcern,
-    Handler::Now(|context| refuse(context, "compactionTokens")),
+    Handler::Sync(|context| reject_unencrypted(context, "compactionTokens")),
 )
 .on_collection();
 
@@ -26,19 +26,19 @@ pub const CLEANUP: Command = Command::new(
      supported)",
     Authorization::On(Resource::Collection, &[PrivilegeAction::CleanupStructuredEncryptionData]),
     DataUse::AltersWithoutConcern,
-    Handler::Now(|context| refuse(context, "cleanupTokens")),
+    Handler::Sync(|context| reject_unencrypted(context, "cleanupTokens")),
 )
 .on_collection();
 
-fn refuse(context: &Context<'_>, tokens: &str) -> Result<Reply> {
-    let namespace = context.sought_namespace()?;
+fn reject_unencrypted(context: &Context<'_>, tokens: &str) -> Result<Reply> {
+    let namespace = context.lookup_namespace()?;
     let mut arguments = context.arguments()?;
     arguments.doc(tokens)?;
     arguments.finish()?;
     let catalog = context.newest_catalog();
     let missing = || format!("Collection '{namespace}' does not exist");
     let collection = target::existing(&catalog, &namespace, missing)?;
-    target::refuse_series(&namespace, Some(collection))?;
+    target::reject_time_series(&namespace, Some(collection))?;
     Err(CommandError::location(6_346_807, "Target namespace is not an encrypted collection"))
 }
 
@@ -69,7 +69,7 @@ mod tests {
                 (doc! {command: "c", tokens: {}, "token": {}}, 40415),
             ];
             for (request, code) in table {
-                assert_eq!(rig.refused("db", request.clone()).0, code, "{request}");
+                assert_eq!(rig.rejected("db", request.clone()).0, code, "{request}");
             }
         }
     }

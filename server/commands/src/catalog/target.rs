@@ -6,7 +6,7 @@ use quire_execution::BUCKETS;
 use std::sync::Arc;
 
 /// Rejects a view.
-pub fn refuse_view(collection: &Collection) -> Result<()> {
+pub fn reject_view(collection: &Collection) -> Result<()> {
     if !collection.is_view() {
         return Ok(());
     }
@@ -17,7 +17,7 @@ pub fn refuse_view(collection: &Collection) -> Result<()> {
 }
 
 /// Rejects a time series collection or its `system.buckets` namespace.
-pub fn refuse_series(namespace: &Namespace, collection: Option<&Collection>) -> Result<()> {
+pub fn reject_time_series(namespace: &Namespace, collection: Option<&Collection>) -> Result<()> {
     if namespace.collection().starts_with(BUCKETS) {
         return Err(CommandError::new(
             Code::IllegalOperation,
@@ -41,6 +41,6 @@ pub fn existing<'c>(
 ) -> Result<&'c Arc<Collection>> {
     let found = catalog.find(namespace);
     let collection = found.ok_or_else(|| CommandError::new(Code::NamespaceNotFound, missing()))?;
-    refuse_view(collection)?;
+    reject_view(collection)?;
     Ok(collection)
 }

@@ -1,9 +1,9 @@
 //! Tests of the catalog commands against an in-process server.
 
 mod capped;
-mod changes;
 mod collections;
-mod figures;
 mod indexes;
+mod maintenance;
+mod rename_and_coll_mod;
+mod stats;
 mod time_series;
-mod upkeep;

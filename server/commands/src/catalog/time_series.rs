@@ -27,18 +27,19 @@ enum BucketSpan {
 
 /// The bucketing options of a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct AskedSpan {
+pub struct RequestedBucketSpan {
     granularity: Option<&'static str>,
     span: Option<i64>,
     rounding: Option<i64>,
 }
 
-impl AskedSpan {
+impl RequestedBucketSpan {
     /// Parses the bucketing options shared by `create` and `collMod`. `path` prefixes field names
     /// in errors.
-    pub fn read(path: &str, given: &mut FieldReader<'_>) -> Result<AskedSpan> {
+    pub fn read(path: &str, given: &mut FieldReader<'_>) -> Result<RequestedBucketSpan> {
         let granularity = given.optional_str("granularity")?;
-        let granularity = granularity.map(|asked| known(path, asked)).transpose()?;
+        let granularity =
+            granularity.map(|requested| parse_granularity(path, requested)).transpose()?;
         let mut seconds = |name: &str| {
             let seconds = given.optional_i64(name)?;
             match seconds.filter(|seconds| !(1..=SPAN_MAX).contains(seconds)) {
@@ -50,12 +51,12 @@ impl AskedSpan {
             }
         };
         let (span, rounding) = (seconds(SPAN)?, seconds(ROUNDING)?);
-        Ok(AskedSpan { granularity, span, rounding })
+        Ok(RequestedBucketSpan { granularity, span, rounding })
     }
 
     /// Returns the resulting span, or `None` if no bucketing option was specified.
-    fn decided(self) -> Result<Option<BucketSpan>> {
-        let AskedSpan { granularity, span, rounding } = self;
+    fn resolve(self) -> Result<Option<BucketSpan>> {
+        let RequestedBucketSpan { granularity, span, rounding } = self;
         if let Some(granularity) = granularity {
             let (_, own) = seconds_of(granularity);
             if span.is_some_and(|span| span != own) {
@@ -89,11 +90,11 @@ fn invalid(message: impl Into<String>) -> CommandError {
     CommandError::new(Code::InvalidOptions, message)
 }
 
-fn known(path: &str, asked: &str) -> Result<&'static str> {
-    let known = GRANULARITIES.into_iter().find(|(name, ..)| *name == asked);
-    known.map(|(name, ..)| name).ok_or_else(|| {
+fn parse_granularity(path: &str, requested: &str) -> Result<&'static str> {
+    let parse_granularity = GRANULARITIES.into_iter().find(|(name, ..)| *name == requested);
+    parse_granularity.map(|(name, ..)| name).ok_or_else(|| {
         CommandError::bad_value(format!(
-            "Enumeration value '{asked}' for field '{path}.granularity' is not a valid value."
+            "Enumeration value '{requested}' for field '{path}.granularity' is not a valid value."
         ))
     })
 }
@@ -106,7 +107,7 @@ fn seconds_of(granularity: &str) -> (i64, i64) {
 
 impl BucketSpan {
     /// Reads the span from a collection's stored `timeseries` option.
-    fn kept(option: RawDoc<'_>) -> BucketSpan {
+    fn from_option(option: RawDoc<'_>) -> BucketSpan {
         let granularity = option.get("granularity").and_then(RawValue::as_str);
         match GRANULARITIES.into_iter().find(|(name, ..)| Some(*name) == granularity) {
             Some((name, ..)) => BucketSpan::Granularity(name),
@@ -164,10 +165,10 @@ pub fn describe(path: &'static str, given: RawDoc<'_>) -> Result<DocBuf> {
     let mut given = FieldReader::arguments(path, given)?;
     let time_field = given.str("timeField")?;
     let meta_field = given.optional_str("metaField")?;
-    let span = AskedSpan::read(path, &mut given)?;
+    let span = RequestedBucketSpan::read(path, &mut given)?;
     given.finish()?;
     check_fields(time_field, meta_field)?;
-    let span = span.decided()?.unwrap_or(BucketSpan::Granularity("seconds"));
+    let span = span.resolve()?.unwrap_or(BucketSpan::Granularity("seconds"));
     let mut b = DocBuilder::new();
     b.append_str("timeField", time_field);
     if let Some(meta_field) = meta_field {
@@ -178,7 +179,7 @@ pub fn describe(path: &'static str, given: RawDoc<'_>) -> Result<DocBuf> {
 }
 
 /// Rejects options that are incompatible with `timeseries`. Each pair is (is set, option name).
-pub fn check_beside(unfit: &[(bool, &str)]) -> Result<()> {
+pub fn check_incompatible_options(unfit: &[(bool, &str)]) -> Result<()> {
     match unfit.iter().find(|(given, _)| *given) {
         None => Ok(()),
         Some((_, option)) => Err(invalid(format!(
@@ -209,17 +210,17 @@ fn check_fields(time_field: &str, meta_field: Option<&str>) -> Result<()> {
     }
     let series = TimeSeries { time_field, meta_field };
     let indexes = [Some(series.time_index(None)), series.meta_index()];
-    let is_fit = |index: DocBuf| IndexSpec::parse(index).is_ok();
-    if indexes.into_iter().flatten().all(is_fit) {
+    let is_valid = |index: DocBuf| IndexSpec::parse(index).is_ok();
+    if indexes.into_iter().flatten().all(is_valid) {
         return Ok(());
     }
     Err(invalid("'timeField' and 'metaField' must be valid index key fields"))
 }
 
 /// Returns the `timeseries` option after a `collMod`.
-pub fn changed(before: RawDoc<'_>, asked: AskedSpan) -> Result<DocBuf> {
-    let Some(wanted) = asked.decided()? else { return Ok(before.into()) };
-    BucketSpan::kept(before).check_change(wanted)?;
+pub fn apply_change(before: RawDoc<'_>, requested: RequestedBucketSpan) -> Result<DocBuf> {
+    let Some(wanted) = requested.resolve()? else { return Ok(before.into()) };
+    BucketSpan::from_option(before).check_change(wanted)?;
     let mut b = DocBuilder::new();
     for name in ["timeField", "metaField"] {
         if let Some(field) = before.get(name).and_then(RawValue::as_str) {

@@ -6,8 +6,8 @@
 mod options;
 
 use super::sizes::append_count;
-use super::{listed, target};
-use crate::own_thread::on_a_thread;
+use super::{listing, target};
+use crate::dedicated_thread::run_on_thread;
 use options::{Repair, SetMembership};
 use quire_bson::{RawDoc, RawValue};
 use quire_context::{Command, Context, Handler};
@@ -24,7 +24,7 @@ pub const COMMAND: Command = Command::new(
     "Checks the consistency of a collection's documents, indexes and counts",
     Authorization::On(Resource::Collection, &[PrivilegeAction::Validate]),
     DataUse::Inspects,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .on_collection();
 
@@ -37,7 +37,7 @@ const NOT_COMPLIANT: &str =
     "Detected one or more documents not compliant with the collection's schema";
 
 async fn run(context: &Context<'_>) -> Result<Reply> {
-    let namespace = context.sought_namespace()?;
+    let namespace = context.lookup_namespace()?;
     let repair = Repair::read(&mut context.arguments()?, SetMembership::of(context))?;
     context.require_on(&namespace, &[PrivilegeAction::Validate])?;
     let view = context.group().documents.view();
@@ -51,14 +51,14 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let constants = context.constants(None, collection.order())?;
     let checked = collection.clone();
     let found =
-        on_a_thread("validate", move || check(&view, &checked, &rules, &constants)).await??;
+        run_on_thread("validate", move || check(&view, &checked, &rules, &constants)).await??;
     Ok(reply(&collection, &found, repair))
 }
 
 struct Findings {
     report: ValidationReport,
     /// Number of documents that fail schema validation. They do not make the collection invalid.
-    refused: u64,
+    non_compliant: u64,
 }
 
 fn check(
@@ -71,18 +71,18 @@ fn check(
         rules.partial_of(doc).is_ok_and(|members| members.contains(&index.id))
     };
     let report = view.validate(collection, Some(&is_member)).map_err(local_failure)?;
-    Ok(Findings { report, refused: rules.count_refused(view, collection, constants)? })
+    Ok(Findings { report, non_compliant: rules.count_invalid(view, collection, constants)? })
 }
 
 fn reply(collection: &Collection, found: &Findings, repair: Repair) -> Reply {
-    let Findings { report, refused } = found;
+    let Findings { report, non_compliant } = found;
     let of_rows = report.findings.iter().filter(|(index, _)| index.is_none()).count();
     let whole = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
     Reply::with(|reply| {
         reply.append_str("ns", &collection.namespace.to_string());
-        reply.append("uuid", listed::uuid(collection));
+        reply.append("uuid", listing::uuid(collection));
         append_count(reply, "nInvalidDocuments", of_rows as u64);
-        append_count(reply, "nNonCompliantDocuments", *refused);
+        append_count(reply, "nNonCompliantDocuments", *non_compliant);
         append_count(reply, "nrecords", report.counts.documents);
         append_count(reply, "nIndexes", collection.indexes.len() as u64);
         reply.append_with("keysPerIndex", |keys| {
@@ -102,7 +102,7 @@ fn reply(collection: &Collection, found: &Findings, repair: Repair) -> Reply {
             if repair == Repair::FixErrors && !report.is_valid() {
                 warnings.push(RawValue::String(NOT_REPAIRED));
             }
-            if *refused > 0 {
+            if *non_compliant > 0 {
                 warnings.push(RawValue::String(NOT_COMPLIANT));
             }
         });

@@ -8,26 +8,30 @@ use quire_documents::Collection;
 use quire_errors::{Code, CommandError, Result};
 use quire_query::Vocabulary;
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, Demands, PrivilegeAction, Resource,
+    AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
+    Resource,
 };
 use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "validateDBMetadata",
     "Reports views and indexes that are not in the Stable API",
-    Authorization::ByRequest(Resource::Named, &[PrivilegeAction::Validate], takes),
+    Authorization::ByRequest(Resource::Named, &[PrivilegeAction::Validate], required_privileges),
     DataUse::Lists,
-    Handler::Now(run),
+    Handler::Sync(run),
 );
 
-fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
-    let text = |name: &str| asked.body().get(name).and_then(RawValue::as_str);
+fn required_privileges(
+    request: &AccessRequest<'_>,
+    privileges: &mut RequiredPrivileges,
+) -> Result<()> {
+    let text = |name: &str| request.body().get(name).and_then(RawValue::as_str);
     let target = match (text("db"), text("collection")) {
         (Some(database), Some(collection)) => AccessTarget::collection(database, collection),
         (Some(database), None) => AccessTarget::database(database),
         (None, _) => AccessTarget::AnyNormal,
     };
-    demands.add(target, &[PrivilegeAction::Validate]);
+    privileges.add(target, &[PrivilegeAction::Validate]);
     Ok(())
 }
 
@@ -40,16 +44,16 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     if let Some(name) = collection {
         check_name(name)?;
     }
-    let vocabulary = context.server.facts().persona.vocabulary();
+    let vocabulary = context.server.facts().emulated_version.vocabulary();
     let catalog = context.group().documents.catalog();
-    let is_asked = |found: &&std::sync::Arc<Collection>| {
+    let is_selected = |found: &&std::sync::Arc<Collection>| {
         let namespace = &found.namespace;
         database.is_none_or(|name| name == namespace.database())
             && collection.is_none_or(|name| name == namespace.collection())
     };
     Ok(Reply::with(|reply| {
         reply.append_array("apiVersionErrors", |errors| {
-            for found in catalog.collections().filter(is_asked) {
+            for found in catalog.collections().filter(is_selected) {
                 let Err(error) = check(vocabulary, found) else { continue };
                 errors.push_with(|b| {
                     b.append_str("ns", &found.namespace.to_string());
@@ -112,11 +116,11 @@ mod tests {
         };
         let reply = rig.ok("admin", validate(doc! {"db": "db"}));
         let errors = reply.get_array("apiVersionErrors").unwrap();
-        let told = |n: usize| {
+        let reported = |n: usize| {
             let error = errors[n].as_document().unwrap();
             (error.get_str("ns").unwrap(), error.get_i32("code").unwrap())
         };
-        assert_eq!((errors.len(), told(0), told(1)), (2, ("db.c", 323), ("db.v", 323)));
+        assert_eq!((errors.len(), reported(0), reported(1)), (2, ("db.c", 323), ("db.v", 323)));
         let reply = rig.ok("admin", validate(doc! {"db": "db", "collection": "w"}));
         assert!(reply.get_array("apiVersionErrors").unwrap().is_empty());
         for (name, code) in [("", 73), (".a", 73), ("a\0b", 73), ("$a", 0)] {
@@ -124,6 +128,6 @@ mod tests {
             assert_eq!(reply.get_i32("code").unwrap_or(0), code, "{name:?}");
         }
         let without = doc! {"validateDBMetadata": 1, "apiParameters": {}};
-        assert_eq!(rig.refused("admin", without).0, 40414);
+        assert_eq!(rig.rejected("admin", without).0, 40414);
     }
 }

@@ -9,7 +9,7 @@ use quire_documents::{Catalog, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_query::pipeline::{Pipeline, foreign_collections};
 use quire_query::{Constants, ValueOrder};
-use quire_request::command::{AccessRequest, Demands, PrivilegeAction};
+use quire_request::command::{AccessRequest, PrivilegeAction, RequiredPrivileges};
 use std::collections::HashSet;
 use std::sync::Arc;
 
@@ -26,15 +26,19 @@ pub struct ViewDefinition {
 
 /// Adds the privileges required to define a view. A user who can read the view must also be able to
 /// read everything its pipeline reads; other users need no extra privileges.
-pub fn demand(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
-    let view_on = asked.body().get("viewOn").and_then(RawValue::as_str);
-    let Some(view_on) = view_on.filter(|_| asked.may(&asked.target(), &[PrivilegeAction::Find]))
+pub fn required_privileges(
+    request: &AccessRequest<'_>,
+    privileges: &mut RequiredPrivileges,
+) -> Result<()> {
+    let view_on = request.body().get("viewOn").and_then(RawValue::as_str);
+    let Some(view_on) =
+        view_on.filter(|_| request.may(&request.target(), &[PrivilegeAction::Find]))
     else {
         return Ok(());
     };
-    let stages = asked.body().get("pipeline").and_then(RawValue::as_array);
+    let stages = request.body().get("pipeline").and_then(RawValue::as_array);
     let stages = stages.unwrap_or(RawDoc::EMPTY);
-    crate::crud::demand_stages(asked, &asked.collection(view_on), stages, demands)
+    crate::crud::demand_stages(request, &request.collection(view_on), stages, privileges)
 }
 
 /// Validates `view` as the definition of the view `namespace`.
@@ -103,22 +107,23 @@ pub fn check_base(
         ));
     }
     let stages = view.pipeline.as_raw();
-    let mut below = Below { catalog, chain: vec![namespace.clone()], known: HashSet::new() };
+    let mut below =
+        DependencyWalk { catalog, chain: vec![namespace.clone()], visited: HashSet::new() };
     below.check(base)?;
     below.check_stages(stages)
 }
 
 /// Depth-first traversal of a view's dependencies: `viewOn` and the collections that its stages
 /// read.
-struct Below<'a> {
+struct DependencyWalk<'a> {
     catalog: &'a Catalog,
     /// The path from the view to the current namespace.
     chain: Vec<Namespace>,
     /// Views whose dependencies have been fully checked.
-    known: HashSet<Namespace>,
+    visited: HashSet<Namespace>,
 }
 
-impl Below<'_> {
+impl DependencyWalk<'_> {
     fn check(&mut self, next: Namespace) -> Result<()> {
         let is_circular = self.chain.contains(&next);
         self.chain.push(next.clone());
@@ -130,7 +135,7 @@ impl Below<'_> {
             ));
         }
         let view = self.catalog.find(&next).filter(|found| found.is_view());
-        if let Some(view) = view.filter(|_| !self.known.contains(&next)) {
+        if let Some(view) = view.filter(|_| !self.visited.contains(&next)) {
             if self.chain.len() > DEPTH_MAX {
                 return Err(CommandError::new(
                     Code::ViewDepthLimitExceeded,
@@ -141,7 +146,7 @@ impl Below<'_> {
             self.check(quire_request::namespaces::namespace(next.database(), view_on)?)?;
             let stages = view.option("pipeline").and_then(RawValue::as_array);
             self.check_stages(stages.unwrap_or(RawDoc::EMPTY))?;
-            self.known.insert(next);
+            self.visited.insert(next);
         }
         self.chain.pop();
         Ok(())

@@ -6,48 +6,56 @@ mod list_sessions;
 mod query_stats;
 mod sinks;
 mod sources;
-mod stage_demands;
+mod stage_privileges;
 #[cfg(test)]
 mod tests;
 
 use super::batch::{CursorOptions, ReplyBatch, open_cursor, reply};
-use super::reading::{PreparedQuery, hint, prepare_resolved};
+use super::preparation::{PreparedQuery, hint, prepare_resolved};
 use super::{collation, explain};
-use crate::crud::query_settings::kept::heed;
+use crate::crud::query_settings::store::apply;
 use quire_bson::{FieldReader, RawDoc, RawValue};
 use quire_compat::stable_api::{Api, check_pipeline};
 use quire_context::{Command, Context, Handler, views};
 use quire_errors::{Code, CommandError, Result};
-use quire_oplog::change_streams::are_watched;
-use quire_query::pipeline::{Pipeline, fills_sink};
+use quire_oplog::change_streams::is_change_stream;
+use quire_query::pipeline::{Pipeline, ends_in_sink};
 use quire_query::{Constants, ValueOrder, Vocabulary};
 use quire_request::arguments::read_arguments;
 use quire_request::command::{
-    AccessRequest, Authorization, DataUse, Demands, PrivilegeAction, ReadConcernLevel, ReadLevels,
-    Resource,
+    AccessRequest, Authorization, DataUse, PrivilegeAction, ReadConcernLevel, ReadLevels,
+    RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
 pub(crate) use sinks::PipelineDocuments;
 use sinks::{Sink, SinkContext};
 pub use sources::{check_in_view, prepare as prepare_source, prepare_on as prepare_source_on};
-pub use stage_demands::demand as demand_stages;
+pub use stage_privileges::add_pipeline_privileges as demand_stages;
 use std::sync::Arc;
 
 pub const COMMAND: Command = Command::new(
     "aggregate",
     "Runs an aggregation pipeline",
-    Authorization::ByRequest(Resource::Collection, &[PrivilegeAction::Find], takes),
+    Authorization::ByRequest(Resource::Collection, &[PrivilegeAction::Find], required_privileges),
     DataUse::ReadsOrWrites(ReadLevels::All, writes),
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .on_collection()
 .in_transactions()
 .checking_read_level(check_read_level)
-.in_api(Api::V1.without(UNSTABLE).looking_within(stable_stages));
+.in_api(Api::V1.without(UNSTABLE).with_nested_check(stable_stages));
 
-fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
+fn required_privileges(
+    asked: &AccessRequest<'_>,
+    privileges: &mut RequiredPrivileges,
+) -> Result<()> {
     let stages = asked.body().get("pipeline").and_then(RawValue::as_array);
-    stage_demands::demand(asked, &asked.target(), stages.unwrap_or(RawDoc::EMPTY), demands)
+    stage_privileges::add_pipeline_privileges(
+        asked,
+        &asked.target(),
+        stages.unwrap_or(RawDoc::EMPTY),
+        privileges,
+    )
 }
 
 /// Options that `apiStrict` rejects.
@@ -72,7 +80,7 @@ fn stable_stages(vocabulary: Vocabulary, body: RawDoc<'_>) -> Result<()> {
 /// Returns whether the request writes its output with `$out` or `$merge`.
 fn writes(body: RawDoc<'_>) -> bool {
     let stages = body.get("pipeline").and_then(RawValue::as_array);
-    stages.is_some_and(fills_sink) && !body.get("explain").is_some_and(is_set)
+    stages.is_some_and(ends_in_sink) && !body.get("explain").is_some_and(is_set)
 }
 
 fn check_read_level(body: RawDoc<'_>, level: ReadConcernLevel) -> Result<()> {
@@ -103,7 +111,7 @@ pub struct AggregateRequest<'a> {
 }
 
 /// A pipeline that is ready to run.
-pub struct Planned {
+pub struct PlannedAggregate {
     /// The cursor's namespace.
     pub namespace: String,
     pub prepared: PreparedQuery,
@@ -112,7 +120,7 @@ pub struct Planned {
     constants: Arc<Constants>,
 }
 
-impl Planned {
+impl PlannedAggregate {
     /// Returns whether the pipeline ends in `$out` or `$merge`.
     pub fn writes(&self) -> bool {
         self.sink.is_some()
@@ -192,22 +200,22 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         }
         return explain::aggregate_by_option(context, &request).await;
     }
-    if context.operation.is_write && !context.server.groups().takes_writes() {
-        if context.server.groups().keeps_for_itself(context.database()) {
+    if context.operation.is_write && !context.server.groups().accepts_writes() {
+        if context.server.groups().is_unreplicated(context.database()) {
             let message = "Cannot write pipeline output to 'local' on a member that is not primary: the \
                  database is not replicated, so the write cannot be forwarded";
             return Err(CommandError::new(Code::CommandNotSupported, message));
         }
-        return forwarding::ask_primary(context).await;
+        return forwarding::forward_to_primary(context).await;
     }
-    heed(context, context.body(), false)?;
+    apply(context, context.body(), false)?;
     let planned = prepare(context, context.target(), &request)?;
     if planned.writes() {
         return write(context, planned, &request).await;
     }
-    let Planned { namespace, prepared, .. } = planned;
+    let PlannedAggregate { namespace, prepared, .. } = planned;
     // Change streams use tailable, await-data cursors.
-    let waits = are_watched(request.pipeline);
+    let waits = is_change_stream(request.pipeline);
     let options = CursorOptions {
         batch_size: request.batch_size,
         tailable: waits,
@@ -220,10 +228,10 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
 /// Writes the pipeline's output to its sink and replies with an exhausted cursor.
 pub async fn write(
     context: &Context<'_>,
-    planned: Planned,
+    planned: PlannedAggregate,
     request: &AggregateRequest<'_>,
 ) -> Result<Reply> {
-    let Planned { namespace, prepared, sink, constants } = planned;
+    let PlannedAggregate { namespace, prepared, sink, constants } = planned;
     if let Some(sink) = sink {
         let bypass_validation = request.bypass_validation;
         let asked = SinkContext { context, constants: &constants, bypass_validation };
@@ -237,9 +245,9 @@ pub fn prepare(
     context: &Context<'_>,
     target: RawValue<'_>,
     request: &AggregateRequest<'_>,
-) -> Result<Planned> {
+) -> Result<PlannedAggregate> {
     let hint = hint(request.hint)?;
-    if are_watched(request.pipeline) {
+    if is_change_stream(request.pipeline) {
         return change_stream::prepare(context, target, request);
     }
     let asked = request.collation.clone();
@@ -251,7 +259,7 @@ pub fn prepare(
         let sink = sink(context, &pipeline, &constants)?;
         let prepared = sources::prepare(context, None, pipeline, &constants)?;
         let namespace = format!("{}.{DATABASE_TARGET}", context.database());
-        return Ok(Planned { namespace, prepared, sink, constants });
+        return Ok(PlannedAggregate { namespace, prepared, sink, constants });
     };
     let namespace = quire_request::namespaces::namespace(context.database(), name)?;
     let shown = namespace.to_string();
@@ -263,7 +271,7 @@ pub fn prepare(
         let sink = sink(context, &pipeline, &constants)?;
         let catalog = context.catalog()?;
         let prepared = sources::prepare_on(context, &catalog, namespace, pipeline, &constants)?;
-        return Ok(Planned { namespace: shown, prepared, sink, constants });
+        return Ok(PlannedAggregate { namespace: shown, prepared, sink, constants });
     }
     let (resolved, rewritten) = match of_sessions {
         Some((resolved, stages)) => (resolved, Some(stages)),
@@ -275,7 +283,7 @@ pub fn prepare(
     let pipeline = resolved.parse(stages, &constants)?;
     let sink = sink(context, &pipeline, &constants)?;
     let prepared = prepare_resolved(context, &resolved, pipeline, hint.as_ref(), &constants)?;
-    Ok(Planned { namespace: shown, prepared, sink, constants })
+    Ok(PlannedAggregate { namespace: shown, prepared, sink, constants })
 }
 
 fn sink(

@@ -1,14 +1,14 @@
 //! Cursor batches: runs a query until a reply is full, enforces the batch limits, builds the reply
 //! and registers a cursor for the rest.
 
-use super::foreign::Foreign;
-use super::parking::put_aside;
-use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, Open, RawDoc, RawValue};
+use super::foreign::RequestForeignPlanner;
+use super::idle_spill::spill_if_needed;
+use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, ParentDocument, RawDoc, RawValue};
 use quire_context::Context;
 use quire_cursors::{Cursor, CursorUse};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::yield_now;
-use quire_execution::{Query, QueryTurn, TimeSlice, Watch};
+use quire_execution::{Query, QueryStep, TimeSlice, Watch};
 use quire_memory::{MemoryBudget, MemoryCharge, MemoryUser};
 use quire_query::PipelineRow;
 use quire_query::pipeline::{Flow, Stopped};
@@ -32,21 +32,21 @@ const DOCUMENT_BYTES_MAX: usize = BATCH_BYTES_MAX + (16 << 10);
 
 /// How long a change stream scans before replying, even with only a resume token, so that the
 /// client does not time out.
-const LOOKING_MAX: Duration = Duration::from_secs(1);
+const CHANGE_SCAN_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// Maximum buffer space to reserve in advance for a batch.
-const ROOM_BYTES_MAX: usize = 256 << 10;
+const RESERVE_BYTES_MAX: usize = 256 << 10;
 
 /// The documents of one reply, written directly into the reply buffer.
 pub struct ReplyBatch {
     documents: ArrayBuilder,
-    cursor: Open,
-    reply: Open,
+    cursor: ParentDocument,
+    reply: ParentDocument,
     /// The query had no more results when last polled.
     pub ended: bool,
     memory: ReplyMemory,
     /// The batch was cut short by the memory limit.
-    is_cut: bool,
+    is_truncated: bool,
     /// The `postBatchResumeToken` of a change stream.
     resume_token: Option<DocBuf>,
 }
@@ -62,7 +62,7 @@ impl ReplyBatch {
             reply: around_cursor,
             ended: false,
             memory: ReplyMemory::default(),
-            is_cut: false,
+            is_truncated: false,
             resume_token: None,
         }
     }
@@ -77,7 +77,7 @@ impl ReplyBatch {
         let bytes = doc.as_bytes().len();
         let grown = self.documents.len().saturating_add(bytes);
         if !self.memory.allows(grown, budget) {
-            self.is_cut = true;
+            self.is_truncated = true;
             return Ok(false);
         }
         let fits = match grown <= BATCH_BYTES_MAX {
@@ -88,7 +88,7 @@ impl ReplyBatch {
         if self.documents.count() == 1 && fits {
             // On the second document, reserve space for the rest, assuming similar sizes.
             let missing = usize::try_from(missing).unwrap_or(usize::MAX);
-            self.documents.reserve(bytes.saturating_mul(missing).min(ROOM_BYTES_MAX));
+            self.documents.reserve(bytes.saturating_mul(missing).min(RESERVE_BYTES_MAX));
         }
         if fits {
             self.documents.push_doc(doc);
@@ -98,7 +98,7 @@ impl ReplyBatch {
 
     /// Records the resume token: that of the last event, or the stream's position if it has scanned
     /// further.
-    fn note_place(&mut self, query: &Query) {
+    fn record_resume_token(&mut self, query: &Query) {
         let Some(seen) = query.resume_token() else { return };
         let last = self.documents.elements().last().filter(|_| !self.ended);
         let last = last.and_then(|event| event.value().as_document()?.get("_id")?.as_document());
@@ -130,11 +130,11 @@ pub async fn fill(
     let mut batch = ReplyBatch::begin(field);
     let wanted = wanted.unwrap_or(u64::MAX);
     if wanted == 0 {
-        batch.note_place(query);
+        batch.record_resume_token(query);
         return Ok(batch);
     }
     // Only change streams, which never end, need a time limit.
-    let began = query.tells_changes().then(Instant::now);
+    let began = query.is_change_stream().then(Instant::now);
     let budget = &context.server.workspace().memory;
     if let Some(doc) = held_back.take()
         && !batch.take(doc.as_raw(), wanted, budget)?
@@ -144,7 +144,9 @@ pub async fn fill(
     while batch.count() < wanted && held_back.is_none() {
         match turn(context, query, held_back, &mut batch, wanted)? {
             Stopped::Full => break,
-            Stopped::Yield if began.is_some_and(|began| began.elapsed() > LOOKING_MAX) => break,
+            Stopped::Yield if began.is_some_and(|began| began.elapsed() > CHANGE_SCAN_TIME_MAX) => {
+                break;
+            }
             Stopped::Yield => yield_now().await,
             Stopped::End => {
                 batch.ended = true;
@@ -152,9 +154,9 @@ pub async fn fill(
             }
         }
     }
-    batch.note_place(query);
-    if batch.is_cut && batch.documents.is_empty() {
-        return Err(ReplyMemory::refusal(budget).into());
+    batch.record_resume_token(query);
+    if batch.is_truncated && batch.documents.is_empty() {
+        return Err(ReplyMemory::limit_error(budget).into());
     }
     Ok(batch)
 }
@@ -179,7 +181,7 @@ fn turn(
         }
         Ok(if batch.count() >= wanted { Flow::Full } else { Flow::More })
     };
-    let turn = QueryTurn { view: &view, watch, planner: &Foreign(context) };
+    let turn = QueryStep { view: &view, watch, planner: &RequestForeignPlanner(context) };
     query.run(turn, &mut TimeSlice::begin(), missing, &mut take)
 }
 
@@ -206,14 +208,14 @@ pub async fn open_cursor(
     options: CursorOptions,
 ) -> Result<Reply> {
     let operation = context.operation;
-    operation.figures.note_plan(plan_summary.clone());
-    operation.figures.sorts.store(query.sorts(), Ordering::Relaxed);
+    operation.stats.note_plan(plan_summary.clone());
+    operation.stats.sorts.store(query.sorts(), Ordering::Relaxed);
     let wanted = options.batch_size.unwrap_or(FIRST_BATCH);
     let wanted = options.limit.map_or(wanted, |limit| wanted.min(limit));
     let mut held_back = None;
     let batch = fill(context, "firstBatch", &mut query, &mut held_back, Some(wanted)).await?;
-    if batch.is_cut && options.single_batch {
-        return Err(ReplyMemory::refusal(&context.server.workspace().memory).into());
+    if batch.is_truncated && options.single_batch {
+        return Err(ReplyMemory::limit_error(&context.server.workspace().memory).into());
     }
     let left = options.limit.map(|limit| limit.saturating_sub(batch.count()));
     // A tailable cursor stays open even after reaching its limit.
@@ -222,7 +224,7 @@ pub async fn open_cursor(
         || !options.tailable && (batch.ended || left == Some(0));
     let mut id = 0;
     if !ended {
-        put_aside(context, &mut query).await?;
+        spill_if_needed(context, &mut query).await?;
         let memory = MemoryCharge::new(&context.server.workspace().memory, MemoryUser::Cursors);
         let cursor = Cursor {
             id: 0,
@@ -230,7 +232,7 @@ pub async fn open_cursor(
             query,
             lsid: context.generic.lsid.clone(),
             owner: owner(context.server.security(), context.client),
-            demands: operation.demands.lock().clone(),
+            required_privileges: operation.used_privileges.lock().clone(),
             transaction: context.transaction.map(TransactionStatement::cursor_owner),
             api: context.generic.api,
             no_timeout: options.no_timeout,
@@ -255,17 +257,17 @@ pub async fn open_cursor(
 
 /// Builds the cursor reply of `find`, `aggregate` and `getMore`.
 pub fn reply(context: &Context<'_>, batch: ReplyBatch, id: i64, namespace: &str) -> Reply {
-    let figures = &context.operation.figures;
-    figures.returned.fetch_add(batch.count(), Ordering::Relaxed);
+    let metrics = &context.operation.stats;
+    metrics.returned.fetch_add(batch.count(), Ordering::Relaxed);
     context.server.counters().docs_returned.fetch_add(batch.count(), Ordering::Relaxed);
-    figures.cursor.store(id, Ordering::Relaxed);
+    metrics.cursor.store(id, Ordering::Relaxed);
     let mut cursor = batch.documents.close(batch.cursor);
     cursor.append_i64("id", id).append_str("ns", namespace);
     if let Some(token) = &batch.resume_token {
         cursor.append_doc("postBatchResumeToken", token.as_raw());
     }
     append_snapshot_time(&mut cursor, context);
-    let mut reply = Reply::begun(cursor.close(batch.reply));
+    let mut reply = Reply::from_builder(cursor.close(batch.reply));
     reply.memory = batch.memory;
     reply
 }
@@ -291,7 +293,7 @@ pub async fn each(
         let stopped = {
             let view = context.view()?;
             query.resume(&view)?;
-            let turn = QueryTurn { view: &view, watch, planner: &Foreign(context) };
+            let turn = QueryStep { view: &view, watch, planner: &RequestForeignPlanner(context) };
             query.run(turn, &mut TimeSlice::begin(), u64::MAX, &mut take)?
         };
         if stopped == Stopped::End {

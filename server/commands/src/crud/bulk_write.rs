@@ -9,11 +9,11 @@ mod results;
 mod tests;
 
 use super::write_batch::StatementBatch;
-use super::write_demands::{BYPASS, demand_update, update_actions};
+use super::write_privileges::{BYPASS, add_update_privileges, update_actions};
 use super::{collation, delete, insert, update};
 use crate::first_batch;
 use quire_bson::RawDoc;
-use quire_compat::persona::Behaviour;
+use quire_compat::emulated_version::Behaviour;
 use quire_compat::stable_api::Api;
 use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
@@ -22,10 +22,11 @@ use quire_execution::writes::{InsertOptions, WriteContext};
 use quire_query::{Constants, ValueOrder};
 use quire_request::arguments::integer;
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, Demands, OperationClass, PrivilegeAction,
+    AccessRequest, AccessTarget, Authorization, DataUse, OperationClass, PrivilegeAction,
+    RequiredPrivileges,
 };
 use quire_request::reply::Reply;
-use quire_transactions::retrying;
+use quire_transactions::retryable_writes;
 use request::{Action, BulkOperation, BulkWriteRequest};
 use results::Results;
 use std::sync::Arc;
@@ -33,38 +34,41 @@ use std::sync::Arc;
 pub const COMMAND: Command = Command::new(
     "bulkWrite",
     "Inserts, updates and deletes documents across multiple collections",
-    Authorization::OfParts(takes),
+    Authorization::OfNested(required_privileges),
     DataUse::Writes,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .in_admin()
 .in_transactions()
 .counted_as(OperationClass::BulkWrite)
 .in_api(Api::V1)
-.known_with(Behaviour::BulkWrite);
+.available_with(Behaviour::BulkWrite);
 
 /// The namespace of the results cursor.
 const CURSOR_NAMESPACE: &str = "admin.$cmd.bulkWrite";
 
 /// Each operation requires the privileges of the corresponding single command.
-fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
-    let namespaces = asked.documents("nsInfo");
-    for operation in asked.documents("ops") {
+fn required_privileges(
+    request: &AccessRequest<'_>,
+    privileges: &mut RequiredPrivileges,
+) -> Result<()> {
+    let namespaces = request.documents("nsInfo");
+    for operation in request.documents("ops") {
         let Some(kind) = operation.nth(0) else { continue };
-        let place = integer(kind.value()).and_then(|place| usize::try_from(place).ok());
-        let named = place.and_then(|place| namespaces.get(place)?.get("ns")?.as_str());
+        let ns_index = integer(kind.value()).and_then(|ns_index| usize::try_from(ns_index).ok());
+        let named = ns_index.and_then(|ns_index| namespaces.get(ns_index)?.get("ns")?.as_str());
         // A missing namespace is rejected later, when the request is parsed.
         let Some((database, collection)) = named.and_then(|named| named.split_once('.')) else {
             continue;
         };
         let target = AccessTarget::collection(database, collection);
         match kind.key() {
-            "update" => demand_update(&target, &[operation], demands),
-            "delete" => demands.add(target.clone(), &[PrivilegeAction::Remove]),
-            _ => demands.add(target.clone(), &[PrivilegeAction::Insert]),
+            "update" => add_update_privileges(&target, &[operation], privileges),
+            "delete" => privileges.add(target.clone(), &[PrivilegeAction::Remove]),
+            _ => privileges.add(target.clone(), &[PrivilegeAction::Insert]),
         }
-        if asked.asks_for(BYPASS) {
-            demands.add(target, &[PrivilegeAction::BypassDocumentValidation]);
+        if request.has_flag(BYPASS) {
+            privileges.add(target, &[PrivilegeAction::BypassDocumentValidation]);
         }
     }
     Ok(())
@@ -85,7 +89,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let written = batch.finish().await?;
     let (documents, counts) = results.finish();
     let namespace = CURSOR_NAMESPACE.to_owned();
-    let mut reply = first_batch::answer(context, namespace, documents, request.batch_size)?;
+    let mut reply = first_batch::cursor_reply(context, namespace, documents, request.batch_size)?;
     counts.append(reply.builder());
     written.append_retried(reply.builder());
     Ok(reply)
@@ -126,19 +130,19 @@ impl<'a, 'c> Execution<'a, 'c> {
         let mut position = 0;
         while let Some(operation) = operations.get(position) {
             self.context.operation.check()?;
-            if self.results.refuse_more(position, operation) {
+            if self.results.fail_if_full(position, operation) {
                 return Ok(());
             }
             let target = self.request.targets.get(operation.target);
-            let refused = target.and_then(|target| check_writable(target).err());
-            let inserts = match refused {
+            let rejection = target.and_then(|target| check_writable(target).err());
+            let inserts = match rejection {
                 None => self.inserts_from(position),
                 Some(_) => Vec::new(),
             };
             let end = position.saturating_add(inserts.len().max(1));
             let step = Step { position, operation, next: operations.get(end) };
-            match (refused, &operation.action) {
-                (Some(error), _) => self.note_failure(step, error)?,
+            match (rejection, &operation.action) {
+                (Some(error), _) => self.record_failure(step, error)?,
                 (None, Action::Insert(_)) => self.insert(step, &inserts).await?,
                 (None, Action::Update(statement)) => self.update(step, statement).await?,
                 (None, Action::Delete(statement)) => self.delete(step, statement).await?,
@@ -167,8 +171,9 @@ impl<'a, 'c> Execution<'a, 'c> {
         let target = step.operation.target;
         let known = self.request.targets.get(target).zip(self.constants.get(target));
         // Parsing has already validated the namespace index.
-        let (namespace, constants) =
-            known.ok_or_else(|| CommandError::bad_value("bulkWrite operation has an invalid nsInfo index"))?;
+        let (namespace, constants) = known.ok_or_else(|| {
+            CommandError::bad_value("bulkWrite operation has an invalid nsInfo index")
+        })?;
         let actions = match &step.operation.action {
             Action::Insert(_) => &[PrivilegeAction::Insert],
             Action::Update(statement) => update_actions(statement.upsert),
@@ -176,7 +181,7 @@ impl<'a, 'c> Execution<'a, 'c> {
         };
         let bypass_validation = self.request.bypass_validation;
         let writer = self.context.writer(namespace, actions, constants, bypass_validation)?;
-        let more_follows = step.next.is_some_and(|next| next.needs_no_look());
+        let more_follows = step.next.is_some_and(|next| next.can_run_before_apply());
         Ok(self.batch.writer(writer, step.position, more_follows))
     }
 
@@ -184,20 +189,20 @@ impl<'a, 'c> Execution<'a, 'c> {
         let options = InsertOptions {
             ordered: self.request.ordered,
             keep_empty_timestamps: self.request.keep_empty_timestamps,
-            refuse: None,
+            validate: None,
         };
         let writer = self.writer(step)?;
-        let inserted = insert::carry_out(self.context, &writer, documents, options).await?;
+        let inserted = insert::execute(self.context, &writer, documents, options).await?;
         let first = step.position;
-        let retried = inserted.retried.iter().map(|behind| first.saturating_add(*behind));
-        self.batch.found_done(retried);
+        let retried = inserted.retried.iter().map(|offset| first.saturating_add(*offset));
+        self.batch.record_retried(retried);
         let mut errors = inserted.errors.into_iter().peekable();
-        for behind in 0..documents.len() {
-            let position = first.saturating_add(behind);
-            match errors.next_if(|(failed, _)| *failed == behind) {
+        for offset in 0..documents.len() {
+            let position = first.saturating_add(offset);
+            match errors.next_if(|(failed, _)| *failed == offset) {
                 None => self.results.inserted(position),
                 Some((_, error)) => {
-                    let error = self.batch.own_failure(error)?;
+                    let error = self.batch.as_statement_error(error)?;
                     self.results.failed(position, step.operation, &error);
                     if self.request.ordered {
                         break;
@@ -213,14 +218,16 @@ impl<'a, 'c> Execution<'a, 'c> {
         step: Step<'_, 'c>,
         statement: &update::UpdateArguments<'c>,
     ) -> Result<()> {
-        let earlier = self.batch.come_to(step.position, |result| Ok(retrying::updated(result)))?;
+        let earlier = self
+            .batch
+            .earlier_result(step.position, |result| Ok(retryable_writes::updated(result)))?;
         let outcome = match earlier {
             Some(outcome) => outcome,
-            None => update::carry_out(self.context, &self.writer(step)?, statement).await,
+            None => update::execute(self.context, &self.writer(step)?, statement).await,
         };
         match outcome {
             Ok(updated) => self.results.updated(step.position, &updated),
-            Err(error) => self.note_failure(step, error)?,
+            Err(error) => self.record_failure(step, error)?,
         }
         Ok(())
     }
@@ -230,21 +237,21 @@ impl<'a, 'c> Execution<'a, 'c> {
         step: Step<'_, 'c>,
         statement: &delete::DeleteArguments<'c>,
     ) -> Result<()> {
-        if self.batch.come_to(step.position, |_| Ok(()))?.is_some() {
+        if self.batch.earlier_result(step.position, |_| Ok(()))?.is_some() {
             self.results.deleted(step.position, 1);
             return Ok(());
         }
         let writer = self.writer(step)?;
-        match delete::carry_out(self.context, &writer, statement, "multi=true").await {
+        match delete::execute(self.context, &writer, statement, "multi=true").await {
             Ok(n) => self.results.deleted(step.position, n),
-            Err(error) => self.note_failure(step, error)?,
+            Err(error) => self.record_failure(step, error)?,
         }
         Ok(())
     }
 
     /// Records an error as the operation's result, or returns it if it must fail the whole command.
-    fn note_failure(&mut self, step: Step<'_, 'c>, error: CommandError) -> Result<()> {
-        let error = self.batch.own_failure(error)?;
+    fn record_failure(&mut self, step: Step<'_, 'c>, error: CommandError) -> Result<()> {
+        let error = self.batch.as_statement_error(error)?;
         self.results.failed(step.position, step.operation, &error);
         Ok(())
     }

@@ -5,10 +5,10 @@ mod tests;
 
 use super::batch::each;
 use super::collation;
-use super::reading::{AskedAnswer, PreparedQuery, hint, prepare_query};
+use super::preparation::{PreparedQuery, ResultKind, hint, prepare_query};
 use quire_bson::{ArrayBuilder, RawDoc, RawValue};
 use quire_compat::stable_api::Api;
-use quire_context::views::{self, Resolved};
+use quire_context::views::{self, ResolvedNamespace};
 use quire_context::{Command, Context, Handler};
 use quire_documents::Collection;
 use quire_errors::{CommandError, Result};
@@ -24,7 +24,7 @@ pub const COMMAND: Command = Command::new(
     "Counts the documents that match a query",
     Authorization::On(Resource::Collection, &[PrivilegeAction::Find]),
     DataUse::Reads(ReadLevels::AllButSnapshot),
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .on_collection()
 .in_api(Api::V1);
@@ -62,7 +62,7 @@ impl<'a> CountRequest<'a> {
     }
 
     /// Applies `skip` and `limit` to a total count.
-    fn window(&self, all: u64) -> u64 {
+    fn apply_skip_and_limit(&self, all: u64) -> u64 {
         let rest = all.saturating_sub(self.skip);
         self.limit.map_or(rest, |limit| rest.min(limit))
     }
@@ -75,12 +75,12 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let order = resolved.order(request.collation.clone())?;
     let constants = context.constants(None, order)?;
     if !resolved.is_view && request.filter.is_empty() && request.hint.is_none() {
-        let all = documents_of(context, resolved.collection.as_deref())?;
-        context.operation.figures.note_plan("RECORD_STORE_FAST_COUNT");
-        return Ok(answer(request.window(all)));
+        let all = document_count(context, resolved.collection.as_deref())?;
+        context.operation.stats.note_plan("RECORD_STORE_FAST_COUNT");
+        return Ok(answer(request.apply_skip_and_limit(all)));
     }
     let mut prepared = prepare(context, &resolved, &request, &constants)?;
-    context.operation.figures.note_plan(prepared.summary);
+    context.operation.stats.note_plan(prepared.summary);
     let mut count = 0u64;
     each(context, &mut prepared.query, |_| {
         count = count.saturating_add(1);
@@ -93,7 +93,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
 /// Plans a count as a pipeline whose output documents are counted.
 pub fn prepare(
     context: &Context<'_>,
-    resolved: &Resolved,
+    resolved: &ResolvedNamespace,
     request: &CountRequest<'_>,
     constants: &Arc<Constants>,
 ) -> Result<PreparedQuery> {
@@ -117,7 +117,7 @@ pub fn prepare(
         resolved,
         filter,
         stages.as_raw(),
-        AskedAnswer::Number,
+        ResultKind::Number,
         hint.as_ref(),
         constants,
     )
@@ -133,7 +133,7 @@ fn answer(count: u64) -> Reply {
 }
 
 /// Returns the collection's stored document count, without scanning.
-fn documents_of(context: &Context<'_>, collection: Option<&Collection>) -> Result<u64> {
+fn document_count(context: &Context<'_>, collection: Option<&Collection>) -> Result<u64> {
     let Some(collection) = collection else { return Ok(0) };
     let reads_now = context.concerns.snapshot().is_none() && context.transaction.is_none();
     let counts = match reads_now {
@@ -146,5 +146,5 @@ fn documents_of(context: &Context<'_>, collection: Option<&Collection>) -> Resul
 
 /// Returns whether the collection is empty or missing.
 pub fn is_empty(context: &Context<'_>, collection: Option<&Collection>) -> Result<bool> {
-    Ok(documents_of(context, collection)? == 0)
+    Ok(document_count(context, collection)? == 0)
 }

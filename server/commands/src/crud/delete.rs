@@ -12,8 +12,8 @@ use quire_execution::writes::{self, DeleteStatement, Selection, WriteContext};
 use quire_query::ValueOrder;
 use quire_request::command::{Authorization, DataUse, OperationClass, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
-use quire_telemetry::reported::FinishedStatement;
-use quire_transactions::retrying;
+use quire_telemetry::operation_report::FinishedStatement;
+use quire_transactions::retryable_writes;
 use std::sync::atomic::Ordering;
 
 pub const COMMAND: Command = Command::new(
@@ -21,12 +21,12 @@ pub const COMMAND: Command = Command::new(
     "Deletes documents",
     Authorization::On(Resource::Collection, &[PrivilegeAction::Remove]),
     DataUse::Writes,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .on_collection()
 .in_transactions()
 .counted_as(OperationClass::Delete)
-.in_api(Api::V1.looking_within(check_written));
+.in_api(Api::V1.with_nested_check(check_written));
 
 /// A parsed delete statement.
 pub(super) struct DeleteArguments<'a> {
@@ -64,7 +64,7 @@ impl<'a> DeleteArguments<'a> {
     }
 
     /// Formats the statement for the log and the profiler.
-    fn shown(&self) -> DocBuf {
+    fn to_log_document(&self) -> DocBuf {
         let mut b = DocBuilder::new();
         b.append_doc("q", self.filter).append_i32("limit", i32::from(!self.multi));
         statements::append_options(&mut b, self.source);
@@ -91,12 +91,12 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let writer = context.writer(&namespace, &[PrivilegeAction::Remove], &constants, false)?;
     let mut deleted = 0u64;
     for (index, statement) in statements.iter().enumerate() {
-        if batch.come_to(index, |_| Ok(()))?.is_some() {
+        if batch.earlier_result(index, |_| Ok(()))?.is_some() {
             continue;
         }
         let next = statements.get(index.saturating_add(1));
-        let more_follows = next.is_some_and(|next| statements::goes_by_id(next.filter));
-        match carry_out(context, &batch.writer(writer, index, more_follows), statement, "limit=0")
+        let more_follows = next.is_some_and(|next| statements::selects_by_id(next.filter));
+        match execute(context, &batch.writer(writer, index, more_follows), statement, "limit=0")
             .await
         {
             Ok(n) => deleted = deleted.saturating_add(n),
@@ -117,7 +117,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
 
 /// Executes one statement and records it for the log and the profiler. `many` is the command's
 /// syntax for a multi-delete, used in errors.
-pub(super) async fn carry_out(
+pub(super) async fn execute(
     context: &Context<'_>,
     writer: &WriteContext<'_>,
     statement: &DeleteArguments<'_>,
@@ -126,7 +126,7 @@ pub(super) async fn carry_out(
     let timer = StatementTimer::begin(context);
     let outcome = delete(context, writer, statement, many).await;
     let describe = || {
-        let (document, error) = (statement.shown(), outcome.as_ref().err());
+        let (document, error) = (statement.to_log_document(), outcome.as_ref().err());
         FinishedStatement::new(OperationClass::Delete, writer.namespace, document, error)
     };
     timer.end(context, writer.namespace.database(), describe).await;
@@ -142,7 +142,7 @@ async fn delete(
     let counters = context.server.counters();
     counters.delete.fetch_add(1, Ordering::Relaxed);
     if statement.multi {
-        retrying::refuse_many(writer, many)?;
+        retryable_writes::reject_multi(writer, many)?;
     }
     let constants = collation::of_statement(writer.constants, statement.collation.as_ref());
     let statement = DeleteStatement {
@@ -152,7 +152,7 @@ async fn delete(
     let deleted = writes::delete(writer, &statement).await;
     let deleted = deleted.map_err(|error| context.redact_error(writer.namespace, error))?;
     counters.docs_deleted.fetch_add(deleted, Ordering::Relaxed);
-    context.operation.figures.deleted.fetch_add(deleted, Ordering::Relaxed);
+    context.operation.stats.deleted.fetch_add(deleted, Ordering::Relaxed);
     Ok(deleted)
 }
 

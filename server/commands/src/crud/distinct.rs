@@ -5,10 +5,10 @@ mod tests;
 
 use super::batch::{append_snapshot_time, each};
 use super::collation;
-use super::reading::{AskedAnswer, PreparedQuery, hint, prepare_query};
-use crate::crud::query_settings::kept::heed;
+use super::preparation::{PreparedQuery, ResultKind, hint, prepare_query};
+use crate::crud::query_settings::store::apply;
 use quire_bson::{ArrayBuilder, DocBuf, RawDoc, RawElement, RawValue};
-use quire_context::views::{self, Resolved};
+use quire_context::views::{self, ResolvedNamespace};
 use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
 use quire_memory::MemoryBudget;
@@ -27,7 +27,7 @@ pub const COMMAND: Command = Command::new(
     "Returns the distinct values of a field",
     Authorization::On(Resource::Collection, &[PrivilegeAction::Find]),
     DataUse::Reads(ReadLevels::All),
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .on_collection()
 .in_transactions();
@@ -70,12 +70,12 @@ impl<'a> DistinctRequest<'a> {
 async fn run(context: &Context<'_>) -> Result<Reply> {
     let namespace = context.namespace()?;
     let request = DistinctRequest::read(context.body())?;
-    heed(context, context.body(), false)?;
+    apply(context, context.body(), false)?;
     let resolved = views::resolve(context, namespace)?;
     let order = resolved.order(request.collation.clone())?;
     let constants = context.constants(None, order)?;
     let mut prepared = prepare(context, &resolved, &request, &constants)?;
-    context.operation.figures.note_plan(prepared.summary);
+    context.operation.stats.note_plan(prepared.summary);
     let path: Vec<&str> = request.key.split('.').collect();
     let budget = constants.workspace.memory.clone();
     let mut values = Values { order: constants.order.clone(), budget, ..Values::default() };
@@ -93,12 +93,12 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
 /// Plans the query for the documents whose values are collected.
 pub fn prepare(
     context: &Context<'_>,
-    resolved: &Resolved,
+    resolved: &ResolvedNamespace,
     request: &DistinctRequest<'_>,
     constants: &Arc<Constants>,
 ) -> Result<PreparedQuery> {
     let hint = hint(request.hint)?;
-    let asked = AskedAnswer::Values(request.key);
+    let asked = ResultKind::Values(request.key);
     prepare_query(context, resolved, request.filter, RawDoc::EMPTY, asked, hint.as_ref(), constants)
 }
 
@@ -142,7 +142,7 @@ impl Values {
         let keys = self.seen.len().saturating_mul(KEY_BYTES.saturating_add(self.key.len()));
         // Building the reply copies the values once more.
         if !self.memory.allows(self.bytes.saturating_mul(2).saturating_add(keys), &self.budget) {
-            return Err(ReplyMemory::refusal(&self.budget).into());
+            return Err(ReplyMemory::limit_error(&self.budget).into());
         }
         self.seen.insert(self.key.clone(), ValueBytes { tag, bytes: bytes.into() });
         Ok(())

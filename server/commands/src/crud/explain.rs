@@ -1,23 +1,23 @@
 //! The `explain` command: reports a command's query plan and, optionally, its execution statistics.
 
-mod shape;
+mod pushdown;
+mod reply;
 #[cfg(test)]
 mod tests;
 mod trials;
-mod window;
 mod writes;
 
-use super::aggregate::{self, AggregateRequest, Planned};
+use super::aggregate::{self, AggregateRequest, PlannedAggregate};
 use super::batch::each;
 use super::count::{self, CountRequest};
 use super::distinct::{self, DistinctRequest};
 use super::find::{self, FindRequest};
 use super::map_reduce;
-use super::reading::PreparedQuery;
-use crate::crud::query_settings::kept::heed;
+use super::preparation::PreparedQuery;
+use crate::crud::query_settings::store::apply;
 use quire_bson::{RawDoc, RawValue};
 use quire_compat::stable_api::Api;
-use quire_context::views::{self, Resolved};
+use quire_context::views::{self, ResolvedNamespace};
 use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::PlanNode;
@@ -25,10 +25,10 @@ use quire_protocol::Request;
 use quire_query::Vocabulary;
 use quire_query::pipeline::Pipeline;
 use quire_request::command::{
-    AccessRequest, Authorization, CommandProperties, DataUse, Demands, PrivilegeAction,
+    AccessRequest, Authorization, CommandProperties, DataUse, PrivilegeAction, RequiredPrivileges,
 };
 use quire_request::reply::Reply;
-use shape::Ran;
+use reply::ExplainRunStats;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use trials::Trials;
@@ -37,25 +37,28 @@ use writes::TriedUpdate;
 pub const COMMAND: Command = Command::new(
     "explain",
     "Returns the query plan and execution statistics of a command",
-    Authorization::OfParts(takes),
+    Authorization::OfNested(required_privileges),
     DataUse::Explains,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
-.in_api(Api::V1.looking_within(stable_command));
+.in_api(Api::V1.with_nested_check(stable_command));
 
 /// Explaining a command requires the same privileges as running it.
-fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
-    let Some(command) = asked.named().as_document() else { return Ok(()) };
+fn required_privileges(
+    request: &AccessRequest<'_>,
+    privileges: &mut RequiredPrivileges,
+) -> Result<()> {
+    let Some(command) = request.named().as_document() else { return Ok(()) };
     let Some(known) = explained(command) else { return Ok(()) };
-    let part = Request::part(asked.database(), command);
-    known.authorization.demand(&asked.at_part(&part), demands)
+    let part = Request::embedded(request.database(), command);
+    known.authorization.add_required(&request.for_nested(&part), privileges)
 }
 
 /// Returns the properties of the explained command.
 fn explained(command: RawDoc<'_>) -> Option<&'static CommandProperties> {
     let name = command.nth(0).map_or("", |element| element.key());
     let mut family = super::COMMANDS.iter().map(|known| &known.properties);
-    family.find(|known| known.is_called(name))
+    family.find(|known| known.has_name(name))
 }
 
 /// Rejects parts of the explained command that `apiStrict` does not allow.
@@ -88,7 +91,7 @@ impl Verbosity {
 }
 
 /// A planned query, with the namespace and command that it is explained for.
-struct Question<'a> {
+struct ExplainedQuery<'a> {
     namespace: String,
     prepared: PreparedQuery,
     command: RawDoc<'a>,
@@ -99,18 +102,18 @@ struct Question<'a> {
     /// The update that would be applied to matching documents.
     update: Option<TriedUpdate>,
     /// The target of an explained write, whose documents the user may not be allowed to read.
-    written: Option<Resolved>,
-    given: Given,
+    written: Option<ResolvedNamespace>,
+    result: ClientResult,
     /// Time spent planning.
     planning: Duration,
 }
 
 /// What the explained command returns to the client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Given {
+enum ClientResult {
     Documents,
     /// The matching documents, or the upserted one if none matches.
-    OrInserted,
+    DocumentsOrUpsert,
     /// No documents, because the command is a write.
     Nothing,
     /// The number of matching documents after `skip`.
@@ -119,21 +122,25 @@ enum Given {
     },
 }
 
-impl Given {
+impl ClientResult {
     /// Returns the number of documents that the client would receive.
     fn count(self, found: u64, upserts: bool) -> u64 {
         match self {
-            Given::Documents => found,
-            Given::OrInserted => found.max(u64::from(upserts)),
-            Given::Nothing | Given::Number { .. } => 0,
+            ClientResult::Documents => found,
+            ClientResult::DocumentsOrUpsert => found.max(u64::from(upserts)),
+            ClientResult::Nothing | ClientResult::Number { .. } => 0,
         }
     }
 }
 
-impl<'a> Question<'a> {
+impl<'a> ExplainedQuery<'a> {
     /// Wraps the plan of a read-only command.
-    fn of_read(resolved: &Resolved, prepared: PreparedQuery, command: RawDoc<'a>) -> Question<'a> {
-        Question {
+    fn of_read(
+        resolved: &ResolvedNamespace,
+        prepared: PreparedQuery,
+        command: RawDoc<'a>,
+    ) -> ExplainedQuery<'a> {
+        ExplainedQuery {
             namespace: resolved.namespace.to_string(),
             prepared,
             command,
@@ -141,15 +148,15 @@ impl<'a> Question<'a> {
             writes: false,
             update: None,
             written: None,
-            given: Given::Documents,
+            result: ClientResult::Documents,
             planning: Duration::ZERO,
         }
     }
 
-    fn of_pipeline(planned: Planned, command: RawDoc<'a>) -> Question<'a> {
+    fn of_pipeline(planned: PlannedAggregate, command: RawDoc<'a>) -> ExplainedQuery<'a> {
         let writes = planned.writes();
-        let Planned { namespace, prepared, .. } = planned;
-        Question {
+        let PlannedAggregate { namespace, prepared, .. } = planned;
+        ExplainedQuery {
             namespace,
             prepared,
             command,
@@ -157,7 +164,7 @@ impl<'a> Question<'a> {
             writes,
             update: None,
             written: None,
-            given: Given::Documents,
+            result: ClientResult::Documents,
             planning: Duration::ZERO,
         }
     }
@@ -171,15 +178,15 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let verbosity = Verbosity::read(arguments.optional_str("verbosity")?)?;
     arguments.finish()?;
     let began = Instant::now();
-    let mut question = ask(context, command)?;
-    question.planning = began.elapsed();
-    if question.writes && verbosity != Verbosity::QueryPlanner {
+    let mut query = plan_command(context, command)?;
+    query.planning = began.elapsed();
+    if query.writes && verbosity != Verbosity::QueryPlanner {
         return Err(CommandError::location(
             51029,
             "A pipeline with $out or $merge can only be explained with verbosity 'queryPlanner'",
         ));
     }
-    answer(context, question, verbosity).await
+    answer(context, query, verbosity).await
 }
 
 /// Handles `aggregate` with `explain: true`.
@@ -187,16 +194,16 @@ pub async fn aggregate_by_option(
     context: &Context<'_>,
     request: &AggregateRequest<'_>,
 ) -> Result<Reply> {
-    heed(context, context.body(), true)?;
+    apply(context, context.body(), true)?;
     let began = Instant::now();
-    let mut question = of_aggregate(context, context.body(), request)?;
-    question.planning = began.elapsed();
-    answer(context, question, Verbosity::QueryPlanner).await
+    let mut query = of_aggregate(context, context.body(), request)?;
+    query.planning = began.elapsed();
+    answer(context, query, Verbosity::QueryPlanner).await
 }
 
 /// Plans the explained command.
-fn ask<'a>(context: &Context<'_>, command: RawDoc<'a>) -> Result<Question<'a>> {
-    heed(context, command, true)?;
+fn plan_command<'a>(context: &Context<'_>, command: RawDoc<'a>) -> Result<ExplainedQuery<'a>> {
+    apply(context, command, true)?;
     let name = command.nth(0).map_or("", |element| element.key());
     match context.server.commands().find(name).map(|known| known.properties.name) {
         Some("find") => of_find(context, command),
@@ -206,7 +213,9 @@ fn ask<'a>(context: &Context<'_>, command: RawDoc<'a>) -> Result<Question<'a>> {
         Some("mapReduce") => of_map_reduce(context, command),
         Some("count") => of_count(context, command),
         Some("distinct") => of_distinct(context, command),
-        Some(name @ ("update" | "delete" | "findAndModify")) => writes::ask(context, command, name),
+        Some(name @ ("update" | "delete" | "findAndModify")) => {
+            writes::plan_write(context, command, name)
+        }
         Some(other) => {
             Err(CommandError::new(Code::IllegalOperation, format!("Cannot explain cmd: {other}")))
         }
@@ -218,7 +227,11 @@ fn ask<'a>(context: &Context<'_>, command: RawDoc<'a>) -> Result<Question<'a>> {
 }
 
 /// Resolves the collection that the explained command names.
-fn target(context: &Context<'_>, command: RawDoc<'_>, action: PrivilegeAction) -> Result<Resolved> {
+fn target(
+    context: &Context<'_>,
+    command: RawDoc<'_>,
+    action: PrivilegeAction,
+) -> Result<ResolvedNamespace> {
     let value = command.nth(0).map_or(RawValue::Null, |element| element.value());
     let RawValue::String(collection) = value else {
         return Err(CommandError::new(
@@ -230,7 +243,7 @@ fn target(context: &Context<'_>, command: RawDoc<'_>, action: PrivilegeAction) -
     views::resolve_for(context, namespace, action)
 }
 
-fn of_find<'a>(context: &Context<'_>, command: RawDoc<'a>) -> Result<Question<'a>> {
+fn of_find<'a>(context: &Context<'_>, command: RawDoc<'a>) -> Result<ExplainedQuery<'a>> {
     let request = FindRequest::read(command)?;
     let resolved = target(context, command, PrivilegeAction::Find)?;
     let order = resolved.order(request.collation.clone())?;
@@ -238,84 +251,84 @@ fn of_find<'a>(context: &Context<'_>, command: RawDoc<'a>) -> Result<Question<'a
     let mut prepared = find::prepare(context, &resolved, &request, &constants)?;
     // Explain a find on a log, such as the oplog, as a find, not as a view's pipeline.
     if !resolved.is_view || resolved.log().is_some() {
-        window::take_in_find(&mut prepared.plan, &request);
+        pushdown::push_down_find(&mut prepared.plan, &request);
     }
-    Ok(Question::of_read(&resolved, prepared, command))
+    Ok(ExplainedQuery::of_read(&resolved, prepared, command))
 }
 
 fn of_aggregate<'a>(
     context: &Context<'_>,
     command: RawDoc<'a>,
     request: &AggregateRequest<'_>,
-) -> Result<Question<'a>> {
+) -> Result<ExplainedQuery<'a>> {
     let target = command.nth(0).map_or(RawValue::Null, |element| element.value());
-    Ok(Question::of_pipeline(aggregate::prepare(context, target, request)?, command))
+    Ok(ExplainedQuery::of_pipeline(aggregate::prepare(context, target, request)?, command))
 }
 
-fn of_map_reduce<'a>(context: &Context<'_>, command: RawDoc<'a>) -> Result<Question<'a>> {
-    let part = Request::part(context.database(), command);
-    Ok(Question::of_pipeline(map_reduce::plan(&context.at_part(&part))?, command))
+fn of_map_reduce<'a>(context: &Context<'_>, command: RawDoc<'a>) -> Result<ExplainedQuery<'a>> {
+    let part = Request::embedded(context.database(), command);
+    Ok(ExplainedQuery::of_pipeline(map_reduce::plan(&context.for_nested(&part))?, command))
 }
 
-fn of_count<'a>(context: &Context<'_>, command: RawDoc<'a>) -> Result<Question<'a>> {
+fn of_count<'a>(context: &Context<'_>, command: RawDoc<'a>) -> Result<ExplainedQuery<'a>> {
     let request = CountRequest::read(command)?;
     let resolved = target(context, command, PrivilegeAction::Find)?;
     let constants = context.constants(None, resolved.order(request.collation.clone())?)?;
     let mut prepared = count::prepare(context, &resolved, &request, &constants)?;
     if !resolved.is_view {
-        prepared.plan.put_above(|tree| match tree.stage {
+        prepared.plan.wrap_root(|tree| match tree.stage {
             "RECORD_STORE_FAST_COUNT" => tree,
             _ => PlanNode::above("COUNT", tree, |_| {}),
         });
         prepared.plan.pipeline = Pipeline::default();
     }
-    let mut question = Question::of_read(&resolved, prepared, command);
+    let mut query = ExplainedQuery::of_read(&resolved, prepared, command);
     if !resolved.is_view {
-        question.given = Given::Number { skip: request.skip };
+        query.result = ClientResult::Number { skip: request.skip };
     }
-    Ok(question)
+    Ok(query)
 }
 
-fn of_distinct<'a>(context: &Context<'_>, command: RawDoc<'a>) -> Result<Question<'a>> {
+fn of_distinct<'a>(context: &Context<'_>, command: RawDoc<'a>) -> Result<ExplainedQuery<'a>> {
     let request = DistinctRequest::read(command)?;
     let resolved = target(context, command, PrivilegeAction::Find)?;
     let constants = context.constants(None, resolved.order(request.collation.clone())?)?;
     let prepared = distinct::prepare(context, &resolved, &request, &constants)?;
-    Ok(Question::of_read(&resolved, prepared, command))
+    Ok(ExplainedQuery::of_read(&resolved, prepared, command))
 }
 
 async fn answer(
     context: &Context<'_>,
-    mut question: Question<'_>,
+    mut query: ExplainedQuery<'_>,
     verbosity: Verbosity,
 ) -> Result<Reply> {
-    let written = question.written.as_ref().map(|resolved| resolved.namespace.clone());
+    let written = query.written.as_ref().map(|resolved| resolved.namespace.clone());
     let redacted = |error| match &written {
         Some(namespace) => context.redact_error(namespace, error),
         None => error,
     };
-    let ran = match verbosity {
+    let run_stats = match verbosity {
         Verbosity::QueryPlanner => None,
-        _ => Some(execute(context, &mut question).await.map_err(redacted)?),
+        _ => Some(execute(context, &mut query).await.map_err(redacted)?),
     };
-    if question.is_pipeline {
-        window::take_in(&mut question.prepared.plan);
+    if query.is_pipeline {
+        pushdown::push_down_pipeline(&mut query.prepared.plan);
     }
     let others = match verbosity {
         Verbosity::AllPlansExecution => {
-            let trials = Trials::of(context, &question)?;
+            let trials = Trials::of(context, &query)?;
             Some(trials.run(context).await.map_err(redacted)?)
         }
         _ => None,
     };
     Ok(Reply::with(|reply| {
-        shape::append(reply, context, &question, ran.as_ref(), others.as_deref());
+        reply::append(reply, context, &query, run_stats.as_ref(), others.as_deref());
     }))
 }
 
 /// Runs the query to collect execution statistics, discarding its results.
-async fn execute(context: &Context<'_>, question: &mut Question<'_>) -> Result<Ran> {
-    let (prepared, update) = (&mut question.prepared, question.update.as_ref());
+async fn execute(context: &Context<'_>, query: &mut ExplainedQuery<'_>) -> Result<ExplainRunStats> {
+    let (prepared, update) = (&mut query.prepared, query.update.as_ref());
     let began = Instant::now();
     let (mut returned, mut modified) = (0u64, 0u64);
     each(context, &mut prepared.query, |doc| {
@@ -326,18 +339,18 @@ async fn execute(context: &Context<'_>, question: &mut Question<'_>) -> Result<R
         Ok(())
     })
     .await?;
-    let figures = &context.operation.figures;
-    let docs = figures.docs_examined.load(Ordering::Relaxed);
+    let metrics = &context.operation.stats;
+    let docs = metrics.docs_examined.load(Ordering::Relaxed);
     let keys = match prepared.plan.is_on_rows_by_id() {
         true => docs,
-        false => figures.keys_examined.load(Ordering::Relaxed),
+        false => metrics.keys_examined.load(Ordering::Relaxed),
     };
-    Ok(Ran {
+    Ok(ExplainRunStats {
         returned,
         modified,
         upserts: returned == 0 && update.is_some_and(|update| update.upserts),
         found: prepared.query.found(),
-        used_disk: figures.used_disk.load(Ordering::Relaxed),
+        used_disk: metrics.used_disk.load(Ordering::Relaxed),
         keys,
         docs,
         millis: i64::try_from(began.elapsed().as_millis()).unwrap_or(i64::MAX),

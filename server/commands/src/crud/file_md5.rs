@@ -1,13 +1,14 @@
 //! The `filemd5` command: computes the MD5 hash of a GridFS file.
 
 use super::batch::each;
-use super::reading::prepare_pipeline;
+use super::preparation::prepare_pipeline;
 use md5::{Digest, Md5};
 use quire_bson::{DocBuf, RawDoc, RawValue, as_exact_i64, doc};
 use quire_context::{Command, Context, Handler, views};
 use quire_errors::{CommandError, Result};
 use quire_request::command::{
-    AccessRequest, Authorization, DataUse, Demands, PrivilegeAction, ReadLevels, Resource,
+    AccessRequest, Authorization, DataUse, PrivilegeAction, ReadLevels, RequiredPrivileges,
+    Resource,
 };
 use quire_request::namespaces::namespace;
 use quire_request::reply::Reply;
@@ -15,17 +16,20 @@ use quire_request::reply::Reply;
 pub const COMMAND: Command = Command::new(
     "filemd5",
     "Returns the MD5 hash of a GridFS file",
-    Authorization::ByRequest(Resource::Named, &[PrivilegeAction::Find], takes),
+    Authorization::ByRequest(Resource::Named, &[PrivilegeAction::Find], required_privileges),
     DataUse::Reads(ReadLevels::AllButSnapshot),
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 );
 
 /// The option that names the GridFS bucket, and its default.
 const ROOT: (&str, &str) = ("root", "fs");
 
-fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
-    let root = asked.body().get(ROOT.0).and_then(RawValue::as_str).unwrap_or(ROOT.1);
-    demands.add(asked.collection(&format!("{root}.chunks")), &[PrivilegeAction::Find]);
+fn required_privileges(
+    request: &AccessRequest<'_>,
+    privileges: &mut RequiredPrivileges,
+) -> Result<()> {
+    let root = request.body().get(ROOT.0).and_then(RawValue::as_str).unwrap_or(ROOT.1);
+    privileges.add(request.collection(&format!("{root}.chunks")), &[PrivilegeAction::Find]);
     Ok(())
 }
 
@@ -81,10 +85,14 @@ mod tests {
             [chunk(1, 1, b"lo"), chunk(2, 0, b"other"), chunk(1, 0, b"hel"), chunk(3, 1, b"x")];
         rig.ok("db", doc! {"insert": "fs.chunks", "documents": chunks.to_vec()});
         let reply = rig.ok("db", doc! {"filemd5": 1, "root": "fs"});
-        assert_eq!(reply.get_str("md5").unwrap(), "5d41402abc4b2a76b9719d911017c592", "expected the MD5 of 'hello'");
+        assert_eq!(
+            reply.get_str("md5").unwrap(),
+            "5d41402abc4b2a76b9719d911017c592",
+            "expected the MD5 of 'hello'"
+        );
         assert_eq!(reply.get_i32("numChunks").unwrap(), 2);
         let nothing = rig.ok("db", doc! {"filemd5": 9});
         assert_eq!(nothing.get_str("md5").unwrap(), "d41d8cd98f00b204e9800998ecf8427e");
-        assert_eq!(rig.refused("db", doc! {"filemd5": 3}).0, 10040);
+        assert_eq!(rig.rejected("db", doc! {"filemd5": 3}).0, 10040);
     }
 }

@@ -1,7 +1,7 @@
 //! The `find` command.
 
 mod by_id;
-mod on_log;
+mod on_oplog;
 mod on_view;
 #[cfg(test)]
 mod property;
@@ -12,23 +12,25 @@ mod tests;
 pub use request::FindRequest;
 
 use super::batch::{CursorOptions, each, open_cursor};
-use super::reading::{PreparedQuery, hint, key_fields, tells_of_rows, tells_places};
-use crate::crud::query_settings::kept::heed;
+use super::preparation::{
+    PreparedQuery, hint, key_fields, needs_row_location, needs_scan_metadata,
+};
+use crate::crud::query_settings::store::apply;
 use quire_bson::{ArrayBuilder, RawDoc};
 use quire_compat::stable_api::Api;
-use quire_context::views::{self, Resolved};
+use quire_context::views::{self, ResolvedNamespace};
 use quire_context::{Command, Context, Handler};
 use quire_documents::{Collection, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::BoxedFuture;
 use quire_execution::{
-    BY_ID, COVERED, FindOutput, Hint, PlanNode, PlanRequest, choose_as_asked, filter_for,
+    BY_ID, COVERED, FindOutput, Hint, PlanNode, PlanRequest, choose_with, filter_for,
 };
 use quire_query::filter::Filter;
 use quire_query::pipeline::Pipeline;
 use quire_query::projection::{Projection, ProjectionMode};
 use quire_query::sort::SortPattern;
-use quire_query::{Constants, NeededFields, RowDetail};
+use quire_query::{Constants, MetadataKind, NeededFields};
 use quire_request::command::{
     Authorization, DataUse, OperationClass, PrivilegeAction, ReadLevels, Resource,
 };
@@ -40,7 +42,7 @@ pub const COMMAND: Command = Command::new(
     "Returns the documents that match a filter",
     Authorization::On(Resource::Collection, &[PrivilegeAction::Find]),
     DataUse::Reads(ReadLevels::All),
-    Handler::Later(start),
+    Handler::Async(start),
 )
 .on_collection()
 .in_transactions()
@@ -89,7 +91,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
             "The readOnce cursor option is not supported in transactions",
         ));
     }
-    heed(context, context.body(), false)?;
+    apply(context, context.body(), false)?;
     let resolved = views::resolve(context, namespace.clone())?;
     let order = resolved.order(request.collation.clone())?;
     let constants = context.constants_with(request.variables, order, request.allow_disk_use)?;
@@ -109,7 +111,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
 }
 
 /// Runs a `find` command on the collection, calling `visit` for each result.
-pub async fn each_found(
+pub async fn for_each_found(
     context: &Context<'_>,
     namespace: Namespace,
     body: RawDoc<'_>,
@@ -125,12 +127,12 @@ pub async fn each_found(
 /// Plans a find on a collection or view.
 pub fn prepare(
     context: &Context<'_>,
-    resolved: &Resolved,
+    resolved: &ResolvedNamespace,
     request: &FindRequest<'_>,
     constants: &Arc<Constants>,
 ) -> Result<PreparedQuery> {
     if let Some(log) = resolved.log() {
-        return on_log::prepare(log, request, constants);
+        return on_oplog::prepare(log, request, constants);
     }
     if resolved.is_view {
         return on_view::prepare(context, resolved, request, constants);
@@ -142,7 +144,7 @@ pub fn prepare(
         false => SortPattern::parse_with(request.sort, constants)?,
     };
     let projection = projection(request, constants)?;
-    if sort.is_empty() && constants.details.has(RowDetail::SortKey) {
+    if sort.is_empty() && constants.metadata.has(MetadataKind::SortKey) {
         return Err(CommandError::bad_value("cannot use sortKey $meta projection without a sort"));
     }
     let hint = hint(request.hint)?;
@@ -156,9 +158,9 @@ pub fn prepare(
     let filter = filter_for(collection, filter)?;
     let single_batch = || request.batch_size.unwrap_or(SINGLE_BATCH);
     let limit = request.limit.or_else(|| request.single_batch.then(single_batch));
-    let shows_rows = request.return_key || request.show_record_id || tells_of_rows(constants);
-    let projected = projection.as_ref().filter(|_| !shows_rows && !request.tailable);
-    let needed = projected.and_then(|shown| NeededFields::of_find(shown, &filter, &sort));
+    let shows_rows = request.return_key || request.show_record_id || needs_scan_metadata(constants);
+    let add_output_node = projection.as_ref().filter(|_| !shows_rows && !request.tailable);
+    let needed = add_output_node.and_then(|shown| NeededFields::of_find(shown, &filter, &sort));
     let plan_request = PlanRequest {
         hint: hint.as_ref(),
         min: request.min,
@@ -169,14 +171,14 @@ pub fn prepare(
         allowed: resolved.allowed_indexes(),
         ..PlanRequest::default()
     };
-    let choice = choose_as_asked(collection, &filter, &sort, plan_request)?;
+    let choice = choose_with(collection, &filter, &sort, plan_request)?;
     // The expanding-ring geospatial search provides no record ids or index keys, and does not
     // support `min` and `max`.
     let is_nearest = filter.is_near()
         && sort.is_by_distance()
-        && !choice.walks_all_rows()
+        && !choice.is_collection_scan()
         && !request.show_record_id
-        && !tells_places(constants)
+        && !needs_row_location(constants)
         && request.min.or(request.max).is_none();
     let is_sorted = choice.sorted || is_nearest;
     let wanted = request.limit.and_then(|limit| limit.checked_add(request.skip));
@@ -221,7 +223,7 @@ fn pipeline(
             stage.append_doc("$sort", request.sort);
         });
     }
-    append_window(&mut stages, request);
+    append_skip_and_limit(&mut stages, request);
     if stages.is_empty() {
         return Ok(Pipeline::default());
     }
@@ -229,7 +231,7 @@ fn pipeline(
 }
 
 /// Appends the `$skip` and `$limit` stages.
-fn append_window(stages: &mut ArrayBuilder, request: &FindRequest<'_>) {
+fn append_skip_and_limit(stages: &mut ArrayBuilder, request: &FindRequest<'_>) {
     let number = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
     if request.skip > 0 {
         stages.push_with(|stage| {
@@ -244,19 +246,19 @@ fn append_window(stages: &mut ArrayBuilder, request: &FindRequest<'_>) {
 }
 
 /// Adds the find's projection or `returnKey` node to an explained plan.
-pub fn projected(tree: PlanNode, request: &FindRequest<'_>) -> PlanNode {
+pub fn add_output_node(tree: PlanNode, request: &FindRequest<'_>) -> PlanNode {
     if request.return_key {
         return PlanNode::above("RETURN_KEY", tree, |_| {});
     }
-    if request.projection.is_empty() { tree } else { put_through(tree, request.projection) }
+    if request.projection.is_empty() { tree } else { add_projection_node(tree, request.projection) }
 }
 
 /// Adds a projection to an explained plan, merging it into an `_id` lookup or covered scan where
 /// possible.
-pub fn put_through(mut tree: PlanNode, projection: RawDoc<'_>) -> PlanNode {
+pub fn add_projection_node(mut tree: PlanNode, projection: RawDoc<'_>) -> PlanNode {
     let stage = projection_stage(projection);
     if tree.stage == BY_ID && stage == SIMPLE {
-        tree.tell(|details| {
+        tree.add_details(|details| {
             details.append_doc("projection", projection).append_bool("projectionCovered", false);
         });
         return tree;

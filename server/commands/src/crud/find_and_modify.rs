@@ -2,13 +2,13 @@
 
 use super::collation;
 use super::write_batch::{StatementBatch, WriteReport};
-use super::write_demands::{demand_bypass, update_actions};
+use super::write_privileges::{add_bypass_privilege, update_actions};
 use parking_lot::Mutex;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
-use quire_compat::persona::dollar_names;
+use quire_compat::emulated_version::dollar_names;
 use quire_compat::stable_api::{Api, check_written};
 use quire_context::{Command, Context, Handler};
-use quire_documents::{ShownChange, StatementResult};
+use quire_documents::{FindAndModifyChange, StatementResult};
 use quire_errors::{CommandError, Result};
 use quire_execution::writes::{self, FoundAndModified, Selection, UpdateStatement};
 use quire_execution::{check_writable, filter_for};
@@ -16,12 +16,12 @@ use quire_query::expression::Env;
 use quire_query::filter::Filter;
 use quire_query::projection::{Projection, ProjectionMode};
 use quire_query::update::{Update, UpdateOptions, check_upsert_filter};
-use quire_query::{Constants, PipelineRow, RowDetail, ValueOrder};
+use quire_query::{Constants, MetadataKind, PipelineRow, ValueOrder};
 use quire_request::command::{
-    AccessRequest, Authorization, DataUse, Demands, PrivilegeAction, Resource,
+    AccessRequest, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
-use quire_transactions::retrying::{self, RetriedFindAndModify};
+use quire_transactions::retryable_writes::{self, RetriedFindAndModify};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
@@ -31,26 +31,29 @@ pub const COMMAND: Command = Command::new(
     Authorization::ByRequest(
         Resource::Collection,
         &[PrivilegeAction::Find, PrivilegeAction::Update],
-        takes,
+        required_privileges,
     ),
     DataUse::Writes,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
-.also_called(&["findandmodify"])
+.with_aliases(&["findandmodify"])
 .on_collection()
 .in_transactions()
-.in_api(Api::V1.looking_within(check_written));
+.in_api(Api::V1.with_nested_check(check_written));
 
-fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
-    let change = match asked.asks_for("remove") {
+fn required_privileges(
+    requested: &AccessRequest<'_>,
+    privileges: &mut RequiredPrivileges,
+) -> Result<()> {
+    let change = match requested.has_flag("remove") {
         true => PrivilegeAction::Remove,
         false => PrivilegeAction::Update,
     };
-    demands.add(asked.target(), &[PrivilegeAction::Find, change]);
-    if asked.asks_for("upsert") {
-        demands.add(asked.target(), &[PrivilegeAction::Insert]);
+    privileges.add(requested.target(), &[PrivilegeAction::Find, change]);
+    if requested.has_flag("upsert") {
+        privileges.add(requested.target(), &[PrivilegeAction::Insert]);
     }
-    demand_bypass(asked, demands);
+    add_bypass_privilege(requested, privileges);
     Ok(())
 }
 
@@ -101,30 +104,30 @@ impl<'a> Request<'a> {
     }
 
     /// Returns the options that must match the recorded result when the write is retried.
-    fn asked(&self) -> RetriedFindAndModify {
+    fn requested(&self) -> RetriedFindAndModify {
         RetriedFindAndModify { remove: self.remove, upsert: self.upsert, new: self.new }
     }
 
     /// Rejects conflicting options.
     fn check(&self) -> Result<()> {
-        let refused = |message: &str| Err(CommandError::failed_to_parse(message));
+        let reject = |message: &str| Err(CommandError::failed_to_parse(message));
         if !self.remove {
             return match self.update {
                 Some(_) => Ok(()),
-                None => refused("Either an update or remove=true must be specified"),
+                None => reject("Either an update or remove=true must be specified"),
             };
         }
         if self.update.is_some() {
-            return refused("Cannot specify both an update and remove=true");
+            return reject("Cannot specify both an update and remove=true");
         }
         if self.array_filters.is_some() {
-            return refused("Cannot specify arrayFilters and remove=true");
+            return reject("Cannot specify arrayFilters and remove=true");
         }
         if self.upsert {
-            return refused("Cannot specify both upsert=true and remove=true ");
+            return reject("Cannot specify both upsert=true and remove=true ");
         }
         if self.new {
-            return refused(
+            return reject(
                 "Cannot specify both new=true and remove=true; 'remove' always returns the deleted \
                  document",
             );
@@ -140,8 +143,10 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     // Check this for retries too, since they return the recorded document.
     context.require_on(&namespace, &[PrivilegeAction::Find])?;
     let mut batch = StatementBatch::begin(context, 1, true).await?;
-    let shown = |result: &StatementResult| retrying::shown(result, request.asked()).cloned();
-    if let Some(earlier) = batch.come_to(0, shown)? {
+    let shown = |result: &StatementResult| {
+        retryable_writes::find_and_modify_reply(result, request.requested()).cloned()
+    };
+    if let Some(earlier) = batch.earlier_result(0, shown)? {
         return Ok(reply(&earlier, &batch.finish().await?));
     }
     let own = || collation::of_collection(context, &namespace);
@@ -164,10 +169,10 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         None => &[PrivilegeAction::Remove],
     };
     let writer = context.writer(&namespace, actions, &constants, request.bypass_validation)?;
-    let writer = batch.showing(writer, &show);
+    let writer = batch.writer_with_result(writer, &show);
     let found = match request.update {
         Some(update) => {
-            dollar_names::check_update(context.server.facts().persona, update)?;
+            dollar_names::check_update(context.server.facts().emulated_version, update)?;
             let options = UpdateOptions { array_filters: request.array_filters, multi: false };
             let update = Update::parse(update, &constants, options)?;
             let upsert = request.upsert;
@@ -176,8 +181,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         }
         None => writes::find_and_remove(&writer, &selection).await?,
     };
-    note(context, &found);
-    let answer = match shown.recorded_of(&found) {
+    record_metrics(context, &found);
+    let answer = match shown.take_recorded(&found) {
         Some(recorded) => recorded,
         None => shown.answer(&found)?,
     };
@@ -196,7 +201,7 @@ struct Shown<'a> {
 impl Shown<'_> {
     /// Returns the result recorded with the write, to avoid building it again. Returns `None` if
     /// the final attempt changed nothing, since a no-op is not recorded.
-    fn recorded_of(&self, found: &FoundAndModified) -> Option<DocBuf> {
+    fn take_recorded(&self, found: &FoundAndModified) -> Option<DocBuf> {
         let is_deleted = found.before.is_some() && found.after.is_none();
         let is_recorded = found.modified || is_deleted || found.upserted.is_some();
         self.recorded.lock().take().filter(|_| is_recorded)
@@ -205,13 +210,13 @@ impl Shown<'_> {
     /// Builds the statement result that is recorded for retries.
     fn result(&self, found: &FoundAndModified) -> Result<StatementResult> {
         let change = match (&found.upserted, &found.after) {
-            (Some(_), _) => ShownChange::Upserted,
-            (None, Some(_)) => ShownChange::Updated,
-            (None, None) => ShownChange::Deleted,
+            (Some(_), _) => FindAndModifyChange::Upserted,
+            (None, Some(_)) => FindAndModifyChange::Updated,
+            (None, None) => FindAndModifyChange::Deleted,
         };
         let (after, reply) = (self.request.new, self.answer(found)?);
         *self.recorded.lock() = Some(reply.clone());
-        Ok(StatementResult::Shown { change, after, reply })
+        Ok(StatementResult::FindAndModify { change, after, reply })
     }
 
     /// Builds the `lastErrorObject` and `value` fields.
@@ -262,28 +267,28 @@ impl Shown<'_> {
 fn projection(request: &Request<'_>, constants: &Arc<Constants>) -> Result<Option<Projection>> {
     let Some(fields) = request.fields.filter(|fields| !fields.is_empty()) else { return Ok(None) };
     // Unlike in `find`, MongoDB accepts a projected text score without `$text` here, and omits it.
-    constants.details.add(RowDetail::TextScore);
+    constants.metadata.add(MetadataKind::TextScore);
     Projection::parse(fields, Some(request.filter), constants, ProjectionMode::Find).map(Some)
 }
 
-fn note(context: &Context<'_>, found: &FoundAndModified) {
-    let figures = &context.operation.figures;
+fn record_metrics(context: &Context<'_>, found: &FoundAndModified) {
+    let metrics = &context.operation.stats;
     let counters = context.server.counters();
     let one = |counter: &std::sync::atomic::AtomicU64| counter.fetch_add(1, Ordering::Relaxed);
     match (&found.before, &found.after) {
         (Some(_), Some(_)) => {
-            one(&figures.matched);
+            one(&metrics.matched);
             if found.modified {
-                one(&figures.modified);
+                one(&metrics.modified);
                 one(&counters.docs_updated);
             }
         }
         (Some(_), None) => {
-            one(&figures.deleted);
+            one(&metrics.deleted);
             one(&counters.docs_deleted);
         }
         (None, Some(_)) => {
-            one(&figures.upserted);
+            one(&metrics.upserted);
             one(&counters.docs_inserted);
         }
         (None, None) => {}

@@ -6,7 +6,7 @@
 mod tests;
 
 use super::aggregate::{prepare_source, prepare_source_on};
-use super::reading::{PreparedQuery, prepare_resolved};
+use super::preparation::{PreparedQuery, prepare_resolved};
 use quire_context::{Context, views};
 use quire_documents::{Catalog, Namespace, ReadView};
 use quire_errors::Result;
@@ -17,14 +17,14 @@ use quire_request::namespaces::namespace;
 use std::sync::Arc;
 
 /// Plans a request's sub-queries on foreign collections.
-pub struct Foreign<'a>(pub &'a Context<'a>);
+pub struct RequestForeignPlanner<'a>(pub &'a Context<'a>);
 
-impl ForeignPlanner for Foreign<'_> {
+impl ForeignPlanner for RequestForeignPlanner<'_> {
     fn plan(&self, view: &ReadView, query: ForeignQuery<'_>) -> Result<(Query, bool)> {
         let ForeignQuery { source, pipeline, constants } = query;
-        let (context, pipeline) = (self.0, pipeline.told()?);
+        let (context, pipeline) = (self.0, pipeline.resolve_near_point()?);
         let prepared = match source {
-            ForeignSource::Given(documents) => PreparedQuery::of(documents, pipeline),
+            ForeignSource::Documents(documents) => PreparedQuery::of(documents, pipeline),
             ForeignSource::Pipeline => prepare_source(context, None, pipeline, constants)?,
             ForeignSource::Collection(name) => {
                 let name = namespace(context.database(), name)?;

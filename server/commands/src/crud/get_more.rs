@@ -4,7 +4,7 @@
 mod tests;
 
 use super::batch::{ReplyBatch, fill, reply};
-use super::parking::put_aside;
+use super::idle_spill::spill_if_needed;
 use quire_bson::fields::is_absent;
 use quire_bson::{FieldReader, RawValue};
 use quire_compat::stable_api::Api;
@@ -14,11 +14,11 @@ use quire_cursors::Cursor;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::Query;
 use quire_execution::wait::{Either, race};
-use quire_failpoints::SeenRequest;
+use quire_failpoints::FailPointRequest;
 use quire_oplog::oplog_view;
 use quire_request::command::{Authorization, DataUse, OperationClass};
 use quire_request::reply::Reply;
-use quire_security::access::may_go_on;
+use quire_security::access::is_still_allowed;
 use quire_transactions::checkouts::TransactionStatement;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
@@ -27,8 +27,8 @@ pub const COMMAND: Command = Command::new(
     "getMore",
     "Returns the next batch of a cursor",
     Authorization::AnyUser,
-    DataUse::ReadsOn,
-    Handler::Later(|context| Box::pin(run(context))),
+    DataUse::ContinuesCursor,
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .on_collection()
 .in_transactions()
@@ -90,7 +90,7 @@ fn check_long(arguments: &mut FieldReader<'_>, name: &str) -> Result<()> {
 async fn run(context: &Context<'_>) -> Result<Reply> {
     let request = Request::read(context)?;
     let server = context.server;
-    context.operation.figures.cursor.store(request.id, Ordering::Relaxed);
+    context.operation.stats.cursor.store(request.id, Ordering::Relaxed);
     let lsid = context.generic.lsid.as_ref();
     let owner = (lsid, context.transaction.map(TransactionStatement::number));
     let mut held =
@@ -98,7 +98,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let cursor = held.get()?;
     check_allowed(context, cursor)?;
     // Attribute later errors to the command that opened the cursor.
-    let _ = context.operation.figures.originating.set(cursor.originating.clone());
+    let _ = context.operation.stats.originating.set(cursor.originating.clone());
     if let Some(record) = &cursor.query_record {
         let _ = context.query_record.set(record.clone());
     }
@@ -107,10 +107,10 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     begin(context, cursor)?;
     let batch = match next_or_awaited(context, cursor, request.batch_size).await {
         Ok(batch) => batch,
-        Err(refused) if cursor.held_back.is_some() => {
+        Err(rejection) if cursor.held_back.is_some() => {
             // There is no memory for the reply. The cursor is kept, so the client can retry.
             held.put_back()?;
-            return Err(refused);
+            return Err(rejection);
         }
         Err(error) => return Err(error),
     };
@@ -121,7 +121,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         || !cursor.tailable && (batch.ended || cursor.left == Some(0));
     let id = if ended { 0 } else { request.id };
     if !ended {
-        put_aside(context, &mut cursor.query).await?;
+        spill_if_needed(context, &mut cursor.query).await?;
         held.put_back()?;
     }
     let mut reply = reply(context, batch, id, &request.namespace);
@@ -132,7 +132,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
 /// Rechecks the privileges that opened the cursor, so that a user who has lost them cannot keep
 /// reading, for example from a change stream.
 fn check_allowed(context: &Context<'_>, cursor: &Cursor) -> Result<()> {
-    match may_go_on(context.server.security(), context.client, &cursor.demands)? {
+    match is_still_allowed(context.server.security(), context.client, &cursor.required_privileges)?
+    {
         true => Ok(()),
         false => Err(CommandError::new(
             Code::Unauthorized,
@@ -146,10 +147,10 @@ fn check_allowed(context: &Context<'_>, cursor: &Cursor) -> Result<()> {
 fn begin(context: &Context<'_>, cursor: &Cursor) -> Result<()> {
     cursor.scripts.iter().for_each(|scripts| scripts.resume(check(context.operation)));
     let operation = context.operation;
-    context.concerns.stay_at(cursor.snapshot.clone());
+    context.concerns.set_snapshot(cursor.snapshot.clone());
     context.generic.api.check_same(&cursor.api)?;
-    operation.figures.note_plan(cursor.plan_summary.clone());
-    operation.figures.sorts.store(cursor.query.sorts(), Ordering::Relaxed);
+    operation.stats.note_plan(cursor.plan_summary.clone());
+    operation.stats.sorts.store(cursor.query.sorts(), Ordering::Relaxed);
     if context.generic.max_time_millis.is_some() && !cursor.await_data {
         return Err(CommandError::bad_value(
             "cannot set maxTimeMS on getMore command for a non-awaitData cursor",
@@ -171,14 +172,14 @@ async fn next_batch(
         (size, left) => size.or(left),
     };
     if cursor.tailable {
-        cursor.query.look_again();
+        cursor.query.resume_tailing();
     }
     fill(context, "nextBatch", &mut cursor.query, &mut cursor.held_back, wanted).await
 }
 
 /// Returns whether to wait for data: the batch is empty and the cursor has caught up.
 fn may_wait(batch: &ReplyBatch, query: &Query) -> bool {
-    let is_at_end = batch.ended || !query.tells_changes();
+    let is_at_end = batch.ended || !query.is_change_stream();
     batch.count() == 0 && is_at_end && !query.is_over()
 }
 
@@ -193,16 +194,16 @@ async fn next_or_awaited(
         return next_batch(context, cursor, batch_size).await;
     }
     let ends = Instant::now() + context.generic.time_limit().unwrap_or(AWAIT_DATA);
-    let own = cursor.query.news();
+    let own = cursor.query.wake_signal();
     // The oplog is in the `local` database but reflects the replicated group's log.
     let group = match cursor.namespace == oplog_view::NAMESPACE {
         true => context.server.groups().replicated(),
         false => context.group(),
     };
-    let news = own.as_ref().unwrap_or(group.sequencer.applied_signal());
+    let signal = own.as_ref().unwrap_or(group.sequencer.applied_signal());
     loop {
         // Read the generation before querying, so that a write applied in between is not missed.
-        let generation = news.generation();
+        let generation = signal.generation();
         let left = ends.saturating_duration_since(Instant::now());
         // Skip polling a change stream that was not woken, except at the timeout, when it must
         // report its resume token.
@@ -212,8 +213,8 @@ async fn next_or_awaited(
                 return Ok(batch);
             }
         }
-        let rung = race(news.changed_since(generation), context.server.host().sleep(left));
-        if let Either::First(()) = context.operation.figures.wait(rung).await {
+        let wakeup = race(signal.changed_since(generation), context.server.host().sleep(left));
+        if let Either::First(()) = context.operation.stats.wait(wakeup).await {
             context.operation.check()?;
             check_allowed(context, cursor)?;
         }
@@ -227,7 +228,7 @@ fn after_cursor_checkout(context: &Context<'_>) -> Result<()> {
         return Ok(());
     }
     let (client, operation) = (context.client, context.operation);
-    let request = SeenRequest {
+    let request = FailPointRequest {
         command: operation.command.name,
         aliases: &[],
         namespace: &operation.namespace,
@@ -235,7 +236,7 @@ fn after_cursor_checkout(context: &Context<'_>) -> Result<()> {
         thread: &client.name(),
         is_internal: client.is_internal(),
     };
-    let Some(injected) = point.enter_if(|data| data.concerns(&request)) else { return Ok(()) };
+    let Some(injected) = point.enter_if(|data| data.applies_to(&request)) else { return Ok(()) };
     if injected.close_connection {
         operation.hang_up();
     }

@@ -1,18 +1,19 @@
 //! The `insert` command.
 
 use super::write_batch::{StatementBatch, is_ordered};
-use super::write_demands::demand_bypass;
+use super::write_privileges::add_bypass_privilege;
 use super::{statements, write_reply};
 use quire_bson::RawDoc;
-use quire_compat::persona::dollar_names;
+use quire_compat::emulated_version::dollar_names;
 use quire_compat::stable_api::{Api, check_written};
-use quire_context::computed::buckets;
+use quire_context::virtual_collections::buckets;
 use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
 use quire_execution::check_writable;
 use quire_execution::writes::{self, InsertOptions, InsertOutcome, WriteContext};
 use quire_request::command::{
-    AccessRequest, Authorization, DataUse, Demands, OperationClass, PrivilegeAction, Resource,
+    AccessRequest, Authorization, DataUse, OperationClass, PrivilegeAction, RequiredPrivileges,
+    Resource,
 };
 use quire_request::reply::Reply;
 use std::sync::atomic::Ordering;
@@ -20,18 +21,21 @@ use std::sync::atomic::Ordering;
 pub const COMMAND: Command = Command::new(
     "insert",
     "Inserts documents",
-    Authorization::ByRequest(Resource::Collection, &[PrivilegeAction::Insert], takes),
+    Authorization::ByRequest(Resource::Collection, &[PrivilegeAction::Insert], required_privileges),
     DataUse::Writes,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .on_collection()
 .in_transactions()
 .counted_as(OperationClass::Insert)
-.in_api(Api::V1.looking_within(check_written));
+.in_api(Api::V1.with_nested_check(check_written));
 
-fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
-    demands.add(asked.target(), &[PrivilegeAction::Insert]);
-    demand_bypass(asked, demands);
+fn required_privileges(
+    request: &AccessRequest<'_>,
+    privileges: &mut RequiredPrivileges,
+) -> Result<()> {
+    privileges.add(request.target(), &[PrivilegeAction::Insert]);
+    add_bypass_privilege(request, privileges);
     Ok(())
 }
 
@@ -46,7 +50,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let options = InsertOptions {
         ordered: is_ordered(context, arguments.optional_bool("ordered")?),
         keep_empty_timestamps: arguments.flag("bypassEmptyTsReplacement")?,
-        refuse: dollar_names::refused_by(context.server.facts().persona),
+        validate: dollar_names::insert_check(context.server.facts().emulated_version),
     };
     let bypass_validation = arguments.flag("bypassDocumentValidation")?;
     arguments.finish()?;
@@ -61,8 +65,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         .await;
     }
     let mut batch = StatementBatch::begin(context, documents.len(), options.ordered).await?;
-    let inserted = carry_out(context, &batch.writer(writer, 0, false), &documents, options).await?;
-    batch.found_done(inserted.retried);
+    let inserted = execute(context, &batch.writer(writer, 0, false), &documents, options).await?;
+    batch.record_retried(inserted.retried);
     for (position, error) in inserted.errors {
         batch.failed(position, error)?;
     }
@@ -76,7 +80,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
 }
 
 /// Inserts documents into one collection and updates the metrics.
-pub(super) async fn carry_out(
+pub(super) async fn execute(
     context: &Context<'_>,
     writer: &WriteContext<'_>,
     documents: &[RawDoc<'_>],
@@ -86,7 +90,7 @@ pub(super) async fn carry_out(
     counters.insert.fetch_add(documents.len() as u64, Ordering::Relaxed);
     let inserted = writes::insert(writer, documents, options).await?;
     counters.docs_inserted.fetch_add(inserted.count, Ordering::Relaxed);
-    context.operation.figures.inserted.fetch_add(inserted.count, Ordering::Relaxed);
+    context.operation.stats.inserted.fetch_add(inserted.count, Ordering::Relaxed);
     Ok(inserted)
 }
 

@@ -7,17 +7,21 @@ use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_protocol::RequestKind;
 use quire_request::command::{
-    AccessTarget, Authorization, DataUse, PrivilegeAction, Resource, own_things,
+    AccessTarget, Authorization, DataUse, PrivilegeAction, Resource, own_resources,
 };
 use quire_request::reply::Reply;
-use quire_security::access::{is_own, may};
+use quire_security::access::{is_allowed, is_owner};
 
 pub const COMMAND: Command = Command::new(
     "killCursors",
     "Closes cursors",
-    Authorization::ByRequest(Resource::Collection, &[PrivilegeAction::KillAnyCursor], own_things),
+    Authorization::ByRequest(
+        Resource::Collection,
+        &[PrivilegeAction::KillAnyCursor],
+        own_resources,
+    ),
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .on_collection()
 .in_transactions()
@@ -56,14 +60,14 @@ fn run(context: &Context<'_>) -> Result<Reply> {
 /// Allows users to kill their own cursors; other cursors require `killAnyCursor`.
 fn check_may_kill(context: &Context<'_>, id: i64) -> Result<()> {
     let Some((owner, namespace)) = context.server.cursors().owner_of(id) else { return Ok(()) };
-    if is_own(context.server.security(), context.client, owner) {
+    if is_owner(context.server.security(), context.client, owner) {
         return Ok(());
     }
     let (database, collection) = namespace.split_once('.').unwrap_or_default();
     let target = AccessTarget::collection(database, collection);
     let any = &[PrivilegeAction::KillAnyCursor];
-    if may(context.server.security(), context.client, &target, any)?
-        || may(context.server.security(), context.client, &AccessTarget::Cluster, any)?
+    if is_allowed(context.server.security(), context.client, &target, any)?
+        || is_allowed(context.server.security(), context.client, &AccessTarget::Cluster, any)?
     {
         return Ok(());
     }

@@ -8,16 +8,16 @@ mod stages;
 #[cfg(test)]
 mod tests;
 
-use super::aggregate::{self, AggregateRequest, Planned};
+use super::aggregate::{self, AggregateRequest, PlannedAggregate};
 use super::batch::each;
-use super::write_demands::BYPASS;
+use super::write_privileges::BYPASS;
 use quire_bson::{DocBuf, RawDoc, RawValue};
 use quire_context::{Command, Context, Handler};
 use quire_documents::Collection;
 use quire_errors::{Code, CommandError, Result};
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, Demands, PrivilegeAction, ReadLevels,
-    Resource,
+    AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, ReadLevels,
+    RequiredPrivileges, Resource,
 };
 use quire_request::reply::Reply;
 use request::{MapReduceRequest, MapReduceTarget};
@@ -25,33 +25,36 @@ use request::{MapReduceRequest, MapReduceTarget};
 pub const COMMAND: Command = Command::new(
     "mapReduce",
     "Runs a map-reduce job with JavaScript functions",
-    Authorization::ByRequest(Resource::Collection, &[PrivilegeAction::Find], takes),
+    Authorization::ByRequest(Resource::Collection, &[PrivilegeAction::Find], required_privileges),
     DataUse::ReadsOrWrites(ReadLevels::AllButSnapshot, writes),
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
-.also_called(&["mapreduce"])
+.with_aliases(&["mapreduce"])
 .on_collection();
 
-fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
+fn required_privileges(
+    request: &AccessRequest<'_>,
+    privileges: &mut RequiredPrivileges,
+) -> Result<()> {
     use PrivilegeAction::{Find, Insert, Remove, Update};
-    demands.add(asked.target(), &[Find]);
-    let (database, name, meeting) = match asked.body().get("out") {
+    privileges.add(request.target(), &[Find]);
+    let (database, name, action) = match request.body().get("out") {
         Some(RawValue::String(name)) => (None, name, Remove),
         Some(RawValue::Document(out)) => {
             let named = [("replace", Remove), ("merge", Update), ("reduce", Update)];
             let chosen = named
                 .into_iter()
-                .find_map(|(field, meeting)| Some((out.get(field)?.as_str()?, meeting)));
+                .find_map(|(field, action)| Some((out.get(field)?.as_str()?, action)));
             // The output is inline, or invalid and rejected later.
-            let Some((name, meeting)) = chosen else { return Ok(()) };
-            (out.get("db").and_then(RawValue::as_str), name, meeting)
+            let Some((name, action)) = chosen else { return Ok(()) };
+            (out.get("db").and_then(RawValue::as_str), name, action)
         }
         _ => return Ok(()),
     };
-    let target = AccessTarget::collection(database.unwrap_or(asked.database()), name);
-    demands.add(target.clone(), &[Insert, meeting]);
-    if asked.asks_for(BYPASS) {
-        demands.add(target, &[PrivilegeAction::BypassDocumentValidation]);
+    let target = AccessTarget::collection(database.unwrap_or(request.database()), name);
+    privileges.add(target.clone(), &[Insert, action]);
+    if request.has_flag(BYPASS) {
+        privileges.add(target, &[PrivilegeAction::BypassDocumentValidation]);
     }
     Ok(())
 }
@@ -65,7 +68,7 @@ fn writes(body: RawDoc<'_>) -> bool {
 }
 
 /// Plans the request without running it, for `explain`.
-pub fn plan(context: &Context<'_>) -> Result<Planned> {
+pub fn plan(context: &Context<'_>) -> Result<PlannedAggregate> {
     let request = MapReduceRequest::read(context.body())?;
     let stages = stages::of(&request);
     prepare(context, &aggregation(&request, &stages))
@@ -84,7 +87,7 @@ fn aggregation<'s>(request: &MapReduceRequest<'_>, stages: &'s DocBuf) -> Aggreg
     }
 }
 
-fn prepare(context: &Context<'_>, pipeline: &AggregateRequest<'_>) -> Result<Planned> {
+fn prepare(context: &Context<'_>, pipeline: &AggregateRequest<'_>) -> Result<PlannedAggregate> {
     let namespace = context.namespace()?;
     let catalog = context.group().documents.catalog();
     if catalog.find(&namespace).is_some_and(|found| Collection::is_view(found)) {

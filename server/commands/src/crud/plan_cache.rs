@@ -2,7 +2,7 @@
 //! `planCacheListFilters` and `planCacheClearFilters`.
 
 use super::collation;
-use crate::catalog::refuse_view;
+use crate::catalog::reject_view;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_context::{Command, Context, Handler};
 use quire_documents::Collection;
@@ -20,7 +20,7 @@ pub const CLEAR: Command = Command::new(
     "Clears the plan cache of a collection",
     Authorization::On(Resource::Collection, &[PrivilegeAction::PlanCacheWrite]),
     DataUse::Lists,
-    Handler::Now(clear),
+    Handler::Sync(clear),
 )
 .on_collection();
 
@@ -29,7 +29,7 @@ pub const CLEAR_FILTERS: Command = Command::new(
     "Removes index filters from a collection",
     Authorization::On(Resource::Collection, &[PrivilegeAction::PlanCacheIndexFilter]),
     DataUse::Lists,
-    Handler::Now(clear_filters),
+    Handler::Sync(clear_filters),
 )
 .on_collection();
 
@@ -38,7 +38,7 @@ pub const LIST_FILTERS: Command = Command::new(
     "Lists the index filters of a collection",
     Authorization::On(Resource::Collection, &[PrivilegeAction::PlanCacheIndexFilter]),
     DataUse::Lists,
-    Handler::Now(|context| {
+    Handler::Sync(|context| {
         let filters = collection(context)?.map(|collection| IndexFilters::of(&collection).list());
         Ok(Reply::with(|reply| {
             reply.append_array("filters", |list| {
@@ -56,15 +56,15 @@ pub const SET_FILTER: Command = Command::new(
     "Sets an index filter, which restricts the indexes that a query shape may use",
     Authorization::On(Resource::Collection, &[PrivilegeAction::PlanCacheIndexFilter]),
     DataUse::Lists,
-    Handler::Now(set_filter),
+    Handler::Sync(set_filter),
 )
 .on_collection();
 
 /// Clears the cached plan of one query shape, or all plans if no query is specified.
 fn clear(context: &Context<'_>) -> Result<Reply> {
     if let Some(collection) = collection(context)? {
-        let asked = shape(context, &collection)?;
-        plans_of(&collection).clear(asked.as_ref().map(|asked| &asked.shape));
+        let requested = shape(context, &collection)?;
+        plans_of(&collection).clear(requested.as_ref().map(|requested| &requested.shape));
     }
     Ok(Reply::ok())
 }
@@ -72,19 +72,19 @@ fn clear(context: &Context<'_>) -> Result<Reply> {
 fn collection(context: &Context<'_>) -> Result<Option<Arc<Collection>>> {
     let namespace = context.namespace()?;
     let found = context.group().documents.catalog().find(&namespace).cloned();
-    found.as_deref().map_or(Ok(()), refuse_view)?;
+    found.as_deref().map_or(Ok(()), reject_view)?;
     Ok(found)
 }
 
 /// The query shape that a command specifies.
-struct AskedShape {
+struct RequestedShape {
     shape: PlanShape,
     /// The shape as `planCacheListFilters` reports it.
     shown: DocBuilder,
 }
 
 /// Parses the query shape, or returns `None` if there is no `query`.
-fn shape(context: &Context<'_>, collection: &Collection) -> Result<Option<AskedShape>> {
+fn shape(context: &Context<'_>, collection: &Collection) -> Result<Option<RequestedShape>> {
     let mut arguments = context.arguments()?;
     let query = arguments.take("query");
     let mut option = |name: &str| {
@@ -121,7 +121,7 @@ fn shape(context: &Context<'_>, collection: &Collection) -> Result<Option<AskedS
         order,
         projection: projection.into(),
     };
-    Ok(Some(AskedShape { shape, shown }))
+    Ok(Some(RequestedShape { shape, shown }))
 }
 
 fn object<'a>(what: &str, value: RawValue<'a>) -> Result<RawDoc<'a>> {
@@ -136,7 +136,7 @@ fn set_filter(context: &Context<'_>) -> Result<Reply> {
     let Some(collection) = collection(context)? else {
         return Err(CommandError::bad_value("no such collection"));
     };
-    let Some(AskedShape { shape, mut shown }) = shape(context, &collection)? else {
+    let Some(RequestedShape { shape, mut shown }) = shape(context, &collection)? else {
         return Err(CommandError::bad_value("required field query missing"));
     };
     shown.append("indexes", RawValue::Array(indexes.as_raw()));
@@ -147,22 +147,22 @@ fn set_filter(context: &Context<'_>) -> Result<Reply> {
 
 /// Parses the names and key patterns of the allowed indexes.
 fn indexes(given: Option<RawValue<'_>>) -> Result<DocBuf> {
-    let refuse = |why: &str| Err(CommandError::bad_value(why));
+    let reject = |why: &str| Err(CommandError::bad_value(why));
     let indexes = match given {
-        None => return refuse("required field indexes missing"),
+        None => return reject("required field indexes missing"),
         Some(RawValue::Array(indexes)) if !indexes.is_empty() => indexes,
         Some(RawValue::Array(_)) => {
-            return refuse("required field indexes must contain at least one index");
+            return reject("required field indexes must contain at least one index");
         }
-        Some(_) => return refuse("required field indexes must be an array"),
+        Some(_) => return reject("required field indexes must be an array"),
     };
     for index in indexes {
         match index.value() {
             RawValue::Document(key) if key.is_empty() => {
-                return refuse("each item in indexes must be a non-empty object");
+                return reject("each item in indexes must be a non-empty object");
             }
             RawValue::Document(_) | RawValue::String(_) => {}
-            _ => return refuse("each item in indexes must be an object or a string"),
+            _ => return reject("each item in indexes must be an object or a string"),
         }
     }
     Ok(indexes.into())
@@ -171,8 +171,8 @@ fn indexes(given: Option<RawValue<'_>>) -> Result<DocBuf> {
 /// Removes the index filter of one query shape, or all filters if no query is specified.
 fn clear_filters(context: &Context<'_>) -> Result<Reply> {
     if let Some(collection) = collection(context)? {
-        let asked = shape(context, &collection)?;
-        IndexFilters::of(&collection).clear(asked.as_ref().map(|asked| &asked.shape));
+        let requested = shape(context, &collection)?;
+        IndexFilters::of(&collection).clear(requested.as_ref().map(|requested| &requested.shape));
     }
     Ok(Reply::ok())
 }
@@ -191,7 +191,7 @@ mod tests {
         assert_eq!(rig.ok("db", doc! {"planCacheClearFilters": "c"}), doc! {"ok": 1.0});
         let listed = rig.ok("db", doc! {"planCacheListFilters": "c"});
         assert_eq!(listed, doc! {"filters": [], "ok": 1.0});
-        assert_eq!(rig.refused("db", doc! {"planCacheClear": 1}).0, 73);
+        assert_eq!(rig.rejected("db", doc! {"planCacheClear": 1}).0, 73);
     }
 
     #[test]
@@ -210,25 +210,25 @@ mod tests {
                 (doc! {"query": {}, "collation": "en"}, 2),
                 (doc! {"query": {}, "collation": {}}, 2),
             ] {
-                let mut asked = doc! {command: "c", "indexes": ["a"]};
-                asked.extend(shape);
-                assert_eq!(rig.refused("db", asked.clone()).0, code, "{asked}");
+                let mut requested = doc! {command: "c", "indexes": ["a"]};
+                requested.extend(shape);
+                assert_eq!(rig.rejected("db", requested.clone()).0, code, "{requested}");
             }
         }
     }
 
     /// Returns the plan cache entries of `db.c`, each with the field paths of its filter.
-    fn remembered(rig: &Rig) -> Vec<(String, Document)> {
+    fn cache_entries(rig: &Rig) -> Vec<(String, Document)> {
         let pipeline = [doc! {"$planCacheStats": {}}];
         let command = doc! {"aggregate": "c", "pipeline": pipeline.to_vec(), "cursor": {}};
-        let told = |entry: &Document| {
+        let describe = |entry: &Document| {
             let query = entry.get_document("createdFromQuery").unwrap();
             let query = query.get_document("query").unwrap();
             let conditions = query.get_array("$and").unwrap().iter();
             let paths = conditions.map(|one| one.as_document().unwrap().keys().next().unwrap());
             (paths.map(String::as_str).collect::<Vec<_>>().join(" "), entry.clone())
         };
-        first_batch(&rig.ok("db", command)).iter().map(told).collect()
+        first_batch(&rig.ok("db", command)).iter().map(describe).collect()
     }
 
     #[test]
@@ -236,12 +236,12 @@ mod tests {
         let rig = indexed(&["a", "b", "c"]);
         let find = |filter: Document| doc! {"find": "c", "filter": filter};
         rig.ok("db", find(doc! {"a": 1}));
-        assert_eq!(remembered(&rig), [], "a query with one candidate plan is not cached");
+        assert_eq!(cache_entries(&rig), [], "a query with one candidate plan is not cached");
         for n in 0..3 {
             rig.ok("db", find(doc! {"a": n, "b": n}));
         }
         rig.ok("db", find(doc! {"b": 1, "c": 1}));
-        let known = remembered(&rig);
+        let known = cache_entries(&rig);
         assert_eq!(known.len(), 2, "{known:?}");
         let (paths, entry) = &known[0];
         assert_eq!(paths, "a b");
@@ -257,13 +257,13 @@ mod tests {
             assert_eq!(planner.get_str(name).unwrap(), entry.get_str(name).unwrap(), "{name}");
         }
         rig.ok("db", doc! {"planCacheClear": "c", "query": {"a": 0, "b": 0}});
-        let left: Vec<_> = remembered(&rig).into_iter().map(|(paths, _)| paths).collect();
+        let left: Vec<_> = cache_entries(&rig).into_iter().map(|(paths, _)| paths).collect();
         assert_eq!(left, ["b c"]);
         rig.ok("db", doc! {"planCacheClear": "c"});
-        assert_eq!(remembered(&rig), []);
+        assert_eq!(cache_entries(&rig), []);
         rig.ok("db", find(doc! {"a": 1, "b": 1}));
         rig.ok("db", doc! {"dropIndexes": "c", "index": "c"});
-        assert_eq!(remembered(&rig), [], "dropping an index clears the plan cache");
+        assert_eq!(cache_entries(&rig), [], "dropping an index clears the plan cache");
     }
 
     #[test]
@@ -298,10 +298,10 @@ mod tests {
         rig.ok("db", doc! {"planCacheClearFilters": "c", "query": both(7)});
         assert_eq!(plan(both(1)), ("b".to_owned(), false));
         let nowhere = doc! {"planCacheSetFilter": "none", "query": {"a": 1}, "indexes": ["a"]};
-        assert_eq!(rig.refused("db", nowhere).0, 2);
+        assert_eq!(rig.rejected("db", nowhere).0, 2);
         rig.ok("db", doc! {"create": "v", "viewOn": "c"});
         for name in ["planCacheClear", "planCacheClearFilters", "planCacheListFilters"] {
-            assert_eq!(rig.refused("db", doc! {name: "v"}).0, 166, "{name}");
+            assert_eq!(rig.rejected("db", doc! {name: "v"}).0, 166, "{name}");
         }
     }
 
@@ -315,10 +315,10 @@ mod tests {
         for n in 0..200 {
             rig.ok("db", filter(format!("f{n}"), "a"));
         }
-        assert_eq!(rig.refused("db", filter("g".to_owned(), "a")).0, 2);
+        assert_eq!(rig.rejected("db", filter("g".to_owned(), "a")).0, 2);
         rig.ok("db", filter("f7".to_owned(), "b"));
         rig.ok("db", doc! {"planCacheClearFilters": "c"});
-        assert_eq!(rig.refused("db", filter("g".to_owned(), &"a".repeat(1 << 20))).0, 2);
+        assert_eq!(rig.rejected("db", filter("g".to_owned(), &"a".repeat(1 << 20))).0, 2);
         rig.ok("db", filter("g".to_owned(), "a"));
     }
 }

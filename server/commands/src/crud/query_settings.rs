@@ -1,11 +1,11 @@
 //! The `setQuerySettings` and `removeQuerySettings` commands, which set index hints for a query
 //! shape or reject its queries.
 
-pub(super) mod kept;
+pub(super) mod store;
 
 use super::distinct::DistinctRequest;
 use super::find::FindRequest;
-use crate::crud::query_settings::kept::KeptSettings;
+use crate::crud::query_settings::store::StoredQuerySettings;
 use quire_bson::{DocBuf, RawDoc, RawValue, fields, shell_text};
 use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
@@ -19,7 +19,7 @@ pub const REMOVE: Command = Command::new(
     "Removes the query settings of a query shape",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::QuerySettings]),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(remove(context))),
+    Handler::Async(|context| Box::pin(remove(context))),
 )
 .in_admin();
 
@@ -28,7 +28,7 @@ pub const SET: Command = Command::new(
     "Sets query settings (index hints or rejection) for a query shape",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::QuerySettings]),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(set(context))),
+    Handler::Async(|context| Box::pin(set(context))),
 )
 .in_admin();
 
@@ -44,7 +44,7 @@ struct NamedShape {
 }
 
 /// Diagnostic stages that cannot be rejected, because operators need them to inspect the settings.
-const NEVER_REFUSED: &[&str] = &[
+const NEVER_REJECTED: &[&str] = &[
     "$collStats",
     "$currentOp",
     "$indexStats",
@@ -61,17 +61,17 @@ const NEVER_REFUSED: &[&str] = &[
 
 async fn set(context: &Context<'_>) -> Result<Reply> {
     let mut arguments = context.arguments()?;
-    let given = QuerySettings::parse(arguments.doc("settings")?)?;
+    let requested = QuerySettings::parse(arguments.doc("settings")?)?;
     arguments.finish()?;
     let named = named(context)?;
-    check(&named, &given)?;
+    check(&named, &requested)?;
     let NamedShape { hash, query, .. } = named;
-    let before = kept::find(context.server, &hash)?;
+    let before = store::find(context.server, &hash)?;
     let settings = match &before {
-        Some(before) => before.settings.changed_by(&given),
-        None => given,
+        Some(before) => before.settings.merged_with(&requested),
+        None => requested,
     };
-    if settings.changes_nothing() {
+    if settings.is_default() {
         return Err(CommandError::location(
             7_746_604,
             "the resulting settings cannot be empty or contain only default values",
@@ -83,34 +83,34 @@ async fn set(context: &Context<'_>) -> Result<Reply> {
             "New query settings can only be created with a query instance, but a query hash was given.",
         ));
     };
-    let kept = KeptSettings { query, settings };
-    kept::keep(context, &hash, &kept).await?;
-    Ok(Reply::with(|reply| kept.show(&hash, reply)))
+    let kept = StoredQuerySettings { query, settings };
+    store::save(context, &hash, &kept).await?;
+    Ok(Reply::with(|reply| kept.append_to(&hash, reply)))
 }
 
 /// Rejects settings for queries that must always run or that never use settings.
-fn check(named: &NamedShape, given: &QuerySettings) -> Result<()> {
+fn check(named: &NamedShape, requested: &QuerySettings) -> Result<()> {
     let Some(query) = named.query.as_ref().map(DocBuf::as_raw) else { return Ok(()) };
-    let refused = |code, why: &str| {
+    let reject = |code, why: &str| {
         Err(CommandError::location(
             code,
             format!("setQuerySettings command cannot be used on {why}"),
         ))
     };
     if matches!(query.get("$db"), Some(RawValue::String("admin" | "config" | "local"))) {
-        return refused(8_584_900, "internal databases");
+        return reject(8_584_900, "internal databases");
     }
     let collection = query.nth(0).and_then(|first| first.value().as_str());
     if collection.is_some_and(|name| name.starts_with("system.")) {
-        return refused(8_584_901, "system collections");
+        return reject(8_584_901, "system collections");
     }
     if named.is_by_id {
-        return refused(7_746_606, "find queries eligible for IDHACK");
+        return reject(7_746_606, "find queries eligible for IDHACK");
     }
     let stages = query.get("pipeline").and_then(RawValue::as_array);
     let stage = stages.and_then(|stages| stages.nth(0)?.value().as_document()?.nth(0));
     match stage.map(|stage| stage.key()) {
-        Some(stage) if given.rejects() && NEVER_REFUSED.contains(&stage) => {
+        Some(stage) if requested.rejects() && NEVER_REJECTED.contains(&stage) => {
             let why =
                 format!("Setting {{reject:true}} is forbidden for query containing stage: {stage}");
             Err(CommandError::location(8_705_200, why))
@@ -121,7 +121,7 @@ fn check(named: &NamedShape, given: &QuerySettings) -> Result<()> {
 
 async fn remove(context: &Context<'_>) -> Result<Reply> {
     context.arguments()?.finish()?;
-    kept::forget(context, &named(context)?.hash).await?;
+    store::remove(context, &named(context)?.hash).await?;
     Ok(Reply::ok())
 }
 
@@ -168,7 +168,9 @@ fn shape_of(query: RawDoc<'_>) -> Result<QueryShape> {
         return Err(fields::missing(&format!("{name}CommandRequest.$db")));
     };
     let shape = QueryShape::of(query, database);
-    shape.ok_or_else(|| CommandError::bad_value(format!("The {name} query must specify a collection name")))
+    shape.ok_or_else(|| {
+        CommandError::bad_value(format!("The {name} query must specify a collection name"))
+    })
 }
 
 #[cfg(test)]
@@ -239,7 +241,7 @@ mod tests {
         {
             let reply = set(&rig, query.clone(), doc! {"reject": true});
             let hash = reply.get_str("queryShapeHash").unwrap();
-            assert_eq!(rig.refused("db", same.clone()).0, 411, "{same}");
+            assert_eq!(rig.rejected("db", same.clone()).0, 411, "{same}");
             let explained = rig.ok("db", doc! {"explain": &same, "verbosity": "queryPlanner"});
             assert_eq!(explained.get_str("queryShapeHash").unwrap(), hash);
             let entry = &listed(&rig)[0];
@@ -270,7 +272,7 @@ mod tests {
             (doc! {"find": "c", "$db": "admin"}.into(), reject(), 8_584_900),
         ] {
             let command = doc! {"setQuerySettings": query, "settings": settings};
-            assert_eq!(rig.refused("admin", command.clone()).0, code, "{command}");
+            assert_eq!(rig.rejected("admin", command.clone()).0, code, "{command}");
         }
         // Removing settings that do not exist succeeds.
         rig.ok("admin", doc! {"removeQuerySettings": unknown});

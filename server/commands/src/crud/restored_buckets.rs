@@ -7,11 +7,11 @@
 
 mod records;
 
-use super::insert::carry_out;
+use super::insert::execute;
 use super::write_batch::StatementBatch;
 use super::write_reply;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, as_exact_i64, difference};
-use quire_compat::buckets::unpacked;
+use quire_compat::buckets::unpack_bucket;
 use quire_context::Context;
 use quire_documents::{Collection, TimeSeries};
 use quire_errors::{Code, CommandError, Result};
@@ -25,7 +25,7 @@ use std::collections::HashMap;
 const CHUNK_BYTES: usize = 1 << 20;
 
 const VERBATIM: InsertOptions =
-    InsertOptions { ordered: true, keep_empty_timestamps: true, refuse: None };
+    InsertOptions { ordered: true, keep_empty_timestamps: true, validate: None };
 
 /// Executes `insert` on a buckets collection. For retryable writes each measurement is a statement,
 /// numbered across the whole command, because a bucket may span several log entries.
@@ -37,7 +37,8 @@ pub(super) async fn insert(
     options: InsertOptions,
 ) -> Result<Reply> {
     if context.body().get("stmtIds").is_some() {
-        let message = "'stmtIds' is not supported when inserting into a time-series buckets collection";
+        let message =
+            "'stmtIds' is not supported when inserting into a time-series buckets collection";
         return Err(CommandError::new(Code::InvalidOptions, message));
     }
     if context.transaction.is_some() {
@@ -71,12 +72,12 @@ pub(super) async fn insert(
         let measurements: Vec<RawDoc<'_>> = measurements.iter().map(DocBuf::as_raw).collect();
         let writer = measurement_writer(authorized, series);
         let writer = batch.writer(writer, measured, next < buckets.len());
-        let inserted = carry_out(context, &writer, &measurements, options).await?;
+        let inserted = execute(context, &writer, &measurements, options).await?;
         measured += measurements.len();
         let mut retried: Vec<usize> =
             inserted.retried.iter().filter_map(|at| owners.get(*at).copied()).collect();
         retried.dedup();
-        batch.found_done(retried);
+        batch.record_retried(retried);
         let mut failed = Vec::new();
         for (at, error) in inserted.errors {
             if let Some(owner) = owners.get(at).filter(|owner| failed.last() != Some(*owner)) {
@@ -167,20 +168,22 @@ fn measurement_writer<'w>(
 ) -> WriteContext<'w> {
     WriteContext {
         namespace: &series.namespace,
-        only: Some(series.uuid),
+        required_uuid: Some(series.uuid),
         bypass_validation: true,
         ..authorized
     }
 }
 
 fn fields_of(series: &Collection) -> Result<TimeSeries<'_>> {
-    series.time_series().ok_or_else(|| CommandError::internal("the collection is not a time series: it has no time field"))
+    series.time_series().ok_or_else(|| {
+        CommandError::internal("the collection is not a time series: it has no time field")
+    })
 }
 
 /// Unpacks a bucket into measurements in their stored form.
 fn measurements_of(series: &Collection, bucket: RawDoc<'_>) -> Result<Vec<DocBuf>> {
     let sorted = |one: DocBuf| writes::with_sorted_meta(series, one.as_raw()).unwrap_or(one);
-    Ok(unpacked(bucket, fields_of(series)?)?.into_iter().map(sorted).collect())
+    Ok(unpack_bucket(bucket, fields_of(series)?)?.into_iter().map(sorted).collect())
 }
 
 /// Deletes and inserts measurements to turn the multiset `before` into `after`.

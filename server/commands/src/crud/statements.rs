@@ -2,7 +2,7 @@
 //! sequence.
 
 use quire_bson::{DocBuilder, FieldReader, RawDoc, RawValue, fields};
-use quire_compat::facts::WRITE_BATCH_MAX;
+use quire_compat::server_info::WRITE_BATCH_MAX;
 use quire_context::Context;
 use quire_errors::{Code, CommandError, Result};
 
@@ -12,14 +12,14 @@ pub fn read<'a>(
     arguments: &mut FieldReader<'a>,
     name: &str,
 ) -> Result<Vec<RawDoc<'a>>> {
-    refuse_sequences_but(context, &[name])?;
+    reject_unknown_sequences(context, &[name])?;
     let statements = list(context, arguments, name)?;
     check_count(statements.len())?;
     Ok(statements)
 }
 
 /// Rejects document sequences other than those in `known`.
-pub fn refuse_sequences_but(context: &Context<'_>, known: &[&str]) -> Result<()> {
+pub fn reject_unknown_sequences(context: &Context<'_>, known: &[&str]) -> Result<()> {
     let mut sequences = context.request.sequences();
     if let Some(unknown) = sequences.find(|sequence| !known.contains(&sequence.name)) {
         let command = context.operation.command.name;
@@ -76,8 +76,8 @@ pub fn array_filters<'a>(arguments: &mut FieldReader<'a>) -> Result<Option<RawDo
     let filters = arguments.optional_array("arrayFilters")?;
     for filter in filters.into_iter().flatten() {
         if filter.value().as_document().is_none() {
-            let place = format!("arrayFilters.{}", filter.key());
-            return Err(arguments.wrong_type(&place, filter.value(), "object"));
+            let path = format!("arrayFilters.{}", filter.key());
+            return Err(arguments.wrong_type(&path, filter.value(), "object"));
         }
     }
     Ok(filters)
@@ -95,6 +95,6 @@ pub fn append_options(b: &mut DocBuilder, statement: RawDoc<'_>) {
 
 /// Returns whether a filter selects by `_id`. Such a statement does not read the applied state, so
 /// it need not wait for the previous statement to commit.
-pub fn goes_by_id(filter: RawDoc<'_>) -> bool {
+pub fn selects_by_id(filter: RawDoc<'_>) -> bool {
     filter.get("_id").is_some()
 }

@@ -1,9 +1,9 @@
 //! Tests of behaviour common to all write commands, including concurrent writes.
 
 mod arguments;
+mod geospatial;
 mod joins;
 mod natural_order;
-mod places;
 mod plans;
 mod text;
 
@@ -13,7 +13,11 @@ use quire_rig::{Rig, first_batch};
 use std::sync::atomic::Ordering;
 
 /// Runs `work` concurrently on several connections and returns their results.
-fn at_once<T: Send>(rig: &Rig, threads: usize, work: impl Fn(&Rig, usize) -> T + Sync) -> Vec<T> {
+fn run_concurrently<T: Send>(
+    rig: &Rig,
+    threads: usize,
+    work: impl Fn(&Rig, usize) -> T + Sync,
+) -> Vec<T> {
     std::thread::scope(|scope| {
         let work = &work;
         let started: Vec<_> = (0..threads)
@@ -68,7 +72,7 @@ fn writes_to_views_are_rejected() {
         doc! {"delete": "v", "deletes": [{"q": {}, "limit": 0}]},
         doc! {"findAndModify": "v", "remove": true},
     ] {
-        assert_eq!(rig.refused("db", command), expected);
+        assert_eq!(rig.rejected("db", command), expected);
     }
 }
 
@@ -119,11 +123,11 @@ fn error_and_log_action_requires_8_1() {
     let create = |name: &str| {
         doc! {"create": name, "validator": {"n": 1}, "validationAction": "errorAndLog"}
     };
-    assert_eq!(Rig::primary().refused("db", create("c")).0, 2);
+    assert_eq!(Rig::primary().rejected("db", create("c")).0, 2);
     let rig = Rig::primary_as("8.2");
     rig.ok("db", create("c"));
     rig.ok("db", doc! {"collMod": "c", "validationAction": "errorAndLog"});
-    assert_eq!(rig.refused("db", doc! {"insert": "c", "documents": [{"n": 2}]}).0, 121);
+    assert_eq!(rig.rejected("db", doc! {"insert": "c", "documents": [{"n": 2}]}).0, 121);
 }
 
 #[test]
@@ -136,7 +140,7 @@ fn capped_collection_evicts_oldest_and_rejects_oversized() {
     let expected = [doc! {"_id": 2}, doc! {"_id": 3}, doc! {"_id": 4}];
     assert_eq!(rig.stored("db", "c"), expected);
     let giant = doc! {"_id": 9, "x": "x".repeat(5000)};
-    assert_eq!(rig.refused("db", doc! {"insert": "c", "documents": [giant]}).0, 2);
+    assert_eq!(rig.rejected("db", doc! {"insert": "c", "documents": [giant]}).0, 2);
 }
 
 #[test]
@@ -144,7 +148,7 @@ fn capped_collection_enforces_unique_id() {
     let rig = Rig::new();
     rig.create("db", "c", doc! {"capped": true, "size": 4096});
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1}]});
-    assert_eq!(rig.refused("db", doc! {"insert": "c", "documents": [{"_id": 1}]}).0, 11000);
+    assert_eq!(rig.rejected("db", doc! {"insert": "c", "documents": [{"_id": 1}]}).0, 11000);
 }
 
 #[test]
@@ -174,7 +178,10 @@ fn statements_by_id_are_pipelined() {
     rig.run_with("db", doc! {"update": "c"}, &[("updates", &updates)]);
     let after = rig.server.groups().replicated().replica().stats();
     assert_eq!(after.committed_entries - before.committed_entries, 200);
-    assert!(after.inline_groups - before.inline_groups <= 1, "only the last statement waits for its own commit");
+    assert!(
+        after.inline_groups - before.inline_groups <= 1,
+        "only the last statement waits for its own commit"
+    );
     assert!(rig.stored("db", "c").iter().all(|doc| doc.get_i32("n").unwrap() == 4));
 }
 
@@ -195,7 +202,7 @@ fn large_batch_errors_fit_in_reply() {
 #[test]
 fn concurrent_increments_are_not_lost() {
     let rig = Rig::new();
-    at_once(&rig, 8, |rig, _| {
+    run_concurrently(&rig, 8, |rig, _| {
         for _ in 0..40 {
             let updates = vec![increment(doc! {"_id": 1})];
             rig.ok("db", doc! {"update": "c", "updates": updates});
@@ -209,7 +216,7 @@ fn concurrent_multi_updates_are_not_lost() {
     let rig = Rig::new();
     let documents: Vec<_> = (0..300).map(|n| doc! {"_id": n, "n": 0}).collect();
     rig.run_with("db", doc! {"insert": "c"}, &[("documents", &documents)]);
-    at_once(&rig, 4, |rig, _| {
+    run_concurrently(&rig, 4, |rig, _| {
         let statement = doc! {"q": {"n": {"$gte": 0}}, "u": {"$inc": {"n": 1}}, "multi": true};
         let reply = rig.ok("db", doc! {"update": "c", "updates": [statement]});
         assert_eq!(reply.get_i32("nModified").unwrap(), 300);
@@ -223,7 +230,7 @@ fn concurrent_unique_inserts_have_one_winner() {
     rig.create("db", "c", doc! {});
     rig.index("db", "c", doc! {"v": 2, "key": {"u": 1}, "name": "u_1", "unique": true});
     for round in 0..20 {
-        let inserted = at_once(&rig, 4, |rig, _| {
+        let inserted = run_concurrently(&rig, 4, |rig, _| {
             let reply = rig.run("db", doc! {"insert": "c", "documents": [{"u": round}]});
             reply.get_i32("n").unwrap()
         });
@@ -238,7 +245,7 @@ fn concurrent_upserts_create_one_document() {
     rig.create("db", "c", doc! {});
     rig.index("db", "c", doc! {"v": 2, "key": {"k": 1}, "name": "k_1", "unique": true});
     for round in 0..20 {
-        at_once(&rig, 4, |rig, _| {
+        run_concurrently(&rig, 4, |rig, _| {
             let updates = vec![increment(doc! {"k": round})];
             rig.ok("db", doc! {"update": "c", "updates": updates});
         });
@@ -274,7 +281,7 @@ fn concurrent_find_and_modify_claims_once() {
     let rig = Rig::new();
     let jobs: Vec<_> = (0..60).map(|n| doc! {"_id": n, "taken": false}).collect();
     rig.run_with("db", doc! {"insert": "c"}, &[("documents", &jobs)]);
-    let taken = at_once(&rig, 4, |rig, _| {
+    let taken = run_concurrently(&rig, 4, |rig, _| {
         let mut taken = Vec::new();
         loop {
             let command = doc! {
@@ -297,7 +304,7 @@ fn concurrent_find_and_modify_claims_once() {
 fn inserts_continue_during_index_builds() {
     let rig = Rig::new();
     rig.create("db", "c", doc! {});
-    let inserted = at_once(&rig, 3, |rig, thread| {
+    let inserted = run_concurrently(&rig, 3, |rig, thread| {
         if thread == 0 {
             for n in 0..10 {
                 let name = format!("i{n}");
@@ -322,7 +329,7 @@ fn killed_write_fails_but_keeps_changes() {
     let rig = Rig::new();
     let documents: Vec<_> = (0..3000).map(|n| doc! {"_id": n, "n": 0}).collect();
     rig.run_with("db", doc! {"insert": "c"}, &[("documents", &documents)]);
-    let replies = at_once(&rig, 2, |rig, thread| {
+    let replies = run_concurrently(&rig, 2, |rig, thread| {
         if thread == 0 {
             let statement = doc! {"q": {}, "u": {"$inc": {"n": 1}}, "multi": true};
             let updates = vec![statement; 200];
@@ -346,7 +353,7 @@ fn max_time_fails_whole_write_command() {
     rig.run_with("db", doc! {"insert": "c"}, &[("documents", &documents)]);
     let statement = doc! {"q": {"n": -1}, "u": {"$inc": {"n": 1}}, "multi": true};
     let command = doc! {"update": "c", "updates": vec![statement; 100], "maxTimeMS": 5};
-    assert_eq!(rig.refused("db", command), (50, "operation exceeded time limit".to_owned()));
+    assert_eq!(rig.rejected("db", command), (50, "operation exceeded time limit".to_owned()));
 }
 
 #[test]
@@ -354,7 +361,7 @@ fn drop_ends_running_multi_update() {
     let rig = Rig::new();
     let documents: Vec<_> = (0..3000).map(|n| doc! {"_id": n, "n": 0}).collect();
     rig.run_with("db", doc! {"insert": "c"}, &[("documents", &documents)]);
-    let replies = at_once(&rig, 2, |rig, thread| {
+    let replies = run_concurrently(&rig, 2, |rig, thread| {
         if thread == 0 {
             let statement = doc! {"q": {}, "u": {"$inc": {"n": 1}}, "multi": true};
             return rig.run("db", doc! {"update": "c", "updates": vec![statement; 50]});

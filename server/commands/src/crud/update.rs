@@ -1,10 +1,10 @@
 //! The `update` command, including upserts.
 
 use super::write_batch::{StatementBatch, WriteReport, is_ordered};
-use super::write_demands::{demand_bypass, demand_update, update_actions};
+use super::write_privileges::{add_bypass_privilege, add_update_privileges, update_actions};
 use super::{collation, statements, write_reply};
 use quire_bson::{Bson, DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
-use quire_compat::persona::dollar_names;
+use quire_compat::emulated_version::dollar_names;
 use quire_compat::stable_api::{Api, check_written};
 use quire_context::profiler::StatementTimer;
 use quire_context::{Command, Context, Handler};
@@ -15,29 +15,33 @@ use quire_query::pipeline::check_stage_names;
 use quire_query::update::{Update, UpdateOptions, check_upsert_filter};
 use quire_query::{Constants, ValueOrder, Vocabulary};
 use quire_request::command::{
-    AccessRequest, Authorization, DataUse, Demands, OperationClass, PrivilegeAction, Resource,
+    AccessRequest, Authorization, DataUse, OperationClass, PrivilegeAction, RequiredPrivileges,
+    Resource,
 };
 use quire_request::reply::Reply;
-use quire_telemetry::reported::FinishedStatement;
-use quire_transactions::retrying;
+use quire_telemetry::operation_report::FinishedStatement;
+use quire_transactions::retryable_writes;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 pub const COMMAND: Command = Command::new(
     "update",
     "Updates or upserts documents",
-    Authorization::ByRequest(Resource::Collection, &[PrivilegeAction::Update], takes),
+    Authorization::ByRequest(Resource::Collection, &[PrivilegeAction::Update], required_privileges),
     DataUse::Writes,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .on_collection()
 .in_transactions()
 .counted_as(OperationClass::Update)
-.in_api(Api::V1.looking_within(check_written));
+.in_api(Api::V1.with_nested_check(check_written));
 
-fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
-    demand_update(&asked.target(), &asked.documents("updates"), demands);
-    demand_bypass(asked, demands);
+fn required_privileges(
+    request: &AccessRequest<'_>,
+    privileges: &mut RequiredPrivileges,
+) -> Result<()> {
+    add_update_privileges(&request.target(), &request.documents("updates"), privileges);
+    add_bypass_privilege(request, privileges);
     Ok(())
 }
 
@@ -102,7 +106,7 @@ impl<'a> UpdateArguments<'a> {
     }
 
     /// Formats the statement for the log and the profiler.
-    fn shown(&self) -> DocBuf {
+    fn to_log_document(&self) -> DocBuf {
         let mut b = DocBuilder::new();
         b.append_doc("q", self.filter).append("u", self.update);
         b.append_bool("multi", self.multi).append_bool("upsert", self.upsert);
@@ -144,13 +148,13 @@ pub(super) fn take_modification<'a>(
 
 /// Totals over all statements.
 #[derive(Default)]
-struct Done {
+struct Totals {
     matched: u64,
     modified: u64,
     upserted: Vec<(usize, Bson)>,
 }
 
-impl Done {
+impl Totals {
     fn add(&mut self, index: usize, updated: Updated) {
         self.matched = self.matched.saturating_add(updated.matched);
         self.modified = self.modified.saturating_add(updated.modified);
@@ -168,7 +172,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     arguments.flag("bypassEmptyTsReplacement")?;
     let variables = arguments.optional_doc("let")?;
     arguments.finish()?;
-    let vocabulary = context.server.facts().persona.vocabulary();
+    let vocabulary = context.server.facts().emulated_version.vocabulary();
     let statements = documents.into_iter().map(|doc| UpdateArguments::read(vocabulary, doc));
     let statements: Vec<_> = statements.collect::<Result<_>>()?;
     let mut batch = StatementBatch::begin(context, statements.len(), ordered).await?;
@@ -176,30 +180,30 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let constants = context.constants(variables, order)?;
     let actions = update_actions(statements.iter().any(|statement| statement.upsert));
     let writer = context.writer(&namespace, actions, &constants, bypass_validation)?;
-    let mut done = Done::default();
+    let mut totals = Totals::default();
     for (index, statement) in statements.iter().enumerate() {
-        let outcome = match batch.come_to(index, retrying::updated)? {
+        let outcome = match batch.earlier_result(index, retryable_writes::updated)? {
             Some(updated) => Ok(updated),
             None => {
                 let next = statements.get(index.saturating_add(1));
-                let more_follows = next.is_some_and(|next| statements::goes_by_id(next.filter));
+                let more_follows = next.is_some_and(|next| statements::selects_by_id(next.filter));
                 let writer = batch.writer(writer, index, more_follows);
-                carry_out(context, &writer, statement).await
+                execute(context, &writer, statement).await
             }
         };
         match outcome {
-            Ok(updated) => done.add(index, updated),
+            Ok(updated) => totals.add(index, updated),
             Err(error) => batch.failed(index, error)?,
         }
         if batch.is_over() {
             break;
         }
     }
-    Ok(reply(context, &done, batch.finish().await?))
+    Ok(reply(context, &totals, batch.finish().await?))
 }
 
 /// Executes one statement and records it for the log and the profiler.
-pub(super) async fn carry_out(
+pub(super) async fn execute(
     context: &Context<'_>,
     writer: &WriteContext<'_>,
     statement: &UpdateArguments<'_>,
@@ -207,7 +211,7 @@ pub(super) async fn carry_out(
     let timer = StatementTimer::begin(context);
     let outcome = update(context, writer, statement).await;
     let describe = || {
-        let (document, error) = (statement.shown(), outcome.as_ref().err());
+        let (document, error) = (statement.to_log_document(), outcome.as_ref().err());
         FinishedStatement::new(OperationClass::Update, writer.namespace, document, error)
     };
     timer.end(context, writer.namespace.database(), describe).await;
@@ -221,9 +225,9 @@ async fn update(
 ) -> Result<Updated> {
     context.server.counters().update.fetch_add(1, Ordering::Relaxed);
     if statement.multi {
-        retrying::refuse_many(writer, "multi=true")?;
+        retryable_writes::reject_multi(writer, "multi=true")?;
     }
-    dollar_names::check_update(context.server.facts().persona, statement.update)?;
+    dollar_names::check_update(context.server.facts().emulated_version, statement.update)?;
     let updated = writes::update(writer, &statement.parse(writer.constants)?).await;
     let updated = updated.map_err(|error| context.redact_error(writer.namespace, error))?;
     count(context, &updated);
@@ -231,25 +235,25 @@ async fn update(
 }
 
 fn count(context: &Context<'_>, updated: &Updated) {
-    let figures = &context.operation.figures;
+    let metrics = &context.operation.stats;
     let counters = context.server.counters();
-    figures.matched.fetch_add(updated.matched, Ordering::Relaxed);
-    figures.modified.fetch_add(updated.modified, Ordering::Relaxed);
+    metrics.matched.fetch_add(updated.matched, Ordering::Relaxed);
+    metrics.modified.fetch_add(updated.modified, Ordering::Relaxed);
     counters.docs_updated.fetch_add(updated.modified, Ordering::Relaxed);
     if updated.upserted.is_some() {
-        figures.upserted.fetch_add(1, Ordering::Relaxed);
+        metrics.upserted.fetch_add(1, Ordering::Relaxed);
         counters.docs_inserted.fetch_add(1, Ordering::Relaxed);
     }
 }
 
-fn reply(context: &Context<'_>, done: &Done, mut written: WriteReport<'_>) -> Reply {
+fn reply(context: &Context<'_>, totals: &Totals, mut written: WriteReport<'_>) -> Reply {
     let count = |n: u64| i32::try_from(n).unwrap_or(i32::MAX);
-    let n = done.matched.saturating_add(done.upserted.len() as u64);
+    let n = totals.matched.saturating_add(totals.upserted.len() as u64);
     write_reply::answer(context, |reply| {
         reply.append_i32("n", count(n));
-        if !done.upserted.is_empty() {
+        if !totals.upserted.is_empty() {
             reply.append_array("upserted", |list| {
-                for (index, id) in &done.upserted {
+                for (index, id) in &totals.upserted {
                     list.push_with(|entry| {
                         entry.append_i32("index", count(*index as u64));
                         entry.append_bson("_id", id);
@@ -258,7 +262,7 @@ fn reply(context: &Context<'_>, done: &Done, mut written: WriteReport<'_>) -> Re
             });
         }
         written.append_errors(reply);
-        reply.append_i32("nModified", count(done.modified));
+        reply.append_i32("nModified", count(totals.modified));
         written.append_retried(reply);
     })
 }

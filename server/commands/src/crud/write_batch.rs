@@ -8,14 +8,14 @@ use quire_bson::DocBuilder;
 use quire_context::Context;
 use quire_documents::StatementResult;
 use quire_errors::{CommandError, ErrorDetailBudget, Result};
-use quire_execution::writes::{CommitBacklog, Show, WriteContext, ends_command};
-use quire_transactions::labels::ends_transaction;
-use quire_transactions::retrying::{self, Retryable, SettledCommand};
+use quire_execution::writes::{CommitBacklog, RecordResult, WriteContext, ends_command};
+use quire_transactions::error_labels::ends_transaction;
+use quire_transactions::retryable_writes::{self, FinishedRetryableWrite, RetryableWrite};
 
 /// The execution state of one write command's statements.
 pub struct StatementBatch<'a, 'c> {
     context: &'a Context<'c>,
-    retryable: Option<Retryable<'a>>,
+    retryable: Option<RetryableWrite<'a>>,
     backlog: CommitBacklog,
     ordered: bool,
     errors: Vec<(usize, CommandError)>,
@@ -26,8 +26,8 @@ pub struct StatementBatch<'a, 'c> {
 
 /// Returns whether the batch stops at the first error, given the client's `ordered` option. In a
 /// transaction it always does, since later writes would be aborted anyway.
-pub fn is_ordered(context: &Context<'_>, asked: Option<bool>) -> bool {
-    asked.unwrap_or(true) || context.transaction.is_some()
+pub fn is_ordered(context: &Context<'_>, ordered: Option<bool>) -> bool {
+    ordered.unwrap_or(true) || context.transaction.is_some()
 }
 
 impl<'a, 'c> StatementBatch<'a, 'c> {
@@ -38,7 +38,7 @@ impl<'a, 'c> StatementBatch<'a, 'c> {
         statements: usize,
         ordered: bool,
     ) -> Result<StatementBatch<'a, 'c>> {
-        let retryable = retrying::check_out(&context.session(), statements).await?;
+        let retryable = retryable_writes::check_out(&context.session(), statements).await?;
         let (backlog, errors, retried) = (CommitBacklog::default(), Vec::new(), Vec::new());
         let details = ErrorDetailBudget::default();
         Ok(StatementBatch { context, retryable, backlog, ordered, errors, details, retried })
@@ -47,7 +47,7 @@ impl<'a, 'c> StatementBatch<'a, 'c> {
     /// Checks for interruption, then returns the result that an earlier attempt recorded for the
     /// statement at `position`, decoded by `read`. If there is one, the statement must not be
     /// executed again.
-    pub fn come_to<T>(
+    pub fn earlier_result<T>(
         &mut self,
         position: usize,
         read: impl FnOnce(&StatementResult) -> Result<T>,
@@ -68,20 +68,24 @@ impl<'a, 'c> StatementBatch<'a, 'c> {
         position: usize,
         more_follows: bool,
     ) -> WriteContext<'w> {
-        let numbering = self.retryable.as_ref().map(|retryable| retryable.numbering(position));
-        WriteContext { backlog: Some(&self.backlog), more_follows, numbering, ..writer }
+        let numbering = self.retryable.as_ref().map(|retryable| retryable.statement(position));
+        WriteContext { backlog: Some(&self.backlog), more_follows, retryable: numbering, ..writer }
     }
 
     /// Returns the write context for `findAndModify`. `show` builds the result that is recorded for
     /// retries.
-    pub fn showing<'w>(&'w self, writer: WriteContext<'w>, show: &'w Show<'w>) -> WriteContext<'w> {
-        let numbering = self.retryable.as_ref().map(|retryable| retryable.showing(show));
-        WriteContext { numbering, ..writer }
+    pub fn writer_with_result<'w>(
+        &'w self,
+        writer: WriteContext<'w>,
+        show: &'w RecordResult<'w>,
+    ) -> WriteContext<'w> {
+        let numbering = self.retryable.as_ref().map(|retryable| retryable.recording_result(show));
+        WriteContext { retryable: numbering, ..writer }
     }
 
     /// Records a statement's write error, or returns the error if it must fail the whole command.
     pub fn failed(&mut self, position: usize, error: CommandError) -> Result<()> {
-        let error = self.own_failure(error)?;
+        let error = self.as_statement_error(error)?;
         self.errors.push((position, self.details.limit(error)));
         Ok(())
     }
@@ -89,7 +93,7 @@ impl<'a, 'c> StatementBatch<'a, 'c> {
     /// Returns `Ok(error)` for a per-statement write error and `Err(error)` for one that fails the
     /// command. Either aborts a transaction; errors after which the client may retry the
     /// transaction must be top-level.
-    pub fn own_failure(&self, error: CommandError) -> Result<CommandError> {
+    pub fn as_statement_error(&self, error: CommandError) -> Result<CommandError> {
         let Some(transaction) = self.context.transaction else {
             return if ends_command(&error) { Err(error) } else { Ok(error) };
         };
@@ -101,7 +105,7 @@ impl<'a, 'c> StatementBatch<'a, 'c> {
     }
 
     /// Records statements that execution found to be completed by an earlier attempt.
-    pub fn found_done(&mut self, positions: impl IntoIterator<Item = usize>) {
+    pub fn record_retried(&mut self, positions: impl IntoIterator<Item = usize>) {
         self.retried.extend(positions);
     }
 
@@ -113,8 +117,8 @@ impl<'a, 'c> StatementBatch<'a, 'c> {
     /// Waits for all writes to commit, and releases the session.
     pub async fn finish(self) -> Result<WriteReport<'a>> {
         let deadline = self.context.concerns.deadline();
-        self.backlog.settle_within(&self.context.group().sequencer, deadline).await?;
-        let settled = self.retryable.map(Retryable::settled);
+        self.backlog.drain_within(&self.context.group().sequencer, deadline).await?;
+        let settled = self.retryable.map(RetryableWrite::finish);
         Ok(WriteReport { errors: self.errors, retried: self.retried, settled })
     }
 }
@@ -123,7 +127,7 @@ impl<'a, 'c> StatementBatch<'a, 'c> {
 pub struct WriteReport<'a> {
     errors: Vec<(usize, CommandError)>,
     retried: Vec<usize>,
-    settled: Option<SettledCommand<'a>>,
+    settled: Option<FinishedRetryableWrite<'a>>,
 }
 
 impl WriteReport<'_> {

@@ -10,9 +10,9 @@ pub const COMMAND: Command = Command::new(
     "Returns the server version and build information",
     Authorization::Anyone,
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
-.also_called(&["buildinfo"]);
+.with_aliases(&["buildinfo"]);
 
 fn run(context: &Context<'_>) -> Result<Reply> {
     context.arguments()?.finish()?;

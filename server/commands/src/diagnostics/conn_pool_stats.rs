@@ -14,7 +14,7 @@ pub const COMMAND: Command = Command::new(
     "Returns statistics on outgoing connections to other members",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ConnPoolStats]),
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 );
 
 /// Another member and whether the connection to it is up.

@@ -12,7 +12,7 @@ pub const COMMAND: Command = Command::new(
     "Returns the authenticated user and roles of this connection",
     Authorization::Anyone,
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 );
 
 fn run(context: &Context<'_>) -> Result<Reply> {

@@ -7,27 +7,31 @@ use quire_errors::Result;
 use quire_query::filter::Filter;
 use quire_request::arguments::is_true;
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, Demands, PrivilegeAction, Resource,
+    AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
+    Resource,
 };
-use quire_request::generic::is_generic;
+use quire_request::generic_arguments::is_generic;
 use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
     "currentOp",
     "Returns the operations in progress",
-    Authorization::ByRequest(Resource::Cluster, &[PrivilegeAction::Inprog], takes),
+    Authorization::ByRequest(Resource::Cluster, &[PrivilegeAction::Inprog], required_privileges),
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
-.also_called(&["currentop"])
+.with_aliases(&["currentop"])
 .in_admin();
 
 /// The option that lists only the caller's own operations, which requires no privilege.
 const OWN: &str = "$ownOps";
 
-fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
-    if !asked.asks_for(OWN) {
-        demands.add(AccessTarget::Cluster, &[PrivilegeAction::Inprog]);
+fn required_privileges(
+    request: &AccessRequest<'_>,
+    privileges: &mut RequiredPrivileges,
+) -> Result<()> {
+    if !request.has_flag(OWN) {
+        privileges.add(AccessTarget::Cluster, &[PrivilegeAction::Inprog]);
     }
     Ok(())
 }
@@ -48,7 +52,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
             matching.push(document);
         }
     }
-    let held = context.group().sequencer.holds() > 0;
+    let held = context.group().sequencer.fsync_lock_count() > 0;
     Ok(Reply::with(|b| {
         b.append_array("inprog", |list| {
             for document in &matching {

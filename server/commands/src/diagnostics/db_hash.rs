@@ -3,7 +3,7 @@
 //! All collections are read from one view, on a dedicated thread because that can take minutes. The
 //! thread stops early if the command is cancelled.
 
-use crate::own_thread::on_a_thread;
+use crate::dedicated_thread::run_on_thread;
 use md5::{Digest, Md5};
 use quire_bson::{FieldReader, RawValue};
 use quire_context::{Command, Context, Handler};
@@ -21,12 +21,12 @@ pub const COMMAND: Command = Command::new(
     "Returns hashes of a database's collections, for comparing members",
     Authorization::On(Resource::Database, &[PrivilegeAction::DbHash]),
     DataUse::Inspects,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
-.also_called(&["dbhash"]);
+.with_aliases(&["dbhash"]);
 
 /// Replicated system collections, which are included in the hash.
-const SHARED_SYSTEM: [&str; 7] = [
+const REPLICATED_SYSTEM_COLLECTIONS: [&str; 7] = [
     "system.backup_users",
     "system.js",
     "system.new_users",
@@ -43,9 +43,9 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let of_database = view.catalog().collections_of(context.database());
     let collections: Vec<_> =
         of_database.filter(|found| is_hashed(found, &wanted)).map(Arc::clone).collect();
-    let (hashed, caller) = (collections.clone(), Caller::default());
-    let waits = Arc::clone(&caller.waits);
-    let digests = on_a_thread("dbHash", move || digests(&view, &hashed, &waits)).await?;
+    let (hashed, caller) = (collections.clone(), CancelGuard::default());
+    let is_awaited = Arc::clone(&caller.is_awaited);
+    let digests = run_on_thread("dbHash", move || digests(&view, &hashed, &is_awaited)).await?;
     let digests = digests.map_err(local_failure)?;
     // The thread stops early only if the caller has gone away.
     let digests = digests.ok_or_else(|| CommandError::internal("dbHash was interrupted"))?;
@@ -70,24 +70,24 @@ fn is_hashed(collection: &Collection, wanted: &BTreeSet<String>) -> bool {
     let namespace = &collection.namespace;
     let name = namespace.collection();
     !collection.is_view()
-        && (!namespace.is_system() || SHARED_SYSTEM.contains(&name))
+        && (!namespace.is_system() || REPLICATED_SYSTEM_COLLECTIONS.contains(&name))
         && (wanted.is_empty() || wanted.contains(name))
 }
 
 /// A guard that cancels the hashing thread when dropped.
-struct Caller {
-    waits: Arc<AtomicBool>,
+struct CancelGuard {
+    is_awaited: Arc<AtomicBool>,
 }
 
-impl Default for Caller {
-    fn default() -> Caller {
-        Caller { waits: Arc::new(AtomicBool::new(true)) }
+impl Default for CancelGuard {
+    fn default() -> CancelGuard {
+        CancelGuard { is_awaited: Arc::new(AtomicBool::new(true)) }
     }
 }
 
-impl Drop for Caller {
+impl Drop for CancelGuard {
     fn drop(&mut self) {
-        self.waits.store(false, Ordering::Relaxed);
+        self.is_awaited.store(false, Ordering::Relaxed);
     }
 }
 
@@ -95,20 +95,20 @@ impl Drop for Caller {
 fn digests(
     view: &ReadView,
     collections: &[Arc<Collection>],
-    waits: &AtomicBool,
+    is_awaited: &AtomicBool,
 ) -> Result<Option<Vec<String>>, EngineError> {
     let mut digests = Vec::with_capacity(collections.len());
     for collection in collections {
-        let mut go_on = || waits.load(Ordering::Relaxed);
+        let mut go_on = || is_awaited.load(Ordering::Relaxed);
         match view.documents_hash(collection, &mut go_on)? {
-            Some(digest) => digests.push(in_words(&digest)),
+            Some(digest) => digests.push(to_hex(&digest)),
             None => return Ok(None),
         }
     }
     Ok(Some(digests))
 }
 
-fn in_words(digest: &[u8]) -> String {
+fn to_hex(digest: &[u8]) -> String {
     digest.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
@@ -136,7 +136,7 @@ fn reply(context: &Context<'_>, collections: &[Arc<Collection>], digests: &[Stri
                 );
             }
         });
-        reply.append_str("md5", &in_words(&all.finalize()));
+        reply.append_str("md5", &to_hex(&all.finalize()));
         reply.append_i64("timeMillis", i64::try_from(took).unwrap_or(i64::MAX));
     })
 }
@@ -215,7 +215,7 @@ mod tests {
 
     #[test]
     fn collection_names_must_be_strings() {
-        let refused = Rig::new().refused("db", doc! {"dbHash": 1, "collections": [1]});
+        let refused = Rig::new().rejected("db", doc! {"dbHash": 1, "collections": [1]});
         assert_eq!(refused, (2, "collections entries have to be strings".to_owned()));
     }
 }

@@ -10,7 +10,7 @@ pub const COMMAND: Command = Command::new(
     "Returns the features compiled into the server",
     Authorization::AnyUser,
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 );
 
 fn run(context: &Context<'_>) -> Result<Reply> {

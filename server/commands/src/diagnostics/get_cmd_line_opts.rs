@@ -11,7 +11,7 @@ pub const COMMAND: Command = Command::new(
     "Returns the server's command line and parsed options",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::GetCmdLineOpts]),
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .in_admin();
 

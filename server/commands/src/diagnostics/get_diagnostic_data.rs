@@ -19,7 +19,7 @@ pub const COMMAND: Command = Command::new(
         (Resource::Oplog, &[PrivilegeAction::CollStats]),
     ]),
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .in_admin();
 
@@ -30,16 +30,16 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     let status = set.and_then(|set| set.status().ok());
     Ok(Reply::with(|b| {
         b.append_with("data", |b| {
-            part(b, context, |b| {
+            append_timed(b, context, |b| {
                 b.append_with("serverStatus", |b| {
-                    part(b, context, |b| server_status::append_wanted(b, context));
+                    append_timed(b, context, |b| server_status::append_wanted(b, context));
                 });
                 if let Some(status) = &status {
                     append(b, context, "replSetGetStatus", status);
                 }
                 if set.is_some() {
                     b.append_with("local.oplog.rs.stats", |b| {
-                        part(b, context, |b| append_oplog_stats(b, server));
+                        append_timed(b, context, |b| append_oplog_stats(b, server));
                     });
                 }
                 append(b, context, "systemMetrics", &server.host().system_metrics());
@@ -48,20 +48,20 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-fn append(b: &mut DocBuilder, context: &Context<'_>, name: &str, figures: &Document) {
+fn append(b: &mut DocBuilder, context: &Context<'_>, name: &str, metrics: &Document) {
     b.append_with(name, |b| {
-        part(b, context, |b| {
-            for (name, figure) in figures {
-                b.append_bson(name, figure);
+        append_timed(b, context, |b| {
+            for (name, metric) in metrics {
+                b.append_bson(name, metric);
             }
         });
     });
 }
 
 /// Appends metrics between `start` and `end` timestamps.
-fn part(b: &mut DocBuilder, context: &Context<'_>, figures: impl FnOnce(&mut DocBuilder)) {
+fn append_timed(b: &mut DocBuilder, context: &Context<'_>, metrics: impl FnOnce(&mut DocBuilder)) {
     let now = || RawValue::DateTime(context.server.now_millis());
     b.append("start", now());
-    figures(b);
+    metrics(b);
     b.append("end", now());
 }

@@ -11,7 +11,7 @@ pub const COMMAND: Command = Command::new(
     "Returns recent log messages",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::GetLog]),
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .in_admin();
 

@@ -2,12 +2,12 @@
 
 use quire_bson::fields::is_absent;
 use quire_bson::{DocBuilder, RawDoc, RawValue, fields};
-use quire_compat::parameters::ShownParameter;
+use quire_compat::parameters::ParameterReport;
 use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_request::arguments::is_true;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
-use quire_request::generic::is_generic;
+use quire_request::generic_arguments::is_generic;
 use quire_request::reply::Reply;
 
 pub const COMMAND: Command = Command::new(
@@ -15,7 +15,7 @@ pub const COMMAND: Command = Command::new(
     "Returns the values of server parameters",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::GetParameter]),
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .in_admin();
 
@@ -35,8 +35,8 @@ enum SetAt {
 fn run(context: &Context<'_>) -> Result<Reply> {
     let selection = selection(context.target())?;
     let parameters = context.server.parameters();
-    let shown: Vec<ShownParameter> = if selection.all {
-        let all = parameters.show_all().into_iter();
+    let shown: Vec<ParameterReport> = if selection.all {
+        let all = parameters.report_all().into_iter();
         all.filter(|shown| match selection.set_at {
             None => true,
             Some(SetAt::Start) => shown.settable.at_start(),
@@ -45,7 +45,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
         .collect()
     } else {
         let names = context.body().iter().skip(1).map(|element| element.key());
-        names.filter(|name| !is_generic(name)).filter_map(|name| parameters.show(name)).collect()
+        names.filter(|name| !is_generic(name)).filter_map(|name| parameters.report(name)).collect()
     };
     if shown.is_empty() {
         return Err(CommandError::new(Code::InvalidOptions, "no option found to get"));
@@ -103,7 +103,7 @@ fn wrong_type(name: &str, value: RawValue<'_>, expected: &str) -> CommandError {
     fields::wrong_type(&format!("getParameter.{name}"), value, expected)
 }
 
-fn append(b: &mut DocBuilder, parameter: &ShownParameter, details: bool) {
+fn append(b: &mut DocBuilder, parameter: &ParameterReport, details: bool) {
     if !details {
         b.append_bson(&parameter.name, &parameter.value);
         return;

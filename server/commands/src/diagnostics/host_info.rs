@@ -11,7 +11,7 @@ pub const COMMAND: Command = Command::new(
     "Returns information about the host system",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::HostInfo]),
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 );
 
 fn run(context: &Context<'_>) -> Result<Reply> {

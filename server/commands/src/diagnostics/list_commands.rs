@@ -12,7 +12,7 @@ pub const COMMAND: Command = Command::new(
     "Lists all commands with their descriptions",
     Authorization::Anyone,
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 );
 
 fn run(context: &Context<'_>) -> Result<Reply> {
@@ -20,7 +20,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
         b.append_with("commands", |b| {
             let parameters = context.server.parameters();
             let all = context.server.commands().all().into_iter();
-            let persona = context.server.facts().persona;
+            let persona = context.server.facts().emulated_version;
             for command in all.filter(|command| command.is_offered(persona, parameters)) {
                 b.append_with(command.name, |b| describe(b, command));
             }

@@ -13,7 +13,7 @@ pub const COMMAND: Command = Command::new(
     "Returns database and collection locks (always empty)",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ServerStatus]),
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .in_admin();
 
@@ -41,8 +41,8 @@ mod tests {
         assert_eq!(rig.ok("admin", doc! {"lockInfo": 1}), doc! {"lockInfo": [], "ok": 1.0});
         rig.ok("admin", doc! {"lockInfo": 1, "includeStorageEngineDump": true});
         let wrong = doc! {"lockInfo": 1, "includeStorageEngineDump": 1};
-        assert_eq!(rig.refused("admin", wrong).0, 14);
-        assert_eq!(rig.refused("admin", doc! {"lockInfo": 1, "x": 1}).0, 40415);
-        assert_eq!(rig.refused("db", doc! {"lockInfo": 1}).0, 13);
+        assert_eq!(rig.rejected("admin", wrong).0, 14);
+        assert_eq!(rig.rejected("admin", doc! {"lockInfo": 1, "x": 1}).0, 40415);
+        assert_eq!(rig.rejected("db", doc! {"lockInfo": 1}).0, 13);
     }
 }

@@ -36,7 +36,7 @@ fn get_parameter_by_name() {
 
 #[test]
 fn unknown_parameter_error_matches_shell() {
-    let refused = Rig::new().refused("admin", doc! {"getParameter": "foo"});
+    let refused = Rig::new().rejected("admin", doc! {"getParameter": "foo"});
     assert_eq!(refused, (72, "no option found to get".to_owned()));
 }
 
@@ -44,7 +44,7 @@ fn unknown_parameter_error_matches_shell() {
 fn type_error_lists_accepted_types() {
     let rig = Rig::new();
     for option in ["showDetails", "allParameters"] {
-        let refused = rig.refused("admin", doc! {"getParameter": {option: "1"}, "quiet": 1});
+        let refused = rig.rejected("admin", doc! {"getParameter": {option: "1"}, "quiet": 1});
         let text = format!(
             "BSON field 'getParameter.{option}' is the wrong type 'string', expected types \
              '[bool, long, int, decimal, double]'"
@@ -85,7 +85,7 @@ fn get_cmd_line_opts_requires_admin_database() {
     let rig = Rig::new();
     let shown = rig.ok("admin", doc! {"getCmdLineOpts": 1});
     assert_eq!(shown, doc! {"argv": ["quired"], "parsed": {}, "ok": 1.0});
-    let (code, message) = rig.refused("test", doc! {"getCmdLineOpts": 1});
+    let (code, message) = rig.rejected("test", doc! {"getCmdLineOpts": 1});
     assert_eq!(code, 13);
     assert_eq!(message, "getCmdLineOpts may only be run against the admin database.");
 }
@@ -96,7 +96,7 @@ fn connection_status_without_authentication() {
     let status = rig.ok("admin", doc! {"connectionStatus": 1, "showPrivileges": true});
     let info = status.get_document("authInfo").unwrap();
     assert_eq!(info.get_array("authenticatedUserPrivileges").unwrap().len(), 0);
-    assert_eq!(rig.refused("admin", doc! {"connectionStatus": 1, "foo": 1}).0, 40415);
+    assert_eq!(rig.rejected("admin", doc! {"connectionStatus": 1, "foo": 1}).0, 40415);
 }
 
 #[test]
@@ -106,9 +106,9 @@ fn get_log_by_name() {
     assert_eq!(names, doc! {"names": ["global", "startupWarnings"], "ok": 1.0});
     let log = rig.ok("admin", doc! {"getLog": "startupWarnings"});
     assert_eq!(log, doc! {"totalLinesWritten": 0, "log": [], "ok": 1.0});
-    let refused = rig.refused("admin", doc! {"getLog": "nonesuch"});
+    let refused = rig.rejected("admin", doc! {"getLog": "nonesuch"});
     assert_eq!(refused, (96, "No log named 'nonesuch'".to_owned()));
-    assert_eq!(rig.refused("admin", doc! {"getLog": 1}).0, 14);
+    assert_eq!(rig.rejected("admin", doc! {"getLog": 1}).0, 14);
 }
 
 #[test]
@@ -142,6 +142,6 @@ fn current_op_stage_lists_operations_and_cursors() {
     assert_eq!(cursor.get_i64("nDocsReturned").unwrap(), 1);
     assert_eq!(cursor.get_i64("nBatchesReturned").unwrap(), 1);
     assert_eq!(cursor.get("createdDate"), cursor.get("lastAccessDate"), "{cursor}");
-    assert_eq!(rig.refused("test", list(doc! {})).0, 73);
-    assert_eq!(rig.refused("admin", list(doc! {"foo": true})).0, 9);
+    assert_eq!(rig.rejected("test", list(doc! {})).0, 73);
+    assert_eq!(rig.rejected("admin", list(doc! {"foo": true})).0, 9);
 }

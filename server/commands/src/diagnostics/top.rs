@@ -12,14 +12,14 @@ pub const COMMAND: Command = Command::new(
     "Returns usage statistics for each collection",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::Top]),
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .in_admin();
 
 fn run(context: &Context<'_>) -> Result<Reply> {
     let is_there = |(database, name): (&str, &str)| {
         let documents = &context.server.groups().of(database).documents;
-        documents.look_in_catalog(|catalog| catalog.find_by_name(database, name).is_some())
+        documents.with_catalog(|catalog| catalog.find_by_name(database, name).is_some())
     };
     let usages = context
         .server

@@ -10,7 +10,7 @@ pub const COMMAND: Command = Command::new(
     "Returns the client's address as seen by the server",
     Authorization::AnyUser,
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 );
 
 fn run(context: &Context<'_>) -> Result<Reply> {

@@ -6,15 +6,15 @@
 use crate::access_control::speculate;
 use quire_access::UserName;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
-use quire_compat::facts::{DOCUMENT_BYTES_MAX, MESSAGE_BYTES_MAX, WRITE_BATCH_MAX};
-use quire_compat::persona::Behaviour;
+use quire_compat::emulated_version::Behaviour;
+use quire_compat::server_info::{DOCUMENT_BYTES_MAX, MESSAGE_BYTES_MAX, WRITE_BATCH_MAX};
 use quire_compat::stable_api::Api;
 use quire_context::{Command, Context, Handler, Server};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{BoxedFuture, race};
 use quire_protocol::RequestKind;
 use quire_replset::ReplicaSet;
-use quire_replset::hello::{Hello as Shown, HelloMember, HelloSpelling};
+use quire_replset::hello::{Hello as Shown, HelloMember, HelloVariant};
 use quire_replset::set::LocalStatus;
 use quire_request::arguments::integer;
 use quire_request::client::Client;
@@ -28,20 +28,20 @@ pub const COMMAND: Command = Command::new(
     "Returns the server's role and capabilities",
     Authorization::Anyone,
     DataUse::None,
-    Handler::Later(run),
+    Handler::Async(run),
 )
 .in_api(Api::V1)
 .always_admitted()
-.known_with(Behaviour::HelloCommand);
+.available_with(Behaviour::HelloCommand);
 
 pub const LEGACY: Command = Command::new(
     "isMaster",
     "Returns the server's role and capabilities (legacy form of hello)",
     Authorization::Anyone,
     DataUse::None,
-    Handler::Later(run),
+    Handler::Async(run),
 )
-.also_called(&["ismaster"])
+.with_aliases(&["ismaster"])
 .always_admitted();
 
 /// A parsed `hello` request.
@@ -58,9 +58,9 @@ struct Hello<'a> {
 }
 
 /// The authentication fields of the reply.
-struct LoginAnswers {
+struct AuthReply {
     mechanisms: Option<Vec<&'static str>>,
-    begun: Option<DocBuf>,
+    speculative_reply: Option<DocBuf>,
 }
 
 fn run<'a>(context: &'a Context<'a>) -> BoxedFuture<'a, Result<Reply>> {
@@ -74,21 +74,21 @@ async fn hello(context: &Context<'_>) -> Result<Reply> {
     {
         log_metadata(context);
     }
-    let login = answer_login(context, &hello)?;
+    let login = negotiate_auth(context, &hello)?;
     let compressors = negotiate(context, hello.compression);
-    context.client.agree_on(compressors.clone());
+    context.client.set_compressors(compressors.clone());
     wait_for_change(context, &hello).await;
     if context.server.replica_set().is_some() {
-        check_not_leaving(context.server)?;
+        check_not_quiescing(context.server)?;
     }
-    let (version, local_status) = look(context.server);
+    let (version, local_status) = status_and_version(context.server);
     let mut reply = Reply::with(|b| {
         append_role(b, context, local_status.as_ref());
         describe(b, context, &hello, version, &compressors);
         login.append(b);
     });
-    let waits =
-        hello.wait.is_some() && context.server.facts().persona.has(Behaviour::TopologyVersion);
+    let waits = hello.wait.is_some()
+        && context.server.facts().emulated_version.has(Behaviour::TopologyVersion);
     reply.more = waits && context.request.exhaust_allowed();
     context.client.note_streamed(reply.more.then_some(version));
     Ok(reply)
@@ -154,16 +154,16 @@ fn user_name(value: RawValue<'_>) -> Result<UserName> {
 }
 
 /// Handles `saslSupportedMechs` and speculative authentication, which save the client round trips.
-fn answer_login(context: &Context<'_>, hello: &Hello<'_>) -> Result<LoginAnswers> {
+fn negotiate_auth(context: &Context<'_>, hello: &Hello<'_>) -> Result<AuthReply> {
     let mechanisms = hello
         .mechanisms_of
         .as_ref()
         .map(|user| access::mechanisms_of(context.server.security(), user));
-    let begun = hello.login.and_then(|login| speculate(context, login));
-    Ok(LoginAnswers { mechanisms: mechanisms.transpose()?, begun })
+    let speculative_reply = hello.login.and_then(|login| speculate(context, login));
+    Ok(AuthReply { mechanisms: mechanisms.transpose()?, speculative_reply })
 }
 
-impl LoginAnswers {
+impl AuthReply {
     fn append(&self, b: &mut DocBuilder) {
         if let Some(mechanisms) = &self.mechanisms {
             b.append_array("saslSupportedMechs", |list| {
@@ -172,8 +172,8 @@ impl LoginAnswers {
                 }
             });
         }
-        if let Some(begun) = &self.begun {
-            b.append_doc("speculativeAuthenticate", begun.as_raw());
+        if let Some(speculative_reply) = &self.speculative_reply {
+            b.append_doc("speculativeAuthenticate", speculative_reply.as_raw());
         }
     }
 }
@@ -188,7 +188,7 @@ fn negotiate(context: &Context<'_>, offered: Option<RawDoc<'_>>) -> Vec<&'static
 /// Waits for a topology change, up to `maxAwaitTimeMS`, if the client's `topologyVersion` is
 /// current.
 async fn wait_for_change(context: &Context<'_>, hello: &Hello<'_>) {
-    if !context.server.facts().persona.has(Behaviour::TopologyVersion) {
+    if !context.server.facts().emulated_version.has(Behaviour::TopologyVersion) {
         return;
     }
     let (Some(known), Some(wait)) = (hello.known, hello.wait) else { return };
@@ -205,11 +205,11 @@ async fn wait_for_change(context: &Context<'_>, hello: &Hello<'_>) {
         return;
     }
     let news = race(topology.changed.changed_since(generation), context.server.host().sleep(wait));
-    context.operation.figures.wait(news).await;
+    context.operation.stats.wait(news).await;
 }
 
 /// Returns this member's status and a topology version that is consistent with it.
-fn look(server: &Server) -> (i64, Option<LocalStatus>) {
+fn status_and_version(server: &Server) -> (i64, Option<LocalStatus>) {
     let topology = server.topology();
     loop {
         // Read the version first: a client that got an old state with a new version would miss the
@@ -233,36 +233,38 @@ fn look(server: &Server) -> (i64, Option<LocalStatus>) {
 
 /// Returns `ShutdownInProgress` in quiesce mode, so that monitoring clients switch to another
 /// member.
-fn check_not_leaving(server: &Server) -> Result<()> {
-    let left =
-        server.topology().time_left().filter(|_| server.facts().persona.has(Behaviour::Quiesce));
+fn check_not_quiescing(server: &Server) -> Result<()> {
+    let left = server
+        .topology()
+        .time_left()
+        .filter(|_| server.facts().emulated_version.has(Behaviour::Quiesce));
     let Some(left) = left else { return Ok(()) };
     let mut more = DocBuilder::new();
     let millis = i64::try_from(left.as_millis()).unwrap_or(i64::MAX);
     more.append_i64("remainingQuiesceTimeMillis", millis);
-    let words = "The server is in quiesce mode and will shut down";
-    let error = CommandError::new(Code::ShutdownInProgress, words);
+    let message = "The server is in quiesce mode and will shut down";
+    let error = CommandError::new(Code::ShutdownInProgress, message);
     Err(error.with_extra(more.finish().as_bytes().to_vec()))
 }
 
 fn append_role(b: &mut DocBuilder, context: &Context<'_>, local_status: Option<&LocalStatus>) {
     let server = context.server;
     let spelling = match context.operation.command.name {
-        "hello" => HelloSpelling::Hello,
-        _ => HelloSpelling::IsMaster,
+        "hello" => HelloVariant::Hello,
+        _ => HelloVariant::IsMaster,
     };
     let set = server.replica_set();
-    let set = set.filter(|set| set.is_shown_at(context.client.reached));
+    let set = set.filter(|set| set.is_advertised_at(context.client.local_address));
     match set.zip(local_status) {
         Some((set, local_status)) => append_set(b, set, local_status, context.client, spelling),
         None => append_standalone(b, server, spelling),
     }
 }
 
-fn append_standalone(b: &mut DocBuilder, server: &Server, spelling: HelloSpelling) {
+fn append_standalone(b: &mut DocBuilder, server: &Server, spelling: HelloVariant) {
     let name = match spelling {
-        HelloSpelling::Hello => "isWritablePrimary",
-        HelloSpelling::IsMaster => "ismaster",
+        HelloVariant::Hello => "isWritablePrimary",
+        HelloVariant::IsMaster => "ismaster",
     };
     b.append_bool(name, !server.topology().is_shutting_down());
 }
@@ -273,19 +275,19 @@ pub(crate) fn append_set(
     set: &ReplicaSet,
     local_status: &LocalStatus,
     client: &Client,
-    spelling: HelloSpelling,
+    spelling: HelloVariant,
 ) {
-    let detail = local_status.detail.as_ref();
-    let config = detail.map(|detail| set.config_shown_at(&detail.config, client.reached));
+    let detail = local_status.bound_config.as_ref();
+    let config = detail.map(|detail| set.advertised_config(&detail.config, client.local_address));
     let member = config.as_deref().zip(local_status.own).map(|(config, own)| HelloMember {
         config,
         own,
         state: local_status.state,
         is_writable: local_status.is_writable,
         primary: local_status.primary,
-        term: (!set.begins_anew()).then_some(local_status.term),
+        term: (!set.has_ephemeral_terms()).then_some(local_status.term),
         last_write: set.last_write(),
-        called: client.tls().and_then(|tls| tls.server_name.as_deref()),
+        tls_server_name: client.tls().and_then(|tls| tls.server_name.as_deref()),
     });
     quire_replset::hello::append(b, &member.map_or(Shown::NoConfig, Shown::Member), spelling);
 }
@@ -298,9 +300,9 @@ fn describe(
     compressors: &[&'static str],
 ) {
     let server = context.server;
-    let persona = server.facts().persona;
-    let asked = hello.hello_ok || context.request.kind() == RequestKind::Query;
-    if asked && persona.has(Behaviour::HelloCommand) {
+    let persona = server.facts().emulated_version;
+    let requested = hello.hello_ok || context.request.kind() == RequestKind::Query;
+    if requested && persona.has(Behaviour::HelloCommand) {
         b.append_bool("helloOk", true);
     }
     if persona.has(Behaviour::TopologyVersion) {

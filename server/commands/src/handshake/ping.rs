@@ -11,7 +11,7 @@ pub const COMMAND: Command = Command::new(
     "Checks that the server is responding",
     Authorization::Anyone,
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .in_api(Api::V1);
 

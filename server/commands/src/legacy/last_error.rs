@@ -2,7 +2,7 @@
 //! connection.
 
 use quire_bson::{RawDoc, RawValue};
-use quire_compat::persona::Behaviour;
+use quire_compat::emulated_version::Behaviour;
 use quire_context::{Command, Context, Handler, Server};
 use quire_errors::{Code, CommandError, Result};
 use quire_request::arguments::integer;
@@ -16,25 +16,30 @@ pub const GET: Command = Command::new(
     "Returns the outcome of the previous command on this connection",
     Authorization::Anyone,
     DataUse::None,
-    Handler::Now(get),
+    Handler::Sync(get),
 )
-.also_called(&["getlasterror"])
-.known_with(Behaviour::LastError);
+.with_aliases(&["getlasterror"])
+.available_with(Behaviour::LastError);
 
 pub const RESET: Command = Command::new(
     "resetError",
     "Clears the outcome that getLastError reports",
     Authorization::Anyone,
     DataUse::None,
-    Handler::Now(reset),
+    Handler::Sync(reset),
 )
-.also_called(&["reseterror"])
-.known_with(Behaviour::LastError);
+.with_aliases(&["reseterror"])
+.available_with(Behaviour::LastError);
 
 /// Records a command's outcome for `getLastError`.
-pub fn note(server: &Server, client: &Client, command: &CommandProperties, reply: RawDoc<'_>) {
+pub fn record_outcome(
+    server: &Server,
+    client: &Client,
+    command: &CommandProperties,
+    reply: RawDoc<'_>,
+) {
     let is_asking = [GET.properties.name, "hello", "isMaster"].contains(&command.name);
-    if !is_asking && server.facts().persona.has(Behaviour::LastError) {
+    if !is_asking && server.facts().emulated_version.has(Behaviour::LastError) {
         client.note_outcome(LastOutcome::of(command.class, reply));
     }
 }
@@ -47,7 +52,7 @@ fn get(context: &Context<'_>) -> Result<Reply> {
         arguments.ignore(met);
     }
     arguments.finish()?;
-    check_members(wanted)?;
+    check_w(wanted)?;
     Ok(Reply::with(|b| {
         b.append_i32("connectionId", i32::try_from(context.client.id).unwrap_or(i32::MAX));
         context.client.with_outcome(|outcome| outcome.append(b));
@@ -55,7 +60,7 @@ fn get(context: &Context<'_>) -> Result<Reply> {
 }
 
 /// Rejects a `w` that the write's own majority commit does not guarantee.
-fn check_members(wanted: Option<RawValue<'_>>) -> Result<()> {
+fn check_w(wanted: Option<RawValue<'_>>) -> Result<()> {
     let is_met = match wanted {
         None | Some(RawValue::Null | RawValue::String("majority" | "")) => true,
         Some(number) => integer(number).is_some_and(|members| members <= 1),

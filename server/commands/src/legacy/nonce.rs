@@ -1,6 +1,6 @@
 //! The legacy `getnonce` command, the first step of the obsolete MONGODB-CR authentication.
 
-use quire_compat::persona::Behaviour;
+use quire_compat::emulated_version::Behaviour;
 use quire_context::{Command, Handler};
 use quire_request::command::{Authorization, DataUse};
 use quire_request::reply::Reply;
@@ -10,10 +10,10 @@ pub const COMMAND: Command = Command::new(
     "Returns a random nonce for legacy authentication",
     Authorization::Anyone,
     DataUse::None,
-    Handler::Now(|context| {
+    Handler::Sync(|context| {
         context.arguments()?.finish()?;
         let nonce = format!("{:016x}", context.server.host().random());
         Ok(Reply::with(|b| _ = b.append_str("nonce", &nonce)))
     }),
 )
-.known_with(Behaviour::Nonce);
+.available_with(Behaviour::Nonce);

@@ -10,7 +10,7 @@ pub const COMMAND: Command = Command::new(
     "Aborts a new primary's catch-up phase (always fails: there is no such phase)",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetStateChange]),
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .in_admin();
 

@@ -2,7 +2,7 @@
 //! concern.
 
 use quire_bson::{DateTime, Document, RawDoc, doc};
-use quire_compat::persona::Behaviour;
+use quire_compat::emulated_version::Behaviour;
 use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_replset::write_concern::{W, WriteConcern};
@@ -17,20 +17,20 @@ pub const GET: Command = Command::new(
     "Returns the default read concern and write concern",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::GetDefaultRWConcern]),
     DataUse::None,
-    Handler::Now(get),
+    Handler::Sync(get),
 )
 .in_admin()
-.known_with(Behaviour::DefaultConcerns);
+.available_with(Behaviour::DefaultConcerns);
 
 pub const SET: Command = Command::new(
     "setDefaultRWConcern",
     "Sets the default read concern and write concern",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::SetDefaultRWConcern]),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(set(context))),
+    Handler::Async(|context| Box::pin(set(context))),
 )
 .in_admin()
-.known_with(Behaviour::DefaultConcerns);
+.available_with(Behaviour::DefaultConcerns);
 
 /// Returns the replica set, or the error specific to these commands on a standalone.
 fn set_of<'a>(context: &Context<'a>) -> Result<&'a ReplicaSet> {
@@ -46,20 +46,23 @@ fn get(context: &Context<'_>) -> Result<Reply> {
     let in_memory = args.flag("inMemory")?;
     args.finish()?;
     let defaults = Defaults::stored(context.server.groups())?;
-    let mut shown = shown(context, set, &defaults)?;
+    let mut describe = describe(context, set, &defaults)?;
     if in_memory {
-        shown.insert("inMemory", true);
+        describe.insert("inMemory", true);
     }
-    Ok(Reply::of(&shown))
+    Ok(Reply::of(&describe))
 }
 
 /// Builds the reply: the effective defaults and the source of each.
-fn shown(context: &Context<'_>, set: &ReplicaSet, defaults: &Defaults) -> Result<Document> {
-    let detail = set.local_status().detail.ok_or_else(status::not_initialized)?;
+fn describe(context: &Context<'_>, set: &ReplicaSet, defaults: &Defaults) -> Result<Document> {
+    let detail = set.local_status().bound_config.ok_or_else(status::not_initialized)?;
     let write = match &defaults.write {
         Some(write) => (write.clone(), Provenance::Global),
         None => (
-            concerns::implicit_write_concern(context.server.facts().persona, &detail.config),
+            concerns::implicit_write_concern(
+                context.server.facts().emulated_version,
+                &detail.config,
+            ),
             Provenance::Implicit,
         ),
     };
@@ -67,16 +70,16 @@ fn shown(context: &Context<'_>, set: &ReplicaSet, defaults: &Defaults) -> Result
         Some(level) => (level, Provenance::Global),
         None => (ReadConcernLevel::default(), Provenance::Implicit),
     };
-    let mut shown = doc! {
+    let mut describe = doc! {
         "defaultReadConcern": { "level": read.0.name() },
         "defaultWriteConcern": write.0.to_document(),
     };
-    shown.extend(defaults.updated.clone().unwrap_or_default());
-    shown.insert("defaultWriteConcernSource", write.1.source());
-    shown.insert("defaultReadConcernSource", read.1.source());
+    describe.extend(defaults.updated.clone().unwrap_or_default());
+    describe.insert("defaultWriteConcernSource", write.1.source());
+    describe.insert("defaultReadConcernSource", read.1.source());
     let now = DateTime::from_millis(context.server.now_millis());
-    shown.insert("localUpdateWallClockTime", now);
-    Ok(shown)
+    describe.insert("localUpdateWallClockTime", now);
+    Ok(describe)
 }
 
 async fn set(context: &Context<'_>) -> Result<Reply> {
@@ -103,7 +106,7 @@ async fn set(context: &Context<'_>) -> Result<Reply> {
         "updateWallClockTime": DateTime::from_millis(context.server.now_millis()),
     });
     context.store_setting(&concerns::DEFAULTS, defaults.to_bson().as_raw()).await?;
-    shown(context, set, &defaults).map(|shown| Reply::of(&shown))
+    describe(context, set, &defaults).map(|describe| Reply::of(&describe))
 }
 
 /// Parses a new default write concern. An empty document means none, and is allowed only if no

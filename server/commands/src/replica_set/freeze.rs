@@ -11,7 +11,7 @@ pub const COMMAND: Command = Command::new(
     "Prevents this member from seeking election for a number of seconds",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetStateChange]),
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .in_admin();
 

@@ -12,7 +12,7 @@ pub const COMMAND: Command = Command::new(
     "Returns the replica set configuration",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetGetConfig]),
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .in_admin();
 
@@ -26,7 +26,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     };
     args.finish()?;
     let local_status = set.local_status();
-    let detail = local_status.detail.ok_or_else(status::not_initialized)?;
+    let detail = local_status.bound_config.ok_or_else(status::not_initialized)?;
     if commitment && !local_status.is_writable {
         return Err(CommandError::new(
             Code::NotWritablePrimary,

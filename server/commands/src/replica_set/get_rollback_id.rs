@@ -10,7 +10,7 @@ pub const COMMAND: Command = Command::new(
     "Returns the rollback id of this member",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::Internal]),
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .in_admin();
 

@@ -10,7 +10,7 @@ pub const COMMAND: Command = Command::new(
     "Returns the replica set status",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetGetStatus]),
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .in_admin();
 

@@ -10,7 +10,7 @@ pub const COMMAND: Command = Command::new(
     "Initiates a new replica set",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetConfigure]),
     DataUse::None,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .in_admin();
 

@@ -11,7 +11,7 @@ pub const COMMAND: Command = Command::new(
     "Enables or disables maintenance mode on a secondary",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetStateChange]),
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .in_admin();
 

@@ -13,7 +13,7 @@ pub const COMMAND: Command = Command::new(
     "Writes a no-op entry to the oplog",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::AppendOplogNote]),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .in_admin();
 
@@ -37,15 +37,15 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
             Code::StaleClusterTime,
             format!(
                 "Requested maxClusterTime {} is less than the last primary OpTime: {}",
-                shown(after),
-                shown(Some(set.operation_time()))
+                format_timestamp(after),
+                format_timestamp(Some(set.operation_time()))
             ),
         ));
     }
-    set.write_note(data.to_document()).await?;
+    set.write_noop(data.to_document()).await?;
     Ok(Reply::ok())
 }
 
-fn shown(time: Option<Timestamp>) -> String {
+fn format_timestamp(time: Option<Timestamp>) -> String {
     time.map_or(String::new(), |time| format!("Timestamp({}, {})", time.time, time.increment))
 }

@@ -11,7 +11,7 @@ pub const COMMAND: Command = Command::new(
     "Changes the replica set configuration",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetConfigure]),
     DataUse::None,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .in_admin();
 

@@ -14,13 +14,13 @@ pub const COMMAND: Command = Command::new(
     "Changes the size or minimum retention period of the oplog",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetResizeOplog]),
     DataUse::None,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .in_admin();
 
 /// Bounds of the oplog size, in megabytes.
-const LEAST: f64 = 990.0;
-const MOST: f64 = 1_073_741_824.0;
+const MEGABYTES_MIN: f64 = 990.0;
+const MEGABYTES_MAX: f64 = 1_073_741_824.0;
 
 /// Cap on `minRetentionHours`; effectively forever.
 const HOURS_MAX: f64 = 1e9;
@@ -30,21 +30,21 @@ const SECONDS_PER_HOUR: f64 = 3600.0;
 
 async fn run(context: &Context<'_>) -> Result<Reply> {
     let mut arguments = context.arguments()?;
-    let megabytes = double(&mut arguments, "size", LEAST, Some(MOST))?;
+    let megabytes = double(&mut arguments, "size", MEGABYTES_MIN, Some(MEGABYTES_MAX))?;
     let hours = double(&mut arguments, "minRetentionHours", 0.0, None)?;
     arguments.finish()?;
     let set = context.server.replica_set().map(Arc::as_ref);
-    if set.is_none_or(|set| set.local_status().detail.is_none()) {
+    if set.is_none_or(|set| set.local_status().bound_config.is_none()) {
         return Err(CommandError::new(Code::NamespaceNotFound, "oplog does not exist"));
     }
     let (replica, host) = (context.group().replica().clone(), context.server.host().clone());
     let outcome = Arc::new(Mutex::new(None));
-    let told = outcome.clone();
+    let task_outcome = outcome.clone();
     let resize = move || {
         let resized = replica.change_retention(|before| {
             let now = changed(before, megabytes, hours);
             // Persist first, so that the acknowledged setting survives a crash.
-            host.keep_retention(now)?;
+            host.persist_retention(now)?;
             tracing::info!(
                 target: "REPL",
                 id = 20_497,
@@ -54,10 +54,11 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
             );
             Ok(now)
         });
-        *told.lock() = Some(resized);
+        *task_outcome.lock() = Some(resized);
     };
-    context.server.host().beside(Box::new(resize)).await;
-    let resized = outcome.lock().take().unwrap_or_else(|| Err("the resize task was interrupted".to_owned()));
+    context.server.host().spawn_blocking(Box::new(resize)).await;
+    let resized =
+        outcome.lock().take().unwrap_or_else(|| Err("the resize task was interrupted".to_owned()));
     resized.map_err(|reason| {
         let message = format!("Failed to persist the oplog size: {reason}");
         CommandError::new(Code::InternalError, message)
@@ -68,7 +69,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
 fn changed(before: Retention, megabytes: Option<f64>, hours: Option<f64>) -> Retention {
     let (bytes, seconds) = match before {
         Retention::Size { bytes, seconds } => (bytes, seconds),
-        Retention::Entries(_) => (whole(LEAST * MEGABYTE), 0),
+        Retention::Entries(_) => (whole(MEGABYTES_MIN * MEGABYTE), 0),
     };
     Retention::Size {
         bytes: megabytes.map_or(bytes, |megabytes| whole(megabytes * MEGABYTE)),
@@ -88,16 +89,16 @@ fn double(
         Some(RawValue::Double(value)) => value,
         Some(wrong) => return Err(arguments.wrong_type(name, wrong, "double")),
     };
-    let refuse = |comparison: &str, bound: f64| {
+    let reject = |comparison: &str, bound: f64| {
         Err(CommandError::bad_value(format!(
             "BSON field '{name}' value must be {comparison} {bound}, actual value '{value}'"
         )))
     };
     if value.is_nan() || value < least {
-        return refuse(">=", least);
+        return reject(">=", least);
     }
     match most.filter(|most| value > *most) {
-        Some(most) => refuse("<=", most),
+        Some(most) => reject("<=", most),
         None => Ok(Some(value)),
     }
 }

@@ -1,6 +1,6 @@
 //! The `replSetStepDown` command.
 
-use quire_compat::persona::Behaviour;
+use quire_compat::emulated_version::Behaviour;
 use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
 use quire_replset::set::StepDownOptions;
@@ -13,18 +13,20 @@ pub const COMMAND: Command = Command::new(
     "Steps down the primary so that another member can be elected",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetStateChange]),
     DataUse::None,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .in_admin();
 
 /// Defaults for the step-down period and `secondaryCatchUpPeriodSecs`.
-const SECONDS: u32 = 60;
+const STEP_DOWN_SECONDS: u32 = 60;
 const CATCH_UP_SECONDS: u32 = 10;
 
 async fn run(context: &Context<'_>) -> Result<Reply> {
     let set = context.replica_set()?;
     set.step_down(parse(context)?).await?;
-    if hang(context).await || context.server.facts().persona.has(Behaviour::CloseOnStepDown) {
+    if hang(context).await
+        || context.server.facts().emulated_version.has(Behaviour::CloseOnStepDown)
+    {
         context.operation.hang_up();
         context.server.host().close_connections();
     }
@@ -55,7 +57,7 @@ fn parse(context: &Context<'_>) -> Result<StepDownOptions> {
     args.finish()?;
     let seconds = match integer(context.target()).unwrap_or(0) {
         ..0 => return Err(CommandError::bad_value("stepdown period must be a positive integer")),
-        0 => SECONDS,
+        0 => STEP_DOWN_SECONDS,
         seconds => u32::try_from(seconds).unwrap_or(u32::MAX),
     };
     let catch_up_seconds = match catch_up {

@@ -10,7 +10,7 @@ pub const COMMAND: Command = Command::new(
     "Starts an election on this member immediately",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetStateChange]),
     DataUse::None,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .in_admin();
 

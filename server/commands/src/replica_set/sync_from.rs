@@ -15,7 +15,7 @@ pub const COMMAND: Command = Command::new(
     "Validates a requested sync source (no effect: members always sync from the primary)",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::ReplSetStateChange]),
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .in_admin();
 
@@ -37,26 +37,26 @@ fn run(context: &Context<'_>) -> Result<Reply> {
 }
 
 fn check(local_status: &LocalStatus, wanted: &HostPort) -> Result<()> {
-    let detail = local_status.detail.as_ref().ok_or_else(status::not_initialized)?;
+    let detail = local_status.bound_config.as_ref().ok_or_else(status::not_initialized)?;
     let members = &detail.config.members;
-    let refused = |code, message: String| Err(CommandError::new(code, message));
+    let reject = |code, message: String| Err(CommandError::new(code, message));
     if local_status.own.is_none() {
         return Err(status::not_a_member());
     }
     if local_status.state == MemberState::Primary {
-        return refused(Code::NotSecondary, "primaries don't sync".to_owned());
+        return reject(Code::NotSecondary, "primaries don't sync".to_owned());
     }
     let Some(position) = members.iter().position(|member| member.host == *wanted) else {
-        return refused(
+        return reject(
             Code::NodeNotFound,
             format!("Could not find member \"{wanted}\" in replica set"),
         );
     };
     if Some(position) == local_status.own {
-        return refused(Code::InvalidOptions, "I cannot sync from myself".to_owned());
+        return reject(Code::InvalidOptions, "I cannot sync from myself".to_owned());
     }
     if members.get(position).is_some_and(|member| member.arbiter_only) {
-        return refused(
+        return reject(
             Code::InvalidOptions,
             format!("Cannot sync from \"{wanted}\" because it is an arbiter"),
         );

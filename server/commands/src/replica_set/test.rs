@@ -13,25 +13,26 @@ pub const COMMAND: Command = Command::new(
     "Waits for this member to reach a state (for tests)",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::Internal]),
     DataUse::None,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .in_admin()
 .for_tests();
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(60);
 
 async fn run(context: &Context<'_>) -> Result<Reply> {
     context.replica_set()?;
     let mut args = context.arguments()?;
     let wanted = args.optional_i64("waitForMemberState")?;
-    let patience = args.optional_count("timeoutMillis")?.map_or(PATIENCE, Duration::from_millis);
+    let timeout =
+        args.optional_count("timeoutMillis")?.map_or(DEFAULT_TIMEOUT, Duration::from_millis);
     args.finish()?;
     let Some(wanted) = wanted else { return Ok(Reply::ok()) };
     let state = i32::try_from(wanted).ok().and_then(MemberState::from_number);
     let Some(state) = state else {
         return Err(CommandError::bad_value(format!("Unrecognized numerical state: {wanted}")));
     };
-    let timer = context.server.host().sleep(patience);
+    let timer = context.server.host().sleep(timeout);
     match race(wait_for(context, state), timer).await {
         Either::First(reached) => reached.map(|()| Reply::ok()),
         Either::Second(()) => Err(CommandError::new(

@@ -1,4 +1,4 @@
-mod lone;
+mod single_node;
 
 use quire_bson::{DateTime, Document, doc};
 use quire_rig::Rig;
@@ -13,7 +13,7 @@ fn standalone_rejects_replica_set_commands() {
     let of = |name: &str| {
         let mut command = Document::new();
         command.insert(name, 1);
-        rig.refused("admin", command)
+        rig.rejected("admin", command)
     };
     for name in [
         "replSetGetConfig",
@@ -39,12 +39,12 @@ fn standalone_rejects_replica_set_commands() {
 #[test]
 fn initiate_uses_default_configuration() {
     let rig = Rig::without_configuration();
-    assert_eq!(rig.refused("admin", doc! {"replSetGetStatus": 1}).0, 94);
-    assert_eq!(rig.refused("admin", doc! {"replSetGetConfig": 1}).0, 94);
+    assert_eq!(rig.rejected("admin", doc! {"replSetGetStatus": 1}).0, 94);
+    assert_eq!(rig.rejected("admin", doc! {"replSetGetConfig": 1}).0, 94);
     let reply = admin(&rig, doc! {"replSetInitiate": {}});
     assert_eq!(reply.get_str("me").unwrap(), "localhost:27017");
     assert!(reply.get_str("info2").unwrap().starts_with("no configuration specified"));
-    assert_eq!(rig.refused("admin", doc! {"replSetInitiate": {}}).0, 23);
+    assert_eq!(rig.rejected("admin", doc! {"replSetInitiate": {}}).0, 23);
     let config = admin(&rig, doc! {"replSetGetConfig": 1});
     let config = config.get_document("config").unwrap();
     assert_eq!(config.get_str("_id").unwrap(), "rs");
@@ -62,8 +62,8 @@ fn initiate_validates_configuration() {
         let members = vec![doc! {"_id": 0, "host": host}];
         doc! {"replSetInitiate": {"_id": set, "members": members}}
     };
-    assert_eq!(rig.refused("admin", config("other", "localhost:27017")).0, 93);
-    assert_eq!(rig.refused("admin", config("rs", "elsewhere:1")).0, 93);
+    assert_eq!(rig.rejected("admin", config("other", "localhost:27017")).0, 93);
+    assert_eq!(rig.rejected("admin", config("rs", "elsewhere:1")).0, 93);
     let reply = admin(&rig, config("rs", "localhost:27017"));
     assert!(!reply.contains_key("info2") && reply.contains_key("info"), "{reply}");
 }
@@ -103,10 +103,10 @@ fn awaitable_hello_returns_on_step_down() {
         let mut known = known;
         loop {
             let wait = doc! {"hello": 1, "topologyVersion": &known, "maxAwaitTimeMS": 60_000};
-            let told = monitor.ok("db", wait);
-            let version = told.get_document("topologyVersion").unwrap().clone();
+            let hello = monitor.ok("db", wait);
+            let version = hello.get_document("topologyVersion").unwrap().clone();
             assert_ne!(version, known, "the wait timed out without a topology change");
-            if !told.get_bool("isWritablePrimary").unwrap() {
+            if !hello.get_bool("isWritablePrimary").unwrap() {
                 return;
             }
             known = version;
@@ -141,7 +141,7 @@ fn step_down_validates_arguments_first() {
         (doc! {"replSetStepDown": 5, "force": true}, 10107),
     ];
     for (command, code) in table {
-        assert_eq!(rig.refused("admin", command.clone()).0, code, "{command}");
+        assert_eq!(rig.rejected("admin", command.clone()).0, code, "{command}");
     }
 }
 
@@ -149,7 +149,7 @@ fn step_down_validates_arguments_first() {
 fn step_down_without_successor_requires_force() {
     let rig = Rig::primary();
     let polite = doc! {"replSetStepDown": 10, "secondaryCatchUpPeriodSecs": 0};
-    let (code, message) = rig.refused("admin", polite);
+    let (code, message) = rig.rejected("admin", polite);
     let when = message.strip_prefix("No electable secondaries caught up as of ").unwrap();
     let when = when.split_once(". Please use the replSetStepDown command").unwrap().0;
     assert!(DateTime::parse_rfc3339_str(when).is_ok(), "{message}");
@@ -160,7 +160,7 @@ fn step_down_without_successor_requires_force() {
     let reply = admin(&rig, doc! {"replSetFreeze": 0});
     assert_eq!(reply.get_str("info").unwrap(), "unfreezing");
     let wait = doc! {"replSetTest": 1, "waitForMemberState": 1, "timeoutMillis": 10_000};
-    assert_eq!(rig.refused("admin", wait.clone()).0, 59);
+    assert_eq!(rig.rejected("admin", wait.clone()).0, 59);
     rig.server.parameters().set("enableTestCommands", true.into());
     admin(&rig, wait);
 }
@@ -168,12 +168,12 @@ fn step_down_without_successor_requires_force() {
 #[test]
 fn freeze_and_maintenance_require_non_primary() {
     let rig = Rig::primary();
-    assert_eq!(rig.refused("admin", doc! {"replSetFreeze": 1}).0, 95);
-    assert_eq!(rig.refused("admin", doc! {"replSetMaintenance": 1}).0, 95);
+    assert_eq!(rig.rejected("admin", doc! {"replSetFreeze": 1}).0, 95);
+    assert_eq!(rig.rejected("admin", doc! {"replSetMaintenance": 1}).0, 95);
     rig.step_down();
     let reply = admin(&rig, doc! {"replSetFreeze": 1});
     assert!(reply.get_str("warning").unwrap().contains("only 1 second"));
-    assert_eq!(rig.refused("admin", doc! {"replSetMaintenance": 0}).0, 96);
+    assert_eq!(rig.rejected("admin", doc! {"replSetMaintenance": 0}).0, 96);
     admin(&rig, doc! {"replSetMaintenance": true});
     let hello = rig.ok("db", doc! {"hello": 1});
     assert!(!hello.get_bool("secondary").unwrap());
@@ -183,23 +183,23 @@ fn freeze_and_maintenance_require_non_primary() {
 #[test]
 fn sync_from_validates_source() {
     let rig = Rig::primary();
-    assert_eq!(rig.refused("admin", doc! {"replSetSyncFrom": "localhost:27017"}).0, 95);
+    assert_eq!(rig.rejected("admin", doc! {"replSetSyncFrom": "localhost:27017"}).0, 95);
     rig.step_down();
     let table = [("localhost:27017", 72), ("elsewhere:1", 74), ("a:b:c", 9)];
     for (host, code) in table {
-        assert_eq!(rig.refused("admin", doc! {"replSetSyncFrom": host}).0, code, "{host}");
+        assert_eq!(rig.rejected("admin", doc! {"replSetSyncFrom": host}).0, code, "{host}");
     }
-    assert_eq!(rig.refused("admin", doc! {"replSetSyncFrom": 1}).0, 14);
+    assert_eq!(rig.rejected("admin", doc! {"replSetSyncFrom": 1}).0, 14);
 }
 
 #[test]
 fn reconfig_changes_configuration() {
     let rig = Rig::primary();
-    assert_eq!(rig.refused("admin", doc! {"replSetReconfig": 1}).0, 2);
+    assert_eq!(rig.rejected("admin", doc! {"replSetReconfig": 1}).0, 2);
     let config = admin(&rig, doc! {"replSetGetConfig": 1, "commitmentStatus": true});
     assert!(config.get_bool("commitmentStatus").unwrap());
     let mut config = config.get_document("config").unwrap().clone();
-    assert_eq!(rig.refused("admin", doc! {"replSetReconfig": config.clone()}).0, 103);
+    assert_eq!(rig.rejected("admin", doc! {"replSetReconfig": config.clone()}).0, 103);
     config.insert("version", 2);
     config.insert("settings", doc! {"heartbeatIntervalMillis": 500});
     admin(&rig, doc! {"replSetReconfig": config});
@@ -218,11 +218,11 @@ fn oplog_note_advances_cluster_time() {
     let after = reply.get_timestamp("operationTime").unwrap();
     assert!(after > before);
     let stale = doc! {"appendOplogNote": 1, "data": {}, "maxClusterTime": before};
-    assert_eq!(rig.refused("admin", stale).0, 209);
+    assert_eq!(rig.rejected("admin", stale).0, 209);
     let current = doc! {"appendOplogNote": 1, "data": {}, "maxClusterTime": after};
     admin(&rig, current);
     rig.step_down();
-    assert_eq!(rig.refused("admin", doc! {"appendOplogNote": 1, "data": {}}).0, 10107);
+    assert_eq!(rig.rejected("admin", doc! {"appendOplogNote": 1, "data": {}}).0, 10107);
 }
 
 #[test]
@@ -244,12 +244,12 @@ fn default_concerns_are_stored() {
     assert_eq!(set.get_document("defaultReadConcern").unwrap(), &doc! {"level": "majority"});
     assert_eq!(set.get_str("defaultReadConcernSource").unwrap(), "global");
     assert!(set.contains_key("updateOpTime") && set.contains_key("updateWallClockTime"));
-    assert_eq!(rig.refused("admin", write(doc! {})).0, 20);
-    assert_eq!(rig.refused("admin", write(doc! {"w": 0})).0, 2);
-    assert_eq!(rig.refused("admin", doc! {"setDefaultRWConcern": 1}).0, 2);
+    assert_eq!(rig.rejected("admin", write(doc! {})).0, 20);
+    assert_eq!(rig.rejected("admin", write(doc! {"w": 0})).0, 2);
+    assert_eq!(rig.rejected("admin", doc! {"setDefaultRWConcern": 1}).0, 2);
     let linearizable = doc! {"level": "linearizable"};
     let read = doc! {"setDefaultRWConcern": 1, "defaultReadConcern": linearizable};
-    assert_eq!(rig.refused("admin", read).0, 2);
+    assert_eq!(rig.rejected("admin", read).0, 2);
 }
 
 #[test]
@@ -267,7 +267,7 @@ fn repl_section_requires_replica_set() {
 fn rollback_id_and_catch_up_are_fixed() {
     let rig = Rig::primary();
     assert_eq!(admin(&rig, doc! {"replSetGetRBID": 1}).get_i32("rbid").unwrap(), 1);
-    assert_eq!(rig.refused("admin", doc! {"replSetAbortPrimaryCatchUp": 1}).0, 20);
+    assert_eq!(rig.rejected("admin", doc! {"replSetAbortPrimaryCatchUp": 1}).0, 20);
 }
 
 #[test]
@@ -307,14 +307,14 @@ fn invalid_oplog_sizes_are_rejected() {
     for (fields, code, says) in table {
         let mut command = doc! {"replSetResizeOplog": 1};
         command.extend(fields);
-        let refused = rig.refused("admin", command.clone());
+        let refused = rig.rejected("admin", command.clone());
         assert_eq!(refused.0, code, "{command}: {refused:?}");
         assert!(refused.1.contains(says), "{command}: {refused:?}");
     }
     assert!(rig.host.retention.lock().is_none());
     let resize = || doc! {"replSetResizeOplog": 1, "size": 1000.0};
-    assert_eq!(rig.refused("db", resize()).0, 13);
+    assert_eq!(rig.rejected("db", resize()).0, 13);
     for without in [Rig::new(), Rig::without_configuration()] {
-        assert_eq!(without.refused("admin", resize()), (26, "oplog does not exist".to_owned()));
+        assert_eq!(without.rejected("admin", resize()), (26, "oplog does not exist".to_owned()));
     }
 }

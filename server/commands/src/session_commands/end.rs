@@ -1,6 +1,6 @@
 //! The `endSessions` command.
 
-use super::kill::end_rest;
+use super::kill::close_cursors_and_transactions;
 use super::patterns::sessions;
 use quire_compat::stable_api::Api;
 use quire_context::{Command, Context, Handler};
@@ -14,7 +14,7 @@ pub const COMMAND: Command = Command::new(
     "Ends sessions, closing their cursors and aborting their transactions",
     Authorization::AnyUser,
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .in_api(Api::V1);
 
@@ -24,6 +24,6 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     let server = context.server;
     server.sessions().end(&ended, server.parameters().sessions_max());
     let ended: HashSet<_> = ended.into_iter().collect();
-    end_rest(context, &|session| ended.contains(session));
+    close_cursors_and_transactions(context, &|session| ended.contains(session));
     Ok(Reply::ok())
 }

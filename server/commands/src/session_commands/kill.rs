@@ -10,8 +10,8 @@ use quire_context::{Command, Context, Handler};
 use quire_documents::SessionKey;
 use quire_errors::Result;
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, Demands, PrivilegeAction, Resource,
-    own_things,
+    AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
+    Resource, own_resources,
 };
 use quire_request::lsid::session_key;
 use quire_request::operations::Stop;
@@ -22,9 +22,9 @@ use std::collections::HashSet;
 pub const KILL_SESSIONS: Command = Command::new(
     "killSessions",
     "Kills the operations, cursors and transactions of the specified sessions",
-    Authorization::ByRequest(Resource::Cluster, &[PrivilegeAction::KillAnySession], own_things),
+    Authorization::ByRequest(Resource::Cluster, &[PrivilegeAction::KillAnySession], own_resources),
     DataUse::None,
-    Handler::Later(|context| Box::pin(kill_sessions(context))),
+    Handler::Async(|context| Box::pin(kill_sessions(context))),
 );
 
 pub const KILL_ALL_SESSIONS: Command = Command::new(
@@ -32,26 +32,33 @@ pub const KILL_ALL_SESSIONS: Command = Command::new(
     "Kills all sessions, or those of the specified users",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::KillAnySession]),
     DataUse::None,
-    Handler::Later(|context| Box::pin(kill_all_sessions(context))),
+    Handler::Async(|context| Box::pin(kill_all_sessions(context))),
 );
 
 pub const KILL_BY_PATTERN: Command = Command::new(
     "killAllSessionsByPattern",
     "Kills the sessions that match the specified patterns",
-    Authorization::ByRequest(Resource::Cluster, &[PrivilegeAction::KillAnySession], takes),
+    Authorization::ByRequest(
+        Resource::Cluster,
+        &[PrivilegeAction::KillAnySession],
+        required_privileges,
+    ),
     DataUse::None,
-    Handler::Later(|context| Box::pin(kill_by_pattern(context))),
+    Handler::Async(|context| Box::pin(kill_by_pattern(context))),
 );
 
 /// Patterns that name users or roles also require `impersonate`.
-fn takes(asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
-    demands.add(AccessTarget::Cluster, &[PrivilegeAction::KillAnySession]);
-    let patterns = asked.named().as_array().unwrap_or(RawDoc::EMPTY);
-    let speaks_for_others = |pattern: RawDoc<'_>| {
+fn required_privileges(
+    request: &AccessRequest<'_>,
+    privileges: &mut RequiredPrivileges,
+) -> Result<()> {
+    privileges.add(AccessTarget::Cluster, &[PrivilegeAction::KillAnySession]);
+    let patterns = request.named().as_array().unwrap_or(RawDoc::EMPTY);
+    let names_other_users = |pattern: RawDoc<'_>| {
         ["uid", "users", "roles"].iter().any(|field| pattern.get(field).is_some())
     };
-    if patterns.iter().any(|one| one.value().as_document().is_some_and(speaks_for_others)) {
-        demands.add(AccessTarget::Cluster, &[PrivilegeAction::Impersonate]);
+    if patterns.iter().any(|one| one.value().as_document().is_some_and(names_other_users)) {
+        privileges.add(AccessTarget::Cluster, &[PrivilegeAction::Impersonate]);
     }
     Ok(())
 }
@@ -104,14 +111,14 @@ async fn kill(context: &Context<'_>, matches: &Matches<'_>) {
         operation.stop(Stop::Killed);
     }
     for operation in &killed {
-        operations.end_of(operation.id).await;
+        operations.wait_until_ended(operation.id).await;
     }
     // Close cursors last, since a killed operation may open one before it stops.
-    end_rest(context, matches);
+    close_cursors_and_transactions(context, matches);
 }
 
 /// Closes the cursors and aborts the transactions of the matching sessions.
-pub(super) fn end_rest(context: &Context<'_>, matches: &Matches<'_>) {
+pub(super) fn close_cursors_and_transactions(context: &Context<'_>, matches: &Matches<'_>) {
     context.server.transactions().end_transactions(|session, _| matches(session));
     context.server.cursors().kill_where(|_, lsid| is_in(lsid, matches));
 }

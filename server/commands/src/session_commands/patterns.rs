@@ -80,7 +80,7 @@ fn pattern(doc: RawDoc<'_>) -> Result<SessionPattern> {
         match (element.key(), value) {
             ("lsid", RawValue::Document(lsid)) => session = Some(session_key(lsid)?),
             ("uid", RawValue::Binary { bytes, .. }) => {
-                let digest = bytes.try_into().map_err(|_| no_digest(bytes.len()))?;
+                let digest = bytes.try_into().map_err(|_| invalid_digest_length(bytes.len()))?;
                 owner = SessionPattern::User(digest);
             }
             ("users", RawValue::Array(users)) if !users.is_empty() => {
@@ -116,7 +116,7 @@ fn user(doc: RawDoc<'_>, path: &str) -> Result<SessionPattern> {
     Ok(SessionPattern::User(digest_of(name(doc, path, "user")?, name(doc, path, "db")?)))
 }
 
-fn no_digest(bytes: usize) -> CommandError {
+fn invalid_digest_length(bytes: usize) -> CommandError {
     CommandError::new(
         Code::UnsupportedFormat,
         format!("Unsupported SHA256Hash hash length: {bytes}"),

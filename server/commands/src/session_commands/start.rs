@@ -15,7 +15,7 @@ pub const START: Command = Command::new(
     "Starts a logical session",
     Authorization::AnyUser,
     DataUse::None,
-    Handler::Now(start),
+    Handler::Sync(start),
 );
 
 pub const REFRESH: Command = Command::new(
@@ -23,7 +23,7 @@ pub const REFRESH: Command = Command::new(
     "Refreshes sessions so that they do not expire",
     Authorization::AnyUser,
     DataUse::None,
-    Handler::Now(refresh),
+    Handler::Sync(refresh),
 )
 .in_api(Api::V1);
 

@@ -59,7 +59,7 @@ fn malformed_lists_are_rejected() {
         (doc! {"endSessions": [], "foo": 1}, 40415),
     ];
     for (command, code) in cases {
-        assert_eq!(rig.refused("admin", command.clone()).0, code, "{command}");
+        assert_eq!(rig.rejected("admin", command.clone()).0, code, "{command}");
     }
 }
 
@@ -78,7 +78,7 @@ fn list_local_sessions_shows_active_sessions() {
     let shown = batch[0].as_document().unwrap().get_document("_id").unwrap();
     assert_eq!(shown.get("id"), lsid(7).get("id"));
     assert!(shown.contains_key("uid"));
-    assert_eq!(rig.refused("admin", list(doc! {"foo": 1})).0, 40415);
+    assert_eq!(rig.rejected("admin", list(doc! {"foo": 1})).0, 40415);
 }
 
 #[test]
@@ -93,11 +93,11 @@ fn ending_session_closes_its_cursors() {
     let (ended, kept) = (open(1), open(2));
     rig.ok("admin", doc! {"endSessions": [lsid(1)]});
     let more = |id: i64, n: u8| doc! {"getMore": id, "collection": "c", "lsid": lsid(n)};
-    assert_eq!(rig.refused("test", more(ended, 1)).0, 43);
+    assert_eq!(rig.rejected("test", more(ended, 1)).0, 43);
     rig.ok("test", more(kept, 2));
     let killed = open(2);
     rig.ok("admin", doc! {"killAllSessions": []});
-    assert_eq!(rig.refused("test", more(killed, 2)).0, 43);
+    assert_eq!(rig.rejected("test", more(killed, 2)).0, 43);
 }
 
 #[test]
@@ -114,7 +114,7 @@ fn malformed_lsid_rejects_command() {
         (doc! {"id": lsid(1).get("id").cloned().unwrap(), "uid": digest(31)}, 12),
         (doc! {"id": lsid(1).get("id").cloned().unwrap(), "txnNumber": 1_i64}, 72),
     ] {
-        assert_eq!(rig.refused("admin", doc! {"ping": 1, "lsid": lsid.clone()}).0, code, "{lsid}");
+        assert_eq!(rig.rejected("admin", doc! {"ping": 1, "lsid": lsid.clone()}).0, code, "{lsid}");
     }
 }
 
@@ -140,7 +140,7 @@ fn kill_waits_for_session_operations() {
             let waiting = scope.spawn(|| {
                 let mut more = doc! {"getMore": id, "collection": "c", "maxTimeMS": 60_000};
                 more.insert("lsid", lsid(2));
-                other.refused("db", more).0
+                other.rejected("db", more).0
             });
             let runs =
                 || rig.server.operations().list().iter().any(|op| op.command.name == "getMore");

@@ -3,16 +3,16 @@
 use quire_compat::stable_api::Api;
 use quire_context::{Command, Context, Handler, write_block};
 use quire_errors::Result;
-use quire_request::command::{Authorization, DataUse, own_things};
+use quire_request::command::{Authorization, DataUse, own_resources};
 use quire_request::reply::Reply;
 use quire_transactions::transactions;
 
 pub const COMMIT: Command = Command::new(
     "commitTransaction",
     "Commits a multi-document transaction",
-    Authorization::OfParts(own_things),
+    Authorization::OfNested(own_resources),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(commit(context))),
+    Handler::Async(|context| Box::pin(commit(context))),
 )
 .in_admin()
 .admitted_ahead()
@@ -21,9 +21,9 @@ pub const COMMIT: Command = Command::new(
 pub const ABORT: Command = Command::new(
     "abortTransaction",
     "Aborts a multi-document transaction",
-    Authorization::OfParts(own_things),
+    Authorization::OfNested(own_resources),
     DataUse::Alters,
-    Handler::Later(|context| Box::pin(abort(context))),
+    Handler::Async(|context| Box::pin(abort(context))),
 )
 .in_admin()
 .admitted_ahead()

@@ -1,12 +1,12 @@
 //! No-op commands in various versions of the Stable API, for drivers' API version tests.
 
-use quire_compat::persona::Behaviour;
+use quire_compat::emulated_version::Behaviour;
 use quire_compat::stable_api::{Api, ApiVersion};
 use quire_context::{Command, Handler};
 use quire_request::command::{Authorization, DataUse};
 use quire_request::reply::Reply;
 
-const NOTHING: Handler = Handler::Now(|context| {
+const NO_OP: Handler = Handler::Sync(|context| {
     context.arguments()?.finish()?;
     Ok(Reply::ok())
 });
@@ -16,52 +16,52 @@ pub const TEST_DEPRECATION: Command = Command::new(
     "Does nothing; deprecated in Stable API version 1 (for tests)",
     Authorization::AnyUser,
     DataUse::None,
-    NOTHING,
+    NO_OP,
 )
 .in_api(Api::V1.deprecated_in(&[ApiVersion::One]))
 .for_tests()
-.known_with(Behaviour::StableApi);
+.available_with(Behaviour::StableApi);
 
 pub const TEST_DEPRECATION_IN_VERSION_2: Command = Command::new(
     "testDeprecationInVersion2",
     "Does nothing; deprecated in Stable API version 2 (for tests)",
     Authorization::AnyUser,
     DataUse::None,
-    NOTHING,
+    NO_OP,
 )
 .in_api(Api::BOTH.deprecated_in(&[ApiVersion::Two]))
 .for_tests()
-.known_with(Behaviour::StableApi);
+.available_with(Behaviour::StableApi);
 
 pub const TEST_REMOVAL: Command = Command::new(
     "testRemoval",
     "Does nothing; in Stable API version 1 but not version 2 (for tests)",
     Authorization::AnyUser,
     DataUse::None,
-    NOTHING,
+    NO_OP,
 )
 .in_api(Api::V1)
 .for_tests()
-.known_with(Behaviour::StableApi);
+.available_with(Behaviour::StableApi);
 
 pub const TEST_VERSION_2: Command = Command::new(
     "testVersion2",
     "Does nothing; only in Stable API version 2 (for tests)",
     Authorization::AnyUser,
     DataUse::None,
-    NOTHING,
+    NO_OP,
 )
 .in_api(Api::V2)
 .for_tests()
-.known_with(Behaviour::StableApi);
+.available_with(Behaviour::StableApi);
 
 pub const TEST_VERSIONS_1_AND_2: Command = Command::new(
     "testVersions1And2",
     "Does nothing; in Stable API versions 1 and 2 (for tests)",
     Authorization::AnyUser,
     DataUse::None,
-    NOTHING,
+    NO_OP,
 )
 .in_api(Api::BOTH)
 .for_tests()
-.known_with(Behaviour::StableApi);
+.available_with(Behaviour::StableApi);

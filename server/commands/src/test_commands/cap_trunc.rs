@@ -15,7 +15,7 @@ pub const COMMAND: Command = Command::new(
     "Removes the newest documents from a capped collection",
     Authorization::AnyUser,
     DataUse::AltersWithoutConcern,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .on_collection()
 .for_tests();

@@ -11,7 +11,7 @@ pub const COMMAND: Command = Command::new(
     "Clears the log messages that getLog returns",
     Authorization::AnyUser,
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .in_admin()
 .for_tests();

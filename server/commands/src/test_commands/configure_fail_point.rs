@@ -1,8 +1,8 @@
 //! The `configureFailPoint` test command, for fault injection.
 
 use quire_bson::{RawDoc, RawValue};
+use quire_compat::emulated_version::fail_point_data;
 use quire_compat::json;
-use quire_compat::persona::fault_data;
 use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
 use quire_failpoints::FailPointMode;
@@ -16,7 +16,7 @@ pub const COMMAND: Command = Command::new(
     "Enables or disables a fail point",
     Authorization::Anyone,
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .in_admin()
 .for_tests();
@@ -29,14 +29,14 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     let point = context.server.failpoints().find(name)?;
     let mode = FailPointMode::parse(body.get("mode"))?;
     let data = data(body)?;
-    fault_data::check(context.server.facts().persona, name, data)?;
+    fail_point_data::check(context.server.facts().emulated_version, name, data)?;
     let entered = point.configure(mode, data)?;
     tracing::warn!(
         target: "COMMAND",
         id = 23829,
         ctx = context.client.name(),
         failPointName = name,
-        json.failPoint = json::text(&point.shown()),
+        json.failPoint = json::text(&point.report()),
         "Set failpoint"
     );
     let entered = i64::try_from(entered).unwrap_or(i64::MAX);

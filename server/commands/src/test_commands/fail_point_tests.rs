@@ -7,7 +7,7 @@ use quire_rig::{Rig, answer, block_on, flagged_request, request};
 use std::time::{Duration, Instant};
 
 fn rig() -> Rig {
-    Rig::primary().for_tests()
+    Rig::primary().with_test_commands()
 }
 
 /// Enables `failCommand` for one execution of `command`.
@@ -28,7 +28,7 @@ fn insert() -> Document {
     doc! { "insert": "c", "documents": [{}] }
 }
 
-fn numbered(mut command: Document, number: i64) -> Document {
+fn with_txn_number(mut command: Document, number: i64) -> Document {
     let id = Binary { subtype: BinarySubtype::Uuid, bytes: vec![1; 16] };
     command.extend(doc! { "lsid": {"id": id}, "txnNumber": number });
     command
@@ -55,11 +55,11 @@ fn configure_fail_point_validates_and_counts() {
     let bad = doc! { "configureFailPoint": "failCommand", "mode": "alwaysOn", "data": 1 };
     assert_eq!(code(bad), 14);
     let body = doc! { "configureFailPoint": "failCommand", "mode": "off" };
-    assert_eq!(rig.refused("db", body).0, 13);
+    assert_eq!(rig.rejected("db", body).0, 13);
 
     once(&rig, "ping", doc! { "errorCode": 8 });
     rig.ok("admin", doc! { "hello": 1 });
-    assert_eq!(rig.refused("db", doc! { "ping": 1 }).0, 8);
+    assert_eq!(rig.rejected("db", doc! { "ping": 1 }).0, 8);
     rig.ok("db", doc! { "ping": 1 });
     assert_eq!(off(&rig), 1);
     // Test suites send filters outside `data` when disabling a point.
@@ -84,10 +84,10 @@ fn injected_error_replaces_command() {
 
 #[test]
 fn injected_error_precedes_real_errors() {
-    let rig = Rig::secondary().for_tests();
+    let rig = Rig::secondary().with_test_commands();
     once(&rig, "insert", doc! { "errorCode": 8 });
-    assert_eq!(rig.refused("db", insert()).0, 8);
-    assert_eq!(rig.refused("db", insert()).0, 10107);
+    assert_eq!(rig.rejected("db", insert()).0, 8);
+    assert_eq!(rig.rejected("db", insert()).0, 10107);
 }
 
 #[test]
@@ -95,10 +95,16 @@ fn injected_state_change_has_current_topology_version() {
     let rig = rig();
     let known =
         rig.ok("admin", doc! { "hello": 1 }).get_document("topologyVersion").unwrap().clone();
-    for (code, tells) in [(10107, true), (189, true), (11602, true), (91, false), (11600, false)] {
+    for (code, has_version) in
+        [(10107, true), (189, true), (11602, true), (91, false), (11600, false)]
+    {
         once(&rig, "ping", doc! { "errorCode": code });
         let reply = rig.run("db", doc! { "ping": 1 });
-        assert_eq!(reply.get_document("topologyVersion").ok(), tells.then_some(&known), "{code}");
+        assert_eq!(
+            reply.get_document("topologyVersion").ok(),
+            has_version.then_some(&known),
+            "{code}"
+        );
     }
     once(&rig, "insert", doc! { "writeConcernError": {"code": 10107} });
     let reply = rig.run("db", insert());
@@ -123,11 +129,14 @@ fn error_labels_follow_code_or_override() {
     for (number, (data, wanted)) in (1..).zip(table) {
         once(&rig, "insert", data.clone());
         // Use a new connection, so that `NoWritesPerformed` is not added.
-        let reply = rig.connect().run("db", numbered(insert(), number));
+        let reply = rig.connect().run("db", with_txn_number(insert(), number));
         assert_eq!(labels(&reply), wanted, "{data} returned {reply}");
     }
     once(&rig, "insert", doc! { "errorCode": 91 });
-    assert!(labels(&rig.run("db", insert())).is_empty(), "a write without txnNumber gets no labels");
+    assert!(
+        labels(&rig.run("db", insert())).is_empty(),
+        "a write without txnNumber gets no labels"
+    );
 }
 
 #[test]
@@ -135,10 +144,10 @@ fn no_writes_performed_label_after_earlier_write() {
     let rig = rig();
     rig.ok("db", insert());
     once(&rig, "insert", doc! { "errorCode": 91 });
-    let reply = rig.run("db", numbered(insert(), 1));
+    let reply = rig.run("db", with_txn_number(insert(), 1));
     assert_eq!(labels(&reply), ["RetryableWriteError", "NoWritesPerformed"]);
     once(&rig, "insert", doc! { "writeConcernError": {"code": 91} });
-    assert_eq!(labels(&rig.run("db", numbered(insert(), 2))), ["RetryableWriteError"]);
+    assert_eq!(labels(&rig.run("db", with_txn_number(insert(), 2))), ["RetryableWriteError"]);
 }
 
 #[test]
@@ -146,7 +155,7 @@ fn transaction_error_gets_transient_label() {
     let rig = rig();
     for (code, wanted) in [(112, vec!["TransientTransactionError"]), (11000, vec![])] {
         once(&rig, "insert", doc! { "errorCode": code });
-        let mut command = numbered(insert(), 1);
+        let mut command = with_txn_number(insert(), 1);
         command.extend(doc! { "startTransaction": true, "autocommit": false });
         assert_eq!(labels(&rig.run("db", command)), wanted);
     }
@@ -170,7 +179,7 @@ fn close_connection_takes_precedence() {
 
 #[test]
 fn injected_write_concern_error_is_verbatim() {
-    for rig in [rig(), Rig::new().for_tests()] {
+    for rig in [rig(), Rig::new().with_test_commands()] {
         let error = doc! { "code": 100, "errmsg": "x", "errInfo": {"a": [1]}, "b": 1.5 };
         once(&rig, "insert", doc! { "writeConcernError": &error });
         rig.ok("db", doc! { "find": "c" });
@@ -210,8 +219,8 @@ fn block_connection_delays_other_actions() {
         let reply = rig.try_run("db", insert());
         assert!(begun.elapsed() >= Duration::from_millis(30), "{more}");
         assert_eq!(reply.as_ref().map(|reply| reply.get_f64("ok").unwrap()), ok, "{more}");
-        let told = reply.is_some_and(|reply| reply.contains_key("writeConcernError"));
-        assert_eq!(told, more.contains_key("writeConcernError"), "{more}");
+        let has_error = reply.is_some_and(|reply| reply.contains_key("writeConcernError"));
+        assert_eq!(has_error, more.contains_key("writeConcernError"), "{more}");
     }
 }
 
@@ -220,7 +229,7 @@ fn blocked_command_is_interruptible() {
     let rig = rig();
     once(&rig, "ping", doc! { "blockConnection": true, "blockTimeMS": 60_000 });
     let waiting = std::thread::scope(|scope| {
-        let pinging = scope.spawn(|| rig.connect().refused("db", doc! { "ping": 1 }));
+        let pinging = scope.spawn(|| rig.connect().rejected("db", doc! { "ping": 1 }));
         let blocked = || {
             let running = rig.server.operations().list();
             running.into_iter().find(|operation| operation.command.name == "ping")
@@ -236,7 +245,7 @@ fn blocked_command_is_interruptible() {
     });
     assert_eq!(waiting.0, 11601);
     once(&rig, "find", doc! { "blockConnection": true, "blockTimeMS": 30 });
-    assert_eq!(rig.refused("db", doc! { "find": "c", "maxTimeMS": 10 }).0, 50);
+    assert_eq!(rig.rejected("db", doc! { "find": "c", "maxTimeMS": 10 }).0, 50);
 }
 
 #[test]
@@ -253,7 +262,7 @@ fn app_name_filter_applies_to_handshake() {
         doc! { "failCommands": ["hello", "isMaster", "ping"], "errorCode": 8, "appName": "app" };
     rig.ok("admin", doc! { "configureFailPoint": "failCommand", "mode": mode, "data": data });
     for name in ["hello", "isMaster", "ismaster"] {
-        assert_eq!(rig.connect().refused("admin", hello(name, "app")).0, 8);
+        assert_eq!(rig.connect().rejected("admin", hello(name, "app")).0, 8);
         rig.connect().ok("admin", hello(name, "other"));
         rig.connect().ok("admin", doc! { name: 1 });
     }
@@ -262,7 +271,7 @@ fn app_name_filter_applies_to_handshake() {
     named.ok("admin", hello("hello", "app"));
     once(&rig, "ping", doc! { "errorCode": 8, "appName": "app" });
     rig.ok("db", doc! { "ping": 1 });
-    assert_eq!(named.refused("db", doc! { "ping": 1 }).0, 8);
+    assert_eq!(named.rejected("db", doc! { "ping": 1 }).0, 8);
 }
 
 #[test]
@@ -271,10 +280,10 @@ fn namespace_and_thread_name_filters() {
     once(&rig, "find", doc! { "errorCode": 8, "namespace": "db.c" });
     rig.ok("db", doc! { "find": "d" });
     rig.ok("d", doc! { "find": "c" });
-    assert_eq!(rig.refused("db", doc! { "find": "c" }).0, 8);
+    assert_eq!(rig.rejected("db", doc! { "find": "c" }).0, 8);
     once(&rig, "ping", doc! { "errorCode": 8, "threadName": "conn2" });
     rig.ok("db", doc! { "ping": 1 });
-    assert_eq!(rig.connect().refused("db", doc! { "ping": 1 }).0, 8);
+    assert_eq!(rig.connect().rejected("db", doc! { "ping": 1 }).0, 8);
 }
 
 #[test]
@@ -284,9 +293,9 @@ fn internal_clients_are_exempt_by_default() {
     server.ok("admin", doc! { "hello": 1, "internalClient": {"minWireVersion": 25} });
     once(&rig, "ping", doc! { "errorCode": 8 });
     server.ok("db", doc! { "ping": 1 });
-    assert_eq!(rig.refused("db", doc! { "ping": 1 }).0, 8);
+    assert_eq!(rig.rejected("db", doc! { "ping": 1 }).0, 8);
     once(&rig, "insert", doc! { "errorCode": 91, "failInternalCommands": true });
-    let reply = server.run("db", numbered(insert(), 1));
+    let reply = server.run("db", with_txn_number(insert(), 1));
     assert_eq!((reply.get_i32("code").unwrap(), labels(&reply)), (91, vec![]));
 }
 
@@ -298,7 +307,7 @@ fn fail_all_commands_exempts_configure_fail_point() {
     for command in
         [doc! { "ping": 1 }, doc! { "hello": 1 }, doc! { "killCursors": "c", "cursors": [] }]
     {
-        assert_eq!(rig.refused("admin", command).0, 8);
+        assert_eq!(rig.rejected("admin", command).0, 8);
     }
     off(&rig);
     rig.ok("admin", doc! { "ping": 1 });
@@ -319,11 +328,11 @@ fn skip_and_wait_count_matching_commands() {
         rig.ok("db", doc! { "ping": 1 });
     }
     assert_eq!(wait(1), Some(50));
-    assert_eq!(rig.refused("db", doc! { "ping": 1 }).0, 8);
+    assert_eq!(rig.rejected("db", doc! { "ping": 1 }).0, 8);
     assert_eq!(wait(1), None);
     let body = doc! { "waitForFailPoint": "nonesuch", "timesEntered": 1 };
-    assert_eq!(rig.refused("admin", body).0, 266);
-    assert_eq!(rig.refused("admin", doc! { "waitForFailPoint": "failCommand" }).0, 40414);
+    assert_eq!(rig.rejected("admin", body).0, 266);
+    assert_eq!(rig.rejected("admin", doc! { "waitForFailPoint": "failCommand" }).0, 40414);
 }
 
 /// Opens a cursor that has results beyond its first batch.
@@ -348,19 +357,23 @@ fn get_more_fail_point_kills_cursor() {
     for (data, code) in table {
         let id = cursor(&rig, doc! {});
         set(data);
-        let (given, message) = rig.refused("db", more(id));
+        let (given, message) = rig.rejected("db", more(id));
         assert_eq!(
             (given, &*message),
             (code, "Hit the 'failGetMoreAfterCursorCheckout' failpoint")
         );
-        assert_eq!(rig.refused("db", more(id)).0, 43);
+        assert_eq!(rig.rejected("db", more(id)).0, 43);
     }
     let id = cursor(&rig, doc! {});
     set(doc! { "namespace": "db.d", "errorCode": 280 });
     rig.ok("db", more(id));
     set(doc! { "closeConnection": true });
     let id = cursor(&rig, doc! {});
-    assert_eq!(rig.refused("db", more(77)).0, 43, "the fail point fires only after the cursor is found");
+    assert_eq!(
+        rig.rejected("db", more(77)).0,
+        43,
+        "the fail point fires only after the cursor is found"
+    );
     assert_eq!(rig.try_run("db", more(id)), None);
 }
 
@@ -374,9 +387,9 @@ fn max_time_fail_points_override_limit() {
     let id = cursor(&rig, doc! { "maxTimeMS": 600_000 });
     set("maxTimeAlwaysTimeOut", "alwaysOn");
     let over = (50, "operation exceeded time limit".to_owned());
-    assert_eq!(rig.refused("db", limited.clone()), over);
-    assert_eq!(rig.refused("db", doc! { "ping": 1, "maxTimeMS": 1 }), over);
-    assert_eq!(rig.refused("db", doc! { "getMore": id, "collection": "c" }), over);
+    assert_eq!(rig.rejected("db", limited.clone()), over);
+    assert_eq!(rig.rejected("db", doc! { "ping": 1, "maxTimeMS": 1 }), over);
+    assert_eq!(rig.rejected("db", doc! { "getMore": id, "collection": "c" }), over);
     rig.ok("db", doc! { "find": "c", "maxTimeMS": 0 });
     rig.ok("db", doc! { "find": "c" });
     set("maxTimeNeverTimeOut", "alwaysOn");
@@ -404,16 +417,16 @@ fn fail_points_filter_by_app_name() {
     let once = || doc! { "times": 1 };
     set("maxTimeAlwaysTimeOut", once(), doc! { "appName": "shop" });
     other.ok("db", limited());
-    assert_eq!(shop.refused("db", limited()).0, 50);
+    assert_eq!(shop.rejected("db", limited()).0, 50);
     set("maxTimeAlwaysTimeOut", doc! { "times": 2 }, doc! {});
     set("maxTimeNeverTimeOut", once(), doc! { "appName": "shop" });
-    assert_eq!(other.refused("db", limited()).0, 50);
+    assert_eq!(other.rejected("db", limited()).0, 50);
     shop.ok("db", limited());
     let data =
         doc! { "appName": "shop", "failBeforeCommitExceptionCode": 91, "closeConnection": false };
     set("onPrimaryTransactionalWrite", once(), data);
-    other.ok("db", numbered(insert(), 1));
-    assert_eq!(shop.refused("db", numbered(insert(), 2)).0, 91);
+    other.ok("db", with_txn_number(insert(), 1));
+    assert_eq!(shop.rejected("db", with_txn_number(insert(), 2)).0, 91);
 }
 
 #[test]
@@ -454,9 +467,9 @@ fn step_down_hang_then_closes_connections() {
     let other = rig.connect();
     let hung = quire_dispatch::run(&other.server, &other.client, &entered);
     assert!(matches!(block_on(race(&mut stepping, hung)), Either::Second(_)));
-    assert_eq!(other.refused("db", insert()).0, 10107);
-    let moment = rig.server.host().sleep(Duration::from_millis(20));
-    assert!(matches!(block_on(race(&mut stepping, moment)), Either::Second(())));
+    assert_eq!(other.rejected("db", insert()).0, 10107);
+    let timer = rig.server.host().sleep(Duration::from_millis(20));
+    assert!(matches!(block_on(race(&mut stepping, timer)), Either::Second(())));
     let closings = || rig.host.closings.load(std::sync::atomic::Ordering::Relaxed);
     assert_eq!(closings(), 0);
     set("off");
@@ -466,7 +479,7 @@ fn step_down_hang_then_closes_connections() {
 
 #[test]
 fn tassert_option_counts_tripwire() {
-    let rig = Rig::new().for_tests();
+    let rig = Rig::new().with_test_commands();
     let tripwires = || {
         let status = rig.ok("admin", doc! {"serverStatus": 1});
         status.get_document("asserts").unwrap().get_i64("tripwire").unwrap()

@@ -14,7 +14,7 @@ pub const COMMAND: Command = Command::new(
     "Inserts a document, bypassing validation",
     Authorization::AnyUser,
     DataUse::AltersWithoutConcern,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .on_collection()
 .for_tests();
@@ -27,7 +27,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     args.finish()?;
     let constants = context.constants(None, quire_query::ValueOrder::BYTES)?;
     let writer = context.writer(&namespace, &[PrivilegeAction::Insert], &constants, true)?;
-    let options = InsertOptions { ordered: true, keep_empty_timestamps: true, refuse: None };
+    let options = InsertOptions { ordered: true, keep_empty_timestamps: true, validate: None };
     let inserted = writes::insert(&writer, &[document], options).await?;
     match inserted.errors.into_iter().next() {
         Some((_, error)) => Err(error),

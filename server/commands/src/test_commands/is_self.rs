@@ -11,7 +11,7 @@ pub const COMMAND: Command = Command::new(
     "Returns the unique id of this server process",
     Authorization::Anyone,
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .in_admin()
 .for_tests();

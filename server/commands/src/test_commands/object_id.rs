@@ -11,7 +11,7 @@ pub const COMMAND: Command = Command::new(
     "Echoes an ObjectId and its hex string",
     Authorization::AnyUser,
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .for_tests();
 

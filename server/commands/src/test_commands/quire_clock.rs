@@ -7,7 +7,7 @@
 use quire_bson::RawValue;
 use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
-use quire_request::clock_dial::ClockSetting;
+use quire_request::adjustable_clock::ClockSetting;
 use quire_request::command::{Authorization, DataUse};
 use quire_request::reply::Reply;
 use std::ops::RangeInclusive;
@@ -18,26 +18,26 @@ pub const COMMAND: Command = Command::new(
     "Returns, sets, advances or freezes the server's wall clock",
     Authorization::AnyUser,
     DataUse::None,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .in_admin()
 .for_tests();
 
 /// The allowed times, 1970 to 2100, in milliseconds since the epoch. Log timestamps overflow in
 /// 2106 and can never go backwards.
-const TIMES: RangeInclusive<i64> = 0..=4_102_444_800_000;
+const ALLOWED_MILLIS: RangeInclusive<i64> = 0..=4_102_444_800_000;
 
 async fn run(context: &Context<'_>) -> Result<Reply> {
     let server = context.server;
     let before = server.now_millis();
-    if let Some(setting) = asked(context, before)? {
+    if let Some(setting) = requested_setting(context, before)? {
         server.host().set_clock(setting);
         let passed = server.now_millis().saturating_sub(before);
         if let Ok(passed @ 1..) = u64::try_from(passed) {
-            server.time_has_passed(Duration::from_millis(passed)).await;
+            server.on_clock_advanced(Duration::from_millis(passed)).await;
         }
     }
-    let stands = matches!(server.host().clock(), ClockSetting::Stands(_));
+    let stands = matches!(server.host().clock(), ClockSetting::Frozen(_));
     Ok(Reply::with(|b| {
         b.append("now", RawValue::DateTime(server.now_millis()));
         b.append_bool("stands", stands);
@@ -45,7 +45,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
 }
 
 /// Parses the requested clock setting. Returns `None` if the command only reads the clock.
-fn asked(context: &Context<'_>, now: i64) -> Result<Option<ClockSetting>> {
+fn requested_setting(context: &Context<'_>, now: i64) -> Result<Option<ClockSetting>> {
     let mut args = context.arguments()?;
     let is_reset = args.flag("reset")?;
     let to = match args.take("now") {
@@ -61,19 +61,23 @@ fn asked(context: &Context<'_>, now: i64) -> Result<Option<ClockSetting>> {
         (false, false) => return Ok(None),
         (true, false) => return Ok(Some(ClockSetting::Real)),
         (true, true) => {
-            return Err(CommandError::bad_value("'reset' cannot be combined with 'now', 'advanceMS' or 'stands'"));
+            return Err(CommandError::bad_value(
+                "'reset' cannot be combined with 'now', 'advanceMS' or 'stands'",
+            ));
         }
         (false, true) => {}
     }
     let then = to.unwrap_or(now).saturating_add(by.unwrap_or(0));
-    if !TIMES.contains(&then) {
-        let message = format!("The clock must be between the years 1970 and 2100, but got {then} ms since the epoch");
+    if !ALLOWED_MILLIS.contains(&then) {
+        let message = format!(
+            "The clock must be between the years 1970 and 2100, but got {then} ms since the epoch"
+        );
         return Err(CommandError::bad_value(message));
     }
-    let stood = matches!(context.server.host().clock(), ClockSetting::Stands(_));
+    let stood = matches!(context.server.host().clock(), ClockSetting::Frozen(_));
     let setting = match stands.unwrap_or(stood) {
-        true => ClockSetting::Stands(then),
-        false => ClockSetting::Runs(then),
+        true => ClockSetting::Frozen(then),
+        false => ClockSetting::Running(then),
     };
     Ok(Some(setting))
 }

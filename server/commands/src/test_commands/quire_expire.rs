@@ -10,7 +10,7 @@ pub const COMMAND: Command = Command::new(
     "Deletes expired TTL documents immediately",
     Authorization::AnyUser,
     DataUse::AltersWithoutConcern,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .in_admin()
 .for_tests();

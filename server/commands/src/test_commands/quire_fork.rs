@@ -14,7 +14,7 @@ pub const COMMAND: Command = Command::new(
     "Creates a copy-on-write clone of a database",
     OVER_ALL_DATABASES,
     DataUse::AltersWithoutConcern,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .in_admin()
 .for_tests();
@@ -30,7 +30,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     check_database(to)
         .map_err(|error| CommandError::new(Code::InvalidNamespace, error.to_string()))?;
     let server = context.server;
-    if server.groups().keeps_for_itself(to) {
+    if server.groups().is_unreplicated(to) {
         let message = format!("Cannot fork into '{to}': the database is not replicated");
         return Err(CommandError::new(Code::IllegalOperation, message));
     }

@@ -1,10 +1,10 @@
 //! The `quireRestore` test command: restores all databases, or the listed ones, from a named
 //! snapshot.
 
-use super::quire_snapshot::{OVER_ALL_DATABASES, name, sized};
+use super::quire_snapshot::{OVER_ALL_DATABASES, name, size_reply};
 use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
-use quire_execution::restore_state;
+use quire_execution::restore_snapshot;
 use quire_request::command::DataUse;
 use quire_request::reply::Reply;
 
@@ -13,7 +13,7 @@ pub const COMMAND: Command = Command::new(
     "Restores databases from a named snapshot",
     OVER_ALL_DATABASES,
     DataUse::AltersWithoutConcern,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .in_admin()
 .for_tests();
@@ -43,6 +43,6 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         Some(named) => named.iter().any(|database| transaction.open.writes_in(database)),
     });
     let sequencer = &context.group().sequencer;
-    let restored = restore_state(sequencer, server.as_ref(), name, databases.as_deref());
-    Ok(sized(restored.await?))
+    let restored = restore_snapshot(sequencer, server.as_ref(), name, databases.as_deref());
+    Ok(size_reply(restored.await?))
 }

@@ -12,7 +12,7 @@ pub const COMMAND: Command = Command::new(
     "Seeds the randomness of $sample, $rand, $sampleRate and elections; null removes the seed",
     Authorization::AnyUser,
     DataUse::None,
-    Handler::Now(run),
+    Handler::Sync(run),
 )
 .in_admin()
 .for_tests();

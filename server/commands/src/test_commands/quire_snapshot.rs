@@ -4,9 +4,10 @@
 use quire_context::{Command, Context, Handler};
 use quire_documents::check_database;
 use quire_errors::{CommandError, Result};
-use quire_execution::{StateSize, forget_state, save_state};
+use quire_execution::{NamedSnapshotSize, drop_snapshot, save_snapshot};
 use quire_request::command::{
-    AccessRequest, AccessTarget, Authorization, DataUse, Demands, PrivilegeAction, Resource,
+    AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
+    Resource,
 };
 use quire_request::reply::Reply;
 
@@ -15,7 +16,7 @@ pub const SAVE: Command = Command::new(
     "Saves a named snapshot of all databases, for quireRestore and quireFork",
     OVER_ALL_DATABASES,
     DataUse::AltersWithoutConcern,
-    Handler::Later(|context| Box::pin(save(context))),
+    Handler::Async(|context| Box::pin(save(context))),
 )
 .in_admin()
 .for_tests();
@@ -25,7 +26,7 @@ pub const DROP: Command = Command::new(
     "Drops a named snapshot",
     OVER_ALL_DATABASES,
     DataUse::AltersWithoutConcern,
-    Handler::Later(|context| Box::pin(drop_saved(context))),
+    Handler::Async(|context| Box::pin(drop_saved(context))),
 )
 .in_admin()
 .for_tests();
@@ -43,21 +44,21 @@ const ACTIONS: &[PrivilegeAction] = &[
 pub(super) const OVER_ALL_DATABASES: Authorization =
     Authorization::ByRequest(Resource::Named, ACTIONS, over_all_databases);
 
-fn over_all_databases(_: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
-    demands.add(AccessTarget::AnyNormal, ACTIONS);
+fn over_all_databases(_: &AccessRequest<'_>, privileges: &mut RequiredPrivileges) -> Result<()> {
+    privileges.add(AccessTarget::AnyNormal, ACTIONS);
     Ok(())
 }
 
 async fn save(context: &Context<'_>) -> Result<Reply> {
     let name = name(context)?;
     context.arguments()?.finish()?;
-    Ok(sized(save_state(&context.group().sequencer, name).await?))
+    Ok(size_reply(save_snapshot(&context.group().sequencer, name).await?))
 }
 
 async fn drop_saved(context: &Context<'_>) -> Result<Reply> {
     let name = name(context)?;
     context.arguments()?.finish()?;
-    forget_state(&context.group().sequencer, name).await?;
+    drop_snapshot(&context.group().sequencer, name).await?;
     Ok(Reply::ok())
 }
 
@@ -67,13 +68,17 @@ pub(super) fn name<'a>(context: &Context<'a>) -> Result<&'a str> {
     let Some(name) = target.as_str() else {
         return Err(context.arguments()?.wrong_target(target, "string"));
     };
-    let wrong = |_| CommandError::bad_value(format!("Invalid snapshot name '{name}': it must be a valid database name"));
+    let wrong = |_| {
+        CommandError::bad_value(format!(
+            "Invalid snapshot name '{name}': it must be a valid database name"
+        ))
+    };
     check_database(name).map_err(wrong)?;
     Ok(name)
 }
 
 /// Builds a reply with a snapshot's collection and document counts.
-pub(super) fn sized(StateSize { collections, documents }: StateSize) -> Reply {
+pub(super) fn size_reply(NamedSnapshotSize { collections, documents }: NamedSnapshotSize) -> Reply {
     Reply::with(|b| {
         b.append_i64("collections", i64::try_from(collections).unwrap_or(i64::MAX));
         b.append_i64("documents", i64::try_from(documents).unwrap_or(i64::MAX));

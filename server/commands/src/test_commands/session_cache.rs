@@ -11,7 +11,7 @@ pub const REFRESH: Command = Command::new(
     "Persists the active logical sessions immediately",
     Authorization::AnyUser,
     DataUse::None,
-    Handler::Later(|context| Box::pin(refresh(context))),
+    Handler::Async(|context| Box::pin(refresh(context))),
 )
 .for_tests();
 
@@ -20,7 +20,7 @@ pub const REAP: Command = Command::new(
     "Removes expired logical sessions and their transaction records immediately",
     Authorization::AnyUser,
     DataUse::None,
-    Handler::Later(|context| Box::pin(reap(context))),
+    Handler::Async(|context| Box::pin(reap(context))),
 )
 .for_tests();
 
@@ -33,6 +33,6 @@ async fn refresh(context: &Context<'_>) -> Result<Reply> {
 async fn reap(context: &Context<'_>) -> Result<Reply> {
     context.arguments()?.finish()?;
     context.server.session_upkeep().expire_sessions();
-    context.server.forget_sessions().await;
+    context.server.expire_session_records().await;
     Ok(Reply::ok())
 }

@@ -3,7 +3,7 @@
 //! Quire has no global lock. Both of MongoDB's lock modes (`r` and `w`) block writes here, and
 //! neither blocks reads.
 
-use crate::administration::Hold;
+use crate::administration::FsyncLockGuard;
 use quire_context::{Command, Context, Handler};
 use quire_errors::{CommandError, Result};
 use quire_request::command::{Authorization, DataUse};
@@ -15,7 +15,7 @@ pub const COMMAND: Command = Command::new(
     "Sleeps for a specified time, optionally blocking writes",
     Authorization::AnyUser,
     DataUse::None,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .in_admin()
 .for_tests();
@@ -24,8 +24,8 @@ pub const COMMAND: Command = Command::new(
 const DEFAULT: Duration = Duration::from_secs(10);
 
 async fn run(context: &Context<'_>) -> Result<Reply> {
-    let (duration, holds) = read(context)?;
-    let hold = holds.then(|| Hold::take(context));
+    let (duration, blocks_writes) = read(context)?;
+    let hold = blocks_writes.then(|| FsyncLockGuard::take(context));
     if hold.is_some() {
         context.group().sequencer.caught_up().await;
     }
@@ -49,7 +49,7 @@ fn read(context: &Context<'_>) -> Result<(Duration, bool)> {
             "Only one of 'secs' and 'seconds' may be specified",
         ));
     }
-    let holds = match (exclusive, lock) {
+    let blocks_writes = match (exclusive, lock) {
         (Some(_), Some(_)) => {
             return Err(CommandError::location(34_346, "Only one of 'w' and 'lock' may be set."));
         }
@@ -62,8 +62,8 @@ fn read(context: &Context<'_>) -> Result<(Duration, bool)> {
     };
     let secs = secs.or(seconds);
     if secs.is_none() && millis.is_none() {
-        return Ok((DEFAULT, holds));
+        return Ok((DEFAULT, blocks_writes));
     }
     let whole = Duration::from_secs(secs.unwrap_or(0));
-    Ok((whole.saturating_add(Duration::from_millis(millis.unwrap_or(0))), holds))
+    Ok((whole.saturating_add(Duration::from_millis(millis.unwrap_or(0))), blocks_writes))
 }

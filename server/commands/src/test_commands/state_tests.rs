@@ -16,7 +16,7 @@ fn filled(rig: Rig) -> Rig {
 }
 
 fn rig() -> Rig {
-    filled(Rig::new().for_tests())
+    filled(Rig::new().with_test_commands())
 }
 
 /// Returns the `_id`s of the three users with the lowest `a`, read through the index, and the count
@@ -53,16 +53,16 @@ fn restore_resets_all_databases() {
         assert_eq!(users(&rig, "shop"), before);
         assert_eq!(databases(&rig), ["blog", "shop"]);
         let twice = doc! { "insert": "users", "documents": [{ "_id": 70, "a": 100 }] };
-        assert_eq!(rig.refused("shop", twice).0, 11_000, "the unique index is restored");
+        assert_eq!(rig.rejected("shop", twice).0, 11_000, "the unique index is restored");
     }
     rig.ok("admin", doc! { "quireDropSnapshot": "clean" });
     assert_eq!(users(&rig, "shop"), before);
-    assert_eq!(rig.refused("admin", doc! { "quireRestore": "clean" }).0, 2);
+    assert_eq!(rig.rejected("admin", doc! { "quireRestore": "clean" }).0, 2);
 }
 
 #[test]
 fn empty_server_can_be_snapshotted() {
-    let rig = Rig::new().for_tests();
+    let rig = Rig::new().with_test_commands();
     rig.ok("admin", doc! { "quireSnapshot": "empty" });
     filled(rig.connect());
     rig.ok("admin", doc! { "quireRestore": "empty" });
@@ -88,7 +88,7 @@ fn restore_rejects_database_name_case_conflict() {
     rig.ok("shop", doc! { "dropDatabase": 1 });
     rig.ok("SHOP", doc! { "insert": "c", "documents": [{}] });
     let alone = doc! { "quireRestore": "clean", "databases": ["shop"] };
-    assert_eq!(rig.refused("admin", alone).0, 13_297);
+    assert_eq!(rig.rejected("admin", alone).0, 13_297);
     assert_eq!(databases(&rig), ["SHOP", "blog"]);
     rig.ok("admin", doc! { "quireRestore": "clean" });
     assert_eq!(databases(&rig), ["blog", "shop"]);
@@ -125,7 +125,7 @@ fn fork_from_snapshot_with_drop_target() {
     rig.ok("admin", fork.clone());
     assert_eq!(users(&rig, "test1"), before);
     rig.ok("test1", doc! { "delete": "users", "deletes": [{ "q": {}, "limit": 0 }] });
-    assert_eq!(rig.refused("admin", fork.clone()).0, 48);
+    assert_eq!(rig.rejected("admin", fork.clone()).0, 48);
     let mut again = fork;
     again.insert("dropTarget", true);
     rig.ok("admin", again);
@@ -134,7 +134,7 @@ fn fork_from_snapshot_with_drop_target() {
 
 #[test]
 fn open_transaction_does_not_block_restore() {
-    let rig = filled(Rig::primary().for_tests());
+    let rig = filled(Rig::primary().with_test_commands());
     rig.ok("admin", doc! { "quireSnapshot": "clean" });
     let id = Binary { subtype: BinarySubtype::Uuid, bytes: vec![1; 16] };
     rig.ok(
@@ -150,7 +150,7 @@ fn open_transaction_does_not_block_restore() {
 
 #[test]
 fn ttl_does_not_affect_snapshots() {
-    let rig = Rig::new().for_tests();
+    let rig = Rig::new().with_test_commands();
     let index = doc! { "key": { "at": 1 }, "name": "at", "expireAfterSeconds": 60 };
     rig.ok("db", doc! { "createIndexes": "c", "indexes": [index] });
     let at = DateTime::from_millis(rig.server.now_millis());
@@ -179,14 +179,14 @@ fn invalid_snapshot_and_fork_requests_fail() {
         (doc! { "quireFork": "nonesuch", "to": "a" }, 26),
         (doc! { "quireFork": "shop", "to": "SHOP" }, 13_297),
     ] {
-        assert_eq!(rig.refused("admin", command.clone()).0, code, "{command}");
+        assert_eq!(rig.rejected("admin", command.clone()).0, code, "{command}");
     }
     assert_eq!(databases(&rig), ["blog", "shop"]);
 }
 
 #[test]
 fn fork_requires_privileges_on_all_databases() {
-    let rig = Rig::guarded(&[]).for_tests();
+    let rig = Rig::secured(&[]).with_test_commands();
     rig.ok("admin", doc! { "createUser": "root", "pwd": "secret", "roles": ["root"] });
     let root = filled(rig.connect_as("root", "secret"));
     let roles = [doc! { "role": "readWrite", "db": "mine" }];
@@ -199,14 +199,14 @@ fn fork_requires_privileges_on_all_databases() {
         doc! { "quireRestore": "clean" },
         doc! { "quireDropSnapshot": "clean" },
     ] {
-        assert_eq!(one.refused("admin", command.clone()).0, 13, "{command}");
+        assert_eq!(one.rejected("admin", command.clone()).0, 13, "{command}");
         root.ok("admin", command);
     }
 }
 
 #[test]
 fn repeated_snapshots_and_forks_with_writes() {
-    let rig = Rig::new().for_tests();
+    let rig = Rig::new().with_test_commands();
     for n in 0..600 {
         rig.ok("db", doc! { "insert": "c", "documents": [{ "_id": n }] });
         rig.ok("admin", doc! { "quireSnapshot": "latest" });

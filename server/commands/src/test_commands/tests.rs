@@ -9,7 +9,7 @@ fn test_commands_are_disabled_by_default() {
     let all = rig.server.commands().all().into_iter();
     for command in all.filter(|command| command.audience == Audience::Tests) {
         let name = command.name;
-        let refused = rig.refused("admin", doc! { name: 1 });
+        let refused = rig.rejected("admin", doc! { name: 1 });
         assert_eq!(refused, (59, format!("no such command: '{name}'")));
     }
     let listed = rig.ok("admin", doc! { "listCommands": 1 });
@@ -44,7 +44,7 @@ fn sleep_rejects_invalid_options() {
         (doc! { "sleep": 1, "hours": 1 }, 40_415),
     ];
     for (command, code) in table {
-        assert_eq!(rig().refused("admin", command.clone()).0, code, "{command}");
+        assert_eq!(rig().rejected("admin", command.clone()).0, code, "{command}");
     }
 }
 
@@ -52,8 +52,8 @@ fn sleep_rejects_invalid_options() {
 fn sleep_timeout_unblocks_writes() {
     let rig = rig();
     let asleep = doc! { "sleep": 1, "secs": 60, "w": true, "maxTimeMS": 20 };
-    assert_eq!(rig.refused("admin", asleep).0, 50);
-    assert_eq!(rig.server.groups().replicated().sequencer.holds(), 0);
+    assert_eq!(rig.rejected("admin", asleep).0, 50);
+    assert_eq!(rig.server.groups().replicated().sequencer.fsync_lock_count(), 0);
     rig.ok("db", doc! { "insert": "c", "documents": [{}] });
 }
 
@@ -67,8 +67,8 @@ fn captrunc_removes_newest_documents() {
     assert_eq!(rig.stored("db", "c").len(), 4);
     rig.ok("db", doc! { "captrunc": "c", "n": 1, "inc": true });
     assert_eq!(rig.stored("db", "c"), vec![doc! { "_id": 0 }, doc! { "_id": 1 }]);
-    assert_eq!(rig.refused("db", doc! { "captrunc": "c", "n": 2 }).0, 20);
-    assert_eq!(rig.refused("db", doc! { "captrunc": "none", "n": 0 }).0, 26);
+    assert_eq!(rig.rejected("db", doc! { "captrunc": "c", "n": 2 }).0, 20);
+    assert_eq!(rig.rejected("db", doc! { "captrunc": "none", "n": 0 }).0, 26);
 }
 
 #[test]
@@ -77,7 +77,7 @@ fn godinsert_bypasses_validator() {
     rig.ok("db", doc! { "create": "c", "validator": { "a": 1 } });
     rig.ok("db", doc! { "godinsert": "c", "obj": { "_id": 1 } });
     assert_eq!(rig.stored("db", "c"), vec![doc! { "_id": 1 }]);
-    assert_eq!(rig.refused("db", doc! { "godinsert": "c", "obj": { "_id": 1 } }).0, 11_000);
+    assert_eq!(rig.rejected("db", doc! { "godinsert": "c", "obj": { "_id": 1 } }).0, 11_000);
 }
 
 #[test]
@@ -86,10 +86,10 @@ fn minor_test_commands_respond() {
     let id = ObjectId::from_bytes([7; 12]);
     let reply = rig.ok("db", doc! { "driverOIDTest": id });
     assert_eq!(reply, doc! { "oid": id, "str": "070707070707070707070707", "ok": 1.0 });
-    assert_eq!(rig.refused("db", doc! { "driverOIDTest": 1 }), (2, "not oid".to_owned()));
+    assert_eq!(rig.rejected("db", doc! { "driverOIDTest": 1 }), (2, "not oid".to_owned()));
     assert!(rig.ok("admin", doc! { "_isSelf": 1 }).get_object_id("id").is_ok());
     rig.ok("admin", doc! { "clearLog": "global" });
-    assert_eq!(rig.refused("admin", doc! { "clearLog": "startupWarnings" }).0, 72);
+    assert_eq!(rig.rejected("admin", doc! { "clearLog": "startupWarnings" }).0, 72);
     let sample = rig.ok("admin", doc! { "getDiagnosticData": 1 });
     let status = sample.get_document("data").unwrap().get_document("serverStatus").unwrap();
     assert!(status.contains_key("connections"));

@@ -7,7 +7,7 @@ use quire_rig::{Rig, first_batch};
 const HOUR: i64 = 3_600_000;
 
 fn rig() -> Rig {
-    Rig::new().for_tests()
+    Rig::new().with_test_commands()
 }
 
 fn millis(reply: &Document) -> i64 {
@@ -40,7 +40,7 @@ fn advancing_clock_expires_before_replying() {
     rig.ok("admin", doc! { "quireClock": 1, "advanceMS": 2000 });
     assert_eq!(rig.stored("db", "c").len(), 0);
     let more = doc! { "getMore": cursor, "collection": "many" };
-    assert_eq!(rig.refused("db", more).0, 43, "the idle cursor timed out");
+    assert_eq!(rig.rejected("db", more).0, 43, "the idle cursor timed out");
 }
 
 #[test]
@@ -85,7 +85,7 @@ fn now_and_object_ids_use_set_clock() {
 
 #[test]
 fn replica_set_uses_set_clock() {
-    let rig = Rig::primary().for_tests();
+    let rig = Rig::primary().with_test_commands();
     let then = DateTime::from_millis(951_782_400_000);
     rig.ok("admin", doc! { "quireClock": 1, "now": then, "stands": true });
     let set = rig.server.replica_set().unwrap();
@@ -103,7 +103,7 @@ fn invalid_clock_settings_are_rejected() {
         (doc! { "quireClock": 1, "hours": 1 }, 40_415),
         (doc! { "quireSeed": "seven" }, 14),
     ] {
-        assert_eq!(rig().refused("admin", command.clone()).0, code, "{command}");
+        assert_eq!(rig().rejected("admin", command.clone()).0, code, "{command}");
     }
 }
 

@@ -1,7 +1,7 @@
 //! The `waitForFailPoint` test command.
 
 use super::configure_fail_point::name;
-use quire_compat::persona::Behaviour;
+use quire_compat::emulated_version::Behaviour;
 use quire_context::{Command, Context, Handler};
 use quire_errors::Result;
 use quire_request::command::{Authorization, DataUse};
@@ -12,11 +12,11 @@ pub const COMMAND: Command = Command::new(
     "Waits until a fail point has been entered a number of times",
     Authorization::AnyUser,
     DataUse::None,
-    Handler::Later(|context| Box::pin(run(context))),
+    Handler::Async(|context| Box::pin(run(context))),
 )
 .in_admin()
 .for_tests()
-.known_with(Behaviour::WaitForFailPoint);
+.available_with(Behaviour::WaitForFailPoint);
 
 /// Waits for the fail point. `timesEntered` counts from server startup, like the `count` that
 /// `configureFailPoint` returns. `maxTimeMS` limits the wait.

@@ -23,7 +23,7 @@ const BEGIN: &str = "<!-- names: begin -->\n";
 const END: &str = "<!-- names: end -->";
 
 const FOR_TESTS: &str = "Test commands (require `--setParameter enableTestCommands=1`)";
-const OF_OLD_VERSIONS: &str = "Legacy commands (require `--emulateVersion`)";
+const LEGACY: &str = "Legacy commands (require `--emulateVersion`)";
 
 /// The command families with their headings, in page order.
 const SECTIONS: &[(&str, &[&Command])] = &[
@@ -37,7 +37,7 @@ const SECTIONS: &[(&str, &[&Command])] = &[
     ("Administration", &[&crate::apply_ops::COMMAND]),
     ("Diagnostics and monitoring", diagnostics::COMMANDS),
     (FOR_TESTS, test_commands::COMMANDS),
-    (OF_OLD_VERSIONS, legacy::COMMANDS),
+    (LEGACY, legacy::COMMANDS),
     ("Atlas Search commands (not supported)", administration::SEARCH_COMMANDS),
 ];
 
@@ -66,14 +66,17 @@ fn readmes_mention_only_existing_operators() {
     /// Dollar-prefixed names that are not operators.
     const OTHERS: &[&str] = &["$clusterTime", "$natural"];
     let rig = Rig::new();
-    let known: Names = lists(&rig).into_iter().flat_map(|(_, names)| names).collect();
+    let support: Names = lists(&rig).into_iter().flat_map(|(_, names)| names).collect();
     for page in ["../../docs/src/compatibility/differences.md", "../../README.md"] {
         let text = fs::read_to_string(directory().join(page)).unwrap();
         let is_name = |name: &&str| {
             name.strip_prefix('$').is_some_and(|rest| rest.chars().all(char::is_alphanumeric))
         };
         for name in text.split('`').filter(is_name) {
-            assert!(known.contains(name) || OTHERS.contains(&name), "{page} mentions unknown operator {name}");
+            assert!(
+                support.contains(name) || OTHERS.contains(&name),
+                "{page} mentions unknown operator {name}"
+            );
         }
     }
 }
@@ -88,7 +91,11 @@ fn directory() -> PathBuf {
 fn commands(rig: &Rig) -> String {
     let sizes = SECTIONS.iter().map(|(_, family)| family.len());
     let all = FAMILIES.iter().map(|family| family.len());
-    assert_eq!(sizes.sum::<usize>(), all.sum::<usize>(), "a command family is missing from SECTIONS");
+    assert_eq!(
+        sizes.sum::<usize>(),
+        all.sum::<usize>(),
+        "a command family is missing from SECTIONS"
+    );
     let mut text = String::from("## Commands\n");
     for (title, _) in SECTIONS.chunk_by(|a, b| a.0 == b.0).map(|same| &same[0]) {
         let mut listed: Vec<_> = SECTIONS
@@ -101,7 +108,7 @@ fn commands(rig: &Rig) -> String {
         text += &format!("\n### {title}\n\n| Command | Description |\n|---|---|\n");
         for command in listed {
             let names = [command.name].into_iter().chain(command.aliases.iter().copied());
-            text += &format!("| {} | {} |\n", in_a_row(names), command.help);
+            text += &format!("| {} | {} |\n", code_list(names), command.help);
         }
     }
     text
@@ -109,26 +116,28 @@ fn commands(rig: &Rig) -> String {
 
 /// Returns a command's section: that of its family, unless the command needs a startup option.
 fn section<'a>(rig: &Rig, of_family: &'a str, command: &CommandProperties) -> &'a str {
-    let is_offered = command.is_offered(rig.server.facts().persona, rig.server.parameters());
+    let is_offered =
+        command.is_offered(rig.server.facts().emulated_version, rig.server.parameters());
     match command.audience {
         Audience::Tests => FOR_TESTS,
-        Audience::Everybody if !is_offered => OF_OLD_VERSIONS,
+        Audience::Everybody if !is_offered => LEGACY,
         Audience::Everybody => of_family,
     }
 }
 
-fn in_a_row(names: impl IntoIterator<Item = &'static str>) -> String {
+fn code_list(names: impl IntoIterator<Item = &'static str>) -> String {
     names.into_iter().map(|name| format!("`{name}`")).collect::<Vec<_>>().join(" ")
 }
 
 fn query_language(rig: &Rig) -> String {
     let mut text = String::from("\n## Queries, updates and pipelines\n");
     for (title, names) in lists(rig) {
-        text += &format!("\n### {title} ({})\n\n{}\n", names.len(), in_a_row(names));
+        text += &format!("\n### {title} ({})\n\n{}\n", names.len(), code_list(names));
     }
-    let refused = pipeline::stage_names().filter(|name| answer(rig, stage(name)) == Known::Refused);
-    let refused: Names = refused.collect();
-    text += &format!("\n### Unsupported stages ({})\n\n{}\n", refused.len(), in_a_row(refused));
+    let rejected =
+        pipeline::stage_names().filter(|name| probe_support(rig, stage(name)) == Support::Rejected);
+    let rejected: Names = rejected.collect();
+    text += &format!("\n### Unsupported stages ({})\n\n{}\n", rejected.len(), code_list(rejected));
     text
 }
 
@@ -139,38 +148,41 @@ fn lists(rig: &Rig) -> Vec<(&'static str, Names)> {
     let accumulators = pipeline::accumulator_names().filter(|name| !name.starts_with("$_"));
     let accumulators: Names = accumulators.collect();
     let expressions: Names = expression::operator_names().collect();
-    let that_are = |known: Known, names: &Names, place: fn(&str) -> Document| -> Names {
-        names.iter().copied().filter(|name| answer(rig, place(name)) == known).collect()
+    let that_are = |support: Support, names: &Names, to_stage: fn(&str) -> Document| -> Names {
+        names.iter().copied().filter(|name| probe_support(rig, to_stage(name)) == support).collect()
     };
     vec![
         ("Query operators on a field", filter::field_operator_names().collect()),
         ("Top-level query operators", filter::tree_operator_names().collect()),
         ("Update operators", update::operator_names().collect()),
-        ("Aggregation stages", that_are(Known::Now, &stages, stage)),
-        ("Expressions", that_are(Known::Now, &expressions, computed)),
-        ("`$group` accumulators", that_are(Known::Now, &accumulators, gathered)),
+        ("Aggregation stages", that_are(Support::Now, &stages, stage)),
+        ("Expressions", that_are(Support::Now, &expressions, expression_stage)),
+        ("`$group` accumulators", that_are(Support::Now, &accumulators, accumulator_stage)),
         ("`$setWindowFields` functions", pipeline::window_function_names().collect()),
-        ("Stages added after 8.0", that_are(Known::Later, &stages, stage)),
-        ("Expressions added after 8.0", that_are(Known::Later, &expressions, computed)),
-        ("Accumulators added after 8.0", that_are(Known::Later, &accumulators, gathered)),
+        ("Stages added after 8.0", that_are(Support::Later, &stages, stage)),
+        ("Expressions added after 8.0", that_are(Support::Later, &expressions, expression_stage)),
+        (
+            "Accumulators added after 8.0",
+            that_are(Support::Later, &accumulators, accumulator_stage),
+        ),
     ]
 }
 
 /// Whether a server with the default emulated version supports a name.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Known {
+enum Support {
     Now,
     /// Supported only when emulating a later version.
     Later,
     /// Recognised but not implemented.
-    Refused,
+    Rejected,
 }
 
 /// Runs a stage and classifies the response. Only the name needs to be valid, not the arguments.
-fn answer(rig: &Rig, stage: Document) -> Known {
-    const OF_NOBODY: [&str; 3] =
+fn probe_support(rig: &Rig, stage: Document) -> Support {
+    const UNRECOGNISED: [&str; 3] =
         ["Unrecognized pipeline stage name", "Unrecognized expression", "unknown group operator"];
-    const WITHOUT_EFFECT: [&str; 3] = [
+    const UNSUPPORTED: [&str; 3] = [
         "is not supported by this server yet",
         "need a search service",
         "can only be run on a router",
@@ -178,10 +190,10 @@ fn answer(rig: &Rig, stage: Document) -> Known {
     let reply = rig.run("db", doc! {"aggregate": "c", "pipeline": [stage], "cursor": {}});
     let message = reply.get_str("errmsg").unwrap_or_default();
     let says = |all: &[&str]| all.iter().any(|words| message.contains(words));
-    match (says(&OF_NOBODY), says(&WITHOUT_EFFECT)) {
-        (true, _) => Known::Later,
-        (_, true) => Known::Refused,
-        _ => Known::Now,
+    match (says(&UNRECOGNISED), says(&UNSUPPORTED)) {
+        (true, _) => Support::Later,
+        (_, true) => Support::Rejected,
+        _ => Support::Now,
     }
 }
 
@@ -189,11 +201,11 @@ fn stage(name: &str) -> Document {
     doc! {name: {}}
 }
 
-fn computed(name: &str) -> Document {
+fn expression_stage(name: &str) -> Document {
     doc! {"$replaceWith": {name: 1}}
 }
 
-fn gathered(name: &str) -> Document {
+fn accumulator_stage(name: &str) -> Document {
     doc! {"$group": {"_id": 1, "a": {name: 1}}}
 }
 
@@ -209,7 +221,7 @@ fn indexes(rig: &Rig) -> String {
         let catalog = rig.server.groups().replicated().documents.catalog();
         let made = &catalog.find_by_name("db", title).unwrap().indexes;
         let kind = &made.last().unwrap().spec.kind;
-        text += &format!("| {title} | `{example}` | {} |\n", leads_to(kind));
+        text += &format!("| {title} | `{example}` | {} |\n", indexed_data(kind));
     }
     text
 }
@@ -234,7 +246,7 @@ fn index_examples() -> Vec<(&'static str, Document)> {
 }
 
 /// Describes what an index type indexes. A new type also needs an entry in `index_examples`.
-fn leads_to(kind: &IndexKind) -> &'static str {
+fn indexed_data(kind: &IndexKind) -> &'static str {
     match kind {
         IndexKind::Plain => "values",
         IndexKind::Wildcard(_) => "values of arbitrary fields",

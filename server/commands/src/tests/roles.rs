@@ -5,7 +5,7 @@
 //! `db`; extra privileges for special options are tested with the command.
 
 use crate::FAMILIES;
-use quire_access::{AccessRights, Demands, RoleName, resolve};
+use quire_access::{AccessRights, RequiredPrivileges, RoleName, resolve};
 use quire_bson::{Document, doc};
 use quire_query::Vocabulary;
 use quire_request::command::{AccessRequest, Audience, Authorization, CommandProperties};
@@ -13,8 +13,8 @@ use quire_rig::request;
 
 const TABLE: &str = include_str!("roles.txt");
 
-const OF_DATABASES: [&str; 5] = ["read", "readWrite", "dbAdmin", "dbOwner", "userAdmin"];
-const OF_ADMIN: [&str; 11] = [
+const DATABASE_ROLES: [&str; 5] = ["read", "readWrite", "dbAdmin", "dbOwner", "userAdmin"];
+const ADMIN_ROLES: [&str; 11] = [
     "readAnyDatabase",
     "readWriteAnyDatabase",
     "dbAdminAnyDatabase",
@@ -29,7 +29,7 @@ const OF_ADMIN: [&str; 11] = [
 ];
 
 /// Returns a typical request for a command. Most need only a collection name.
-fn ordinary(name: &str) -> Document {
+fn typical_request(name: &str) -> Document {
     let privileges = || {
         let resource = doc! {"db": "db", "collection": ""};
         vec![doc! {"resource": resource, "actions": ["find"]}]
@@ -69,18 +69,19 @@ fn ordinary(name: &str) -> Document {
 fn suffices(role: &RoleName, command: &CommandProperties) -> bool {
     let granted = resolve(std::slice::from_ref(role), &mut |_| Ok(None)).unwrap();
     let rights = AccessRights::of(granted.privileges);
-    let request = request("db", ordinary(command.name), &[]);
+    let request = request("db", typical_request(command.name), &[]);
     let vocabulary = Vocabulary::default();
-    let asked = AccessRequest { request: &request, rights: &rights, user: None, vocabulary };
-    let mut demands = Demands::default();
-    command.authorization.demand(&asked, &mut demands).expect(command.name);
-    demands.are_met_by(&rights.privileges)
+    let access_request =
+        AccessRequest { request: &request, rights: &rights, user: None, vocabulary };
+    let mut required = RequiredPrivileges::default();
+    command.authorization.add_required(&access_request, &mut required).expect(command.name);
+    required.are_met_by(&rights.privileges)
 }
 
 #[test]
 fn command_roles_match_table() {
-    let of_databases = OF_DATABASES.map(|role| RoleName::new(role, "db"));
-    let of_admin = OF_ADMIN.map(|role| RoleName::new(role, "admin"));
+    let of_databases = DATABASE_ROLES.map(|role| RoleName::new(role, "db"));
+    let of_admin = ADMIN_ROLES.map(|role| RoleName::new(role, "admin"));
     let roles: Vec<&RoleName> = of_databases.iter().chain(&of_admin).collect();
     let commands = FAMILIES.iter().flat_map(|family| family.iter()).map(|one| &one.properties);
     let mut lines: Vec<String> = commands
@@ -98,7 +99,11 @@ fn command_roles_match_table() {
         .collect();
     lines.sort();
     let table: Vec<&str> = TABLE.lines().collect();
-    let unsaid: Vec<_> = lines.iter().filter(|line| !table.contains(&line.as_str())).collect();
-    let untrue: Vec<_> = table.iter().filter(|told| !lines.iter().any(|l| l == *told)).collect();
-    assert!(unsaid.is_empty() && untrue.is_empty(), "actual: {unsaid:#?}\nroles.txt: {untrue:#?}");
+    let unlisted: Vec<_> = lines.iter().filter(|line| !table.contains(&line.as_str())).collect();
+    let stale: Vec<_> =
+        table.iter().filter(|expected| !lines.iter().any(|l| l == *expected)).collect();
+    assert!(
+        unlisted.is_empty() && stale.is_empty(),
+        "actual: {unlisted:#?}\nroles.txt: {stale:#?}"
+    );
 }

@@ -9,9 +9,9 @@
 //! | 0x80 to 0xDF | Simple-8b words holding deltas from the previous value |
 //! | 0xF0 to 0xF2 | interleaved documents with the same structure |
 
-use super::objects;
-use super::track::Track;
-use super::unpacking::Allowance;
+use super::delta_stream::DeltaStream;
+use super::interleaved;
+use super::unpack::UnpackBudget;
 use quire_bson::validate::{DEPTH_MAX, validate};
 use quire_bson::{DocBuf, DocBuilder, DocumentLimits};
 use quire_errors::{CommandError, Result};
@@ -32,7 +32,7 @@ pub(super) struct ColumnValues<'l> {
     values: DocBuilder,
     /// Number of measurements so far, including those without a value.
     count: usize,
-    pub(super) allowance: &'l mut Allowance,
+    pub(super) allowance: &'l mut UnpackBudget,
 }
 
 impl ColumnValues<'_> {
@@ -40,7 +40,7 @@ impl ColumnValues<'_> {
     pub(super) fn put(&mut self, value: Option<(u8, &[u8])>) -> Result<()> {
         checkpoint()?;
         if self.count >= VALUES_MAX {
-            return Err(damaged());
+            return Err(invalid_column());
         }
         self.allowance.spend(VALUE_BYTES)?;
         if let Some((tag, bytes)) = value {
@@ -53,16 +53,16 @@ impl ColumnValues<'_> {
 }
 
 /// Decompresses a column into the version 1 bucket format: a document keyed by measurement index.
-pub(super) fn expanded(column: &[u8], allowance: &mut Allowance) -> Result<DocBuf> {
+pub(super) fn decompress(column: &[u8], allowance: &mut UnpackBudget) -> Result<DocBuf> {
     let mut values = ColumnValues { values: DocBuilder::new(), count: 0, allowance };
-    let (mut rest, mut track) = (column, Track::default());
+    let (mut rest, mut track) = (column, DeltaStream::default());
     loop {
-        let (&control, behind) = rest.split_first().ok_or_else(damaged)?;
+        let (&control, tail) = rest.split_first().ok_or_else(invalid_column)?;
         match control {
-            0 if behind.is_empty() => break,
-            objects::PLAIN_ARRAYS..=objects::WHOLE_ARRAYS => {
-                rest = behind;
-                track = Track::behind(objects::read(control, &mut rest, &mut values)?);
+            0 if tail.is_empty() => break,
+            interleaved::PLAIN_ARRAYS..=interleaved::WHOLE_ARRAYS => {
+                rest = tail;
+                track = DeltaStream::behind(interleaved::read(control, &mut rest, &mut values)?);
             }
             _ => {
                 track.load(&mut rest)?;
@@ -74,11 +74,11 @@ pub(super) fn expanded(column: &[u8], allowance: &mut Allowance) -> Result<DocBu
     }
     let values = values.values.finish();
     // Literal values were copied without validation.
-    validate(values.as_bytes(), LIMITS).map_err(|_| damaged())?;
+    validate(values.as_bytes(), LIMITS).map_err(|_| invalid_column())?;
     Ok(values)
 }
 
-pub(super) fn damaged() -> CommandError {
+pub(super) fn invalid_column() -> CommandError {
     CommandError::bad_value("invalid compressed column in time series bucket")
 }
 

@@ -53,7 +53,9 @@ impl<'a> SingleBucket<'a> {
             }),
             _ => Err(CommandError::new(
                 Code::DataCorruptionDetected,
-                format!("time series measurement {row_key:02x?} has no time field or an invalid key"),
+                format!(
+                    "time series measurement {row_key:02x?} has no time field or an invalid key"
+                ),
             )),
         }
     }

@@ -3,7 +3,7 @@
 //! Owns their rows and what they mean to `quire-security`.
 
 use super::Parameters;
-use super::table::{Accepted, Parameter, ParameterKind, Settable, SettingRefused};
+use super::table::{Accepted, InvalidParameterValue, Parameter, ParameterKind, Settable};
 use quire_access::IdentityProviders;
 use quire_auth::{OIDC, ScramMechanism, X509};
 use quire_bson::{Bson, DocBuf, RawValue, doc};
@@ -39,7 +39,7 @@ pub(super) static IDENTITY_PROVIDERS: Parameter = Parameter::new(
 );
 
 /// Minimum seconds between key set (JWKS) refreshes that unauthenticated clients can trigger.
-pub(super) static PROVIDER_REST: Parameter = Parameter::new(
+pub(super) static JWKS_QUIESCE_PERIOD: Parameter = Parameter::new(
     "JWKSMinimumQuiescePeriodSecs",
     Settable::Anytime,
     ParameterKind::Int { default: 60, min: 0, max: i32::MAX },
@@ -62,25 +62,27 @@ pub(super) static ITERATIONS_SHA256: Parameter = Parameter::new(
 );
 
 /// Returns the mechanisms that need no further configuration, in MongoDB's order.
-fn usual_mechanisms() -> impl Iterator<Item = &'static str> {
+fn default_mechanisms() -> impl Iterator<Item = &'static str> {
     [X509].into_iter().chain(ScramMechanism::ALL.map(ScramMechanism::name))
 }
 
 fn all_mechanisms() -> Bson {
-    Bson::Array(usual_mechanisms().map(Bson::from).collect())
+    Bson::Array(default_mechanisms().map(Bson::from).collect())
 }
 
 fn read_providers(value: &Bson) -> Result<IdentityProviders> {
     let holder = DocBuf::from(&doc! { "providers": value.clone() });
     match holder.as_raw().get("providers") {
         Some(RawValue::Array(list)) => IdentityProviders::read(list),
-        _ => Err(CommandError::type_mismatch("oidcIdentityProviders must be an array of documents")),
+        _ => {
+            Err(CommandError::type_mismatch("oidcIdentityProviders must be an array of documents"))
+        }
     }
 }
 
 fn accept_providers(value: &Bson) -> Accepted {
     let read = read_providers(value);
-    read.map(|_| value.clone()).map_err(|error| SettingRefused::new(error.message()))
+    read.map(|_| value.clone()).map_err(|error| InvalidParameterValue::new(error.message()))
 }
 
 fn accept_mechanisms(value: &Bson) -> Accepted {
@@ -90,11 +92,15 @@ fn accept_mechanisms(value: &Bson) -> Accepted {
         _ => None,
     };
     let names = names.filter(|names| !names.is_empty());
-    let names = names.ok_or_else(|| SettingRefused::new(format!("authenticationMechanisms must list at least one mechanism, got {value}")))?;
-    let known: Vec<&str> = usual_mechanisms().chain([OIDC]).collect();
+    let names = names.ok_or_else(|| {
+        InvalidParameterValue::new(format!(
+            "authenticationMechanisms must list at least one mechanism, got {value}"
+        ))
+    })?;
+    let known: Vec<&str> = default_mechanisms().chain([OIDC]).collect();
     if let Some(unknown) = names.iter().find(|name| !known.contains(name)) {
         let known = known.join(", ");
-        return Err(SettingRefused::new(format!(
+        return Err(InvalidParameterValue::new(format!(
             "Unknown authentication mechanism: {unknown}; supported mechanisms are {known}"
         )));
     }
@@ -116,8 +122,8 @@ impl Parameters {
         read_providers(&value).unwrap_or_default()
     }
 
-    pub fn provider_rest(&self) -> Duration {
-        Duration::from_secs(self.count(&PROVIDER_REST))
+    pub fn jwks_quiesce_period(&self) -> Duration {
+        Duration::from_secs(self.count(&JWKS_QUIESCE_PERIOD))
     }
 
     /// Checks that OIDC and its identity providers are configured together, and that issuers use
@@ -140,7 +146,7 @@ impl Parameters {
         }
     }
 
-    pub fn lets_localhost_in(&self) -> bool {
+    pub fn allows_localhost_exception(&self) -> bool {
         self.flag(&LOCALHOST)
     }
 

@@ -2,31 +2,31 @@
 //!
 //! `getParameter` reports them under the same names. At runtime, use `configureFailPoint`.
 
-use crate::persona::{Persona, fault_data};
+use crate::emulated_version::{EmulatedVersion, fail_point_data};
 use quire_bson::{Bson, DocBuf, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
-use quire_failpoints::{FailPointMode, FailPoints, known};
+use quire_failpoints::{FailPointMode, FailPoints, registered};
 
 const PREFIX: &str = "failpoint.";
 
-pub(super) fn is_one(name: &str) -> bool {
+pub(super) fn is_fail_point(name: &str) -> bool {
     name.starts_with(PREFIX)
 }
 
 /// Returns the parameter names of all fail points.
 pub(super) fn names() -> impl Iterator<Item = String> {
-    known().map(|known| format!("{PREFIX}{}", known.name))
+    registered().map(|known| format!("{PREFIX}{}", known.name))
 }
 
-pub(super) fn show(points: &FailPoints, name: &str) -> Option<Bson> {
+pub(super) fn report(points: &FailPoints, name: &str) -> Option<Bson> {
     let point = points.find(name.strip_prefix(PREFIX)?).ok()?;
-    Some(Bson::Document(point.shown()))
+    Some(Bson::Document(point.report()))
 }
 
 /// Configures a fail point from a startup parameter.
-pub(super) fn start_with(
+pub(super) fn configure(
     points: &FailPoints,
-    persona: Persona,
+    version: EmulatedVersion,
     name: &str,
     value: &Bson,
 ) -> Result<()> {
@@ -46,7 +46,7 @@ pub(super) fn start_with(
         Some(RawValue::Document(data)) => data,
         Some(_) => return Err(bad("the 'data' option must be a JSON object")),
     };
-    let known = fault_data::check(persona, own, data);
+    let known = fail_point_data::check(version, own, data);
     let set = known.and(mode).and_then(|mode| point.configure(mode, data));
     set.map(|_| ()).map_err(|error| bad(error.message()))
 }

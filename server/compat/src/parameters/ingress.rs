@@ -3,9 +3,9 @@
 //! Owns their rows and what they mean to the ingress limits and to the daemon's listener.
 
 use super::Parameters;
-use super::table::{Accepted, Parameter, ParameterKind, Settable, SettingRefused};
-use crate::persona::Behaviour;
-use quire_access::Ranges;
+use super::table::{Accepted, InvalidParameterValue, Parameter, ParameterKind, Settable};
+use crate::emulated_version::Behaviour;
+use quire_access::CidrRanges;
 use quire_bson::{Bson, Document};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -37,7 +37,7 @@ const fn ranges(name: &'static str) -> Parameter {
 }
 
 fn accept_ranges(value: &Bson) -> Accepted {
-    Ranges::parse(value).map(|_| value.clone()).map_err(SettingRefused::new)
+    CidrRanges::parse(value).map(|_| value.clone()).map_err(InvalidParameterValue::new)
 }
 
 pub(super) static CONNECTION_BURST: Parameter =
@@ -88,14 +88,14 @@ pub(super) static IN_FLIGHT_MAX: Parameter = Parameter::new(
 
 /// Maximum message size for unauthenticated clients when access control is on. Authentication
 /// messages may be a multiple of it.
-pub(super) static STRANGER_MESSAGE_BYTES: Parameter = Parameter::new(
+pub(super) static PRE_AUTH_MESSAGE_BYTES: Parameter = Parameter::new(
     "preAuthMaximumMessageSizeBytes",
     Settable::Anytime,
     ParameterKind::Int { default: 16 << 10, min: 1 << 10, max: 48_000_000 },
 );
 
 /// Idle timeout for unauthenticated clients.
-pub(super) static STRANGER_SILENCE: Parameter = Parameter::new(
+pub(super) static PRE_AUTH_IDLE_TIMEOUT: Parameter = Parameter::new(
     "quirePreAuthSilenceSecs",
     Settable::Anytime,
     ParameterKind::Int { default: 600, min: 1, max: INT_MAX },
@@ -103,18 +103,18 @@ pub(super) static STRANGER_SILENCE: Parameter = Parameter::new(
 
 impl Parameters {
     /// Returns the maximum message size for unauthenticated clients.
-    pub fn stranger_message_bytes_max(&self) -> usize {
-        usize::try_from(self.count(&STRANGER_MESSAGE_BYTES)).unwrap_or(usize::MAX)
+    pub fn pre_auth_message_bytes_max(&self) -> usize {
+        usize::try_from(self.count(&PRE_AUTH_MESSAGE_BYTES)).unwrap_or(usize::MAX)
     }
 
     /// Returns the idle timeout for unauthenticated clients.
-    pub fn stranger_silence_max(&self) -> Duration {
-        Duration::from_secs(self.count(&STRANGER_SILENCE))
+    pub fn pre_auth_idle_timeout(&self) -> Duration {
+        Duration::from_secs(self.count(&PRE_AUTH_IDLE_TIMEOUT))
     }
 
     /// Returns the initial backoff to suggest in overload errors, if one is configured.
     pub fn client_backoff_millis(&self) -> Option<i64> {
-        let millis = self.find(CLIENT_BACKOFF.name).map(|backoff| self.whole(backoff));
+        let millis = self.find(CLIENT_BACKOFF.name).map(|backoff| self.integer(backoff));
         millis.filter(|millis| *millis > 0)
     }
 
@@ -122,8 +122,8 @@ impl Parameters {
         self.flag(&CONNECTIONS_LIMITED)
     }
 
-    pub fn connection_pace(&self) -> TokenRate {
-        self.pace(&CONNECTION_RATE, &CONNECTION_BURST)
+    pub fn connection_rate(&self) -> TokenRate {
+        self.token_rate(&CONNECTION_RATE, &CONNECTION_BURST)
     }
 
     /// Returns how many connections may wait for admission.
@@ -131,41 +131,41 @@ impl Parameters {
         self.count(&CONNECTION_QUEUE)
     }
 
-    pub fn connection_exemptions(&self) -> Ranges {
+    pub fn connection_exemptions(&self) -> CidrRanges {
         self.ranges(&CONNECTION_EXEMPTIONS)
     }
 
     /// Returns the address ranges exempt from the connection limit.
-    pub fn connections_override(&self) -> Ranges {
+    pub fn connections_override(&self) -> CidrRanges {
         self.ranges(&CONNECTIONS_OVERRIDE)
     }
 
     pub fn limits_requests(&self) -> bool {
-        self.asked_always.limits_requests.load(Ordering::Relaxed)
+        self.hot.limits_requests.load(Ordering::Relaxed)
     }
 
-    pub fn request_pace(&self) -> TokenRate {
-        self.pace(&REQUEST_RATE, &REQUEST_BURST)
+    pub fn request_rate(&self) -> TokenRate {
+        self.token_rate(&REQUEST_RATE, &REQUEST_BURST)
     }
 
-    pub fn request_exemptions(&self) -> Ranges {
+    pub fn request_exemptions(&self) -> CidrRanges {
         self.ranges(&REQUEST_EXEMPTIONS)
     }
 
     /// Returns the maximum number of concurrent requests; 0 means no limit.
     pub fn requests_in_flight_max(&self) -> u64 {
-        self.asked_always.requests_in_flight_max.load(Ordering::Relaxed)
+        self.hot.requests_in_flight_max.load(Ordering::Relaxed)
     }
 
-    fn pace(&self, rate: &Parameter, burst: &Parameter) -> TokenRate {
+    fn token_rate(&self, rate: &Parameter, burst: &Parameter) -> TokenRate {
         let burst_seconds = self.get(burst.name).and_then(|value| value.as_f64());
         let burst_seconds = burst_seconds.unwrap_or(f64::MAX);
-        TokenRate { per_second: self.whole(rate) as f64, burst_seconds }
+        TokenRate { per_second: self.integer(rate) as f64, burst_seconds }
     }
 
-    fn ranges(&self, parameter: &Parameter) -> Ranges {
+    fn ranges(&self, parameter: &Parameter) -> CidrRanges {
         let value = self.get(parameter.name);
-        value.and_then(|value| Ranges::parse(&value).ok()).unwrap_or_default()
+        value.and_then(|value| CidrRanges::parse(&value).ok()).unwrap_or_default()
     }
 }
 

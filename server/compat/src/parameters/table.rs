@@ -2,8 +2,8 @@
 //!
 //! To add one, define a static, list it in [`ALL`] and add a typed getter to [`super::Parameters`].
 
-use super::{access, encryption, ingress, verbosity};
-use crate::persona::{Behaviour, Persona};
+use super::{access, ingress, tls, verbosity};
+use crate::emulated_version::{Behaviour, EmulatedVersion};
 use quire_bson::{Bson, Document, doc};
 use quire_errors::CommandError;
 use std::fmt;
@@ -29,11 +29,11 @@ impl Settable {
 
 /// The reason that a parameter value was rejected.
 #[derive(Debug)]
-pub struct SettingRefused(String);
+pub struct InvalidParameterValue(String);
 
-impl SettingRefused {
-    pub(super) fn new(why: impl Into<String>) -> SettingRefused {
-        SettingRefused(why.into())
+impl InvalidParameterValue {
+    pub(super) fn new(why: impl Into<String>) -> InvalidParameterValue {
+        InvalidParameterValue(why.into())
     }
 
     pub(super) fn into_error(self) -> CommandError {
@@ -41,7 +41,7 @@ impl SettingRefused {
     }
 }
 
-pub(super) type Accepted = Result<Bson, SettingRefused>;
+pub(super) type Accepted = Result<Bson, InvalidParameterValue>;
 
 /// The type, default and bounds of a parameter.
 pub(super) enum ParameterKind {
@@ -78,8 +78,8 @@ impl Parameter {
         Parameter { known: Some(behaviour), ..self }
     }
 
-    fn is_known_to(&self, persona: Persona) -> bool {
-        self.known.is_none_or(|behaviour| persona.has(behaviour))
+    fn exists_in(&self, version: EmulatedVersion) -> bool {
+        self.known.is_none_or(|behaviour| version.has(behaviour))
     }
 
     pub(super) fn default_value(&self) -> Bson {
@@ -118,13 +118,13 @@ impl Parameter {
         };
         flag.map(Bson::Boolean).ok_or_else(|| {
             let name = self.name;
-            SettingRefused::new(format!(
+            InvalidParameterValue::new(format!(
                 "Invalid value for parameter {name}: {value} is not a boolean"
             ))
         })
     }
 
-    fn accept_whole(&self, value: &Bson, min: i64, max: i64) -> Result<i64, SettingRefused> {
+    fn accept_whole(&self, value: &Bson, min: i64, max: i64) -> Result<i64, InvalidParameterValue> {
         let whole = match value {
             Bson::Boolean(flag) => Some(i64::from(*flag)),
             number => whole_number(number),
@@ -148,18 +148,20 @@ impl Parameter {
         let name = self.name;
         match value {
             Bson::String(text) if text.len() <= bytes_max => Ok(value.clone()),
-            Bson::String(_) => Err(SettingRefused::new(format!(
+            Bson::String(_) => Err(InvalidParameterValue::new(format!(
                 "Value for parameter {name} must be no more than {bytes_max} bytes"
             ))),
-            _ => Err(SettingRefused::new(format!(
+            _ => Err(InvalidParameterValue::new(format!(
                 "Invalid value for parameter {name}: {value} is not a string"
             ))),
         }
     }
 
-    fn no_number(&self, value: &Bson) -> SettingRefused {
+    fn no_number(&self, value: &Bson) -> InvalidParameterValue {
         let name = self.name;
-        SettingRefused::new(format!("Invalid value for parameter {name}: {value} is not a number"))
+        InvalidParameterValue::new(format!(
+            "Invalid value for parameter {name}: {value} is not a number"
+        ))
     }
 }
 
@@ -168,13 +170,13 @@ fn check_bounds<T: PartialOrd + fmt::Display>(
     value: T,
     min: T,
     max: T,
-) -> Result<(), SettingRefused> {
+) -> Result<(), InvalidParameterValue> {
     let (comparison, bound) = match () {
         () if value < min => ("greater", min),
         () if value > max => ("less", max),
         () => return Ok(()),
     };
-    Err(SettingRefused::new(format!(
+    Err(InvalidParameterValue::new(format!(
         "Invalid value for parameter {name}: {value} is not {comparison} than or equal to {bound}"
     )))
 }
@@ -224,7 +226,7 @@ pub(super) static CURSOR_TIMEOUT: Parameter = Parameter::new(
     ParameterKind::Long { default: 600_000, min: 1, max: i64::MAX },
 );
 
-pub(super) static CURSORS_OF_SESSIONS_TIME_OUT: Parameter = Parameter::new(
+pub(super) static SESSION_CURSORS_TIME_OUT: Parameter = Parameter::new(
     "enableTimeoutOfInactiveSessionCursors",
     Settable::Anytime,
     ParameterKind::Bool(false),
@@ -233,21 +235,21 @@ pub(super) static CURSORS_OF_SESSIONS_TIME_OUT: Parameter = Parameter::new(
 pub(super) static ENABLE_TEST_COMMANDS: Parameter =
     Parameter::new("enableTestCommands", Settable::AtStart, ParameterKind::Bool(false));
 
-pub(super) fn feature_version(persona: Persona) -> Bson {
-    Bson::from(doc! { "version": persona.feature_compatibility_version() })
+pub(super) fn feature_version(version: EmulatedVersion) -> Bson {
+    Bson::from(doc! { "version": version.feature_compatibility_version() })
 }
 
 pub(super) static FEATURE_VERSION: Parameter = Parameter::new(
     "featureCompatibilityVersion",
     Settable::Never,
     ParameterKind::Other {
-        default: || feature_version(Persona::default()),
+        default: || feature_version(EmulatedVersion::default()),
         accept: |value| Ok(value.clone()),
     },
 );
 
 /// Whether client data is redacted from the log.
-pub(super) static HIDE_CLIENT_DATA: Parameter =
+pub(super) static REDACT_CLIENT_DATA: Parameter =
     Parameter::new("redactClientLogData", Settable::Anytime, ParameterKind::Bool(false));
 
 /// Whether new files use the system's umask instead of `processUmask`.
@@ -408,7 +410,7 @@ pub(super) static WRITE_NOOPS: Parameter =
 
 /// All supported parameters, sorted by name for binary search.
 static ALL: &[&Parameter] = &[
-    &access::PROVIDER_REST,
+    &access::JWKS_QUIESCE_PERIOD,
     &ACCEPT_API_VERSION_2,
     &DISK_USE_BY_DEFAULT,
     &AUDIT_SUCCESSES,
@@ -419,7 +421,7 @@ static ALL: &[&Parameter] = &[
     &CURSOR_TIMEOUT,
     &access::LOCALHOST,
     &ENABLE_TEST_COMMANDS,
-    &CURSORS_OF_SESSIONS_TIME_OUT,
+    &SESSION_CURSORS_TIME_OUT,
     &ingress::CLIENT_BACKOFF,
     &FEATURE_VERSION,
     &HONOR_UMASK,
@@ -446,25 +448,25 @@ static ALL: &[&Parameter] = &[
     &SNAPSHOT_WINDOW,
     &MIRROR_READS,
     &NO_TABLE_SCAN,
-    &encryption::STAPLING,
+    &tls::STAPLING,
     &access::IDENTITY_PROVIDERS,
-    &encryption::CIPHERS,
-    &encryption::CIPHER_SUITES,
+    &tls::CIPHERS,
+    &tls::CIPHER_SUITES,
     &NOOP_INTERVAL,
-    &ingress::STRANGER_MESSAGE_BYTES,
+    &ingress::PRE_AUTH_MESSAGE_BYTES,
     &PROCESS_UMASK,
     &QUIET,
     &RETAINED_ENTRIES,
-    &ingress::STRANGER_SILENCE,
+    &ingress::PRE_AUTH_IDLE_TIMEOUT,
     &ingress::IN_FLIGHT_MAX,
-    &HIDE_CLIENT_DATA,
+    &REDACT_CLIENT_DATA,
     &REQUIRE_API_VERSION,
     &access::ITERATIONS_SHA1,
     &access::ITERATIONS_SHA256,
     &SIGNAL_SHUTDOWN_TIMEOUT,
-    &encryption::SSL_MODE,
-    &encryption::TLS_MODE,
-    &encryption::SYSTEM_AUTHORITIES,
+    &tls::SSL_MODE,
+    &tls::TLS_MODE,
+    &tls::USE_SYSTEM_CA,
     &TRANSACTION_LIFETIME,
     &TTL_MONITOR_ENABLED,
     &TTL_MONITOR_SLEEP,
@@ -472,13 +474,13 @@ static ALL: &[&Parameter] = &[
 ];
 
 /// Returns the parameters that an emulated version has.
-pub(super) fn all(persona: Persona) -> impl Iterator<Item = &'static Parameter> {
-    ALL.iter().copied().filter(move |parameter| parameter.is_known_to(persona))
+pub(super) fn all(version: EmulatedVersion) -> impl Iterator<Item = &'static Parameter> {
+    ALL.iter().copied().filter(move |parameter| parameter.exists_in(version))
 }
 
-pub(super) fn find(persona: Persona, name: &str) -> Option<&'static Parameter> {
+pub(super) fn find(version: EmulatedVersion, name: &str) -> Option<&'static Parameter> {
     let found = ALL.binary_search_by_key(&name, |known| known.name).ok()?;
-    ALL.get(found).copied().filter(|parameter| parameter.is_known_to(persona))
+    ALL.get(found).copied().filter(|parameter| parameter.exists_in(version))
 }
 
 /// Parses a umask, reading its digits as octal.
@@ -489,19 +491,21 @@ fn accept_umask(value: &Bson) -> Accepted {
     };
     match i32::from_str_radix(&text, 8) {
         Ok(mask) if mask & UMASK_BITS == mask => Ok(Bson::Int32(mask)),
-        Ok(_) => Err(SettingRefused::new(format!("'{text}' attempted to set invalid umask bits"))),
-        Err(_) => Err(SettingRefused::new(format!("'{text}' is not a valid octal value"))),
+        Ok(_) => {
+            Err(InvalidParameterValue::new(format!("'{text}' attempted to set invalid umask bits")))
+        }
+        Err(_) => Err(InvalidParameterValue::new(format!("'{text}' is not a valid octal value"))),
     }
 }
 
 fn accept_mirroring(value: &Bson) -> Accepted {
-    let rate = |given: &Document| match given.get("samplingRate") {
+    let rate = |options: &Document| match options.get("samplingRate") {
         None => Some(0.0),
         Some(rate) => rate.as_f64().or_else(|| whole_number(rate).map(|whole| whole as f64)),
     };
     let rate = value.as_document().and_then(rate).filter(|rate| (0.0..=1.0).contains(rate));
     rate.map(|rate| Bson::from(doc! { "samplingRate": rate })).ok_or_else(|| {
-        SettingRefused::new(format!(
+        InvalidParameterValue::new(format!(
             "Invalid value for parameter mirrorReads: samplingRate must be between 0 and 1, got \
              {value}"
         ))
@@ -514,7 +518,7 @@ fn accept_table_scans(value: &Bson) -> Accepted {
         other => whole_number(other) != Some(0),
     };
     if forbids {
-        return Err(SettingRefused::new(
+        return Err(InvalidParameterValue::new(
             "notablescan is not supported: this server always allows collection scans",
         ));
     }

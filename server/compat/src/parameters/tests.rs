@@ -1,13 +1,14 @@
 use super::Parameters;
-use crate::persona::Persona;
+use crate::emulated_version::EmulatedVersion;
 use quire_bson::{Bson, RawValue};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-fn started(given: &[(&str, &str)]) -> Result<Parameters, String> {
-    let given: BTreeMap<String, String> =
-        given.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-    Parameters::new(Persona::default(), &given).map_err(|error| error.message().to_owned())
+fn started(settings: &[(&str, &str)]) -> Result<Parameters, String> {
+    let settings: BTreeMap<String, String> =
+        settings.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+    Parameters::new(EmulatedVersion::default(), &settings)
+        .map_err(|error| error.message().to_owned())
 }
 
 #[test]
@@ -61,14 +62,14 @@ fn fail_point_parameters_require_test_commands() {
     let refused = started(&[(name, r#"{"mode": "alwaysOn"}"#)]).expect_err("no test commands");
     assert_eq!(refused, "Unknown --setParameter 'failpoint.disableStapling'");
     let without = started(&[]).unwrap();
-    assert!(without.show(name).is_none() && without.show_all().iter().all(|p| p.name != name));
+    assert!(without.report(name).is_none() && without.report_all().iter().all(|p| p.name != name));
 
     let on = r#"{"mode": "alwaysOn"}"#;
     let with = started(&[("enableTestCommands", "1"), (name, on)]).unwrap();
     assert!(with.failpoints().disable_stapling.is_on());
-    let shown = with.show(name).unwrap();
+    let shown = with.report(name).unwrap();
     assert_eq!(shown.value, quire_bson::bson!({ "mode": 1, "data": {} }));
-    let names: Vec<String> = with.show_all().into_iter().map(|shown| shown.name).collect();
+    let names: Vec<String> = with.report_all().into_iter().map(|shown| shown.name).collect();
     assert!(names.is_sorted() && names.iter().any(|shown| shown == name));
     let refused = with.accept(name, RawValue::Boolean(true)).unwrap_err();
     assert_eq!(refused.code().number(), 20, "fail point parameters cannot be set at runtime");
@@ -105,7 +106,7 @@ fn unsupported_values_are_rejected_or_warned() {
     }
     let parameters = started(&[("mirrorReads", "{\"samplingRate\": 0.5}")]).unwrap();
     assert_eq!(parameters.warnings().len(), 1);
-    assert!(parameters.show_all().iter().any(|shown| shown.name == "mirrorReads"));
+    assert!(parameters.report_all().iter().any(|shown| shown.name == "mirrorReads"));
     assert!(started(&[("mirrorReads", "{\"samplingRate\": 2}")]).is_err());
 }
 
@@ -126,7 +127,10 @@ fn oidc_requires_https_identity_provider() {
     assert!(started(&[tests, mechanisms, ("oidcIdentityProviders", &open)]).is_ok());
     assert!(with("[1]").is_err() && with("x").is_err());
     for alone in [mechanisms, ("oidcIdentityProviders", &*good)] {
-        assert!(started(&[alone]).unwrap_err().contains("must be configured together"), "{alone:?}");
+        assert!(
+            started(&[alone]).unwrap_err().contains("must be configured together"),
+            "{alone:?}"
+        );
     }
 }
 
@@ -141,7 +145,7 @@ fn periodic_noops_are_configurable() {
 
 #[test]
 fn umask_defaults_to_owner_only() {
-    let umask = |given: &[(&str, &str)]| started(given).map(|parameters| parameters.umask());
+    let umask = |settings: &[(&str, &str)]| started(settings).map(|parameters| parameters.umask());
     assert_eq!(umask(&[]), Ok(Some(0o077)));
     assert_eq!(umask(&[("processUmask", "027")]), Ok(Some(0o027)));
     assert_eq!(umask(&[("processUmask", "7")]), Ok(Some(0o007)));
@@ -156,9 +160,9 @@ fn umask_defaults_to_owner_only() {
 fn transaction_limits_follow_runtime_changes() {
     let parameters = started(&[("transactionLifetimeLimitSeconds", "7")]).unwrap();
     assert_eq!(parameters.transaction_lifetime(), Duration::from_secs(7));
-    assert_eq!(parameters.transaction_lock_patience(), Some(Duration::from_millis(5)));
+    assert_eq!(parameters.transaction_lock_timeout(), Some(Duration::from_millis(5)));
     parameters.set("maxTransactionLockRequestTimeoutMillis", Bson::Int32(-1));
     parameters.set("transactionLifetimeLimitSeconds", Bson::Int32(60));
-    assert_eq!(parameters.transaction_lock_patience(), None, "-1 means no timeout");
+    assert_eq!(parameters.transaction_lock_timeout(), None, "-1 means no timeout");
     assert_eq!(parameters.transaction_lifetime(), Duration::from_secs(60));
 }

@@ -1,6 +1,6 @@
 //! The log verbosity parameters. `logLevel` is an alias of the root of `logComponentVerbosity`.
 
-use super::table::{SettingRefused, whole_number};
+use super::table::{InvalidParameterValue, whole_number};
 use quire_bson::{Bson, Document, doc};
 use std::collections::BTreeMap;
 
@@ -43,12 +43,14 @@ pub(super) fn defaults() -> Bson {
 }
 
 /// Validates a partial component tree and normalises each level to `{verbosity: n}`.
-pub(super) fn accept(value: &Bson) -> Result<Bson, SettingRefused> {
-    let Bson::Document(given) = value else {
-        return Err(SettingRefused::new(format!("{COMPONENTS} must be a document, not {value}")));
+pub(super) fn accept(value: &Bson) -> Result<Bson, InvalidParameterValue> {
+    let Bson::Document(requested) = value else {
+        return Err(InvalidParameterValue::new(format!(
+            "{COMPONENTS} must be a document, not {value}"
+        )));
     };
     let mut tree = Document::new();
-    for (name, level) in given {
+    for (name, level) in requested {
         if name == "verbosity" {
             tree.insert(name, accept_level(name, level)?);
             continue;
@@ -65,12 +67,12 @@ fn accept_component(
     path: &str,
     value: &Bson,
     children: &[&str],
-) -> Result<Document, SettingRefused> {
-    let Bson::Document(given) = value else {
+) -> Result<Document, InvalidParameterValue> {
+    let Bson::Document(requested) = value else {
         return Ok(doc! { "verbosity": accept_level(path, value)? });
     };
     let mut component = Document::new();
-    for (name, level) in given {
+    for (name, level) in requested {
         if name == "verbosity" {
             component.insert(name, accept_level(path, level)?);
         } else if children.contains(&name.as_str()) {
@@ -83,36 +85,36 @@ fn accept_component(
     Ok(component)
 }
 
-fn accept_level(path: &str, value: &Bson) -> Result<i32, SettingRefused> {
+fn accept_level(path: &str, value: &Bson) -> Result<i32, InvalidParameterValue> {
     let level = whole_number(value).filter(|level| (-1..=i64::from(LEVEL_MAX)).contains(level));
     level.and_then(|level| i32::try_from(level).ok()).ok_or_else(|| {
-        SettingRefused::new(format!(
+        InvalidParameterValue::new(format!(
             "Expected {path} to be a number between -1 and {LEVEL_MAX}, but found {value}"
         ))
     })
 }
 
-fn invalid_component(path: &str) -> SettingRefused {
-    SettingRefused::new(format!("Invalid component name specified: {path}"))
+fn invalid_component(path: &str) -> InvalidParameterValue {
+    InvalidParameterValue::new(format!("Invalid component name specified: {path}"))
 }
 
 /// Returns the current component tree with the new levels merged in.
-pub(super) fn merged(current: Option<Bson>, given: Bson) -> Bson {
+pub(super) fn merged(current: Option<Bson>, requested: Bson) -> Bson {
     let mut tree = match current.unwrap_or_else(defaults) {
         Bson::Document(tree) => tree,
         _ => Document::new(),
     };
-    if let Bson::Document(given) = given {
-        lay_over(&mut tree, given);
+    if let Bson::Document(requested) = requested {
+        merge_into(&mut tree, requested);
     }
     Bson::Document(tree)
 }
 
 /// Merges recursively. The depth is bounded, because `accept` has validated the tree.
-fn lay_over(tree: &mut Document, given: Document) {
-    for (name, value) in given {
+fn merge_into(tree: &mut Document, requested: Document) {
+    for (name, value) in requested {
         match (tree.get_mut(&name), value) {
-            (Some(Bson::Document(inner)), Bson::Document(value)) => lay_over(inner, value),
+            (Some(Bson::Document(inner)), Bson::Document(value)) => merge_into(inner, value),
             (_, value) => {
                 tree.insert(name, value);
             }
@@ -121,7 +123,7 @@ fn lay_over(tree: &mut Document, given: Document) {
 }
 
 /// Keeps `logLevel` and the root of `logComponentVerbosity` in sync.
-pub(super) fn keep_in_step(values: &mut BTreeMap<String, Bson>, name: &str, value: &Bson) {
+pub(super) fn sync_aliases(values: &mut BTreeMap<String, Bson>, name: &str, value: &Bson) {
     match (name, value) {
         (LEVEL, level) => {
             if let Some(Bson::Document(tree)) = values.get_mut(COMPONENTS) {

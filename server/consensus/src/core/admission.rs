@@ -10,17 +10,17 @@ use raft::{Raft, StateRole, Storage as _};
 
 /// Why a peer message was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Inadmissible {
+pub(crate) enum RejectedRaftMessage {
     /// The message is misaddressed, or no correct member could have sent it.
-    Nonsense,
+    Malformed,
     /// The leader's entry at this index conflicts with a locally committed one, so the histories
     /// have diverged.
-    OtherHistory(LogIndex),
+    DivergedHistory(LogIndex),
 }
 
 /// Returns whether a follower is asking its leader to confirm a term far above the follower's own.
 /// The `raft` crate would treat this message as stale, or as a local message if its term is zero.
-pub(super) fn is_doubt(raft: &Raft<LogView>, message: &Consensus) -> bool {
+pub(super) fn is_term_confirmation_request(raft: &Raft<LogView>, message: &Consensus) -> bool {
     message.kind == ConsensusKind::AppendResponse
         && message.reject
         && message.term.0 < raft.term
@@ -28,10 +28,10 @@ pub(super) fn is_doubt(raft: &Raft<LogView>, message: &Consensus) -> bool {
         && raft.state == StateRole::Leader
 }
 
-pub(super) fn check(raft: &Raft<LogView>, message: &Consensus) -> Result<(), Inadmissible> {
+pub(super) fn check(raft: &Raft<LogView>, message: &Consensus) -> Result<(), RejectedRaftMessage> {
     let addressed = message.to == raft.id && message.from != raft.id && message.from != 0;
     if !addressed || message.term.0 == 0 {
-        return Err(Inadmissible::Nonsense);
+        return Err(RejectedRaftMessage::Malformed);
     }
     let last = raft.raft_log.last_index();
     match message.kind {
@@ -39,39 +39,39 @@ pub(super) fn check(raft: &Raft<LogView>, message: &Consensus) -> Result<(), Ina
         // The caller has already limited a heartbeat's commit index, so one past the log's end is
         // invalid.
         ConsensusKind::Heartbeat if message.commit.0 > last && message.term.0 >= raft.term => {
-            Err(Inadmissible::Nonsense)
+            Err(RejectedRaftMessage::Malformed)
         }
         ConsensusKind::AppendResponse if !message.reject && message.index.0 > last => {
-            Err(Inadmissible::Nonsense)
+            Err(RejectedRaftMessage::Malformed)
         }
         ConsensusKind::Vote | ConsensusKind::PreVote
             if message.context != b"" && message.context != raft::CAMPAIGN_TRANSFER =>
         {
-            Err(Inadmissible::Nonsense)
+            Err(RejectedRaftMessage::Malformed)
         }
         // Snapshots are handled outside the Raft core.
-        ConsensusKind::CopyOffer => Err(Inadmissible::Nonsense),
+        ConsensusKind::SnapshotOffer => Err(RejectedRaftMessage::Malformed),
         _ => Ok(()),
     }
 }
 
-fn check_append(raft: &Raft<LogView>, message: &Consensus) -> Result<(), Inadmissible> {
+fn check_append(raft: &Raft<LogView>, message: &Consensus) -> Result<(), RejectedRaftMessage> {
     let mut index = message.index;
     let mut term = message.log_term;
     // The `raft` crate reports term zero for indexes past the log's end, so such a message would
     // match.
     if (term.0 == 0) != (index.0 == 0) {
-        return Err(Inadmissible::Nonsense);
+        return Err(RejectedRaftMessage::Malformed);
     }
     for entry in &message.entries {
         let follows = entry.index.0 == index.0.saturating_add(1) && entry.term >= term;
         if !follows || entry.term.0 == 0 {
-            return Err(Inadmissible::Nonsense);
+            return Err(RejectedRaftMessage::Malformed);
         }
         (index, term) = (entry.index, entry.term);
     }
     if term > message.term {
-        return Err(Inadmissible::Nonsense);
+        return Err(RejectedRaftMessage::Malformed);
     }
     if message.term.0 < raft.term {
         return Ok(());
@@ -85,5 +85,5 @@ fn check_append(raft: &Raft<LogView>, message: &Consensus) -> Result<(), Inadmis
     let before = std::iter::once((message.index, message.log_term));
     let positions = before.chain(message.entries.iter().map(|entry| (entry.index, entry.term)));
     let mut differing = positions.filter(|(index, term)| contradicts(*index, *term));
-    differing.next().map_or(Ok(()), |(index, _)| Err(Inadmissible::OtherHistory(index)))
+    differing.next().map_or(Ok(()), |(index, _)| Err(RejectedRaftMessage::DivergedHistory(index)))
 }

@@ -17,13 +17,13 @@ const KINDS: [(ConsensusKind, MessageType); 10] = [
     (ConsensusKind::PreVoteResponse, MessageType::MsgRequestPreVoteResponse),
     (ConsensusKind::Heartbeat, MessageType::MsgHeartbeat),
     (ConsensusKind::HeartbeatResponse, MessageType::MsgHeartbeatResponse),
-    (ConsensusKind::CopyOffer, MessageType::MsgSnapshot),
+    (ConsensusKind::SnapshotOffer, MessageType::MsgSnapshot),
     (ConsensusKind::TimeoutNow, MessageType::MsgTimeoutNow),
 ];
 
 /// Marks a configuration entry that does not change Raft membership, which the crate treats as a
 /// normal entry.
-const QUIET: u8 = 1;
+const OPAQUE_CONFIG_MARKER: u8 = 1;
 
 pub(super) fn to_raft(message: Consensus) -> eraftpb::Message {
     let mut raft = eraftpb::Message::default();
@@ -52,7 +52,7 @@ pub(super) fn from_raft_all(messages: Vec<eraftpb::Message>) -> Vec<Consensus> {
 fn from_raft(mut raft: eraftpb::Message) -> Option<Consensus> {
     let (kind, _) = KINDS.iter().find(|(_, kind)| *kind == raft.get_msg_type())?;
     let (mut index, mut log_term) = (raft.index, raft.log_term);
-    if *kind == ConsensusKind::CopyOffer {
+    if *kind == ConsensusKind::SnapshotOffer {
         let offered = raft.get_snapshot().get_metadata();
         (index, log_term) = (offered.index, offered.term);
     }
@@ -99,9 +99,9 @@ pub(super) fn configuration_context(timestamp: Timestamp, payload: &[u8]) -> Vec
     context
 }
 
-pub(super) fn quiet_configuration(timestamp: Timestamp, payload: Vec<u8>) -> eraftpb::Entry {
+pub(super) fn opaque_configuration(timestamp: Timestamp, payload: Vec<u8>) -> eraftpb::Entry {
     let mut context = timestamp.0.to_be_bytes().to_vec();
-    context.push(QUIET);
+    context.push(OPAQUE_CONFIG_MARKER);
     eraftpb::Entry { context: context.into(), data: payload.into(), ..Default::default() }
 }
 
@@ -114,13 +114,13 @@ pub(super) fn entries_from_raft(entries: Vec<eraftpb::Entry>) -> Vec<Entry> {
 
 fn entry_from_raft(mut raft: eraftpb::Entry) -> Entry {
     let context = std::mem::take(&mut raft.context);
-    let (timestamp, behind) = match context.split_first_chunk::<8>() {
-        Some((time, behind)) => (Timestamp(u64::from_be_bytes(*time)), behind),
+    let (timestamp, suffix) = match context.split_first_chunk::<8>() {
+        Some((time, suffix)) => (Timestamp(u64::from_be_bytes(*time)), suffix),
         None => (Timestamp::ZERO, [].as_slice()),
     };
     let (kind, payload) = if raft.get_entry_type() != EntryType::EntryNormal {
-        (EntryKind::Configuration, Bytes::copy_from_slice(behind))
-    } else if behind == [QUIET] {
+        (EntryKind::Configuration, Bytes::copy_from_slice(suffix))
+    } else if suffix == [OPAQUE_CONFIG_MARKER] {
         (EntryKind::Configuration, std::mem::take(&mut raft.data))
     } else if raft.data.is_empty() {
         (EntryKind::TermStart, Bytes::new())

@@ -61,7 +61,7 @@ impl LogView {
     }
 
     /// Caches entries that were just appended to the log.
-    pub(super) fn remember(&mut self, entries: Vec<Entry>) {
+    pub(super) fn cache_appended(&mut self, entries: Vec<Entry>) {
         let Some(first) = entries.first().map(|entry| entry.index) else { return };
         while self.recent.back().is_some_and(|newest| newest.index >= first) {
             let replaced = self.recent.pop_back();
@@ -105,7 +105,8 @@ impl LogView {
     fn read(&self, low: u64, high: u64, bytes_max: usize) -> raft::Result<Vec<eraftpb::Entry>> {
         if self.recent(low).is_none() {
             let bytes_max = bytes_max.min(READ_BYTES_MAX);
-            let entries = self.log.read(low..=high.saturating_sub(1), bytes_max).map_err(failed)?;
+            let entries =
+                self.log.read(low..=high.saturating_sub(1), bytes_max).map_err(to_raft_error)?;
             return Ok(entries.into_iter().map(convert::entry_to_raft).collect());
         }
         let mut bytes = 0_usize;
@@ -131,7 +132,7 @@ fn conf_state(membership: &Membership) -> ConfState {
     state
 }
 
-fn failed(error: LogError) -> raft::Error {
+fn to_raft_error(error: LogError) -> raft::Error {
     raft::Error::Store(match error {
         LogError::Compacted(_) => StorageError::Compacted,
         other => StorageError::Other(Box::new(other)),
@@ -175,7 +176,7 @@ impl Storage for LogView {
         match self.log.term(LogIndex(index)) {
             Ok(Some(term)) => Ok(term.0),
             Ok(None) => Err(raft::Error::Store(StorageError::Unavailable)),
-            Err(error) => Err(failed(error)),
+            Err(error) => Err(to_raft_error(error)),
         }
     }
 

@@ -82,7 +82,7 @@ impl Applier {
             return Ok(std::mem::take(&mut self.backlog.failed));
         }
         let follows = core.role() != Role::Leader;
-        if follows && machine.is_held() {
+        if follows && machine.is_paused() {
             return Ok(Vec::new());
         }
         let next = machine.applied().index.next();

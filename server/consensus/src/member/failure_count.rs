@@ -5,22 +5,22 @@
 
 #[derive(Debug, Default)]
 pub(super) struct FailureCount {
-    in_a_row: u32,
+    consecutive: u32,
 }
 
 impl FailureCount {
     /// Counts a failure. Returns the count if it is a power of two, and therefore should be logged.
     pub(super) fn failed(&mut self) -> Option<u32> {
-        self.in_a_row = self.in_a_row.saturating_add(1);
-        self.in_a_row.is_power_of_two().then_some(self.in_a_row)
+        self.consecutive = self.consecutive.saturating_add(1);
+        self.consecutive.is_power_of_two().then_some(self.consecutive)
     }
 
     pub(super) fn succeeded(&mut self) {
-        self.in_a_row = 0;
+        self.consecutive = 0;
     }
 
     pub(super) fn is_failing(&self) -> bool {
-        self.in_a_row > 0
+        self.consecutive > 0
     }
 }
 
@@ -31,8 +31,8 @@ mod tests {
     #[test]
     fn repeated_failures_are_logged_logarithmically() {
         let mut failure = FailureCount::default();
-        let told: Vec<u32> = (0..10).filter_map(|_| failure.failed()).collect();
-        assert_eq!(told, [1, 2, 4, 8]);
+        let logged: Vec<u32> = (0..10).filter_map(|_| failure.failed()).collect();
+        assert_eq!(logged, [1, 2, 4, 8]);
         assert!((0..20_000_000).filter_map(|_| failure.failed()).count() <= 21);
         assert!(failure.is_failing());
         failure.succeeded();

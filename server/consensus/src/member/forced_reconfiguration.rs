@@ -11,23 +11,23 @@ use crate::message::{Consensus, ConsensusKind};
 use quire_log::{Entry, HardState, LogError, LogIndex, LogStore, Term};
 use std::sync::Arc;
 
-/// The largest batch of entries passed to a [`Keeper`], in bytes.
+/// The largest batch of entries passed to a [`DiscardedEntryArchive`], in bytes.
 const KEPT_BYTES_MAX: usize = 4 << 20;
 
 /// Stores the entries that a member discards.
-pub trait Keeper: Send + Sync {
+pub trait DiscardedEntryArchive: Send + Sync {
     /// Receives entries in log order, possibly in several batches.
     fn keep(&self, entries: &[Entry]);
 }
 
-/// Copies entries to a [`Keeper`], if there is one, before they are discarded.
+/// Copies entries to a [`DiscardedEntryArchive`], if there is one, before they are discarded.
 #[derive(Default)]
 pub(super) struct DiscardArchive {
-    keeper: Option<Arc<dyn Keeper>>,
+    keeper: Option<Arc<dyn DiscardedEntryArchive>>,
 }
 
 impl DiscardArchive {
-    pub(super) fn new(keeper: Arc<dyn Keeper>) -> DiscardArchive {
+    pub(super) fn new(keeper: Arc<dyn DiscardedEntryArchive>) -> DiscardArchive {
         DiscardArchive { keeper: Some(keeper) }
     }
 
@@ -72,7 +72,7 @@ pub(super) fn begin_incarnation(
 }
 
 /// Whether the term is from a later incarnation than the membership, which is therefore obsolete.
-pub(super) fn is_left_behind(core: &Core) -> bool {
+pub(super) fn has_stale_incarnation(core: &Core) -> bool {
     incarnation_of(core.term()) > core.membership().incarnation
 }
 

@@ -51,7 +51,7 @@ impl LogWriter {
         core: &Core,
         meter: &WorkMeter,
     ) -> Result<(), LogError> {
-        if let Some(error) = &work.unstamped {
+        if let Some(error) = &work.timestamp_error {
             return Err(error.clone());
         }
         if work.entries.is_empty() && work.hard_state.is_none() {
@@ -96,7 +96,7 @@ impl LogWriter {
 
     /// Deletes the entries up to `durable` that the retention policy no longer needs.
     pub(super) fn compact(&mut self, durable: LogIndex, wall_seconds: u32, core: &Core) {
-        let kept = match self.retention.kept_from(self.log.as_ref(), wall_seconds) {
+        let kept = match self.retention.retain_from(self.log.as_ref(), wall_seconds) {
             Ok(kept) => kept,
             Err(error) => {
                 return tracing::warn!(

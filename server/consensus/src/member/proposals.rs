@@ -3,8 +3,8 @@
 //! A proposal succeeds when its entry is applied on this member. It is reported as lost when the member stops
 //! leading; the next leader then decides whether the entry commits.
 
-use super::SettledWork;
-use crate::proposal::{Committed, Lost, LostCause, Waiter};
+use super::ReadyOutcome;
+use crate::proposal::{Committed, LostCause, ProposalLost, Waiter};
 use quire_log::{AppliedPosition, LogIndex, Term, Timestamp};
 use std::collections::VecDeque;
 
@@ -70,7 +70,7 @@ impl Proposals {
         &mut self,
         applied: AppliedPosition,
         term: Term,
-        settled: &mut SettledWork,
+        settled: &mut ReadyOutcome,
     ) {
         while let Some(InFlight { index, timestamp, waiter, .. }) = self.pop_through(applied.index)
         {
@@ -89,10 +89,10 @@ impl Proposals {
         &mut self,
         committed: LogIndex,
         cause: LostCause,
-        settled: &mut SettledWork,
+        settled: &mut ReadyOutcome,
     ) {
         while let Some(write) = self.pop_through(committed) {
-            settled.answers.push((write.waiter, Err(Lost { cause })));
+            settled.answers.push((write.waiter, Err(ProposalLost { cause })));
         }
     }
 
@@ -101,20 +101,20 @@ impl Proposals {
         &mut self,
         kept: LogIndex,
         cause: LostCause,
-        settled: &mut SettledWork,
+        settled: &mut ReadyOutcome,
     ) {
         for InFlight { index, waiter, .. } in std::mem::take(&mut self.in_flight) {
             let cause = if index > kept { cause } else { LostCause::NotLeader };
-            settled.answers.push((waiter, Err(Lost { cause })));
+            settled.answers.push((waiter, Err(ProposalLost { cause })));
         }
         self.in_flight_bytes = 0;
         let unconfirmed = self.unconfirmed_reads.drain(..).map(|(_, waiter)| waiter);
         let reads = unconfirmed.chain(self.confirmed_reads.drain(..).map(|(_, waiter)| waiter));
-        settled.answers.extend(reads.map(|waiter| (waiter, Err(Lost { cause }))));
+        settled.answers.extend(reads.map(|waiter| (waiter, Err(ProposalLost { cause }))));
         settled.lost = Some(cause);
     }
 
-    pub(super) fn fail_all(&mut self, cause: LostCause, settled: &mut SettledWork) {
+    pub(super) fn fail_all(&mut self, cause: LostCause, settled: &mut ReadyOutcome) {
         self.fail_keeping(LogIndex::ZERO, cause, settled);
     }
 

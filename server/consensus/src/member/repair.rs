@@ -3,11 +3,11 @@
 
 use super::forced_reconfiguration::{begin_incarnation, first_difference, take_mark};
 use super::log_writer::PendingReopen;
-use super::{Member, SettledWork};
+use super::{Member, ReadyOutcome};
 use crate::Role;
 use crate::core::CoreWork;
 use crate::message::{Consensus, ConsensusKind, Message};
-use crate::options::Start;
+use crate::options::StartMode;
 use crate::proposal::LostCause;
 use crate::recovery::{self, RecoveryError};
 use quire_log::{Completeness, Fatal, FatalKind, LogError, LogIndex, Term};
@@ -19,7 +19,7 @@ impl Member {
         &mut self,
         error: LogError,
         work: &CoreWork,
-        settled: &mut SettledWork,
+        settled: &mut ReadyOutcome,
     ) {
         self.failure = Some(error.clone().into());
         let LogError::NoSpace(reason) = error else {
@@ -35,7 +35,7 @@ impl Member {
 
     /// Truncates a failed append and restarts the core. Until the truncation succeeds, the contents of the
     /// disk are unknown, so no proposal is answered.
-    pub(super) fn recover_log(&mut self, settled: &mut SettledWork) {
+    pub(super) fn recover_log(&mut self, settled: &mut ReadyOutcome) {
         let Some(PendingReopen { keep_through, reported }) = self.writer.reopen() else { return };
         if !reported {
             // Truncated entries are certainly lost only if they cannot have reached another member.
@@ -43,7 +43,7 @@ impl Member {
             let cause = if alone { LostCause::NoSpace } else { LostCause::NotLeader };
             self.proposals.fail_keeping(keep_through, cause, settled);
         }
-        if self.machine.completeness() == Completeness::Arrived {
+        if self.machine.completeness() == Completeness::Installed {
             match self.adopt_snapshot() {
                 Ok(()) => return self.writer.resume(),
                 // Another snapshot is needed.
@@ -59,7 +59,7 @@ impl Member {
                 "Failed to restart Raft from the reopened log; halting this member"
             );
             self.halted = true;
-        } else if self.start != Start::Alone || self.elect_self().is_ok() {
+        } else if self.start != StartMode::Standalone || self.elect_self().is_ok() {
             self.writer.resume();
         }
     }
@@ -98,7 +98,7 @@ impl Member {
         &mut self,
         fatal: Fatal,
         through: LogIndex,
-        settled: &mut SettledWork,
+        settled: &mut ReadyOutcome,
     ) {
         self.applier.stop_retrying();
         self.resync.begin(&fatal, through);
@@ -160,7 +160,7 @@ impl Member {
             || (self.has_valid_state()
                 && self.sender.begin(peer, to_arbiter, &*self.machine, self.seed));
         let chunk = if is_open { self.sender.chunk(peer, token, sequence) } else { None };
-        self.outbox.push(peer, chunk.unwrap_or(Message::CopyRefused { token }));
+        self.outbox.push(peer, chunk.unwrap_or(Message::SnapshotRejected { token }));
     }
 
     pub(super) fn finish_install(&mut self, from: u64, token: u64) {
@@ -185,12 +185,12 @@ impl Member {
             through = applied.index.0,
             "Snapshot install complete"
         );
-        self.outbox.push(from, Message::CopyDone { token });
+        self.outbox.push(from, Message::SnapshotDone { token });
     }
 
     /// Restarts the log and the core at the position of an installed snapshot.
     fn adopt_snapshot(&mut self) -> Result<(), RecoveryError> {
-        recovery::follow_copy(&*self.log, &*self.machine)?;
+        recovery::restart_log_after_snapshot(&*self.log, &*self.machine)?;
         self.receiver.set_partial(self.arbiters.lacks_data(&*self.machine));
         self.restart_core(Arc::new(recovery::membership(&*self.machine, self.start, self.node)?))
     }

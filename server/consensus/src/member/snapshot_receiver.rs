@@ -91,7 +91,7 @@ impl SnapshotReceiver {
         self.offered = None;
         let begun = self.machine.begin_install();
         // A failed attempt may still have deleted the state.
-        self.partial |= self.machine.completeness() != Completeness::Whole;
+        self.partial |= self.machine.completeness() != Completeness::Complete;
         match begun {
             Ok(()) => self.install = Some(Install { from, fetch_due: true, ..Install::default() }),
             Err(fatal) => self.fail("begin", &fatal),
@@ -103,7 +103,7 @@ impl SnapshotReceiver {
             && std::mem::take(&mut install.fetch_due)
         {
             let Install { token, next: sequence, from, .. } = *install;
-            transport.send(from, Message::CopyFetch { token, sequence });
+            transport.send(from, Message::SnapshotFetch { token, sequence });
         }
     }
 

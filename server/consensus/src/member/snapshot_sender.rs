@@ -83,7 +83,7 @@ impl SnapshotSender {
             transfer.sent = Some((sequence, last, chunk.unwrap_or_default()));
         }
         let (sequence, last, chunk) = transfer.sent.clone()?;
-        Some(Message::CopyChunk { token: transfer.token, sequence, last, chunk })
+        Some(Message::SnapshotChunk { token: transfer.token, sequence, last, chunk })
     }
 
     /// Ends a transfer that the peer has completed. Returns false for an unknown token.
@@ -105,7 +105,8 @@ impl SnapshotSender {
                 expired.push(*peer);
             }
         }
-        let behind = core.peers().into_iter().filter(|peer| peer.needs_copy).map(|peer| peer.node);
+        let behind =
+            core.peers().into_iter().filter(|peer| peer.needs_snapshot).map(|peer| peer.node);
         let waiting: Vec<u64> = behind.filter(|peer| !self.transfers.contains_key(peer)).collect();
         self.offers.retain(|peer, _| waiting.contains(peer));
         for peer in waiting {
@@ -123,6 +124,6 @@ impl SnapshotSender {
 
     fn end(&mut self, peer: u64, core: &mut Core) {
         self.transfers.remove(&peer);
-        core.copy_ended(peer);
+        core.snapshot_finished(peer);
     }
 }

@@ -7,20 +7,20 @@
 use super::outbox::MemberOutbox;
 use crate::Membership;
 use crate::core::Core;
-use crate::incarnation::is_absurd;
-use crate::message::{Message, PeerLocation};
+use crate::incarnation::is_impossible_term;
+use crate::message::{Message, PeerLogPosition};
 use quire_log::{Gap, HardState, LogError, LogStore};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Ticks between two rounds of requests.
-const ASK_EVERY: usize = 2;
+const REQUEST_INTERVAL_TICKS: usize = 2;
 
 pub(super) struct StateRecovery {
     node: u64,
     /// Distinguishes answers to this process from delayed answers to an earlier one.
     token: u64,
     ticks: usize,
-    heard: BTreeMap<u64, PeerLocation>,
+    heard: BTreeMap<u64, PeerLogPosition>,
 }
 
 impl StateRecovery {
@@ -29,17 +29,17 @@ impl StateRecovery {
     }
 
     pub(super) fn tick(&mut self, members: &Membership, outbox: &mut MemberOutbox) {
-        if self.ticks.is_multiple_of(ASK_EVERY) {
+        if self.ticks.is_multiple_of(REQUEST_INTERVAL_TICKS) {
             for node in members.voters.union(&members.outgoing).filter(|node| **node != self.node) {
-                outbox.push(*node, Message::WhereAreYou { token: self.token });
+                outbox.push(*node, Message::PositionRequest { token: self.token });
             }
         }
         self.ticks = self.ticks.wrapping_add(1);
     }
 
     /// Records a peer's answer. Returns false if the answer is stale or invalid.
-    pub(super) fn record(&mut self, from: u64, token: u64, here: PeerLocation) -> bool {
-        let is_valid = token == self.token && !is_absurd(here.term);
+    pub(super) fn record(&mut self, from: u64, token: u64, here: PeerLogPosition) -> bool {
+        let is_valid = token == self.token && !is_impossible_term(here.term);
         if is_valid {
             self.heard.insert(from, here);
         }
@@ -89,17 +89,17 @@ pub(super) fn is_needed(log: &dyn LogStore, core: &Core) -> bool {
 }
 
 /// The answer to a recovering peer. It includes the entries that this member has itself lost.
-pub(super) fn location(lost: Option<Gap>, core: &Core) -> PeerLocation {
+pub(super) fn location(lost: Option<Gap>, core: &Core) -> PeerLogPosition {
     let last = match lost {
         Some(gap) if gap != Gap::UNKNOWN => (gap.through, gap.term),
         _ => core.end(),
     };
-    PeerLocation { term: core.term(), last, is_sure: lost != Some(Gap::UNKNOWN) }
+    PeerLogPosition { term: core.term(), last, is_sure: lost != Some(Gap::UNKNOWN) }
 }
 
 /// Ends the recovery of a member that had no voters to ask, once it has all that a leader has committed.
 pub(super) fn end_if_caught_up(log: &dyn LogStore, core: &Core) {
-    if log.gap() != Some(Gap::UNKNOWN) || !core.follows_in_full() {
+    if log.gap() != Some(Gap::UNKNOWN) || !core.is_caught_up_follower() {
         return;
     }
     match log.set_gap(None) {

@@ -3,8 +3,8 @@
 //! Detects changes of role, leader and peer progress, and fails in-flight proposals when leadership
 //! is lost.
 
-use super::{InstallProgress, Member, SettledWork};
-use crate::options::Start;
+use super::{InstallProgress, Member, ReadyOutcome};
+use crate::options::StartMode;
 use crate::proposal::LostCause;
 use crate::{Membership, Role};
 use quire_log::{Gap, LogIndex, Term};
@@ -24,11 +24,11 @@ pub struct MemberView {
     pub membership: Arc<Membership>,
     /// Whether the state is incomplete and a snapshot is needed or being installed.
     pub partial: bool,
-    pub arriving: Option<InstallProgress>,
+    pub installing: Option<InstallProgress>,
     /// Acknowledged entries that were lost from disk and have not been recovered yet.
     pub missing: Option<Gap>,
     /// Whether the leader's log conflicts with a locally committed entry.
-    pub contradicted: bool,
+    pub diverged: bool,
     /// Whether applying committed entries has been failing for a long time.
     pub stalled: bool,
     /// The corruption that stopped this member from applying entries. Its state must be replaced.
@@ -55,7 +55,7 @@ pub struct PeerProgress {
     /// Whether the peer responded within the last election timeout.
     pub active: bool,
     /// Whether the peer needs purged entries and therefore a snapshot.
-    pub needs_copy: bool,
+    pub needs_snapshot: bool,
 }
 
 impl Member {
@@ -64,29 +64,29 @@ impl Member {
     }
 
     /// Updates the status view, and fails in-flight proposals if leadership was lost.
-    pub(super) fn take_stock(&mut self, settled: &mut SettledWork) {
+    pub(super) fn refresh_view(&mut self, ready: &mut ReadyOutcome) {
         let led = self.view.role == Role::Leader;
         let (role, term) = (self.core.role(), self.core.term());
         if led && (role != Role::Leader || term != self.view.term) {
-            if settled.lost.is_none() {
-                self.proposals.fail_all(LostCause::NotLeader, settled);
+            if ready.lost.is_none() {
+                self.proposals.fail_all(LostCause::NotLeader, ready);
             }
             self.progress.forget_all();
         }
         let writable = self.is_writable();
-        if writable && !self.view.writable && self.start == Start::InSet {
+        if writable && !self.view.writable && self.start == StartMode::ReplicaSetMember {
             // Start a new epoch: other leaders may have changed the data that earlier pending
             // writes were based on.
-            settled.lost.get_or_insert(LostCause::NotLeader);
+            ready.lost.get_or_insert(LostCause::NotLeader);
         }
-        self.note_changes(role, term, writable, settled);
+        self.note_changes(role, term, writable, ready);
     }
 
-    fn note_changes(&mut self, role: Role, term: Term, writable: bool, settled: &mut SettledWork) {
+    fn note_changes(&mut self, role: Role, term: Term, writable: bool, ready: &mut ReadyOutcome) {
         let leader = self.core.leader();
         let (stalled, partial) = (self.applier.is_stalled(), self.receiver.is_partial());
-        let arriving = self.receiver.progress();
-        let (missing, contradicted) = (self.missing(), self.divergence.is_suspected());
+        let installing = self.receiver.progress();
+        let (missing, diverged) = (self.missing(), self.divergence.is_suspected());
         let corruption = self.resync.corruption().cloned();
         let now = &mut self.view;
         let membership_changed = !Arc::ptr_eq(&now.membership, self.core.membership());
@@ -95,8 +95,8 @@ impl Member {
             && now.leader == leader
             && now.writable == writable
             && now.partial == partial
-            && now.arriving == arriving
-            && (now.missing, now.contradicted) == (missing, contradicted)
+            && now.installing == installing
+            && (now.missing, now.diverged) == (missing, diverged)
             && now.stalled == stalled
             && now.corruption == corruption
             && now.halted == self.halted
@@ -107,17 +107,17 @@ impl Member {
         }
         now.node = self.node;
         (now.role, now.term, now.leader, now.writable) = (role, term, leader, writable);
-        (now.partial, now.arriving, now.stalled) = (partial, arriving, stalled);
+        (now.partial, now.installing, now.stalled) = (partial, installing, stalled);
         (now.halted, now.corruption) = (self.halted, corruption);
-        (now.missing, now.contradicted) = (missing, contradicted);
+        (now.missing, now.diverged) = (missing, diverged);
         if membership_changed {
             now.membership = self.core.membership().clone();
         }
-        settled.changed = true;
+        ready.changed = true;
     }
 
     /// Updates the peers' replication progress in the status view.
-    pub(super) fn note_progress(&mut self, settled: &mut SettledWork) {
+    pub(super) fn note_progress(&mut self, ready: &mut ReadyOutcome) {
         if self.view.role != Role::Leader {
             return;
         }
@@ -132,12 +132,12 @@ impl Member {
                 // since discarded.
                 applied: self.progress.of(peer.node).min(peer.matched),
                 active: peer.active,
-                needs_copy: peer.needs_copy,
+                needs_snapshot: peer.needs_snapshot,
             })
             .collect();
         if *self.view.peers != peers {
             self.view.peers = Arc::new(peers);
-            settled.progressed = true;
+            ready.progressed = true;
         }
     }
 }

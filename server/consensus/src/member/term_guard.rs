@@ -5,7 +5,7 @@
 //! it when challenged. See `docs/src/design/0003-term-guard.md`.
 
 use super::outbox::MemberOutbox;
-use crate::incarnation::{is_absurd, is_near};
+use crate::incarnation::{is_impossible_term, is_plausible_term};
 use crate::message::{Consensus, ConsensusKind};
 use quire_log::{LogIndex, Term};
 
@@ -24,14 +24,14 @@ impl TermGuard {
         outbox: &mut MemberOutbox,
     ) -> bool {
         let Consensus { kind, from, term, index, .. } = *message;
-        if is_absurd(term) {
+        if is_impossible_term(term) {
             self.suspect(from, term, own);
             return false;
         }
-        if is_near(own, term) {
+        if is_plausible_term(own, term) {
             return true;
         }
-        let replicates = matches!(kind, ConsensusKind::Append | ConsensusKind::CopyOffer);
+        let replicates = matches!(kind, ConsensusKind::Append | ConsensusKind::SnapshotOffer);
         if replicates && self.suspect == Some((from, term)) {
             self.suspect = None;
             return true;

@@ -1,18 +1,18 @@
 //! How a member coordinates its parts for a write: propose, append and sync, commit, apply, answer.
 
 use super::log_writer::payload_bytes;
-use super::{Member, SettledWork, forced_reconfiguration};
+use super::{Member, ReadyOutcome, forced_reconfiguration};
 use crate::Membership;
 use crate::core::{CoreWork, Synced};
 use crate::message::{Consensus, Message, Transport};
-use crate::options::Start;
-use crate::proposal::{Lost, LostCause, Payload, Proposal, Queued, Ticket, Waiter};
+use crate::options::StartMode;
+use crate::proposal::{LostCause, Payload, Proposal, ProposalLost, QueuedProposal, Ticket, Waiter};
 use quire_log::{Entry, EntryKind, Fatal, FatalKind, LogIndex, Timestamp};
 use std::sync::Arc;
 
 /// The most that is applied before the member handles messages again.
-const TURN_BYTES_MAX: usize = 16 << 20;
-const TURN_ENTRIES_MAX: usize = 4_000;
+const MAX_BYTES_PER_CALL: usize = 16 << 20;
+const MAX_ENTRIES_PER_CALL: usize = 4_000;
 
 impl Member {
     /// Whether the member accepts proposals.
@@ -23,8 +23,8 @@ impl Member {
         !self.halted
             && !self.resync.is_needed()
             && self.writer.is_open()
-            && self.core.leads_in_full()
-            && !self.core.is_handing_over()
+            && self.core.is_established_leader()
+            && !self.core.is_transferring_leadership()
             && (self.view.writable || self.machine.applied().index == self.core.last())
     }
 
@@ -39,27 +39,27 @@ impl Member {
     }
 
     /// Appends the proposals in order, or rejects all of them: later ones may depend on earlier ones.
-    pub(crate) fn propose(&mut self, mut group: Vec<Queued>, settled: &mut SettledWork) {
+    pub(crate) fn propose(&mut self, mut group: Vec<QueuedProposal>, settled: &mut ReadyOutcome) {
         if !self.is_writable() {
             return self.reject(group, settled);
         }
         let mut newest = self.core.newest_time();
         // Timestamps increase along the log. A proposal that is out of order was planned on a stale state.
-        let superseded = group.extract_if(.., |Queued { proposal, .. }| {
+        let superseded = group.extract_if(.., |QueuedProposal { proposal, .. }| {
             let follows = proposal.timestamp > newest && !proposal.payload.bytes.is_empty();
             newest = if follows { proposal.timestamp } else { newest };
             !follows
         });
-        let lost = Err(Lost { cause: LostCause::Superseded });
+        let lost = Err(ProposalLost { cause: LostCause::Superseded });
         settled.answers.extend(superseded.map(|queued| (queued.waiter, lost)));
         if group.is_empty() {
             return;
         }
-        let payloads = group.iter_mut().map(|Queued { proposal, .. }| {
+        let payloads = group.iter_mut().map(|QueuedProposal { proposal, .. }| {
             (proposal.timestamp, std::mem::take(&mut proposal.payload.bytes))
         });
         let Some(first) = self.core.propose(payloads) else { return self.reject(group, settled) };
-        for (index, Queued { proposal, waiter }) in (first.0..).zip(group) {
+        for (index, QueuedProposal { proposal, waiter }) in (first.0..).zip(group) {
             self.proposals.add_write(
                 LogIndex(index),
                 proposal.timestamp,
@@ -69,8 +69,8 @@ impl Member {
         }
     }
 
-    fn reject(&self, group: Vec<Queued>, settled: &mut SettledWork) {
-        let lost = Lost { cause: self.refusal() };
+    fn reject(&self, group: Vec<QueuedProposal>, settled: &mut ReadyOutcome) {
+        let lost = ProposalLost { cause: self.refusal() };
         settled.lost.get_or_insert(lost.cause);
         settled.answers.extend(group.into_iter().map(|queued| (queued.waiter, Err(lost))));
     }
@@ -79,8 +79,8 @@ impl Member {
     pub fn submit(&mut self, timestamp: Timestamp, payload: impl Into<Payload>) -> Ticket {
         let (waiter, ticket) = Waiter::pair();
         let proposal = Proposal { timestamp, payload: payload.into() };
-        let mut refused = SettledWork::default();
-        self.propose(vec![Queued { proposal, waiter }], &mut refused);
+        let mut refused = ReadyOutcome::default();
+        self.propose(vec![QueuedProposal { proposal, waiter }], &mut refused);
         refused.answer();
         ticket
     }
@@ -90,15 +90,15 @@ impl Member {
         &mut self,
         timestamp: Timestamp,
         next: &Membership,
-    ) -> Result<Ticket, Lost> {
+    ) -> Result<Ticket, ProposalLost> {
         if !self.is_writable() {
-            return Err(Lost { cause: self.refusal() });
+            return Err(ProposalLost { cause: self.refusal() });
         }
         if timestamp <= self.core.newest_time() {
-            return Err(Lost { cause: LostCause::Superseded });
+            return Err(ProposalLost { cause: LostCause::Superseded });
         }
         let Some(index) = self.core.propose_membership(timestamp, next) else {
-            return Err(Lost { cause: LostCause::Overloaded });
+            return Err(ProposalLost { cause: LostCause::Overloaded });
         };
         let (waiter, ticket) = Waiter::pair();
         self.proposals.add_write(index, timestamp, 0, waiter);
@@ -106,9 +106,9 @@ impl Member {
     }
 
     /// Returns a ticket that resolves once every write acknowledged before this call is readable here.
-    pub fn read_barrier(&mut self) -> Result<Ticket, Lost> {
+    pub fn read_barrier(&mut self) -> Result<Ticket, ProposalLost> {
         if !self.is_writable() {
-            return Err(Lost { cause: self.refusal() });
+            return Err(ProposalLost { cause: self.refusal() });
         }
         let (waiter, ticket) = Waiter::pair();
         self.core.read_index(self.proposals.add_read(waiter));
@@ -119,8 +119,8 @@ impl Member {
     pub(crate) fn refusal(&self) -> LostCause {
         match self.start {
             _ if self.halted => LostCause::Failed,
-            Start::Alone if self.resync.is_needed() => LostCause::Corrupt,
-            Start::Alone if !self.writer.is_open() => LostCause::NoSpace,
+            StartMode::Standalone if self.resync.is_needed() => LostCause::Corrupt,
+            StartMode::Standalone if !self.writer.is_open() => LostCause::NoSpace,
             _ => LostCause::NotLeader,
         }
     }
@@ -130,7 +130,7 @@ impl Member {
         &mut self,
         mut work: CoreWork,
         transport: &dyn Transport,
-        settled: &mut SettledWork,
+        settled: &mut ReadyOutcome,
     ) {
         self.send(transport, std::mem::take(&mut work.send_first));
         self.proposals.confirm_reads(&work.readable);
@@ -152,13 +152,13 @@ impl Member {
     }
 
     /// Applies committed entries, up to the limits of one turn.
-    pub(super) fn apply(&mut self, transport: &dyn Transport, settled: &mut SettledWork) {
+    pub(super) fn apply(&mut self, transport: &dyn Transport, settled: &mut ReadyOutcome) {
         let (mut bytes, mut entries) = (0_usize, 0_usize);
         while !self.halted
             && self.has_valid_state()
             && self.applier.has_work(&*self.machine, &self.core)
         {
-            if bytes > TURN_BYTES_MAX || entries > TURN_ENTRIES_MAX {
+            if bytes > MAX_BYTES_PER_CALL || entries > MAX_ENTRIES_PER_CALL {
                 settled.more = true;
                 break;
             }
@@ -198,13 +198,15 @@ impl Member {
         let configuration = match step {
             [Entry { kind: EntryKind::Configuration, payload, .. }] => {
                 Some(Arc::new(Membership::decode(payload).ok_or_else(|| {
-                    Fatal::retryable("unsupported configuration entry format; it may require a newer version")
+                    Fatal::retryable(
+                        "unsupported configuration entry format; it may require a newer version",
+                    )
                 })?))
             }
             _ => None,
         };
         if self.arbiters.includes_self() {
-            self.machine.pass(step)?;
+            self.machine.skip_entries(step)?;
         } else {
             self.machine.apply(step)?;
         }
@@ -223,11 +225,13 @@ impl Member {
         Ok(())
     }
 
-    fn apply_failed(&mut self, step: Vec<Entry>, fatal: Fatal, settled: &mut SettledWork) {
+    fn apply_failed(&mut self, step: Vec<Entry>, fatal: Fatal, settled: &mut ReadyOutcome) {
         self.applier.failed(step, &fatal);
         let cause = match self.start {
-            Start::InSet => LostCause::Stalled,
-            Start::Alone => LostCause::Unapplied { no_space: fatal.kind == FatalKind::NoSpace },
+            StartMode::ReplicaSetMember => LostCause::Stalled,
+            StartMode::Standalone => {
+                LostCause::Unapplied { no_space: fatal.kind == FatalKind::NoSpace }
+            }
         };
         self.failure = Some(fatal.into());
         self.proposals.fail_committed(self.core.committed(), cause, settled);

@@ -2,7 +2,7 @@
 //!
 //! All lengths are validated against the input. Malformed bytes yield `None`, never a panic.
 
-use super::{Consensus, ConsensusKind, Message, PeerLocation};
+use super::{Consensus, ConsensusKind, Message, PeerLogPosition};
 use quire_log::{Entry, EntryKind, LogIndex, Term, Timestamp};
 
 /// Maximum encoded message size: the largest entry or snapshot chunk plus its headers.
@@ -13,13 +13,13 @@ pub const ENTRY_BYTES_MAX: usize = MESSAGE_BYTES_MAX - (4 << 10);
 
 const CONSENSUS: u8 = 1;
 const PROGRESS: u8 = 2;
-const COPY_FETCH: u8 = 3;
-const COPY_CHUNK: u8 = 4;
-const COPY_REFUSED: u8 = 5;
-const COPY_DONE: u8 = 6;
+const SNAPSHOT_FETCH: u8 = 3;
+const SNAPSHOT_CHUNK: u8 = 4;
+const SNAPSHOT_REJECTED: u8 = 5;
+const SNAPSHOT_DONE: u8 = 6;
 const GOSSIP: u8 = 7;
-const WHERE_ARE_YOU: u8 = 8;
-const HERE_I_AM: u8 = 9;
+const POSITION_REQUEST: u8 = 8;
+const POSITION_REPORT: u8 = 9;
 const RESYNC_REQUEST: u8 = 10;
 const RESYNC_GRANT: u8 = 11;
 
@@ -32,7 +32,7 @@ const KINDS: [(ConsensusKind, u8); 10] = [
     (ConsensusKind::PreVoteResponse, 6),
     (ConsensusKind::Heartbeat, 7),
     (ConsensusKind::HeartbeatResponse, 8),
-    (ConsensusKind::CopyOffer, 9),
+    (ConsensusKind::SnapshotOffer, 9),
     (ConsensusKind::TimeoutNow, 10),
 ];
 
@@ -59,24 +59,24 @@ impl Message {
                 out.push(PROGRESS);
                 put(&mut out, applied.0);
             }
-            Message::CopyFetch { token, sequence } => {
-                out.push(COPY_FETCH);
+            Message::SnapshotFetch { token, sequence } => {
+                out.push(SNAPSHOT_FETCH);
                 put(&mut out, *token);
                 put(&mut out, *sequence);
             }
-            Message::CopyChunk { token, sequence, last, chunk } => {
-                out.push(COPY_CHUNK);
+            Message::SnapshotChunk { token, sequence, last, chunk } => {
+                out.push(SNAPSHOT_CHUNK);
                 put(&mut out, *token);
                 put(&mut out, *sequence);
                 out.push(u8::from(*last));
                 out.extend_from_slice(chunk);
             }
-            Message::CopyRefused { token } => {
-                out.push(COPY_REFUSED);
+            Message::SnapshotRejected { token } => {
+                out.push(SNAPSHOT_REJECTED);
                 put(&mut out, *token);
             }
-            Message::CopyDone { token } => {
-                out.push(COPY_DONE);
+            Message::SnapshotDone { token } => {
+                out.push(SNAPSHOT_DONE);
                 put(&mut out, *token);
             }
             Message::ResyncRequest { through } => {
@@ -87,17 +87,17 @@ impl Message {
                 out.push(RESYNC_GRANT);
                 put(&mut out, through.0);
             }
-            Message::WhereAreYou { token } => {
-                out.push(WHERE_ARE_YOU);
+            Message::PositionRequest { token } => {
+                out.push(POSITION_REQUEST);
                 put(&mut out, *token);
             }
-            Message::HereIAm { token, here } => {
-                out.push(HERE_I_AM);
-                let (index, term) = here.last;
-                for number in [*token, here.term.0, index.0, term.0] {
+            Message::PositionReport { token, position } => {
+                out.push(POSITION_REPORT);
+                let (index, term) = position.last;
+                for number in [*token, position.term.0, index.0, term.0] {
                     put(&mut out, number);
                 }
-                out.push(u8::from(here.is_sure));
+                out.push(u8::from(position.is_sure));
             }
             Message::Gossip(bytes) => {
                 out.push(GOSSIP);
@@ -114,22 +114,24 @@ impl Message {
         let message = match kind {
             CONSENSUS => Message::Consensus(Consensus::decode(&mut input)?),
             PROGRESS => Message::Progress { applied: LogIndex(input.number()?) },
-            COPY_FETCH => Message::CopyFetch { token: input.number()?, sequence: input.number()? },
-            COPY_CHUNK => {
+            SNAPSHOT_FETCH => {
+                Message::SnapshotFetch { token: input.number()?, sequence: input.number()? }
+            }
+            SNAPSHOT_CHUNK => {
                 let (token, sequence) = (input.number()?, input.number()?);
                 let last = input.flag()?;
-                Message::CopyChunk { token, sequence, last, chunk: input.rest().to_vec() }
+                Message::SnapshotChunk { token, sequence, last, chunk: input.rest().to_vec() }
             }
-            COPY_REFUSED => Message::CopyRefused { token: input.number()? },
-            COPY_DONE => Message::CopyDone { token: input.number()? },
+            SNAPSHOT_REJECTED => Message::SnapshotRejected { token: input.number()? },
+            SNAPSHOT_DONE => Message::SnapshotDone { token: input.number()? },
             RESYNC_REQUEST => Message::ResyncRequest { through: LogIndex(input.number()?) },
             RESYNC_GRANT => Message::ResyncGrant { through: LogIndex(input.number()?) },
-            WHERE_ARE_YOU => Message::WhereAreYou { token: input.number()? },
-            HERE_I_AM => {
+            POSITION_REQUEST => Message::PositionRequest { token: input.number()? },
+            POSITION_REPORT => {
                 let (token, term) = (input.number()?, Term(input.number()?));
                 let last = (LogIndex(input.number()?), Term(input.number()?));
-                let here = PeerLocation { term, last, is_sure: input.flag()? };
-                Message::HereIAm { token, here }
+                let position = PeerLogPosition { term, last, is_sure: input.flag()? };
+                Message::PositionReport { token, position }
             }
             GOSSIP => Message::Gossip(input.rest().to_vec()),
             _ => return None,
@@ -285,16 +287,16 @@ mod tests {
             .map(|(kind, _)| consensus(*kind))
             .chain([
                 Message::Progress { applied: LogIndex(9) },
-                Message::CopyFetch { token: 1, sequence: 2 },
-                Message::CopyChunk { token: 1, sequence: 2, last: true, chunk: vec![1, 2] },
-                Message::CopyRefused { token: 3 },
-                Message::CopyDone { token: 4 },
+                Message::SnapshotFetch { token: 1, sequence: 2 },
+                Message::SnapshotChunk { token: 1, sequence: 2, last: true, chunk: vec![1, 2] },
+                Message::SnapshotRejected { token: 3 },
+                Message::SnapshotDone { token: 4 },
                 Message::ResyncRequest { through: LogIndex(7) },
                 Message::ResyncGrant { through: LogIndex(8) },
-                Message::WhereAreYou { token: 5 },
-                Message::HereIAm {
+                Message::PositionRequest { token: 5 },
+                Message::PositionReport {
                     token: 6,
-                    here: PeerLocation {
+                    position: PeerLogPosition {
                         term: Term(1),
                         last: (LogIndex(2), Term(3)),
                         is_sure: true,
@@ -333,7 +335,7 @@ mod tests {
 
     #[test]
     fn trailing_bytes_are_rejected() {
-        let mut bytes = Message::CopyDone { token: 1 }.encode();
+        let mut bytes = Message::SnapshotDone { token: 1 }.encode();
         bytes.push(0);
         assert_eq!(Message::decode(&bytes), None);
     }

@@ -29,7 +29,7 @@ fn log(count: u64) -> SegmentLog {
 }
 
 fn kept(log: &SegmentLog, retention: Retention, now: u32) -> u64 {
-    retention.kept_from(log, now).unwrap().0
+    retention.retain_from(log, now).unwrap().0
 }
 
 #[test]
@@ -50,7 +50,11 @@ fn size_policy_retains_entries_that_fit() {
     assert!(log.bytes_from(LogIndex(from)) <= 20 * BYTES as u64);
     assert_eq!(kept(&log, size(0), 100), 100, "the last entry is always retained");
     log.compact(LogIndex(50)).unwrap();
-    assert_eq!(kept(&log, size(20 * BYTES as u64), 100), from, "purged entries must not count towards the size");
+    assert_eq!(
+        kept(&log, size(20 * BYTES as u64), 100),
+        from,
+        "purged entries must not count towards the size"
+    );
 }
 
 #[test]
@@ -59,7 +63,10 @@ fn recent_entries_are_retained_regardless_of_size() {
     let young = |seconds| Retention::Size { bytes: 10 * BYTES as u64, seconds };
     assert_eq!(kept(&log, young(39), 101), 62);
     let at_the_start_of_a_term = kept(&log, young(40), 101);
-    assert_eq!(at_the_start_of_a_term, 60, "a term start is retained with the entries that follow it");
+    assert_eq!(
+        at_the_start_of_a_term, 60,
+        "a term start is retained with the entries that follow it"
+    );
     assert_eq!(kept(&log, young(1_000), 101), 1);
     let by_size = kept(&log, young(0), 101);
     assert_eq!(kept(&log, young(5), 101), by_size, "the size limit already retains these entries");

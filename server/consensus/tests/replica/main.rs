@@ -2,10 +2,10 @@
 
 #![allow(clippy::unwrap_used)]
 
-mod bench;
-mod committing;
-mod failing;
-mod hearing;
-mod recovering;
-mod stopping;
-mod working;
+mod commit;
+mod failures;
+mod fixture;
+mod keepalive;
+mod messages;
+mod recovery;
+mod shutdown;

@@ -3,10 +3,10 @@
 
 #![allow(clippy::unwrap_used)]
 
-mod belonging;
-mod bench;
-mod catching_up;
-mod damaged;
-mod forcing;
-mod leaping;
-mod telling;
+mod catch_up;
+mod commit_broadcast;
+mod disk_loss;
+mod fixture;
+mod forced_reconfig;
+mod membership;
+mod term_guard;

@@ -6,8 +6,8 @@
 
 #![allow(clippy::unwrap_used, clippy::print_stdout)]
 
-mod explode;
-mod handover;
+mod apply_failure;
+mod cluster;
+mod leadership_transfer;
 mod rewrite;
 mod rules;
-mod trio;

@@ -32,12 +32,12 @@ pub(crate) type SecretKey = Zeroizing<String>;
 impl KeyFile {
     /// Reads a key file, which must be accessible only to its owner.
     pub(crate) fn read(path: &Path) -> Result<KeyFile, FatalError> {
-        read_text(path).and_then(|text| KeyFile::parse(&text, path)).map_err(refusal)
+        read_text(path).and_then(|text| KeyFile::parse(&text, path)).map_err(fatal_error)
     }
 
     /// Parses key file content from the `security.key` setting.
     pub(crate) fn of_text(text: &str) -> Result<KeyFile, FatalError> {
-        KeyFile::parse(text, Path::new("security.key")).map_err(refusal)
+        KeyFile::parse(text, Path::new("security.key")).map_err(fatal_error)
     }
 
     /// Parses a single key, or a YAML-style list of keys.
@@ -83,7 +83,7 @@ impl KeyFile {
     }
 }
 
-fn refusal(message: String) -> FatalError {
+fn fatal_error(message: String) -> FatalError {
     tracing::error!(
         target: "ACCESS",
         id = 20254,

@@ -3,18 +3,20 @@
 //!
 //! Contains only construction, adapters and the periodic replica set task, and no policy.
 
-use crate::cluster::peers::{ConfigurationAge, Identity, Keys, LocalMember, PeerLinks, PeerStatus};
+use crate::cluster::peers::{
+    ConfigurationVersion, Identity, Keys, LocalMember, PeerLinks, PeerStatus,
+};
 use crate::process::random;
 use crate::process::shutdown::Shutdown;
 use crate::process::wall_clock::WallClock;
-use crate::storage::discarded::Discarded;
+use crate::storage::discarded::DiscardedEntryFiles;
 use crate::storage::stores::Stores;
 use crate::transport::tls::TlsContext;
 use quire_bson::ObjectId;
 use quire_config::ReplicaSetSetting;
 use quire_consensus::{
-    ConsensusKind, Message, RecoveryError, Replica, ReplicaOptions, Retention, Role, Surroundings,
-    Transport,
+    ConsensusKind, Message, RecoveryError, Replica, ReplicaContext, ReplicaOptions, Retention,
+    Role, Transport,
 };
 use quire_context::Server;
 use quire_documents::Documents;
@@ -22,7 +24,10 @@ use quire_execution::Clock;
 use quire_execution::wait::BoxedFuture;
 use quire_failpoints::{Election, FailPoints};
 use quire_log::{LogStore, StateMachine};
-use quire_replset::set::{BEAT_EVERY, Founding, Listener, Notice, PeerIdentity, ReplicaSetHost};
+use quire_replset::set::{
+    MemberStartup, PERIODIC_TASK_INTERVAL, PeerIdentity, PeerNotice, ReplicaSetHost,
+    ReplicaSetListener,
+};
 use quire_replset::{HostPort, ReplicaSet};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
@@ -62,8 +67,9 @@ impl Replication {
             points.clone(),
         ));
         let name = setting.name.clone();
-        let founding = Founding { name, seeds: addresses(&setting.seeds), address, node, process };
-        let outside = Arc::new(Neighbours { links: links.clone(), points: points.clone() });
+        let founding =
+            MemberStartup { name, seeds: addresses(&setting.seeds), address, node, process };
+        let outside = Arc::new(PeerLinksHost { links: links.clone(), points: points.clone() });
         let set = Arc::new(ReplicaSet::new(founding, outside));
         Replication { set, links, points, initiate: addresses(&setting.initiate).into() }
     }
@@ -79,47 +85,48 @@ impl Replication {
         let options =
             ReplicaOptions { node, seed: random::bits(), retention, ..ReplicaOptions::default() };
         let surroundings =
-            Surroundings { transport: self.links.clone(), observer: self.set.clone() };
+            ReplicaContext { transport: self.links.clone(), observer: self.set.clone() };
         Replica::join(log, machine, options, surroundings)
     }
 
     /// Attaches the opened stores and starts accepting messages from peers.
-    pub(crate) fn open_doors(&self, stores: &Stores) {
+    pub(crate) fn attach_stores(&self, stores: &Stores) {
         let replica = stores.group.replica().clone();
         if let Some(directory) = &stores.directory {
-            replica.set_keeper(Arc::new(Discarded::beside(directory.path())));
+            replica
+                .set_discard_archive(Arc::new(DiscardedEntryFiles::in_directory(directory.path())));
         }
         self.set.attach(replica.clone(), stores.group.sequencer.clone());
         let documents = stores.group.documents.clone();
         let (set, points) = (self.set.clone(), self.points.clone());
-        self.links.attach(Arc::new(Local { set, replica, documents, points }));
+        self.links.attach(Arc::new(LocalReplica { set, replica, documents, points }));
     }
 
     /// Forwards topology changes to the server, and starts the periodic replica set task.
     pub(crate) fn serve(&self, server: &Arc<Server>, shutdown: &Arc<Shutdown>) {
-        self.set.listen(Arc::new(Clients { server: Arc::downgrade(server) }));
+        self.set.listen(Arc::new(ServerListener { server: Arc::downgrade(server) }));
         let (set, shutdown) = (self.set.clone(), shutdown.clone());
         let (points, replica) =
             (self.points.clone(), server.groups().replicated().replica().clone());
         tokio::spawn(async move {
             let beats = async {
                 loop {
-                    stand_if_forced(&points, &replica);
-                    set.beat().await;
+                    campaign_if_forced(&points, &replica);
+                    set.run_periodic_tasks().await;
                     let seen = set.progressed.generation();
-                    let due = tokio::time::sleep(BEAT_EVERY);
+                    let due = tokio::time::sleep(PERIODIC_TASK_INTERVAL);
                     tokio::pin!(due);
                     // React to progress promptly, but coalesce bursts of changes.
                     tokio::select! {
                         () = &mut due => {}
                         () = set.progressed.changed_since(seen) => {
-                            tokio::time::sleep(BEAT_EVERY / 10).await;
+                            tokio::time::sleep(PERIODIC_TASK_INTERVAL / 10).await;
                         }
                     }
                 }
             };
             tokio::select! {
-                () = shutdown.begun() => {}
+                () = shutdown.started() => {}
                 () = beats => {}
             }
         });
@@ -127,19 +134,19 @@ impl Replication {
 
     /// Initiates the replica set from the hosts given at startup, if any. Call only once this
     /// process answers probes.
-    pub(crate) fn initiate_unasked(&self, shutdown: &Arc<Shutdown>) {
+    pub(crate) fn auto_initiate(&self, shutdown: &Arc<Shutdown>) {
         let (set, hosts, shutdown) = (self.set.clone(), self.initiate.clone(), shutdown.clone());
         tokio::spawn(async move {
             tokio::select! {
-                () = shutdown.begun() => {}
-                () = set.initiate_unasked(&hosts) => {}
+                () = shutdown.started() => {}
+                () = set.auto_initiate(&hosts) => {}
             }
         });
     }
 }
 
 /// Starts an election on a follower if the `quireElection` fail point forces one.
-fn stand_if_forced(points: &NodeFailPoints, replica: &Replica) {
+fn campaign_if_forced(points: &NodeFailPoints, replica: &Replica) {
     let Some(point) = points.as_ref().map(|points| &points.quire_election) else { return };
     if !point.is_on() || replica.view().role != Role::Follower {
         return;
@@ -150,33 +157,32 @@ fn stand_if_forced(points: &NodeFailPoints, replica: &Replica) {
 }
 
 /// Returns `false` if the `quireElection` fail point forbids this member to start an election.
-fn may_stand(points: &NodeFailPoints) -> bool {
+fn may_campaign(points: &NodeFailPoints) -> bool {
     points.as_ref().is_none_or(|points| {
         points.quire_election.enter_if(|election| *election == Election::Forbid).is_none()
     })
 }
 
-fn addresses(given: &[quire_config::SeedAddress]) -> Vec<HostPort> {
-    given.iter().map(|given| HostPort::new(given.host.clone(), given.port)).collect()
+fn addresses(seeds: &[quire_config::SeedAddress]) -> Vec<HostPort> {
+    seeds.iter().map(|seeds| HostPort::new(seeds.host.clone(), seeds.port)).collect()
 }
 
 /// Implements `ReplicaSetHost` on top of the peer links.
-struct Neighbours {
+struct PeerLinksHost {
     links: Arc<PeerLinks>,
     points: NodeFailPoints,
 }
 
-impl ReplicaSetHost for Neighbours {
+impl ReplicaSetHost for PeerLinksHost {
     fn probe(
         &self,
         host: &HostPort,
-        patience: Duration,
+        timeout: Duration,
     ) -> BoxedFuture<'static, Result<PeerIdentity, String>> {
         let (links, host) = (self.links.clone(), host.to_string());
         // Spawn a task so that probes run concurrently; an unresponsive host takes seconds.
-        let asked = tokio::spawn(async move {
-            let hello =
-                links.probe(&host, patience).await.map_err(|failure| failure.to_string())?;
+        let probe_task = tokio::spawn(async move {
+            let hello = links.probe(&host, timeout).await.map_err(|failure| failure.to_string())?;
             let age = hello.status.configuration;
             Ok(PeerIdentity {
                 node: hello.node,
@@ -186,7 +192,7 @@ impl ReplicaSetHost for Neighbours {
                 is_empty: hello.status.empty,
             })
         });
-        Box::pin(async move { asked.await.unwrap_or_else(|error| Err(error.to_string())) })
+        Box::pin(async move { probe_task.await.unwrap_or_else(|error| Err(error.to_string())) })
     }
 
     fn set_members(&self, own: Option<&HostPort>, others: Vec<(u64, HostPort)>) {
@@ -197,16 +203,16 @@ impl ReplicaSetHost for Neighbours {
         self.links.set_peers(others.collect());
     }
 
-    fn tell(&self, node: u64, bytes: Vec<u8>) {
+    fn send_gossip(&self, node: u64, bytes: Vec<u8>) {
         self.links.send(node, Message::Gossip(bytes));
     }
 
-    fn trouble_with(&self, node: u64) -> Option<String> {
+    fn connection_error(&self, node: u64) -> Option<String> {
         Some(self.links.failure(node)?.to_string())
     }
 
     fn allows_standing(&self) -> bool {
-        may_stand(&self.points)
+        may_campaign(&self.points)
     }
 
     fn sleep(&self, duration: Duration) -> BoxedFuture<'static, ()> {
@@ -223,14 +229,14 @@ impl ReplicaSetHost for Neighbours {
 }
 
 /// Implements `LocalMember` on top of the Raft replica.
-struct Local {
+struct LocalReplica {
     set: Arc<ReplicaSet>,
     replica: Arc<Replica>,
     documents: Arc<Documents>,
     points: NodeFailPoints,
 }
 
-impl Local {
+impl LocalReplica {
     /// Returns whether a fail point drops this incoming message.
     fn ignores(&self, message: &Message) -> bool {
         let (Some(points), Message::Consensus(message)) = (&self.points, message) else {
@@ -240,28 +246,28 @@ impl Local {
             ConsensusKind::Append if !message.entries.is_empty() => {
                 points.stop_repl_producer.enter().is_some()
             }
-            ConsensusKind::TimeoutNow => !may_stand(&self.points),
+            ConsensusKind::TimeoutNow => !may_campaign(&self.points),
             _ => false,
         }
     }
 }
 
 /// System databases, which do not count as user data.
-const OWN_DATABASES: [&str; 3] = ["admin", "config", "local"];
+const SYSTEM_DATABASES: [&str; 3] = ["admin", "config", "local"];
 
-impl LocalMember for Local {
+impl LocalMember for LocalReplica {
     fn receive(&self, from: u64, message: Message) {
         if !self.ignores(&message) {
             self.replica.receive(from, message);
         }
     }
 
-    fn attend(&self) {
-        self.replica.attend();
+    fn process_received(&self) {
+        self.replica.process_messages();
     }
 
-    fn attend_soon(&self) {
-        self.replica.attend_soon();
+    fn schedule_processing(&self) {
+        self.replica.process_messages_async();
     }
 
     fn peer_is_dead(&self, node: u64) {
@@ -273,28 +279,28 @@ impl LocalMember for Local {
     }
 
     fn status(&self) -> PeerStatus {
-        let detail = self.set.detail();
-        let configuration = detail.map(|detail| ConfigurationAge {
+        let detail = self.set.bound_config();
+        let configuration = detail.map(|detail| ConfigurationVersion {
             version: detail.config.version,
             term: detail.config.term,
         });
         let catalog = self.documents.catalog();
         let empty = catalog
             .collections()
-            .all(|collection| OWN_DATABASES.contains(&collection.namespace.database()));
+            .all(|collection| SYSTEM_DATABASES.contains(&collection.namespace.database()));
         PeerStatus { configuration, empty }
     }
 }
 
 /// Forwards replica set events to the server and its clients.
-struct Clients {
+struct ServerListener {
     server: Weak<Server>,
 }
 
-impl Listener for Clients {
+impl ReplicaSetListener for ServerListener {
     fn changed(&self) {
         if let Some(server) = self.server.upgrade() {
-            server.set_changed();
+            server.on_topology_change();
         }
     }
 
@@ -310,7 +316,7 @@ impl Listener for Clients {
         }
     }
 
-    fn told(&self, notice: Notice) {
+    fn notice_received(&self, notice: PeerNotice) {
         if let Some(server) = self.server.upgrade() {
             server.told(notice);
         }

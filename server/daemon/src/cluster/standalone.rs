@@ -6,21 +6,21 @@
 
 use crate::storage::stores;
 use quire_consensus::{
-    Candidacy, Membership, RecoveryError, Replica, ReplicaOptions, Retention, Surroundings,
+    Candidacy, Membership, RecoveryError, Replica, ReplicaContext, ReplicaOptions, Retention,
 };
 use quire_log::{Completeness, EntryKind, Fatal, FatalKind, LogStore, StateMachine};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Never truncate a member's log here: the other members may still need all of it.
-const WHOLE: Retention = Retention::Size { bytes: u64::MAX, seconds: 0 };
+const RETAIN_ALL: Retention = Retention::Size { bytes: u64::MAX, seconds: 0 };
 
 /// Timeout for replaying the log, and for the single-node election, on a heavily loaded machine.
-const PATIENCE: Duration = Duration::from_secs(30);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Number of entries at the start of the log to search for a replica set's initial configuration.
-const FOUNDING_ENTRIES: u64 = 8;
-const FOUNDING_BYTES: usize = 1 << 20;
+const INITIAL_ENTRIES: u64 = 8;
+const INITIAL_BYTES: usize = 1 << 20;
 
 /// Opens the replica without contacting other members. `retention` applies only if the data does
 /// not belong to a replica set.
@@ -29,8 +29,8 @@ pub(crate) fn open(
     machine: Arc<dyn StateMachine>,
     retention: Retention,
 ) -> Result<Replica, RecoveryError> {
-    let node = stores::node_of(log.as_ref())?;
-    if machine.configuration().is_none() && !begins_a_set(log.as_ref())? {
+    let node = stores::node_id(log.as_ref())?;
+    if machine.configuration().is_none() && !has_initial_configuration(log.as_ref())? {
         let options = ReplicaOptions { node, retention, ..ReplicaOptions::default() };
         return Replica::open(log, machine, options);
     }
@@ -38,50 +38,52 @@ pub(crate) fn open(
         return Err(RecoveryError::Partial);
     }
     let committed = log.hard_state().commit;
-    let options = ReplicaOptions { node, retention: WHOLE, ..ReplicaOptions::default() };
-    let replica = Replica::join(log, machine.clone(), options, Surroundings::default())?;
+    let options = ReplicaOptions { node, retention: RETAIN_ALL, ..ReplicaOptions::default() };
+    let replica = Replica::join(log, machine.clone(), options, ReplicaContext::default())?;
     replica.set_candidacy(1, Candidacy { stands: false, delay_ticks: 0 });
     // Wait for committed entries to be applied, since they may change the membership.
     wait_until(|| replica.applied().index >= committed || replica.view().corruption.is_some());
     if let Some(reason) = replica.view().corruption {
         return Err(Fatal { reason: reason.to_string(), kind: FatalKind::Corruption }.into());
     }
-    let takes_writes = is_alone(machine.as_ref(), node);
-    if takes_writes {
+    let accepts_writes = is_only_voter(machine.as_ref(), node);
+    if accepts_writes {
         replica.set_candidacy(2, Candidacy { stands: true, delay_ticks: 0 });
         replica.campaign();
         wait_until(|| replica.is_writable());
     }
-    tell(takes_writes);
+    log_startup_warning(accepts_writes);
     Ok(replica)
 }
 
 /// Returns whether the log, which may not be applied yet, belongs to a replica set: a configuration
 /// is among its first entries.
-pub(crate) fn begins_a_set(log: &dyn LogStore) -> Result<bool, RecoveryError> {
+pub(crate) fn has_initial_configuration(log: &dyn LogStore) -> Result<bool, RecoveryError> {
     let first = log.first_index().0;
-    let entries = log.read(first..=first.saturating_add(FOUNDING_ENTRIES), FOUNDING_BYTES)?;
+    let entries = log.read(first..=first.saturating_add(INITIAL_ENTRIES), INITIAL_BYTES)?;
     Ok(entries.iter().any(|entry| entry.kind == EntryKind::Configuration))
 }
 
-fn wait_until(holds: impl Fn() -> bool) {
-    let patience = Instant::now() + PATIENCE;
-    while !holds() && Instant::now() < patience {
+fn wait_until(condition: impl Fn() -> bool) {
+    let deadline = Instant::now() + STARTUP_TIMEOUT;
+    while !condition() && Instant::now() < deadline {
         std::thread::sleep(Duration::from_millis(1));
     }
 }
 
 /// Returns whether `node` is the only voter.
-fn is_alone(machine: &dyn StateMachine, node: u64) -> bool {
+fn is_only_voter(machine: &dyn StateMachine, node: u64) -> bool {
     let membership = machine.configuration().and_then(|payload| Membership::decode(&payload));
     membership
         .is_some_and(|membership| !membership.is_joint() && membership.voters.iter().eq([&node]))
 }
 
-fn tell(takes_writes: bool) {
-    let consequence = match takes_writes {
+fn log_startup_warning(accepts_writes: bool) {
+    let consequence = match accepts_writes {
         true => "writes are accepted because the replica set has no other voting member",
-        false => "the server is read-only because writes would not be replicated to the other members",
+        false => {
+            "the server is read-only because writes would not be replicated to the other members"
+        }
     };
     tracing::warn!(
         target: "REPL",

@@ -17,7 +17,7 @@ use tokio::task::block_in_place;
 /// Opens the configured audit log, if any.
 pub(crate) fn open(settings: &Settings) -> Result<Option<AuditLog>, FatalError> {
     let Some(wanted) = &settings.audit else { return Ok(None) };
-    let refused = |what: String| FatalError::new(BAD_OPTIONS, what);
+    let bad_option = |what: String| FatalError::new(BAD_OPTIONS, what);
     let (output, format) = match &wanted.destination {
         AuditDestination::Console => {
             (AuditOutput::Console(Mutex::new(Box::new(io::stdout()))), AuditFormat::Json)
@@ -29,7 +29,7 @@ pub(crate) fn open(settings: &Settings) -> Result<Option<AuditLog>, FatalError> 
             };
             let options = FileOptions { path: path.clone(), append: true, rotation };
             let file = LogFile::open(options).map_err(|error| {
-                refused(format!("Can't initialize the audit log at {}: {error}", path.display()))
+                bad_option(format!("Can't initialize the audit log at {}: {error}", path.display()))
             })?;
             let format = if *bson { AuditFormat::Bson } else { AuditFormat::Json };
             (AuditOutput::File(Mutex::new(file)), format)
@@ -38,7 +38,7 @@ pub(crate) fn open(settings: &Settings) -> Result<Option<AuditLog>, FatalError> 
     let sink = Arc::new(AuditFile { output, is_failing: AtomicBool::new(false) });
     AuditLog::new(sink, format, wanted.filter.as_deref())
         .map(Some)
-        .map_err(|error| refused(format!("Bad value for auditLog.filter: {}", error.message())))
+        .map_err(|error| bad_option(format!("Bad value for auditLog.filter: {}", error.message())))
 }
 
 enum AuditOutput {
@@ -117,10 +117,13 @@ mod tests {
         let output = AuditOutput::Console(Mutex::new(Box::new(FullPipe(pipe))));
         let log = Arc::new(AuditFile { output, is_failing: AtomicBool::new(false) });
         let own = log.clone();
-        let told = runtime.spawn(async move { own.write(b"{}") });
+        let audited = runtime.spawn(async move { own.write(b"{}") });
         let other = runtime.spawn(async move { reader.send(()) });
-        runtime.block_on(told).unwrap();
+        runtime.block_on(audited).unwrap();
         runtime.block_on(other).unwrap().unwrap();
-        assert!(!log.is_failing.load(Ordering::Relaxed), "the blocked write starved the other task");
+        assert!(
+            !log.is_failing.load(Ordering::Relaxed),
+            "the blocked write starved the other task"
+        );
     }
 }

@@ -64,10 +64,10 @@ fn open(path: &Path) -> io::Result<File> {
 }
 
 /// Renames an existing regular file with a timestamp suffix. Devices and pipes are left in place.
-fn move_aside(path: &Path, moment: SystemTime) -> io::Result<()> {
+fn move_aside(path: &Path, time: SystemTime) -> io::Result<()> {
     match fs::metadata(path) {
         Ok(metadata) if metadata.is_dir() => Err(io::Error::from(io::ErrorKind::IsADirectory)),
-        Ok(metadata) if metadata.is_file() => fs::rename(path, free_name(path, moment)?),
+        Ok(metadata) if metadata.is_file() => fs::rename(path, free_name(path, time)?),
         Ok(_) => Ok(()),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
         Err(error) => Err(error),
@@ -76,9 +76,9 @@ fn move_aside(path: &Path, moment: SystemTime) -> io::Result<()> {
 
 /// Returns an unused name for the rotated file, adding a counter if there were several rotations in
 /// one second.
-fn free_name(path: &Path, moment: SystemTime) -> io::Result<PathBuf> {
+fn free_name(path: &Path, time: SystemTime) -> io::Result<PathBuf> {
     const ATTEMPTS_MAX: u32 = 1000;
-    let suffix = timestamp::file_suffix(moment);
+    let suffix = timestamp::file_suffix(time);
     for attempt in 0..ATTEMPTS_MAX {
         let mut name = path.as_os_str().to_owned();
         name.push(format!(".{suffix}"));

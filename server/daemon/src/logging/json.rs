@@ -50,7 +50,7 @@ pub(super) fn push_json(out: &mut String, text: &str) {
 }
 
 /// Returns the longest prefix of `text` that fits in `bytes_max` bytes.
-pub(super) fn beginning(text: &str, bytes_max: usize) -> &str {
+pub(super) fn truncate(text: &str, bytes_max: usize) -> &str {
     let mut end = bytes_max.min(text.len());
     while !text.is_char_boundary(end) {
         end -= 1;

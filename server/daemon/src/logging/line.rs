@@ -51,10 +51,10 @@ impl LineParts {
     }
 
     /// Returns the log line, without a newline.
-    pub(super) fn line(&self, level: Level, component: Component, moment: SystemTime) -> String {
+    pub(super) fn line(&self, level: Level, component: Component, time: SystemTime) -> String {
         let mut out = String::with_capacity(self.attributes.len() + self.message.len() + 160);
         out.push_str("{\"t\":{\"$date\":\"");
-        timestamp::push(&mut out, moment);
+        timestamp::push(&mut out, time);
         out.push_str("\"},\"s\":\"");
         self.push_severity(&mut out, level);
         out.push_str("\",\"c\":\"");
@@ -65,13 +65,13 @@ impl LineParts {
             None => context::with_current(|context| json::push_string(&mut out, context)),
         }
         out.push_str(",\"msg\":");
-        json::push_string(&mut out, json::beginning(&self.message, ATTRIBUTE_BYTES_MAX));
+        json::push_string(&mut out, json::truncate(&self.message, ATTRIBUTE_BYTES_MAX));
         if !self.attributes.is_empty() {
             let _ = write!(out, ",\"attr\":{{{}}}", self.attributes);
         }
         if let Some(tag) = &self.tag {
             out.push_str(",\"tags\":[");
-            json::push_string(&mut out, json::beginning(tag, 64));
+            json::push_string(&mut out, json::truncate(tag, 64));
             out.push(']');
         }
         if !self.truncated.is_empty() {
@@ -106,7 +106,7 @@ impl LineParts {
     /// Adds a string attribute, truncating it to the remaining space.
     fn text(&mut self, name: &str, text: &str) {
         let room = ATTRIBUTE_BYTES_MAX.saturating_sub(self.attributes.len());
-        let kept = json::beginning(text, room);
+        let kept = json::truncate(text, room);
         self.attribute(name, |out| json::push_string(out, kept));
         if kept.len() < text.len() {
             if !self.truncated.is_empty() {
@@ -129,7 +129,7 @@ impl LineParts {
     fn record_text(&mut self, field: &Field, text: &str) {
         match field.name() {
             "message" => self.message = text.to_owned(),
-            "ctx" => self.context = Some(json::beginning(text, 256).to_owned()),
+            "ctx" => self.context = Some(json::truncate(text, 256).to_owned()),
             "tag" => self.tag = Some(text.to_owned()),
             name => match name.strip_prefix("json.") {
                 Some(name) => self.nested(name, text),

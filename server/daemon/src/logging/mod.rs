@@ -35,7 +35,7 @@ mod layer;
 mod line;
 mod queue;
 mod recent;
-pub(crate) mod starting_log;
+pub(crate) mod startup_log;
 pub(crate) mod timestamp;
 mod writer;
 
@@ -112,13 +112,13 @@ impl Logging {
     /// # Errors
     ///
     /// The file cannot be renamed or opened, or the timeout expires.
-    pub(crate) fn rotate(&self, patience: Duration) -> io::Result<()> {
-        self.queue.rotate(patience)
+    pub(crate) fn rotate(&self, timeout: Duration) -> io::Result<()> {
+        self.queue.rotate(timeout)
     }
 
     /// Waits until all earlier lines are written. Returns false on timeout.
-    pub(crate) fn flush(&self, patience: Duration) -> bool {
-        self.queue.flush(patience)
+    pub(crate) fn flush(&self, timeout: Duration) -> bool {
+        self.queue.flush(timeout)
     }
 
     /// Returns the number of lines dropped because the queue was full.
@@ -132,7 +132,7 @@ impl Logging {
     }
 
     /// Clears the lines that [`Logging::recent`] returns.
-    pub(crate) fn forget_recent(&self, log: RecentLog) {
+    pub(crate) fn clear_recent(&self, log: RecentLog) {
         self.recent.clear(log);
     }
 

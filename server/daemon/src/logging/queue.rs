@@ -27,7 +27,7 @@ struct State {
     accepted: u64,
     finished: u64,
     dropped: u64,
-    dropped_since_told: u64,
+    unreported_drops: u64,
 }
 
 #[derive(Default)]
@@ -43,10 +43,10 @@ impl LineQueue {
         let mut state = self.state();
         if state.bytes.saturating_add(line.len()) > BYTES_MAX {
             state.dropped = state.dropped.saturating_add(1);
-            state.dropped_since_told = state.dropped_since_told.saturating_add(1);
+            state.unreported_drops = state.unreported_drops.saturating_add(1);
             return;
         }
-        let dropped = std::mem::take(&mut state.dropped_since_told);
+        let dropped = std::mem::take(&mut state.unreported_drops);
         if dropped > 0 {
             state.accept(QueuedLine::Dropped(dropped));
         }
@@ -56,11 +56,11 @@ impl LineQueue {
     }
 
     /// Asks the writer to rotate the file and waits for the result.
-    pub(super) fn rotate(&self, patience: Duration) -> io::Result<()> {
+    pub(super) fn rotate(&self, timeout: Duration) -> io::Result<()> {
         let (answer, answered) = mpsc::sync_channel(1);
         self.state().accept(QueuedLine::Rotate(answer));
         self.filled.notify_one();
-        match answered.recv_timeout(patience) {
+        match answered.recv_timeout(timeout) {
             Ok(result) => result,
             Err(RecvTimeoutError::Timeout) => Err(io::Error::from(io::ErrorKind::TimedOut)),
             Err(RecvTimeoutError::Disconnected) => {
@@ -70,13 +70,13 @@ impl LineQueue {
     }
 
     /// Waits until all earlier entries are written. Returns false on timeout.
-    pub(super) fn flush(&self, patience: Duration) -> bool {
-        let deadline = Instant::now().checked_add(patience);
+    pub(super) fn flush(&self, timeout: Duration) -> bool {
+        let deadline = Instant::now().checked_add(timeout);
         let mut state = self.state();
         let target = state.accepted;
         while state.finished < target {
             let left = deadline
-                .map_or(patience, |deadline| deadline.saturating_duration_since(Instant::now()));
+                .map_or(timeout, |deadline| deadline.saturating_duration_since(Instant::now()));
             if left.is_zero() {
                 return false;
             }
@@ -142,9 +142,9 @@ mod tests {
 
         queue.finish(taken.len(), BYTES_MAX);
         queue.push(line);
-        let told = queue.take();
-        assert!(matches!(told.as_slice(), [QueuedLine::Dropped(5), QueuedLine::Line(_)]));
-        queue.finish(told.len(), 1 << 20);
+        let entries = queue.take();
+        assert!(matches!(entries.as_slice(), [QueuedLine::Dropped(5), QueuedLine::Line(_)]));
+        queue.finish(entries.len(), 1 << 20);
         assert!(queue.flush(Duration::ZERO));
     }
 

@@ -13,15 +13,15 @@ use super::recent::{LINES_MAX, RecentLines};
 use super::writer::{self, LogOutput};
 use super::*;
 
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A log that writes to memory.
-struct Paper {
+struct MemoryLog {
     log: Logging,
     bytes: Arc<Mutex<Vec<u8>>>,
 }
 
-impl Paper {
+impl MemoryLog {
     fn new(verbosity: u8) -> Self {
         let bytes = Arc::new(Mutex::new(Vec::new()));
         let queue = Arc::new(LineQueue::default());
@@ -33,17 +33,17 @@ impl Paper {
         }
     }
 
-    fn lines(&self, speak: impl FnOnce()) -> Vec<Value> {
-        tracing::subscriber::with_default(self.log.subscriber(), speak);
-        assert!(self.log.flush(PATIENCE));
+    fn lines(&self, emit: impl FnOnce()) -> Vec<Value> {
+        tracing::subscriber::with_default(self.log.subscriber(), emit);
+        assert!(self.log.flush(TIMEOUT));
         let bytes = std::mem::take(&mut *self.bytes.lock().expect("lock"));
         let text = String::from_utf8(bytes).expect("UTF-8");
         assert!(text.is_empty() || text.ends_with('\n'));
         text.lines().map(|line| serde_json::from_str(line).expect(line)).collect()
     }
 
-    fn line(&self, speak: impl FnOnce()) -> Value {
-        match <[Value; 1]>::try_from(self.lines(speak)) {
+    fn line(&self, emit: impl FnOnce()) -> Value {
+        match <[Value; 1]>::try_from(self.lines(emit)) {
             Ok([line]) => line,
             Err(lines) => panic!("expected one line, got {lines:?}"),
         }
@@ -52,7 +52,7 @@ impl Paper {
 
 #[test]
 fn line_has_mongod_fields() {
-    let mut line = Paper::new(0).line(|| {
+    let mut line = MemoryLog::new(0).line(|| {
         tracing::info!(
             target: "NETWORK",
             id = 23016,
@@ -74,11 +74,11 @@ fn line_has_mongod_fields() {
 
 #[test]
 fn field_order_matches_mongod() {
-    let paper = Paper::new(0);
-    paper.line(|| tracing::warn!(target: "CONTROL", tag = "startupWarnings", a = 1, "m"));
-    let recent = paper.log.recent(RecentLog::Global);
+    let memory_log = MemoryLog::new(0);
+    memory_log.line(|| tracing::warn!(target: "CONTROL", tag = "startupWarnings", a = 1, "m"));
+    let recent = memory_log.log.recent(RecentLog::Global);
     let line = &recent.lines[0];
-    let places: Vec<Option<usize>> = [
+    let offsets: Vec<Option<usize>> = [
         "{\"t\":",
         "\"s\":",
         "\"c\":",
@@ -91,13 +91,13 @@ fn field_order_matches_mongod() {
     .iter()
     .map(|field| line.find(field))
     .collect();
-    assert!(places.iter().all(Option::is_some) && places.is_sorted(), "{line}");
+    assert!(offsets.iter().all(Option::is_some) && offsets.is_sorted(), "{line}");
 }
 
 #[test]
 fn all_value_types_become_json() {
     let error = io::Error::other("gone");
-    let line = Paper::new(0).line(|| {
+    let line = MemoryLog::new(0).line(|| {
         tracing::error!(
             target: "STORAGE",
             small = -5,
@@ -109,7 +109,7 @@ fn all_value_types_become_json() {
             debugged = ?Some(1),
             error = &error as &(dyn std::error::Error + 'static),
             json.nested = "{\"a\":\n[1,{}]}",
-            json.broken = "{\"a\":",
+            json.atomicity_anomaly = "{\"a\":",
             json.two = "1 2",
             fatal = true,
             "message"
@@ -128,8 +128,8 @@ fn all_value_types_become_json() {
 #[test]
 fn values_cannot_inject_lines_or_fields() {
     let evil = "\"},\"s\":\"F\"}\n{\"t\":1}\r\u{0}\u{1b}[2J\u{9b}\u{2028}\\";
-    let paper = Paper::new(0);
-    let line = paper.line(|| {
+    let memory_log = MemoryLog::new(0);
+    let line = memory_log.line(|| {
         tracing::info!(
             target: "ACCESS",
             user = evil,
@@ -142,14 +142,14 @@ fn values_cannot_inject_lines_or_fields() {
     assert_eq!(line["s"], "I");
     assert_eq!(line["attr"], json!({ "user": evil, "document": evil }));
     assert_eq!(line["msg"], evil);
-    let raw = &paper.log.recent(RecentLog::Global).lines[0];
+    let raw = &memory_log.log.recent(RecentLog::Global).lines[0];
     assert!(!raw.chars().any(char::is_control), "{raw:?}");
 }
 
 #[test]
 fn long_values_are_truncated_and_flagged() {
     let long = "é".repeat(20_000);
-    let line = Paper::new(0).line(|| {
+    let line = MemoryLog::new(0).line(|| {
         tracing::info!(first = long, second = long, json.third = "{}", "{}", long);
     });
     assert!(line.to_string().len() < 40_000);
@@ -162,7 +162,7 @@ fn long_values_are_truncated_and_flagged() {
 
 #[test]
 fn verbosity_filters_debug_lines() {
-    let speak = || {
+    let emit = || {
         tracing::debug!(target: "NETWORK", "D1");
         tracing::trace!(target: "NETWORK", "D2");
         tracing::trace!(target: "NETWORK", level = 5, "D5");
@@ -180,22 +180,22 @@ fn verbosity_filters_debug_lines() {
             })
             .collect()
     };
-    let paper = Paper::new(0);
-    assert_eq!(severities(&paper.lines(speak)), ["- I"]);
-    paper.log.set_default_verbosity(1);
-    let lines = severities(&paper.lines(speak));
+    let memory_log = MemoryLog::new(0);
+    assert_eq!(severities(&memory_log.lines(emit)), ["- I"]);
+    memory_log.log.set_default_verbosity(1);
+    let lines = severities(&memory_log.lines(emit));
     assert_eq!(lines, ["NETWORK D1", "ASIO D1", "WRITE D1", "- I"]);
     let network = Component::of_path("network").expect("known");
-    paper.log.set_default_verbosity(0);
-    paper.log.set_verbosity(network, Some(5));
-    let lines = severities(&paper.lines(speak));
+    memory_log.log.set_default_verbosity(0);
+    memory_log.log.set_verbosity(network, Some(5));
+    let lines = severities(&memory_log.lines(emit));
     assert_eq!(lines, ["NETWORK D1", "NETWORK D2", "NETWORK D5", "ASIO D1", "- I"]);
-    paper.log.set_verbosity(Component::of_path("network.asio").expect("known"), Some(0));
-    paper.log.set_verbosity(network, Some(2));
-    assert_eq!(severities(&paper.lines(speak)), ["NETWORK D1", "NETWORK D2", "- I"]);
-    paper.log.set_verbosity(network, None);
-    assert_eq!(paper.log.verbosity(network), None);
-    assert_eq!(severities(&paper.lines(speak)), ["- I"]);
+    memory_log.log.set_verbosity(Component::of_path("network.asio").expect("known"), Some(0));
+    memory_log.log.set_verbosity(network, Some(2));
+    assert_eq!(severities(&memory_log.lines(emit)), ["NETWORK D1", "NETWORK D2", "- I"]);
+    memory_log.log.set_verbosity(network, None);
+    assert_eq!(memory_log.log.verbosity(network), None);
+    assert_eq!(severities(&memory_log.lines(emit)), ["- I"]);
 }
 
 #[test]
@@ -208,29 +208,29 @@ fn components_match_config_crate() {
 
 #[test]
 fn context_is_task_or_thread_name() {
-    let paper = Paper::new(0);
-    let line = paper.line(|| {
+    let memory_log = MemoryLog::new(0);
+    let line = memory_log.line(|| {
         let runtime = tokio::runtime::Builder::new_current_thread().build().expect("runtime");
         runtime.block_on(in_context("conn12".into(), async { tracing::info!("m") }));
     });
     assert_eq!(line["ctx"], "conn12");
-    let line = paper.line(|| tracing::info!("m"));
+    let line = memory_log.line(|| tracing::info!("m"));
     assert_eq!(Some(line["ctx"].as_str().expect("text")), std::thread::current().name());
 }
 
 #[test]
 fn recent_lines_and_startup_warnings_are_retained() {
-    let paper = Paper::new(0);
-    paper.lines(|| {
+    let memory_log = MemoryLog::new(0);
+    memory_log.lines(|| {
         for number in 0..LINES_MAX + 5 {
             tracing::info!(number, "m");
         }
         tracing::warn!(tag = "startupWarnings", "Access control is not enabled");
     });
-    let global = paper.log.recent(RecentLog::Global);
+    let global = memory_log.log.recent(RecentLog::Global);
     assert_eq!((global.total, global.lines.len()), (LINES_MAX as u64 + 6, LINES_MAX));
     assert!(global.lines[0].contains("\"number\":6}"), "{}", global.lines[0]);
-    let warnings = paper.log.recent(RecentLog::StartupWarnings);
+    let warnings = memory_log.log.recent(RecentLog::StartupWarnings);
     assert_eq!((warnings.total, warnings.lines.len()), (1, 1));
     assert!(warnings.lines[0].contains("\"tags\":[\"startupWarnings\"]"));
 }
@@ -273,21 +273,21 @@ fn start(options: FileOptions) -> Arc<Logging> {
     Logging::start(Destination::File(options), 0).expect("log")
 }
 
-fn say(log: &Logging, text: &str) {
+fn log_line(log: &Logging, text: &str) {
     tracing::subscriber::with_default(log.subscriber(), || tracing::info!("{text}"));
-    assert!(log.flush(PATIENCE));
+    assert!(log.flush(TIMEOUT));
 }
 
 #[test]
 fn existing_log_is_renamed_unless_appending() {
     let directory = Directory::new("start");
     fs::write(directory.0.join("log"), "old\n").expect("write");
-    say(&start(directory.options(true, Rotation::Rename)), "appended");
+    log_line(&start(directory.options(true, Rotation::Rename)), "appended");
     let files = directory.files();
     assert_eq!(files.len(), 1);
     assert!(files[0].1.starts_with("old\n{") && files[0].1.contains("appended"));
 
-    say(&start(directory.options(false, Rotation::Rename)), "fresh");
+    log_line(&start(directory.options(false, Rotation::Rename)), "fresh");
     let files = directory.files();
     assert_eq!(files.len(), 2);
     assert!(files[0].1.contains("fresh") && !files[0].1.contains("appended"));
@@ -299,10 +299,10 @@ fn rotation_loses_no_lines() {
     let directory = Directory::new("rename");
     let log = start(directory.options(false, Rotation::Rename));
     for text in ["first", "second", "third"] {
-        say(&log, text);
-        log.rotate(PATIENCE).expect("rotated");
+        log_line(&log, text);
+        log.rotate(TIMEOUT).expect("rotated");
     }
-    say(&log, "fourth");
+    log_line(&log, "fourth");
     let files = directory.files();
     assert_eq!(files.len(), 4, "rotations within one second do not overwrite each other");
     for text in ["first", "second", "third", "fourth"] {
@@ -315,11 +315,11 @@ fn rotation_loses_no_lines() {
 fn reopen_rotation_does_not_rename() {
     let directory = Directory::new("reopen");
     let log = start(directory.options(true, Rotation::Reopen));
-    say(&log, "first");
+    log_line(&log, "first");
     fs::rename(directory.0.join("log"), directory.0.join("moved")).expect("rename");
-    say(&log, "second");
-    log.rotate(PATIENCE).expect("reopened");
-    say(&log, "third");
+    log_line(&log, "second");
+    log.rotate(TIMEOUT).expect("reopened");
+    log_line(&log, "third");
     let files = directory.files();
     assert_eq!(files.len(), 2);
     assert!(files[0].1.contains("third") && !files[0].1.contains("second"));
@@ -332,8 +332,8 @@ fn failed_rotation_keeps_logging() {
     let log = start(directory.options(false, Rotation::Rename));
     fs::remove_file(directory.0.join("log")).expect("remove");
     fs::create_dir(directory.0.join("log")).expect("directory in the way");
-    assert!(log.rotate(PATIENCE).is_err());
-    say(&log, "still here");
+    assert!(log.rotate(TIMEOUT).is_err());
+    log_line(&log, "still here");
     assert_eq!(log.dropped(), 0);
 }
 
@@ -341,7 +341,7 @@ fn failed_rotation_keeps_logging() {
 fn log_is_private_and_rejects_bad_paths() {
     let directory = Directory::new("mode");
     let mut options = directory.options(false, Rotation::Rename);
-    say(&start(options.clone()), "m");
+    log_line(&start(options.clone()), "m");
     #[cfg(unix)]
     {
         use std::os::unix::fs::PermissionsExt as _;

@@ -7,18 +7,18 @@ use std::fmt::Write as _;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Appends a timestamp in the log line format.
-pub(crate) fn push(out: &mut String, moment: SystemTime) {
-    let _ = write!(out, "{}", clamped(moment).strftime("%Y-%m-%dT%H:%M:%S%.3f+00:00"));
+pub(crate) fn push(out: &mut String, time: SystemTime) {
+    let _ = write!(out, "{}", clamped(time).strftime("%Y-%m-%dT%H:%M:%S%.3f+00:00"));
 }
 
 /// Returns the suffix for a rotated file: `2024-05-01T12-00-00`.
-pub(super) fn file_suffix(moment: SystemTime) -> String {
-    clamped(moment).strftime("%Y-%m-%dT%H-%M-%S").to_string()
+pub(super) fn file_suffix(time: SystemTime) -> String {
+    clamped(time).strftime("%Y-%m-%dT%H-%M-%S").to_string()
 }
 
 /// Limits a time to the years 1970 to 9999.
-fn clamped(moment: SystemTime) -> Timestamp {
-    Timestamp::try_from(moment.max(UNIX_EPOCH)).unwrap_or(Timestamp::MAX)
+fn clamped(time: SystemTime) -> Timestamp {
+    Timestamp::try_from(time.max(UNIX_EPOCH)).unwrap_or(Timestamp::MAX)
 }
 
 #[cfg(test)]
@@ -45,13 +45,13 @@ mod tests {
 
     #[test]
     fn file_suffixes_have_no_colons() {
-        let moment = UNIX_EPOCH + Duration::from_secs(1_714_564_800);
-        assert_eq!(file_suffix(moment), "2024-05-01T12-00-00");
+        let time = UNIX_EPOCH + Duration::from_secs(1_714_564_800);
+        assert_eq!(file_suffix(time), "2024-05-01T12-00-00");
     }
 
     #[test]
     fn time_before_1970_is_clamped() {
-        let moment = UNIX_EPOCH - Duration::from_secs(5);
-        assert_eq!(file_suffix(moment), "1970-01-01T00-00-00");
+        let time = UNIX_EPOCH - Duration::from_secs(5);
+        assert_eq!(file_suffix(time), "1970-01-01T00-00-00");
     }
 }

@@ -26,8 +26,8 @@ pub(crate) struct ServerSample {
 
 impl ServerSample {
     pub(crate) fn of(server: &Server) -> ServerSample {
-        let figures = server.replica_set().map(|set| set.figures());
-        let lag = figures
+        let metrics = server.replica_set().map(|set| set.stats());
+        let lag = metrics
             .as_ref()
             .and_then(|set| set.members.iter().filter_map(|member| set.lag_seconds(member)).max());
         ServerSample {
@@ -45,7 +45,7 @@ impl ServerSample {
 pub(crate) struct SampleHistory(Mutex<VecDeque<ServerSample>>);
 
 impl SampleHistory {
-    fn note(&self, sample: ServerSample) {
+    fn push(&self, sample: ServerSample) {
         let mut samples = self.0.lock();
         if samples.len() >= SAMPLES_MAX {
             samples.pop_front();
@@ -59,9 +59,9 @@ impl SampleHistory {
 }
 
 /// Records samples until cancelled.
-pub(crate) async fn keep(history: Arc<SampleHistory>, server: Arc<Server>) {
+pub(crate) async fn record_samples(history: Arc<SampleHistory>, server: Arc<Server>) {
     loop {
-        history.note(ServerSample::of(&server));
+        history.push(ServerSample::of(&server));
         tokio::time::sleep(EVERY).await;
     }
 }
@@ -84,7 +84,7 @@ mod tests {
     fn history_is_bounded_and_rates_per_second() {
         let (history, began) = (SampleHistory::default(), Instant::now());
         for n in 0..SAMPLES_MAX as u64 + 10 {
-            history.note(ServerSample {
+            history.push(ServerSample {
                 at: began + EVERY * u32::try_from(n).unwrap(),
                 operations: n * n,
                 slow: 0,

@@ -12,13 +12,13 @@ use crate::monitoring::status_page::StatusPage;
 use crate::process::shutdown::Shutdown;
 use quire_context::Server;
 use quire_replset::MemberState;
-use quire_request::encryption::TlsStatus;
-use quire_security::access::admit_reader;
+use quire_request::tls::TlsStatus;
+use quire_security::access::authorize_http_request;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
-use text::Page;
+use text::MetricsPage;
 
 /// The server's [`AdminSource`] implementation.
 pub(crate) struct Metrics {
@@ -30,7 +30,7 @@ pub(crate) struct Metrics {
 
 impl AdminSource for Metrics {
     fn ready(&self) -> Result<(), String> {
-        if self.shutdown.has_begun() {
+        if self.shutdown.has_started() {
             return Err("shutting down".to_owned());
         }
         let Some(set) = self.server.replica_set() else { return Ok(()) };
@@ -46,14 +46,14 @@ impl AdminSource for Metrics {
         remote: Option<SocketAddr>,
         authorization: Option<&str>,
     ) -> Result<(), Duration> {
-        admit_reader(self.server.security(), remote, authorization)
+        authorize_http_request(self.server.security(), remote, authorization)
     }
 
     fn page(&self) -> String {
-        let figures = self.server.replica_set().map(|set| set.figures());
-        let own = figures.iter().flat_map(|set| &set.members).find(|member| member.is_self);
+        let set_stats = self.server.replica_set().map(|set| set.stats());
+        let own = set_stats.iter().flat_map(|set| &set.members).find(|member| member.is_self);
         let facts = self.server.facts();
-        let trouble = self.ready().err();
+        let problem = self.ready().err();
         let data = self.server.groups().replicated().documents.engine_stats().disk_bytes;
         let log = self.server.groups().replicated().replica().stats().log.disk_bytes;
         let mut samples = self.history.samples();
@@ -61,34 +61,38 @@ impl AdminSource for Metrics {
         let page = StatusPage {
             // Prefer the host name from the replica set configuration.
             address: &own.map_or_else(|| facts.address(), |own| own.host.to_string()),
-            version: &format!("{} (Quire {})", facts.persona.version(), env!("CARGO_PKG_VERSION")),
+            version: &format!(
+                "{} (Quire {})",
+                facts.emulated_version.version(),
+                env!("CARGO_PKG_VERSION")
+            ),
             uptime: facts.started.elapsed(),
             connections: self.server.host().connections().current,
             operations: self.server.operations().count(),
-            trouble: trouble.as_deref(),
+            not_ready_reason: problem.as_deref(),
             data_bytes: data.saturating_add(log),
             disk: self.server.host().disk(),
             samples: &samples,
             oplog: self.oplog_window(),
-            set: figures.as_ref(),
+            set: set_stats.as_ref(),
         };
         page.to_string()
     }
 
     fn metrics(&self, out: &mut String) {
-        let mut page = Page { out };
-        process::show(&mut page, &self.server);
+        let mut page = MetricsPage { out };
+        process::write_metrics(&mut page, &self.server);
         self.operations(&mut page);
         self.connections(&mut page);
         self.storage(&mut page);
         self.log(&mut page);
         if let Some(set) = self.server.replica_set() {
-            replica_set::show(&mut page, &set.figures(), self.oplog_window());
+            replica_set::write_metrics(&mut page, &set.stats(), self.oplog_window());
         }
     }
 }
 
-fn encryption(page: &mut Page<'_>, status: &TlsStatus) {
+fn encryption(page: &mut MetricsPage<'_>, status: &TlsStatus) {
     let name = "quire_tls_connections_total";
     page.describe(name, "counter", "TLS connections by protocol version.");
     for (version, count) in ["1.2", "1.3"].into_iter().zip(status.connections) {
@@ -113,7 +117,7 @@ impl Metrics {
         OplogWindow::of(replica.log().as_ref(), replica.applied().timestamp)
     }
 
-    fn operations(&self, page: &mut Page<'_>) {
+    fn operations(&self, page: &mut MetricsPage<'_>) {
         let counters = self.server.counters();
         let name = "quire_operations_total";
         page.describe(name, "counter", "Operations by type.");
@@ -147,25 +151,33 @@ impl Metrics {
         page.counter("quire_slow_operations_total", "Operations slower than `slowms`.", slow);
         let cursors = self.server.cursors().counts();
         page.gauge("quire_cursors_open", "Open cursors.", cursors.open);
-        page.counter("quire_cursors_timed_out_total", "Cursors closed after an idle timeout.", cursors.timed_out);
+        page.counter(
+            "quire_cursors_timed_out_total",
+            "Cursors closed after an idle timeout.",
+            cursors.timed_out,
+        );
     }
 
-    fn connections(&self, page: &mut Page<'_>) {
+    fn connections(&self, page: &mut MetricsPage<'_>) {
         let counts = self.server.host().connections();
         page.gauge("quire_connections_current", "Open connections.", counts.current);
-        page.gauge("quire_connections_active", "Connections that are executing a request.", counts.active);
+        page.gauge(
+            "quire_connections_active",
+            "Connections that are executing a request.",
+            counts.active,
+        );
         page.counter("quire_connections_created_total", "Accepted.", counts.total_created);
         page.counter("quire_connections_rejected_total", "Refused.", counts.rejected);
         let ingress = self.server.ingress();
         page.counter(
             "quire_connections_rate_refused_total",
             "Connections rejected by the connection rate limit.",
-            ingress.connections_refused(),
+            ingress.connections_rejected(),
         );
         let name = "quire_requests_refused_total";
         page.describe(name, "counter", "Requests rejected by admission control, by limit.");
-        page.labelled(name, "limit", "rate", ingress.requests_refused());
-        page.labelled(name, "limit", "in_flight", ingress.requests_crowded_out());
+        page.labelled(name, "limit", "rate", ingress.requests_rejected());
+        page.labelled(name, "limit", "in_flight", ingress.requests_over_in_flight_limit());
         let network = self.server.host().network();
         page.counter(
             "quire_network_received_bytes_total",
@@ -189,7 +201,7 @@ impl Metrics {
         self.request_memory(page);
     }
 
-    fn request_memory(&self, page: &mut Page<'_>) {
+    fn request_memory(&self, page: &mut MetricsPage<'_>) {
         let budget = &self.server.workspace().memory;
         let name = "quire_request_memory_max_bytes";
         page.gauge(name, "Memory limit for all requests together.", budget.bytes_max());
@@ -199,16 +211,28 @@ impl Metrics {
             page.labelled(name, "user", share.user.name(), share.bytes as u64);
         }
         let name = "quire_request_memory_refused_total";
-        page.describe(name, "counter", "Allocations rejected by the request memory limit, by consumer.");
+        page.describe(
+            name,
+            "counter",
+            "Allocations rejected by the request memory limit, by consumer.",
+        );
         for share in budget.shares() {
-            page.labelled(name, "user", share.user.name(), share.refused);
+            page.labelled(name, "user", share.user.name(), share.rejected);
         }
     }
 
-    fn storage(&self, page: &mut Page<'_>) {
+    fn storage(&self, page: &mut MetricsPage<'_>) {
         let stats = self.server.groups().replicated().documents.engine_stats();
-        page.gauge("quire_storage_disk_bytes", "Size of the storage engine's live files.", stats.disk_bytes);
-        page.gauge("quire_storage_memtable_bytes", "Size of the memtables that are not yet flushed.", stats.memtable_bytes);
+        page.gauge(
+            "quire_storage_disk_bytes",
+            "Size of the storage engine's live files.",
+            stats.disk_bytes,
+        );
+        page.gauge(
+            "quire_storage_memtable_bytes",
+            "Size of the memtables that are not yet flushed.",
+            stats.memtable_bytes,
+        );
         page.gauge(
             "quire_storage_cache_bytes",
             "Memory used by the block cache and memtables.",
@@ -230,17 +254,25 @@ impl Metrics {
         }
     }
 
-    fn log(&self, page: &mut Page<'_>) {
+    fn log(&self, page: &mut MetricsPage<'_>) {
         let stats = self.server.groups().replicated().replica().stats();
         page.gauge("quire_log_term", "Current Raft term.", stats.term);
-        page.gauge("quire_log_first_index", "Index of the oldest retained log entry.", stats.log.first);
+        page.gauge(
+            "quire_log_first_index",
+            "Index of the oldest retained log entry.",
+            stats.log.first,
+        );
         page.gauge("quire_log_last_index", "Index of the newest log entry.", stats.log.last);
         page.gauge(
             "quire_log_applied_index",
             "Index of the last applied log entry.",
             self.server.groups().replicated().replica().applied().index,
         );
-        page.gauge("quire_log_queued", "Proposals waiting to be appended to the log.", stats.queued);
+        page.gauge(
+            "quire_log_queued",
+            "Proposals waiting to be appended to the log.",
+            stats.queued,
+        );
         page.counter("quire_log_syncs_total", "Log syncs to disk.", stats.log.syncs);
         page.counter("quire_log_appended_bytes_total", "Bytes.", stats.log.appended_bytes);
         page.counter("quire_log_groups_total", "Commits.", stats.groups);

@@ -4,8 +4,8 @@
 use quire_log::{LogStore, Timestamp};
 
 /// Entries to scan for the oldest timestamp, since the first entries of a new log have none.
-const ENTRIES_LOOKED_AT: u64 = 8;
-const BYTES_LOOKED_AT: usize = 64 << 10;
+const SCAN_ENTRIES_MAX: u64 = 8;
+const SCAN_BYTES_MAX: usize = 64 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct OplogWindow {
@@ -18,8 +18,8 @@ impl OplogWindow {
     /// fails.
     pub(crate) fn of(log: &dyn LogStore, newest: Timestamp) -> Option<OplogWindow> {
         let first = log.first_index().0;
-        let range = first..=first.saturating_add(ENTRIES_LOOKED_AT);
-        let entries = log.read(range, BYTES_LOOKED_AT).ok()?;
+        let range = first..=first.saturating_add(SCAN_ENTRIES_MAX);
+        let entries = log.read(range, SCAN_BYTES_MAX).ok()?;
         let mut times = entries.iter().map(|entry| entry.timestamp);
         let oldest = times.find(|time| time.seconds() > 0)?;
         Some(OplogWindow { oldest, newest })

@@ -2,17 +2,17 @@
 //!
 //! Rendering has no side effects, and all external text is escaped.
 
+mod format;
 mod plots;
-mod words;
 
 use crate::logging::timestamp;
 use crate::monitoring::history::{self, ServerSample};
 use crate::monitoring::oplog_window::OplogWindow;
+use format::{Bytes, DisplayDuration, Escaped};
 use quire_replset::set::{MemberStats, ReplicaSetStats};
 use quire_request::host::DiskSpace;
 use std::fmt::{self, Display};
 use std::time::{Duration, UNIX_EPOCH};
-use words::{Bytes, Escaped, Lasting};
 
 /// The data to render on the status page.
 pub(crate) struct StatusPage<'a> {
@@ -23,7 +23,7 @@ pub(crate) struct StatusPage<'a> {
     pub(crate) connections: u64,
     pub(crate) operations: usize,
     /// Why the server is not ready for clients, if it is not.
-    pub(crate) trouble: Option<&'a str>,
+    pub(crate) not_ready_reason: Option<&'a str>,
     /// Total size of the data and the log.
     pub(crate) data_bytes: u64,
     /// `None` for in-memory storage.
@@ -55,9 +55,9 @@ impl Display for StatusPage<'_> {
         row(
             out,
             "Ready for clients",
-            &self.trouble.map_or("yes".to_owned(), |why| format!("no: {why}")),
+            &self.not_ready_reason.map_or("yes".to_owned(), |why| format!("no: {why}")),
         )?;
-        row(out, "Uptime", &Lasting(self.uptime))?;
+        row(out, "Uptime", &DisplayDuration(self.uptime))?;
         row(out, "Connections", &self.connections)?;
         row(out, "Active operations", &self.operations)?;
         self.usage(out)?;
@@ -68,13 +68,13 @@ impl Display for StatusPage<'_> {
         }
         if let Some(oplog) = self.oplog {
             let covered = Duration::from_secs(oplog.seconds().into());
-            row(out, "Oplog window", &Lasting(covered))?;
+            row(out, "Oplog window", &DisplayDuration(covered))?;
         }
         out.write_str("</table>\n")?;
         if let Some(set) = self.set {
             members(out, set)?;
         }
-        plots::show(out, self.samples)?;
+        plots::render(out, self.samples)?;
         out.write_str(
             "<p><a href=\"/metrics\">metrics</a> <a href=\"/healthz\">health</a> \
              <a href=\"/readyz\">readiness</a></p>\n</body>\n</html>\n",
@@ -91,7 +91,11 @@ impl StatusPage<'_> {
         if let Some(now) = self.samples.last() {
             let rates = history::rates(self.samples, |sample| sample.operations);
             let rate = rates.last().copied().unwrap_or(0.0);
-            row(out, "Operations", &format_args!("{rate:.1} per second, {} total", now.operations))?;
+            row(
+                out,
+                "Operations",
+                &format_args!("{rate:.1} per second, {} total", now.operations),
+            )?;
             row(out, "Slow operations", &now.slow)?;
             row(out, "Memory", &Bytes(now.resident_bytes))?;
         }

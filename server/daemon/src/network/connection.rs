@@ -3,7 +3,7 @@
 //! While a command runs, the socket is watched so that a disconnect cancels the command. Buffers
 //! are released after a short idle period, so an idle connection costs little more than its task.
 
-mod unknown;
+mod pre_auth;
 
 use crate::cluster::peers::{self, PeerLinks};
 use crate::network::intake::{Intake, SHORT_BYTES};
@@ -14,23 +14,23 @@ use crate::network::traffic::Traffic;
 use crate::runtime::compute_threads::work_on;
 use crate::runtime::script_threads::ScriptThreads;
 use crate::transport::socket::Socket;
-use crate::transport::tls::{FirstBytes, TlsRefusal};
+use crate::transport::tls::{FirstBytes, TlsAcceptError};
 use bytes::{Buf, BufMut};
 use quire_auth::Zeroize;
-use quire_compat::persona::Behaviour;
+use quire_compat::emulated_version::Behaviour;
 use quire_context::Server;
 use quire_dispatch::Response;
 use quire_failpoints::{ClientMessage, TrafficDirection};
-use quire_memory::MemoryRefused;
+use quire_memory::MemoryExhausted;
 use quire_protocol::{
-    Compression, DecodeLimits, FrameBuffer, HTTP_ANSWER, MESSAGE_BYTES_MAX, MessageRefusal,
-    OpenReply, Rejected, ReplyTo, ReplyTooLarge, Request, Violation, announced_bytes, decode,
+    Compression, DecodeLimits, FrameBuffer, HTTP_RESPONSE, MESSAGE_BYTES_MAX, MessageRejection,
+    OpenReply, Rejected, ReplyTo, ReplyTooLarge, Request, Violation, decode, uncompressed_size,
 };
 use quire_request::client::Client;
-use quire_request::ingress::QueueTurn;
+use quire_request::ingress::QueuedConnection;
 use quire_request::redaction::has_secrets;
-use quire_request::reply::Answer;
-use quire_security::access::stranger_bounds;
+use quire_request::reply::FinishedReply;
+use quire_security::access::pre_auth_limits;
 use std::future::poll_fn;
 use std::io;
 use std::pin::Pin;
@@ -58,30 +58,30 @@ const BODY_BYTES_COPIED_MAX: usize = 8 << 10;
 const UNREAD_MAX: Duration = Duration::from_secs(20);
 
 /// How long a connection over the limit has to identify itself as a replica set member.
-pub(crate) const DECISION: Duration = Duration::from_secs(1);
+pub(crate) const MEMBER_DETECTION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Maximum size of a member's first message.
 const FIRST_BYTES_MAX: usize = 64 << 10;
 
 /// The reason a connection ended.
 #[derive(Debug)]
-pub(crate) enum Ended {
+pub(crate) enum CloseReason {
     PeerLeft,
     /// A command or fail point closed the connection.
     HungUp,
     /// The client stopped reading its reply while memory was short.
-    ReadsNothing,
+    ReadStalled,
     /// An unauthenticated client was idle for too long.
-    SaysNothing,
+    IdleTimeout,
     Failed(io::Error),
     ProtocolBroken(Violation),
     /// TLS was required, but the client did not use it or the handshake failed.
-    NotEncrypted(TlsRefusal),
+    NotEncrypted(TlsAcceptError),
 }
 
-impl From<io::Error> for Ended {
-    fn from(error: io::Error) -> Ended {
-        Ended::Failed(error)
+impl From<io::Error> for CloseReason {
+    fn from(error: io::Error) -> CloseReason {
+        CloseReason::Failed(error)
     }
 }
 
@@ -102,7 +102,7 @@ pub(crate) struct ServedConnection<S> {
     out: Vec<u8>,
     next_response: i32,
     /// The idle timer. It fires periodically, which avoids resetting a timer for every request.
-    silence: Option<Pin<Box<Sleep>>>,
+    idle_timer: Option<Pin<Box<Sleep>>>,
     /// A request that was read while the connection was waiting for admission.
     held: Option<Request>,
     /// Pacing of the next reply, as requested by a test.
@@ -133,7 +133,7 @@ impl<S: Socket> ServedConnection<S> {
             intake,
             out: Vec::new(),
             next_response: 1,
-            silence: None,
+            idle_timer: None,
             held: None,
             pace: None,
         }
@@ -142,12 +142,12 @@ impl<S: Socket> ServedConnection<S> {
     /// Prepends the bytes that were already read for protocol detection.
     pub(crate) fn begin_with(&mut self, first: &FirstBytes) {
         if !first.bytes().is_empty() {
-            self.frames.room().extend_from_slice(first.bytes());
+            self.frames.read_buffer().extend_from_slice(first.bytes());
         }
     }
 
     /// Serves requests until either side closes the connection.
-    pub(crate) async fn serve(mut self) -> Ended {
+    pub(crate) async fn serve(mut self) -> CloseReason {
         loop {
             match self.serve_one().await {
                 Ok(None) => {}
@@ -159,7 +159,11 @@ impl<S: Socket> ServedConnection<S> {
 
     /// Serves a rate-limited connection once `begins` is reached. A connection from another member
     /// is served immediately.
-    pub(crate) async fn serve_in_turn(mut self, turn: QueueTurn, begins: Instant) -> Ended {
+    pub(crate) async fn serve_when_admitted(
+        mut self,
+        turn: QueuedConnection,
+        begins: Instant,
+    ) -> CloseReason {
         if let Some(links) = self.links.clone() {
             match tokio::time::timeout_at(begins, self.next_request()).await {
                 Ok(Ok(Ok(request))) if peers::opens_link(&request) => {
@@ -167,7 +171,7 @@ impl<S: Socket> ServedConnection<S> {
                     return self.hand_over(&links, &request).await;
                 }
                 Ok(Ok(Ok(request))) => self.held = Some(request),
-                Ok(Ok(Err(_))) => return Ended::PeerLeft,
+                Ok(Ok(Err(_))) => return CloseReason::PeerLeft,
                 Ok(Err(ended)) => return ended,
                 Err(_) => {}
             }
@@ -180,7 +184,8 @@ impl<S: Socket> ServedConnection<S> {
     /// Serves the connection only if it is from another member. Returns whether it was.
     pub(crate) async fn serve_member(mut self, undecided: Undecided) -> bool {
         let Some(links) = self.links.clone() else { return false };
-        let first = tokio::time::timeout(DECISION, self.first_of_member()).await;
+        let first =
+            tokio::time::timeout(MEMBER_DETECTION_TIMEOUT, self.read_member_opening()).await;
         drop(undecided);
         let Ok(Some(first)) = first else { return false };
         self.hand_over(&links, &first).await;
@@ -188,7 +193,7 @@ impl<S: Socket> ServedConnection<S> {
     }
 
     /// Reads the first message and returns it if it opens a member link.
-    async fn first_of_member(&mut self) -> Option<Request> {
+    async fn read_member_opening(&mut self) -> Option<Request> {
         let message = loop {
             if let Some(message) = self.frames.next_message(FIRST_BYTES_MAX).ok()? {
                 break message;
@@ -200,7 +205,7 @@ impl<S: Socket> ServedConnection<S> {
     }
 
     /// Serves one request. If it opens a member link, returns it for hand-over instead.
-    async fn serve_one(&mut self) -> Result<Option<MemberOpening>, Ended> {
+    async fn serve_one(&mut self) -> Result<Option<MemberOpening>, CloseReason> {
         let next = match self.held.take() {
             Some(held) => Ok(held),
             None => self.next_request().await?,
@@ -213,10 +218,13 @@ impl<S: Socket> ServedConnection<S> {
                 let active = self.traffic.clone().begin();
                 let bytes = request.message_bytes();
                 let served =
-                    if meet(self.ends(), TrafficDirection::In, bytes, &request).await.is_some() {
+                    if apply_bytes_fail_point(self.ends(), TrafficDirection::In, bytes, &request)
+                        .await
+                        .is_some()
+                    {
                         // The request has been fully received, so the cut-off position makes no
                         // difference.
-                        Err(Ended::HungUp)
+                        Err(CloseReason::HungUp)
                     } else {
                         self.run_all(request).await
                     };
@@ -224,61 +232,63 @@ impl<S: Socket> ServedConnection<S> {
                 self.intake.release();
                 served.map(|()| None)
             }
-            Err(Rejected::Refused(refusal)) => {
+            Err(Rejected::WithReply(rejection)) => {
                 self.intake.release();
                 let id = self.response_id();
-                match refusal.write(&mut self.out, id) {
+                match rejection.write(&mut self.out, id) {
                     Ok(compression) => self.traffic.wrote(self.out.len(), compression),
                     Err(_) => self.out.clear(),
                 }
                 self.send(&[]).await.map(|()| None)
             }
-            Err(Rejected::Closed(violation)) => Err(Ended::ProtocolBroken(violation)),
+            Err(Rejected::Closed(violation)) => Err(CloseReason::ProtocolBroken(violation)),
         }
     }
 
-    async fn next_request(&mut self) -> Result<Result<Request, Rejected>, Ended> {
+    async fn next_request(&mut self) -> Result<Result<Request, Rejected>, CloseReason> {
         let was_answered = self.next_response > 1;
-        let Some(bounds) = stranger_bounds(self.server.security(), &self.client, was_answered)
+        let Some(bounds) = pre_auth_limits(self.server.security(), &self.client, was_answered)
         else {
             return self.request_within(self.limits()).await;
         };
         // Boxed to keep the future of authenticated connections small.
-        let request = Box::pin(self.request_of_stranger(bounds));
-        tokio::time::timeout(bounds.silence_max, request).await.unwrap_or(Err(Ended::SaysNothing))
+        let request = Box::pin(self.next_pre_auth_request(bounds));
+        tokio::time::timeout(bounds.idle_timeout, request)
+            .await
+            .unwrap_or(Err(CloseReason::IdleTimeout))
     }
 
     async fn request_within(
         &mut self,
         limits: DecodeLimits,
-    ) -> Result<Result<Request, Rejected>, Ended> {
+    ) -> Result<Result<Request, Rejected>, CloseReason> {
         let message = match self.receive(limits.message_bytes_max).await? {
             Ok(message) => message,
-            Err(refusal) => return Ok(Err(Rejected::Refused(refusal))),
+            Err(rejection) => return Ok(Err(Rejected::WithReply(rejection))),
         };
         let bytes = message.len();
-        let decoded = work_on(announced_bytes(&message), || decode(message, limits));
+        let decoded = work_on(uncompressed_size(&message), || decode(message, limits));
         self.traffic.received(bytes, decoded.as_ref().ok().and_then(Request::compression));
         let Ok(request) = decoded else { return Ok(decoded) };
-        if let Err(refused) = self.intake.reserve_for_work(request.message_bytes()).await {
+        if let Err(error) = self.intake.reserve_for_work(request.message_bytes()).await {
             let reply_to = (!request.more_to_come()).then(|| request.reply_to());
-            return Ok(Err(Rejected::Refused(MessageRefusal::command(reply_to, refused.into()))));
+            return Ok(Err(Rejected::WithReply(MessageRejection::command(reply_to, error.into()))));
         }
         Ok(Ok(request))
     }
 
     /// Returns the message formats that the emulated version accepts.
     fn limits(&self) -> DecodeLimits {
-        let persona = self.server.facts().persona;
+        let persona = self.server.facts().emulated_version;
         DecodeLimits {
             checksums: persona.has(Behaviour::Checksums),
-            old_op_codes: persona.has(Behaviour::OldOpCodes),
+            legacy_op_codes: persona.has(Behaviour::OldOpCodes),
             ..DecodeLimits::default()
         }
     }
 
     /// Hands the connection over to replication as a link to another member.
-    async fn hand_over(self, links: &PeerLinks, first: &Request) -> Ended {
+    async fn hand_over(self, links: &PeerLinks, first: &Request) -> CloseReason {
         let ServedConnection { stream, frames, client, out, .. } = self;
         drop(out);
         if !links.admits(client.certificate.get()) {
@@ -288,53 +298,55 @@ impl<S: Socket> ServedConnection<S> {
                 remote = client.remote_text(),
                 "Rejected a replication connection that did not present a member certificate"
             );
-            return Ended::PeerLeft;
+            return CloseReason::PeerLeft;
         }
         client.note_internal();
         let caller = client.remote.map(|remote| remote.ip());
         links.accept(stream, frames, first, (&client.remote_text(), caller)).await;
-        Ended::PeerLeft
+        CloseReason::PeerLeft
     }
 
     /// Receives the next message, or returns a rejection if there is no memory for it.
     async fn receive(
         &mut self,
         bytes_max: usize,
-    ) -> Result<Result<Vec<u8>, MessageRefusal>, Ended> {
+    ) -> Result<Result<Vec<u8>, MessageRejection>, CloseReason> {
         loop {
             match self.frames.next_message(bytes_max) {
                 Ok(Some(message)) => return Ok(Ok(message)),
                 Ok(None) => {}
                 Err(Violation::Http) => {
-                    self.stream.write_all(HTTP_ANSWER).await?;
+                    self.stream.write_all(HTTP_RESPONSE).await?;
                     self.stream.flush().await?;
-                    return Err(Ended::ProtocolBroken(Violation::Http));
+                    return Err(CloseReason::ProtocolBroken(Violation::Http));
                 }
-                Err(violation) => return Err(Ended::ProtocolBroken(violation)),
+                Err(violation) => return Err(CloseReason::ProtocolBroken(violation)),
             }
             if self.frames.pending_bytes() <= SHORT_BYTES {
                 self.read().await?;
-            } else if let Err(refused) = self.read_on().await? {
-                return self.frames.skip_message(refused.into()).map(Err).ok_or(Ended::HungUp);
+            } else if let Err(error) = self.read_large_message().await? {
+                return self.frames.skip_message(error.into()).map(Err).ok_or(CloseReason::HungUp);
             }
         }
     }
 
     /// Reserves memory for the next part of a large message and reads it.
-    async fn read_on(&mut self) -> Result<Result<(), MemoryRefused>, Ended> {
+    async fn read_large_message(&mut self) -> Result<Result<(), MemoryExhausted>, CloseReason> {
         let arrived = self.frames.pending_bytes();
         let step = arrived.clamp(SHORT_BYTES, READ_STEP_MAX);
-        if let Err(refused) = self.intake.reserve(arrived.saturating_add(step)).await {
-            return Ok(Err(refused));
+        if let Err(error) = self.intake.reserve(arrived.saturating_add(step)).await {
+            return Ok(Err(error));
         }
         loop {
-            let mut room = self.frames.room().limit(step);
+            let mut room = self.frames.read_buffer().limit(step);
             let reading = self.stream.read_buf(&mut room);
-            match tokio::time::timeout_at(self.intake.ends(), reading).await {
-                Ok(read) => return if read? == 0 { Err(Ended::PeerLeft) } else { Ok(Ok(())) },
+            match tokio::time::timeout_at(self.intake.deadline(), reading).await {
+                Ok(read) => {
+                    return if read? == 0 { Err(CloseReason::PeerLeft) } else { Ok(Ok(())) };
+                }
                 Err(_) => {
-                    if let Err(refused) = self.intake.prolong() {
-                        return Ok(Err(refused));
+                    if let Err(error) = self.intake.extend_deadline() {
+                        return Ok(Err(error));
                     }
                 }
             }
@@ -342,41 +354,43 @@ impl<S: Socket> ServedConnection<S> {
     }
 
     /// Reads available data, releasing the buffers if the connection stays idle.
-    async fn read(&mut self) -> Result<(), Ended> {
-        let read = match self.read_unless_silent().await {
+    async fn read(&mut self) -> Result<(), CloseReason> {
+        let read = match self.read_unless_idle().await {
             Some(read) => read?,
             None if self.frames.pending_bytes() == 0 => {
                 self.frames.shrink();
                 self.out = Vec::new();
                 let mut first_byte = [0u8; 1];
                 let read = self.stream.read(&mut first_byte).await?;
-                self.frames.room().extend_from_slice(first_byte.get(..read).unwrap_or_default());
+                self.frames
+                    .read_buffer()
+                    .extend_from_slice(first_byte.get(..read).unwrap_or_default());
                 read
             }
-            None => self.stream.read_buf(self.frames.room()).await?,
+            None => self.stream.read_buf(self.frames.read_buffer()).await?,
         };
-        if read == 0 { Err(Ended::PeerLeft) } else { Ok(()) }
+        if read == 0 { Err(CloseReason::PeerLeft) } else { Ok(()) }
     }
 
     /// Reads available data, or returns `None` after an idle period.
-    async fn read_unless_silent(&mut self) -> Option<io::Result<usize>> {
-        let silence = self.silence.get_or_insert_with(|| Box::pin(tokio::time::sleep(IDLE)));
-        let reading = self.stream.read_buf(self.frames.room());
+    async fn read_unless_idle(&mut self) -> Option<io::Result<usize>> {
+        let idle_timer = self.idle_timer.get_or_insert_with(|| Box::pin(tokio::time::sleep(IDLE)));
+        let reading = self.stream.read_buf(self.frames.read_buffer());
         tokio::pin!(reading);
         // The timer's first period may have included traffic, so wait for a second one.
         for _ in 0..2 {
             tokio::select! {
                 biased;
                 read = &mut reading => return Some(read),
-                () = silence.as_mut() => silence.as_mut().reset(Instant::now() + IDLE),
+                () = idle_timer.as_mut() => idle_timer.as_mut().reset(Instant::now() + IDLE),
             }
         }
-        self.silence = None;
+        self.idle_timer = None;
         None
     }
 
     /// Runs a request and any follow-up requests of a legacy exhaust cursor.
-    async fn run_all(&mut self, first: Request) -> Result<(), Ended> {
+    async fn run_all(&mut self, first: Request) -> Result<(), CloseReason> {
         let mut next = self.run_one(first).await?;
         while let Some(request) = next {
             // Boxed because legacy exhaust cursors are rare and would enlarge every connection's
@@ -386,10 +400,11 @@ impl<S: Socket> ServedConnection<S> {
         Ok(())
     }
 
-    async fn run_one(&mut self, mut request: Request) -> Result<Option<Box<Request>>, Ended> {
+    async fn run_one(&mut self, mut request: Request) -> Result<Option<Box<Request>>, CloseReason> {
         if self.server.parameters().test_commands_enabled() {
             let field = request.take_field(reply_pace::FIELD);
-            let pace = field.map(|field| ReplyPace::read(field.as_raw()).ok_or(Ended::HungUp));
+            let pace =
+                field.map(|field| ReplyPace::read(field.as_raw()).ok_or(CloseReason::HungUp));
             self.pace = pace.transpose()?.map(Box::new);
         }
         let looks_for_scripts = || quire_dispatch::may_run_scripts(&self.server, &request);
@@ -416,16 +431,16 @@ impl<S: Socket> ServedConnection<S> {
         &mut self,
         request: &Request,
         shared: Option<&Arc<Request>>,
-    ) -> Result<Option<Box<Request>>, Ended> {
+    ) -> Result<Option<Box<Request>>, CloseReason> {
         let mut reply_to = request.reply_to();
         loop {
             let response = self.run_once(request, shared).await?;
             if let Some(recorder) = &self.recorder {
-                recorder.note(self.ends(), request, &response);
+                recorder.record(self.ends(), request, &response);
             }
             let answer = match response {
                 Response::Answer(answer) => answer,
-                Response::HangUp => return Err(Ended::HungUp),
+                Response::HangUp => return Err(CloseReason::HungUp),
             };
             if request.more_to_come() {
                 return Ok(None);
@@ -433,18 +448,20 @@ impl<S: Socket> ServedConnection<S> {
             let id = self.response_id();
             let bytes = if reply_to.is_compressed() { answer.body.as_bytes().len() } else { 0 };
             let body = work_on(bytes, || self.write(reply_to, id, &answer));
-            let kept = meet(self.ends(), TrafficDirection::Out, self.out.len(), request).await;
+            let kept =
+                apply_bytes_fail_point(self.ends(), TrafficDirection::Out, self.out.len(), request)
+                    .await;
             if let Some(kept) = kept {
                 self.out.truncate(kept);
             }
             self.send(body.filter(|_| kept.is_none()).unwrap_or_default()).await?;
             if kept.is_some() {
-                return Err(Ended::HungUp);
+                return Err(CloseReason::HungUp);
             }
             if !answer.more {
-                return Ok(request.following(answer.body.as_raw(), id).map(Box::new));
+                return Ok(request.next_exhaust_request(answer.body.as_raw(), id).map(Box::new));
             }
-            reply_to = reply_to.following(id);
+            reply_to = reply_to.next_in_stream(id);
         }
     }
 
@@ -454,7 +471,7 @@ impl<S: Socket> ServedConnection<S> {
         &mut self,
         request: &Request,
         shared: Option<&Arc<Request>>,
-    ) -> Result<Response, Ended> {
+    ) -> Result<Response, CloseReason> {
         let (server, client, threads) = (&self.server, &self.client, &self.script_threads);
         let work = async {
             match shared {
@@ -467,9 +484,9 @@ impl<S: Socket> ServedConnection<S> {
         // Parsing, authorising and logging a large request take long even without a checkpoint.
         let bytes = request.message_bytes();
         let mut work = poll_fn(|cx| work_on(bytes, || work.as_mut().poll(cx)));
-        let watches = self.server.facts().persona.has(Behaviour::StopsForTheGone);
+        let watches = self.server.facts().emulated_version.has(Behaviour::StopsForTheGone);
         // For an unauthenticated client, read only enough to detect a disconnect.
-        let bounds = stranger_bounds(self.server.security(), &self.client, true);
+        let bounds = pre_auth_limits(self.server.security(), &self.client, true);
         let ahead_max = bounds.map_or(READ_AHEAD_MAX, |_| 1);
         loop {
             let watch = watches && self.frames.pending_bytes() < ahead_max;
@@ -478,7 +495,7 @@ impl<S: Socket> ServedConnection<S> {
                 response = &mut work => return Ok(response),
                 read = read_ahead(&mut self.stream, &mut self.frames), if watch => {
                     if read? == 0 {
-                        return Err(Ended::PeerLeft);
+                        return Err(CloseReason::PeerLeft);
                     }
                 }
             }
@@ -503,14 +520,21 @@ impl<S: Socket> ServedConnection<S> {
 
     /// Serialises a reply into the output buffer. For a large body, writes only the header and
     /// returns the body, to be sent after it.
-    fn write<'a>(&mut self, reply_to: ReplyTo, id: i32, answer: &'a Answer) -> Option<&'a [u8]> {
+    fn write<'a>(
+        &mut self,
+        reply_to: ReplyTo,
+        id: i32,
+        answer: &'a FinishedReply,
+    ) -> Option<&'a [u8]> {
         let open = OpenReply::begin(&mut self.out, reply_to, id, answer.more);
         let body = answer.body.as_bytes();
         let follows = body.len() > BODY_BYTES_COPIED_MAX
-            && open.leaves_body_alone()
+            && open.is_body_verbatim()
             && !self.server.failpoints().quire_client_bytes.is_on();
         let finished = match follows {
-            true => open.finish_before(&mut self.out, body.len(), MESSAGE_BYTES_MAX).map(|()| None),
+            true => open
+                .finish_with_external_body(&mut self.out, body.len(), MESSAGE_BYTES_MAX)
+                .map(|()| None),
             false => {
                 self.out.extend_from_slice(body);
                 open.finish(&mut self.out, MESSAGE_BYTES_MAX)
@@ -542,7 +566,7 @@ impl<S: Socket> ServedConnection<S> {
     }
 
     /// Sends the output buffer, followed by `body`.
-    async fn send(&mut self, body: &[u8]) -> Result<(), Ended> {
+    async fn send(&mut self, body: &[u8]) -> Result<(), CloseReason> {
         let bytes = self.out.len().saturating_add(body.len());
         if let Some(pace) = self.pace.take() {
             self.out.extend_from_slice(body);
@@ -572,7 +596,7 @@ impl<S: Socket> ServedConnection<S> {
 impl<S: AsyncWrite + Unpin> ServedConnection<S> {
     /// Sends a large reply, which holds memory until the client has read it. A stalled client is
     /// disconnected if memory is short.
-    async fn send_long(&mut self, body: &[u8]) -> Result<(), Ended> {
+    async fn send_long(&mut self, body: &[u8]) -> Result<(), CloseReason> {
         let mut rest = Buf::chain(&*self.out, body);
         loop {
             let stream = &mut self.stream;
@@ -586,11 +610,11 @@ impl<S: AsyncWrite + Unpin> ServedConnection<S> {
             match tokio::time::timeout(UNREAD_MAX, writing).await {
                 Ok(written) => match written? {
                     None => return Ok(()),
-                    Some(0) => return Err(Ended::PeerLeft),
+                    Some(0) => return Err(CloseReason::PeerLeft),
                     Some(_) => {}
                 },
                 Err(_) if self.server.workspace().memory.is_short() => {
-                    return Err(Ended::ReadsNothing);
+                    return Err(CloseReason::ReadStalled);
                 }
                 Err(_) => {}
             }
@@ -605,19 +629,19 @@ async fn read_ahead<S: AsyncRead + Unpin>(
     frames: &mut FrameBuffer,
 ) -> io::Result<usize> {
     if frames.pending_bytes() > 0 {
-        return stream.read_buf(frames.room()).await;
+        return stream.read_buf(frames.read_buffer()).await;
     }
     let mut first = [0u8; 64];
     let read = stream.read(&mut first).await?;
     if read > 0 {
-        frames.room().extend_from_slice(first.get(..read).unwrap_or_default());
+        frames.read_buffer().extend_from_slice(first.get(..read).unwrap_or_default());
     }
     Ok(read)
 }
 
 /// Applies the `quireClientBytes` fail point: delays a message, or returns the number of bytes
 /// after which to cut it off.
-async fn meet(
+async fn apply_bytes_fail_point(
     (server, client): (&Server, &Client),
     direction: TrafficDirection,
     bytes: usize,
@@ -629,11 +653,11 @@ async fn meet(
     }
     let (command, app_name) = (request.command_name(), client.app_name_at(request.body()));
     let message = ClientMessage { direction, bytes, command, app_name };
-    let entered = point.enter_if(|data| data.concerns(&message))?;
+    let entered = point.enter_if(|data| data.applies_to(&message))?;
     if let Some(delay) = entered.delay {
         tokio::time::sleep(delay).await;
     }
-    entered.kept_of(bytes)
+    entered.truncated_length(bytes)
 }
 
 #[cfg(test)]

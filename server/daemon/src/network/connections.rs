@@ -22,17 +22,17 @@ struct Open {
 }
 
 /// A guard that keeps a connection registered.
-pub(crate) struct Listed {
+pub(crate) struct ConnectionRegistration {
     connections: Arc<Connections>,
     id: i64,
     end: oneshot::Receiver<()>,
 }
 
 impl Connections {
-    pub(crate) fn list(self: &Arc<Self>, client: &Arc<Client>) -> Listed {
+    pub(crate) fn register(self: &Arc<Self>, client: &Arc<Client>) -> ConnectionRegistration {
         let (sender, receiver) = oneshot::channel();
         self.open.lock().insert(client.id, Open { client: client.clone(), end: sender });
-        Listed { connections: self.clone(), id: client.id, end: receiver }
+        ConnectionRegistration { connections: self.clone(), id: client.id, end: receiver }
     }
 
     pub(crate) fn clients(&self) -> Vec<Arc<Client>> {
@@ -54,7 +54,7 @@ impl Connections {
     }
 }
 
-impl Listed {
+impl ConnectionRegistration {
     /// Completes when the connection must close.
     pub(crate) async fn ended(&mut self) {
         // The sender is never dropped unused: `close_all` sends on it, and the registry outlives
@@ -63,7 +63,7 @@ impl Listed {
     }
 }
 
-impl Drop for Listed {
+impl Drop for ConnectionRegistration {
     fn drop(&mut self) {
         self.connections.open.lock().remove(&self.id);
     }
@@ -80,12 +80,12 @@ mod tests {
     async fn close_all_spares_member_connections() {
         let connections = Arc::new(Connections::default());
         let (client, member) = (Arc::new(Client::new(1, None)), Arc::new(Client::new(2, None)));
-        let (mut one, mut two) = (connections.list(&client), connections.list(&member));
+        let (mut one, mut two) = (connections.register(&client), connections.register(&member));
         member.note_internal();
         connections.close_all();
         one.ended().await;
-        let moment = Duration::from_millis(20);
-        assert!(timeout(moment, two.ended()).await.is_err());
+        let delay = Duration::from_millis(20);
+        assert!(timeout(delay, two.ended()).await.is_err());
         drop((one, two));
         assert!(connections.open.lock().is_empty());
     }

@@ -5,7 +5,7 @@
 //! partially received messages cannot deadlock. A message that still gets no memory is discarded
 //! and rejected.
 
-use quire_memory::{MemoryBudget, MemoryCharge, MemoryRefused, MemoryUser, Overdraft};
+use quire_memory::{MemoryBudget, MemoryCharge, MemoryExhausted, MemoryUser, Overdraft};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::SemaphorePermit;
@@ -19,45 +19,45 @@ pub(crate) const SHORT_BYTES: usize = 16 << 10;
 const COPIES: usize = 3;
 
 /// Approximate memory use of an idle connection.
-const OWN_BYTES: usize = 4 << 10;
+const IDLE_BYTES: usize = 4 << 10;
 
 /// Maximum wait for memory, and the polling interval.
 const WAIT_MAX: Duration = Duration::from_secs(5);
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_EVERY: Duration = Duration::from_millis(20);
 
 /// How long a message may take to arrive while memory is short.
-const ARRIVAL_MAX: Duration = Duration::from_secs(20);
+const RECEIVE_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The memory of a message this large is not reused immediately, so it stays charged until the
 /// allocator has returned it to the system.
 const LONG_BYTES: usize = 4 << 20;
-const GIVEN_BACK_AFTER: Duration = Duration::from_secs(1);
+const RELEASE_DELAY: Duration = Duration::from_secs(1);
 
 /// The memory charged to one connection.
 pub(crate) struct Intake {
     memory: MemoryCharge,
     overdraft: Option<Overdraft>,
     /// The deadline for receiving the current message.
-    ends: Option<Instant>,
+    deadline: Option<Instant>,
     /// The large-login permit held for the current message, if any.
-    turn: Option<SemaphorePermit<'static>>,
+    permit: Option<SemaphorePermit<'static>>,
 }
 
 impl Intake {
     pub(crate) fn new(budget: &Arc<MemoryBudget>) -> Intake {
         let mut memory = MemoryCharge::new(budget, MemoryUser::Connections);
-        memory.hold_anyway(OWN_BYTES);
-        Intake { memory, overdraft: None, ends: None, turn: None }
+        memory.hold_anyway(IDLE_BYTES);
+        Intake { memory, overdraft: None, deadline: None, permit: None }
     }
 
     /// Waits until `bytes` of memory are reserved for the current message.
-    pub(crate) async fn reserve(&mut self, bytes: usize) -> Result<(), MemoryRefused> {
-        let wanted = bytes.saturating_add(OWN_BYTES);
+    pub(crate) async fn reserve(&mut self, bytes: usize) -> Result<(), MemoryExhausted> {
+        let wanted = bytes.saturating_add(IDLE_BYTES);
         if wanted <= self.memory.bytes() || self.memory.try_hold(wanted) {
             return Ok(());
         }
-        let ends = Instant::now() + WAIT_MAX;
-        while Instant::now() < ends {
+        let deadline = Instant::now() + WAIT_MAX;
+        while Instant::now() < deadline {
             if self.overdraft.is_none() {
                 self.overdraft = self.memory.budget().overdraw();
             }
@@ -65,16 +65,16 @@ impl Intake {
                 self.memory.hold_anyway(wanted);
                 return Ok(());
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_EVERY).await;
             if self.memory.try_hold(wanted) {
                 return Ok(());
             }
         }
-        Err(self.memory.refuse())
+        Err(self.memory.reject())
     }
 
     /// Waits until there is memory to execute a message of this size.
-    pub(crate) async fn reserve_for_work(&mut self, bytes: usize) -> Result<(), MemoryRefused> {
+    pub(crate) async fn reserve_for_work(&mut self, bytes: usize) -> Result<(), MemoryExhausted> {
         match bytes <= SHORT_BYTES {
             true => Ok(()),
             false => self.reserve(bytes.saturating_mul(COPIES)).await,
@@ -82,39 +82,39 @@ impl Intake {
     }
 
     /// Returns the deadline for receiving the message, starting it on the first call.
-    pub(crate) fn ends(&mut self) -> Instant {
-        *self.ends.get_or_insert_with(|| Instant::now() + ARRIVAL_MAX)
+    pub(crate) fn deadline(&mut self) -> Instant {
+        *self.deadline.get_or_insert_with(|| Instant::now() + RECEIVE_TIMEOUT)
     }
 
     /// Extends an expired deadline, unless other requests need the memory.
-    pub(crate) fn prolong(&mut self) -> Result<(), MemoryRefused> {
+    pub(crate) fn extend_deadline(&mut self) -> Result<(), MemoryExhausted> {
         if self.overdraft.is_some() || self.memory.budget().is_short() {
-            return Err(self.memory.refuse());
+            return Err(self.memory.reject());
         }
-        self.ends = None;
+        self.deadline = None;
         Ok(())
     }
 
     /// Holds a permit until the message has been processed.
-    pub(crate) fn keep(&mut self, turn: SemaphorePermit<'static>) {
-        self.turn = Some(turn);
+    pub(crate) fn hold_permit(&mut self, permit: SemaphorePermit<'static>) {
+        self.permit = Some(permit);
     }
 
     /// Releases the memory and permit of a processed message.
     pub(crate) fn release(&mut self) {
-        self.turn = None;
+        self.permit = None;
         let held = self.memory.bytes();
-        if held <= OWN_BYTES && self.ends.is_none() {
+        if held <= IDLE_BYTES && self.deadline.is_none() {
             return;
         }
-        self.memory.hold_anyway(OWN_BYTES);
+        self.memory.hold_anyway(IDLE_BYTES);
         let overdraft = self.overdraft.take();
-        self.ends = None;
+        self.deadline = None;
         if held >= LONG_BYTES {
             let mut freed = MemoryCharge::new(self.memory.budget(), MemoryUser::Connections);
             freed.hold_anyway(held);
             tokio::spawn(async move {
-                tokio::time::sleep(GIVEN_BACK_AFTER).await;
+                tokio::time::sleep(RELEASE_DELAY).await;
                 drop((freed, overdraft));
             });
         }
@@ -123,7 +123,7 @@ impl Intake {
 
 #[cfg(test)]
 mod tests {
-    use super::{Intake, LONG_BYTES, LOOK_EVERY, OWN_BYTES};
+    use super::{IDLE_BYTES, Intake, LONG_BYTES, POLL_EVERY};
     use quire_memory::MemoryBudget;
     use std::sync::Arc;
 
@@ -134,7 +134,10 @@ mod tests {
         assert!(first.reserve(40_000).await.is_ok() && second.reserve(40_000).await.is_ok());
         assert!(first.reserve(80_000).await.is_ok(), "one connection may exceed the budget");
         assert!(third.reserve(30_000).await.is_err(), "no memory was released meanwhile");
-        assert!(first.prolong().is_err(), "the deadline is not extended during an overdraft");
+        assert!(
+            first.extend_deadline().is_err(),
+            "the deadline is not extended during an overdraft"
+        );
         first.release();
         assert!(second.reserve(80_000).await.is_ok());
         drop((first, second, third));
@@ -148,8 +151,8 @@ mod tests {
         assert!(intake.reserve(2 * LONG_BYTES).await.is_ok());
         intake.release();
         assert!(budget.used() > 2 * LONG_BYTES);
-        while budget.used() > OWN_BYTES {
-            tokio::time::sleep(LOOK_EVERY).await;
+        while budget.used() > IDLE_BYTES {
+            tokio::time::sleep(POLL_EVERY).await;
         }
     }
 
@@ -159,10 +162,10 @@ mod tests {
         let [mut first, mut second, mut third] = [(); 3].map(|()| Intake::new(&budget));
         assert!(first.reserve(80_000).await.is_ok() && second.reserve(50_000).await.is_ok());
         let waiting = tokio::spawn(async move { third.reserve(50_000).await.is_ok() });
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_EVERY).await;
         assert!(!waiting.is_finished());
         first.release();
         assert!(waiting.await.expect("it ends"));
-        assert_eq!(budget.used(), 2 * OWN_BYTES + 50_000);
+        assert_eq!(budget.used(), 2 * IDLE_BYTES + 50_000);
     }
 }

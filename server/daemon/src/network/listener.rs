@@ -6,7 +6,7 @@
 
 use crate::cluster::peers::PeerLinks;
 use crate::logging::in_context;
-use crate::network::connection::{DECISION, Ended, ServedConnection};
+use crate::network::connection::{CloseReason, MEMBER_DETECTION_TIMEOUT, ServedConnection};
 use crate::network::connections::Connections;
 use crate::network::recorder::Recorder;
 use crate::network::traffic::Traffic;
@@ -14,15 +14,15 @@ use crate::process::exit::FatalError;
 use crate::process::shutdown::Shutdown;
 use crate::runtime::script_threads::ScriptThreads;
 use crate::transport::socket::{SharedSocket, Socket, SocketHalf};
-use crate::transport::tls::{MaybeTlsStream, TlsContext, TlsRefusal};
-use quire_compat::persona::Behaviour;
+use crate::transport::tls::{MaybeTlsStream, TlsAcceptError, TlsContext};
+use quire_compat::emulated_version::Behaviour;
 use quire_config::Net;
 use quire_config::exit::NET_ERROR;
 use quire_context::Server;
 use quire_errors::Code;
 use quire_request::client::Client;
-use quire_request::ingress::{ConnectionVerdict, QueueTurn};
-use quire_security::access::stranger_bounds;
+use quire_request::ingress::{ConnectionVerdict, QueuedConnection};
+use quire_security::access::pre_auth_limits;
 use std::fs::Permissions;
 use std::io;
 use std::net::SocketAddr;
@@ -55,7 +55,7 @@ pub(crate) struct Listeners {
 
 /// The state shared by all accepted connections.
 #[derive(Clone)]
-pub(crate) struct Accepting {
+pub(crate) struct Acceptor {
     pub(crate) server: Arc<Server>,
     pub(crate) traffic: Arc<Traffic>,
     pub(crate) connections: Arc<Connections>,
@@ -86,7 +86,7 @@ impl Listeners {
         for address in &net.addresses {
             for resolved in resolve(address, port, net.ipv6).await? {
                 let listener = bind_tcp(resolved, net.listen_backlog.unwrap_or(BACKLOG))
-                    .map_err(|error| taken(&resolved.to_string(), &error))?;
+                    .map_err(|error| bind_error(&resolved.to_string(), &error))?;
                 // With port 0, the first bind chooses the port for all addresses.
                 port = listener.local_addr().map_or(port, |bound| bound.port());
                 tcp.push(listener);
@@ -97,7 +97,7 @@ impl Listeners {
             let paths = std::iter::once(sockets.path(port)).chain(sockets.paths.iter().cloned());
             for path in paths {
                 let listener = bind_unix(&path, sockets.permissions)
-                    .map_err(|error| taken(&path.display().to_string(), &error))?;
+                    .map_err(|error| bind_error(&path.display().to_string(), &error))?;
                 unix.push((path, listener));
             }
         }
@@ -113,7 +113,7 @@ impl Listeners {
     }
 
     /// Spawns the accept loops, which run until shutdown.
-    pub(crate) fn accept(self, accepting: &Accepting) -> Vec<tokio::task::JoinHandle<()>> {
+    pub(crate) fn accept(self, acceptor: &Acceptor) -> Vec<tokio::task::JoinHandle<()>> {
         let mut tasks = Vec::new();
         for listener in self.tcp {
             tracing::info!(
@@ -123,7 +123,7 @@ impl Listeners {
                 address = listener.local_addr().map_or_else(|_| String::new(), |a| a.to_string()),
                 "Listening on"
             );
-            tasks.push(tokio::spawn(accept_tcp(listener, accepting.clone())));
+            tasks.push(tokio::spawn(accept_tcp(listener, acceptor.clone())));
         }
         for (path, listener) in self.unix {
             tracing::info!(
@@ -133,7 +133,7 @@ impl Listeners {
                 address = %path.display(),
                 "Listening on"
             );
-            tasks.push(tokio::spawn(accept_unix(path, listener, accepting.clone())));
+            tasks.push(tokio::spawn(accept_unix(path, listener, acceptor.clone())));
         }
         tasks
     }
@@ -142,12 +142,12 @@ impl Listeners {
 async fn resolve(address: &str, port: u16, ipv6: bool) -> Result<Vec<SocketAddr>, FatalError> {
     let resolved = lookup_host((address, port))
         .await
-        .map_err(|error| taken(&format!("{address}:{port}"), &error))?;
+        .map_err(|error| bind_error(&format!("{address}:{port}"), &error))?;
     let mut wanted: Vec<SocketAddr> = resolved.filter(|a| ipv6 || a.is_ipv4()).collect();
     wanted.dedup();
     if wanted.is_empty() {
         let error = io::Error::new(io::ErrorKind::AddrNotAvailable, "no usable address");
-        return Err(taken(&format!("{address}:{port}"), &error));
+        return Err(bind_error(&format!("{address}:{port}"), &error));
     }
     Ok(wanted)
 }
@@ -169,7 +169,7 @@ fn bind_unix(path: &Path, permissions: u32) -> io::Result<UnixListener> {
     Ok(listener)
 }
 
-fn taken(address: &str, error: &io::Error) -> FatalError {
+fn bind_error(address: &str, error: &io::Error) -> FatalError {
     let text = match error.kind() {
         io::ErrorKind::AddrInUse => "Address already in use".to_owned(),
         _ => error.to_string(),
@@ -188,10 +188,10 @@ fn taken(address: &str, error: &io::Error) -> FatalError {
     )
 }
 
-async fn accept_tcp(listener: TcpListener, accepting: Accepting) {
+async fn accept_tcp(listener: TcpListener, acceptor: Acceptor) {
     loop {
         let accepted = tokio::select! {
-            () = accepting.shutdown.doors_closed() => return,
+            () = acceptor.shutdown.accepting_stopped() => return,
             accepted = listener.accept() => accepted,
         };
         match accepted {
@@ -200,22 +200,22 @@ async fn accept_tcp(listener: TcpListener, accepting: Accepting) {
                 // is acknowledged.
                 let _ = stream.set_nodelay(true);
                 let ends = TcpEnds { remote, reached: stream.local_addr().ok() };
-                accepting.start(SharedSocket::from(stream), Some(ends));
+                acceptor.start(SharedSocket::from(stream), Some(ends));
             }
-            Err(error) => refused(&error).await,
+            Err(error) => on_accept_error(&error).await,
         }
     }
 }
 
-async fn accept_unix(path: PathBuf, listener: UnixListener, accepting: Accepting) {
+async fn accept_unix(path: PathBuf, listener: UnixListener, acceptor: Acceptor) {
     loop {
         let accepted = tokio::select! {
-            () = accepting.shutdown.doors_closed() => break,
+            () = acceptor.shutdown.accepting_stopped() => break,
             accepted = listener.accept() => accepted,
         };
         match accepted {
-            Ok((stream, _)) => accepting.start(SharedSocket::from(stream), None),
-            Err(error) => refused(&error).await,
+            Ok((stream, _)) => acceptor.start(SharedSocket::from(stream), None),
+            Err(error) => on_accept_error(&error).await,
         }
     }
     let _ = std::fs::remove_file(path);
@@ -223,7 +223,7 @@ async fn accept_unix(path: PathBuf, listener: UnixListener, accepting: Accepting
 
 /// Logs an accept error and pauses. The likely cause is file descriptor exhaustion, so retrying
 /// immediately would busy-loop.
-async fn refused(error: &io::Error) {
+async fn on_accept_error(error: &io::Error) {
     tracing::warn!(
         target: "NETWORK",
         id = 23022,
@@ -234,7 +234,7 @@ async fn refused(error: &io::Error) {
     tokio::time::sleep(Duration::from_millis(100)).await;
 }
 
-impl Accepting {
+impl Acceptor {
     /// Returns whether connection logging is suppressed. The `quiet` parameter can change at run
     /// time.
     fn is_quiet(&self) -> bool {
@@ -252,12 +252,12 @@ impl Accepting {
         let current = traffic.current.fetch_add(1, Ordering::Relaxed) + 1;
         let open = OpenConnection { traffic: traffic.clone() };
         if current > self.connections_max && !self.may_exceed(current, remote) {
-            return self.start_beyond(stream, remote, open, current - 1);
+            return self.start_over_limit(stream, remote, open, current - 1);
         }
         let id = traffic.created.fetch_add(1, Ordering::Relaxed) + 1;
         let client = Client::new(i64::try_from(id).unwrap_or(i64::MAX), remote);
-        let client = Arc::new(client.reached_at(ends.and_then(|ends| ends.reached)));
-        if self.server.facts().persona.has(Behaviour::StopsForTheGone) {
+        let client = Arc::new(client.with_local_address(ends.and_then(|ends| ends.reached)));
+        if self.server.facts().emulated_version.has(Behaviour::StopsForTheGone) {
             client.watch_remote_end(stream.remote_end());
         }
         if !self.is_quiet() {
@@ -271,10 +271,10 @@ impl Accepting {
                 "Connection accepted"
             );
         }
-        let accepting = self.clone();
+        let acceptor = self.clone();
         let name: Arc<str> = client.name().into();
         tokio::spawn(in_context(name, async move {
-            accepting.serve(stream, client).await;
+            acceptor.serve(stream, client).await;
             drop(open);
         }));
     }
@@ -283,12 +283,12 @@ impl Accepting {
     fn may_exceed(&self, current: u64, remote: Option<SocketAddr>) -> bool {
         match remote {
             None => current <= self.connections_max.saturating_add(RESERVED_FOR_OPERATORS),
-            Some(remote) => self.server.parameters().connections_override().contain(remote.ip()),
+            Some(remote) => self.server.parameters().connections_override().contains(remote.ip()),
         }
     }
 
     /// Handles a connection over the limit: rejects it unless it is from another member.
-    fn start_beyond<S>(
+    fn start_over_limit<S>(
         &self,
         stream: S,
         remote: Option<SocketAddr>,
@@ -297,9 +297,9 @@ impl Accepting {
     ) where
         S: Socket,
     {
-        let accepting = self.clone();
-        let refuse = move || {
-            accepting.traffic.rejected.fetch_add(1, Ordering::Relaxed);
+        let acceptor = self.clone();
+        let reject = move || {
+            acceptor.traffic.rejected.fetch_add(1, Ordering::Relaxed);
             tracing::info!(
                 target: "NETWORK",
                 id = 22942,
@@ -308,11 +308,11 @@ impl Accepting {
                 "Connection refused because there are too many open connections"
             );
         };
-        let Some(undecided) = self.undecided() else { return refuse() };
-        let (accepting, client) = (self.clone(), Arc::new(Client::new(0, remote)));
+        let Some(undecided) = self.undecided() else { return reject() };
+        let (acceptor, client) = (self.clone(), Arc::new(Client::new(0, remote)));
         tokio::spawn(async move {
-            if !accepting.serve_member(stream, &client, undecided).await {
-                refuse();
+            if !acceptor.serve_member(stream, &client, undecided).await {
+                reject();
             }
             drop(open);
         });
@@ -337,49 +337,49 @@ impl Accepting {
     }
 
     /// Detects TLS, performs the handshake if needed, and returns the connection.
-    async fn greet<S: Socket>(
+    async fn handshake<S: Socket>(
         &self,
         stream: S,
         client: &Arc<Client>,
-    ) -> Result<ServedConnection<MaybeTlsStream<S>>, Ended> {
+    ) -> Result<ServedConnection<MaybeTlsStream<S>>, CloseReason> {
         let Some(tls) = &self.tls else {
             return Ok(self.connection(MaybeTlsStream::Plain(stream), client.clone()));
         };
         // Boxed to keep every connection's task small.
         let caller = client.remote.map(|remote| remote.ip());
-        let greeting = Box::pin(tls.greet(stream, caller));
-        let greeted = match stranger_bounds(self.server.security(), client, false) {
-            None => greeting.await,
-            Some(bounds) => match tokio::time::timeout(bounds.silence_max, greeting).await {
+        let handshaking = Box::pin(tls.accept(stream, caller));
+        let greeted = match pre_auth_limits(self.server.security(), client, false) {
+            None => handshaking.await,
+            Some(bounds) => match tokio::time::timeout(bounds.idle_timeout, handshaking).await {
                 Ok(greeted) => greeted,
-                Err(_) => return Err(Ended::SaysNothing),
+                Err(_) => return Err(CloseReason::IdleTimeout),
             },
         };
-        let greeted = greeted.map_err(|refusal| match refusal {
-            TlsRefusal::Left => Ended::PeerLeft,
-            other => Ended::NotEncrypted(other),
+        let greeted = greeted.map_err(|error| match error {
+            TlsAcceptError::Disconnected => CloseReason::PeerLeft,
+            other => CloseReason::NotEncrypted(other),
         })?;
-        if let Some(told) = greeted.tls {
-            client.note_tls(told);
+        if let Some(tls_info) = greeted.tls {
+            client.note_tls(tls_info);
         }
         let mut connection = self.connection(greeted.stream, client.clone());
         connection.begin_with(&greeted.first);
         Ok(connection)
     }
 
-    async fn admit<S: Socket>(&self, stream: S, client: &Arc<Client>) -> Ended {
+    async fn admit<S: Socket>(&self, stream: S, client: &Arc<Client>) -> CloseReason {
         match self.server.admit_connection(client.remote) {
-            ConnectionVerdict::Open => match self.greet(stream, client).await {
+            ConnectionVerdict::Open => match self.handshake(stream, client).await {
                 Ok(connection) => connection.serve().await,
                 Err(ended) => ended,
             },
             // Boxed to keep every connection's task small.
             ConnectionVerdict::Queued(turn) => {
-                Box::pin(self.admit_in_turn(stream, client, turn)).await
+                Box::pin(self.admit_queued(stream, client, turn)).await
             }
-            ConnectionVerdict::Refused => {
-                Box::pin(self.refuse(stream, client)).await;
-                Ended::PeerLeft
+            ConnectionVerdict::Rejected => {
+                Box::pin(self.reject(stream, client)).await;
+                CloseReason::PeerLeft
             }
         }
     }
@@ -387,20 +387,20 @@ impl Accepting {
     /// Performs the handshake while the connection waits in the admission queue. A client that is
     /// still silent at its start time leaves the queue anyway, so that silent clients cannot fill
     /// it.
-    async fn admit_in_turn<S: Socket>(
+    async fn admit_queued<S: Socket>(
         &self,
         stream: S,
         client: &Arc<Client>,
-        turn: QueueTurn,
-    ) -> Ended {
+        turn: QueuedConnection,
+    ) -> CloseReason {
         let begins = Instant::now() + turn.after;
-        let mut greeting = pin!(self.greet(stream, client));
-        match timeout_at(begins, greeting.as_mut()).await {
-            Ok(Ok(connection)) => connection.serve_in_turn(turn, begins).await,
+        let mut handshaking = pin!(self.handshake(stream, client));
+        match timeout_at(begins, handshaking.as_mut()).await {
+            Ok(Ok(connection)) => connection.serve_when_admitted(turn, begins).await,
             Ok(Err(ended)) => ended,
             Err(_) => {
                 drop(turn);
-                match greeting.await {
+                match handshaking.await {
                     Ok(connection) => connection.serve().await,
                     Err(ended) => ended,
                 }
@@ -415,42 +415,42 @@ impl Accepting {
         client: &Arc<Client>,
         undecided: Undecided,
     ) -> bool {
-        match tokio::time::timeout(DECISION, self.greet(stream, client)).await {
+        match tokio::time::timeout(MEMBER_DETECTION_TIMEOUT, self.handshake(stream, client)).await {
             Ok(Ok(connection)) => connection.serve_member(undecided).await,
             _ => false,
         }
     }
 
     async fn serve<S: Socket>(&self, stream: S, client: Arc<Client>) {
-        let mut listed = self.connections.list(&client);
+        let mut listed = self.connections.register(&client);
         let ended = tokio::select! {
             biased;
             ended = self.admit(stream, &client) => ended,
-            () = listed.ended() => Ended::HungUp,
+            () = listed.ended() => CloseReason::HungUp,
         };
         drop(listed);
         match ended {
-            Ended::PeerLeft | Ended::HungUp => {}
-            Ended::ReadsNothing => tracing::info!(
+            CloseReason::PeerLeft | CloseReason::HungUp => {}
+            CloseReason::ReadStalled => tracing::info!(
                 target: "NETWORK",
                 id = 7_100_240,
                 remote = client.remote_text(),
                 "Closing a connection that is not reading its reply while memory is short"
             ),
-            Ended::SaysNothing => tracing::debug!(
+            CloseReason::IdleTimeout => tracing::debug!(
                 target: "NETWORK",
                 id = 7_100_241,
                 remote = client.remote_text(),
                 "Closing an idle unauthenticated connection"
             ),
-            Ended::Failed(error) => tracing::debug!(
+            CloseReason::Failed(error) => tracing::debug!(
                 target: "NETWORK",
                 id = 22989,
                 error = %error,
                 remote = client.remote_text(),
                 "Error receiving request from client"
             ),
-            Ended::ProtocolBroken(violation) => tracing::info!(
+            CloseReason::ProtocolBroken(violation) => tracing::info!(
                 target: "NETWORK",
                 id = 22988,
                 error = %violation,
@@ -458,7 +458,7 @@ impl Accepting {
                 remote = client.remote_text(),
                 "Closing a connection after a wire protocol violation"
             ),
-            Ended::NotEncrypted(refusal) => tracing::info!(
+            CloseReason::NotEncrypted(refusal) => tracing::info!(
                 target: "NETWORK",
                 id = 22988,
                 error = %refusal,
@@ -480,7 +480,7 @@ impl Accepting {
 
     /// Closes a connection that exceeds the connection rate limit, unless it is from another
     /// member.
-    async fn refuse<S>(&self, stream: S, client: &Arc<Client>)
+    async fn reject<S>(&self, stream: S, client: &Arc<Client>)
     where
         S: Socket,
     {

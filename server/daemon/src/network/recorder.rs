@@ -9,21 +9,21 @@ use crate::process::exit::FatalError;
 use crate::runtime::compute_threads::work_on;
 use parking_lot::Mutex;
 use quire_auth::Zeroize;
+use quire_compat::emulated_version::EmulatedVersion;
 use quire_compat::parameters::Parameters;
-use quire_compat::persona::Persona;
 use quire_config::RecordingSetting;
 use quire_config::exit::{BAD_OPTIONS, FAILURE};
 use quire_context::Server;
 use quire_dispatch::Response;
 use quire_protocol::Request;
-use quire_recordings::{Answered, RecordingStart, ServedExchange, full_mark};
+use quire_recordings::{ExchangeOutcome, RecordingHeader, ServedExchange, full_marker};
 use quire_request::client::Client;
 use quire_request::redaction::{has_credentials, has_secrets};
 use std::fs::File;
 use std::io::{self, Write};
 
 /// Maximum capacity of the buffer that is retained between exchanges.
-const BUFFER_BYTES_KEPT: usize = 64 << 10;
+const RETAINED_BUFFER_BYTES_MAX: usize = 64 << 10;
 
 /// Appends exchanges to the recording file.
 pub(crate) struct Recorder {
@@ -42,7 +42,7 @@ impl Recorder {
     pub(crate) fn begin(
         setting: &RecordingSetting,
         parameters: &Parameters,
-        (persona, port, at_millis): (Persona, u16, i64),
+        (persona, port, at_millis): (EmulatedVersion, u16, i64),
     ) -> Result<Recorder, FatalError> {
         if !parameters.test_commands_enabled() {
             let why = "recording.path (--record) requires --setParameter enableTestCommands=1";
@@ -50,7 +50,7 @@ impl Recorder {
         }
         let path = setting.directory.join(format!("{at_millis}-{port}.bson"));
         let version = persona.feature_compatibility_version();
-        let start = RecordingStart { version, at_millis }.to_bytes();
+        let start = RecordingHeader { version, at_millis }.to_bytes();
         let begin = || -> io::Result<File> {
             std::fs::create_dir_all(&setting.directory)?;
             let mut file = File::create_new(&path)?;
@@ -75,7 +75,7 @@ impl Recorder {
     }
 
     /// Records a request and the response that is about to be sent.
-    pub(crate) fn note(
+    pub(crate) fn record(
         &self,
         (server, client): (&Server, &Client),
         request: &Request,
@@ -84,27 +84,27 @@ impl Recorder {
         if client.is_internal() || has_secrets(request.body()) {
             return;
         }
-        let answered = match response {
-            Response::HangUp => Answered::HangUp,
-            Response::Answer(_) if request.more_to_come() => Answered::Silence,
-            Response::Answer(answer) => Answered::Reply(answer.body.as_raw()),
+        let outcome = match response {
+            Response::HangUp => ExchangeOutcome::HangUp,
+            Response::Answer(_) if request.more_to_come() => ExchangeOutcome::NoReply,
+            Response::Answer(answer) => ExchangeOutcome::Reply(answer.body.as_raw()),
         };
-        let reply_bytes = match answered {
-            Answered::Reply(reply) => reply.as_bytes().len(),
-            Answered::Silence | Answered::HangUp => 0,
+        let reply_bytes = match outcome {
+            ExchangeOutcome::Reply(reply) => reply.as_bytes().len(),
+            ExchangeOutcome::NoReply | ExchangeOutcome::HangUp => 0,
         };
         let exchange = ServedExchange {
             at_millis: server.now_millis(),
             connection: client.id,
             application: client.app_name(),
             request,
-            answered,
+            outcome,
         };
         let bytes = request.message_bytes().saturating_add(reply_bytes);
-        work_on(bytes, || self.keep(&exchange));
+        work_on(bytes, || self.write_exchange(&exchange));
     }
 
-    fn keep(&self, exchange: &ServedExchange<'_>) {
+    fn write_exchange(&self, exchange: &ServedExchange<'_>) {
         let mut open = self.file.lock();
         let Some(file) = open.as_mut() else { return };
         match file.append(exchange) {
@@ -129,23 +129,23 @@ impl RecordingFile {
     /// Writes an exchange. Returns `false` if the size limit is reached.
     fn append(&mut self, exchange: &ServedExchange<'_>) -> io::Result<bool> {
         let mut bytes = exchange.write(std::mem::take(&mut self.buffer));
-        let has_room = match has_credentials(&bytes) {
+        let has_capacity = match has_credentials(&bytes) {
             true => {
                 bytes.zeroize();
                 true
             }
             false => self.write(&bytes)?,
         };
-        if bytes.capacity() <= BUFFER_BYTES_KEPT {
+        if bytes.capacity() <= RETAINED_BUFFER_BYTES_MAX {
             bytes.clear();
             self.buffer = bytes;
         }
-        Ok(has_room)
+        Ok(has_capacity)
     }
 
     fn write(&mut self, exchange: &[u8]) -> io::Result<bool> {
         let Some(left) = self.bytes_left.checked_sub(exchange.len() as u64) else {
-            self.file.write_all(&full_mark())?;
+            self.file.write_all(&full_marker())?;
             return Ok(false);
         };
         self.bytes_left = left;

@@ -29,8 +29,8 @@ struct PaceStep {
 
 impl ReplyPace {
     /// Parses the `proxyTest` field of a command. Returns `None` if it is missing or invalid.
-    pub(crate) fn read(given: RawDoc<'_>) -> Option<ReplyPace> {
-        let actions = given.get(FIELD)?.as_document()?.get("actions")?.as_array()?;
+    pub(crate) fn read(command: RawDoc<'_>) -> Option<ReplyPace> {
+        let actions = command.get(FIELD)?.as_document()?.get("actions")?.as_array()?;
         let steps = actions.iter().map(|action| PaceStep::read(action.value().as_document()?));
         steps.collect::<Option<Vec<_>>>().map(ReplyPace)
     }

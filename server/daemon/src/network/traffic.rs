@@ -3,7 +3,7 @@
 //! Bytes are counted both as sent on the wire and uncompressed.
 
 use quire_protocol::{Compression, Compressor, HEADER_BYTES};
-use quire_request::host::{CompressionCounts, NetworkCounts, Recoded};
+use quire_request::host::{CodecBytes, CompressionCounts, NetworkCounts};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -48,9 +48,12 @@ impl Flow {
         self.made.fetch_add(made as u64, Ordering::Relaxed);
     }
 
-    fn counts(&self) -> Recoded {
+    fn counts(&self) -> CodecBytes {
         let (given, made) = (&self.given, &self.made);
-        Recoded { given: given.load(Ordering::Relaxed), made: made.load(Ordering::Relaxed) }
+        CodecBytes {
+            bytes_in: given.load(Ordering::Relaxed),
+            bytes_out: made.load(Ordering::Relaxed),
+        }
     }
 }
 

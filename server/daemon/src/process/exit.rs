@@ -23,8 +23,8 @@ impl FatalError {
 }
 
 impl From<quire_config::InvalidConfig> for FatalError {
-    fn from(refusal: quire_config::InvalidConfig) -> FatalError {
-        FatalError::new(refusal.exit_code, refusal.message)
+    fn from(error: quire_config::InvalidConfig) -> FatalError {
+        FatalError::new(error.exit_code, error.message)
     }
 }
 

@@ -15,22 +15,22 @@ const SHARED_BITS: u32 = 0o077;
 
 /// The server's entries in a data directory. The directory's own permissions are left to the
 /// operator.
-const KEPT: [&str; 5] = ["data", "log", "discarded", "oplog.bson", "mongod.lock"];
+const DATA_ENTRIES: [&str; 5] = ["data", "log", "discarded", "oplog.bson", "mongod.lock"];
 
 /// The umask that the process inherited.
 #[derive(Clone, Copy)]
-pub(crate) struct Inherited(Mode);
+pub(crate) struct InheritedUmask(Mode);
 
 /// Sets the umask so that new files are inaccessible to group and others.
-pub(crate) fn close() -> Inherited {
+pub(crate) fn restrict_umask() -> InheritedUmask {
     let shared = Mode::from_raw_mode(SHARED_BITS);
     // The umask can be read only by setting it.
     let inherited = umask(shared);
     umask(inherited | shared);
-    Inherited(inherited)
+    InheritedUmask(inherited)
 }
 
-impl Inherited {
+impl InheritedUmask {
     /// Sets the umask for group and others to the configured mask, or restores the inherited one.
     pub(crate) fn change(self, mask: Option<u32>) {
         let owner = self.0 & Mode::RWXU;
@@ -40,14 +40,14 @@ impl Inherited {
 
 /// Restricts the files of an existing data directory, which a copy or restore may have made readable. Where an
 /// operator said how open files are to be, they stay as they are.
-pub(crate) fn close_data(directory: &Path, mask: Option<u32>) {
+pub(crate) fn restrict_data_files(directory: &Path, mask: Option<u32>) {
     if mask != Some(SHARED_BITS) {
         return;
     }
     let mut closed = 0_u64;
-    for name in KEPT {
+    for name in DATA_ENTRIES {
         let path = directory.join(name);
-        if let Err(error) = close_tree(&path, &mut closed) {
+        if let Err(error) = restrict_tree(&path, &mut closed) {
             tracing::warn!(
                 target: "STORAGE",
                 id = 7_100_080,
@@ -74,7 +74,7 @@ pub(crate) fn close_data(directory: &Path, mask: Option<u32>) {
 
 /// Restricts permissions recursively. A directory that is already restricted protects its contents
 /// and is skipped.
-fn close_tree(path: &Path, closed: &mut u64) -> io::Result<()> {
+fn restrict_tree(path: &Path, closed: &mut u64) -> io::Result<()> {
     let metadata = match fs::metadata(path) {
         Ok(metadata) => metadata,
         // Compactions may delete files at any time.
@@ -89,7 +89,7 @@ fn close_tree(path: &Path, closed: &mut u64) -> io::Result<()> {
         for entry in fs::read_dir(path)? {
             let entry = entry?;
             if !entry.file_type()?.is_symlink() {
-                close_tree(&entry.path(), closed)?;
+                restrict_tree(&entry.path(), closed)?;
             }
         }
     }

@@ -40,20 +40,23 @@ pub(crate) fn launch() -> Result<(), FatalError> {
         .spawn()
         .map_err(failed)?;
     exit::print(&format!("forked process: {}\n", child.id()));
-    let mut word = String::new();
+    let mut line = String::new();
     if let Some(stdout) = child.stdout.take() {
-        let _ = BufReader::new(stdout).read_line(&mut word);
+        let _ = BufReader::new(stdout).read_line(&mut line);
     }
-    if word.trim_end() == READY {
+    if line.trim_end() == READY {
         exit::print("child process started successfully, parent exiting\n");
         return Ok(());
     }
-    let mut said = String::new();
+    let mut stderr_text = String::new();
     if let Some(mut stderr) = child.stderr.take() {
-        let _ = stderr.read_to_string(&mut said);
+        let _ = stderr.read_to_string(&mut stderr_text);
     }
     let code = child.wait().ok().and_then(|status| status.code()).unwrap_or(ABRUPT);
-    Err(FatalError::new(code, format!("{said}ERROR: child process failed, exited with {code}")))
+    Err(FatalError::new(
+        code,
+        format!("{stderr_text}ERROR: child process failed, exited with {code}"),
+    ))
 }
 
 /// Notifies the parent process that the server accepts connections.

@@ -24,7 +24,7 @@ pub(crate) fn boot_id() -> Option<String> {
 }
 
 /// File descriptors reserved for storage and the log.
-const DESCRIPTORS_OF_OUR_OWN: u64 = 1500;
+const RESERVED_DESCRIPTORS: u64 = 1500;
 
 /// Raises the file descriptor limit to the hard limit, and returns `wanted` capped at the number of
 /// connections that it allows.
@@ -35,7 +35,7 @@ pub(crate) fn connections_possible(wanted: u64) -> u64 {
     // On failure, the current limit stays in effect.
     let _ = setrlimit(Resource::Nofile, limit);
     match getrlimit(Resource::Nofile).current {
-        Some(descriptors) => wanted.min(descriptors.saturating_sub(DESCRIPTORS_OF_OUR_OWN).max(64)),
+        Some(descriptors) => wanted.min(descriptors.saturating_sub(RESERVED_DESCRIPTORS).max(64)),
         None => wanted,
     }
 }

@@ -7,7 +7,7 @@ use std::cell::RefCell;
 use std::time::SystemTime;
 
 /// Numbers fetched per system call. `getrandom` never returns a short read for up to 256 bytes.
-const DRAWN: usize = 32;
+const BATCH_SIZE: usize = 32;
 
 thread_local! {
     static STORE: RefCell<Vec<u64>> = const { RefCell::new(Vec::new()) };
@@ -17,15 +17,15 @@ thread_local! {
 pub(crate) fn bits() -> u64 {
     STORE.with_borrow_mut(|store| {
         if store.is_empty() {
-            draw(store);
+            refill(store);
         }
         // Fall back to the clock if the generator fails: ids only need to be unlikely to repeat.
         store.pop().unwrap_or_else(nanos_since_the_epoch)
     })
 }
 
-fn draw(store: &mut Vec<u64>) {
-    let mut bytes = [0; DRAWN * 8];
+fn refill(store: &mut Vec<u64>) {
+    let mut bytes = [0; BATCH_SIZE * 8];
     if getrandom::fill(&mut bytes).is_ok() {
         let (numbers, _) = bytes.as_chunks::<8>();
         store.extend(numbers.iter().map(|number| u64::from_le_bytes(*number)));
@@ -44,9 +44,9 @@ mod tests {
 
     #[test]
     fn values_are_unique_across_threads() {
-        let take = || (0..3 * DRAWN + 1).map(|_| bits()).collect::<Vec<u64>>();
+        let take = || (0..3 * BATCH_SIZE + 1).map(|_| bits()).collect::<Vec<u64>>();
         let others = std::thread::spawn(take).join().unwrap();
         let all: HashSet<u64> = take().into_iter().chain(others).collect();
-        assert_eq!(all.len(), 2 * (3 * DRAWN + 1));
+        assert_eq!(all.len(), 2 * (3 * BATCH_SIZE + 1));
     }
 }

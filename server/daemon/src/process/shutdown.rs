@@ -8,21 +8,21 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 
 /// Grace period for running commands after a second shutdown signal.
-const HURRY: Duration = Duration::from_secs(1);
+const SECOND_SIGNAL_GRACE_PERIOD: Duration = Duration::from_secs(1);
 
 /// The shutdown state of the process.
 pub(crate) struct Shutdown {
     request: Mutex<Option<ShutdownRequest>>,
-    begun: watch::Sender<bool>,
-    doors_closed: watch::Sender<bool>,
+    started: watch::Sender<bool>,
+    accepting_stopped: watch::Sender<bool>,
 }
 
 impl Shutdown {
     pub(crate) fn new() -> Shutdown {
         Shutdown {
             request: Mutex::new(None),
-            begun: watch::Sender::new(false),
-            doors_closed: watch::Sender::new(false),
+            started: watch::Sender::new(false),
+            accepting_stopped: watch::Sender::new(false),
         }
     }
 
@@ -33,21 +33,21 @@ impl Shutdown {
             Some(earlier) => earlier.timeout = earlier.timeout.min(request.timeout),
             None => *current = Some(request),
         }
-        self.begun.send_replace(true);
+        self.started.send_replace(true);
     }
 
-    pub(crate) fn has_begun(&self) -> bool {
-        *self.begun.borrow()
+    pub(crate) fn has_started(&self) -> bool {
+        *self.started.borrow()
     }
 
     /// Returns how long running commands may take to finish.
-    pub(crate) fn patience(&self) -> Duration {
+    pub(crate) fn grace_period(&self) -> Duration {
         self.request.lock().map_or(Duration::ZERO, |request| request.timeout)
     }
 
     /// Starts the shutdown when standard input is closed. The operating system closes the pipe
     /// however the parent process exits.
-    pub(crate) fn end_with_input(self: &Arc<Shutdown>) -> std::io::Result<()> {
+    pub(crate) fn watch_stdin(self: &Arc<Shutdown>) -> std::io::Result<()> {
         let shutdown = Arc::clone(self);
         let listen = move || {
             // Treat a read error as end of input.
@@ -59,20 +59,20 @@ impl Shutdown {
     }
 
     /// Completes when the shutdown starts.
-    pub(crate) async fn begun(&self) {
-        let mut begun = self.begun.subscribe();
+    pub(crate) async fn started(&self) {
+        let mut started = self.started.subscribe();
         // `wait_for` cannot fail, because `self` owns the sender.
-        let _ = begun.wait_for(|begun| *begun).await;
+        let _ = started.wait_for(|started| *started).await;
     }
 
     /// Stops accepting new connections.
-    pub(crate) fn close_doors(&self) {
-        self.doors_closed.send_replace(true);
+    pub(crate) fn stop_accepting(&self) {
+        self.accepting_stopped.send_replace(true);
     }
 
     /// Completes when the server stops accepting new connections.
-    pub(crate) async fn doors_closed(&self) {
-        let mut closed = self.doors_closed.subscribe();
+    pub(crate) async fn accepting_stopped(&self) {
+        let mut closed = self.accepting_stopped.subscribe();
         // `wait_for` cannot fail, because `self` owns the sender.
         let _ = closed.wait_for(|closed| *closed).await;
     }
@@ -82,9 +82,9 @@ impl Shutdown {
     pub(crate) async fn watch(
         &self,
         mut signals: Signals,
-        patience: impl Fn() -> Duration + Send + Sync,
+        grace_period: impl Fn() -> Duration + Send + Sync,
     ) {
-        let mut asked_before = false;
+        let mut signalled_before = false;
         loop {
             let name = signals.next().await;
             tracing::info!(
@@ -94,9 +94,10 @@ impl Shutdown {
                 signal = name,
                 "Received signal"
             );
-            let timeout = if asked_before { HURRY } else { patience() };
+            let timeout =
+                if signalled_before { SECOND_SIGNAL_GRACE_PERIOD } else { grace_period() };
             self.begin(ShutdownRequest { force: false, timeout });
-            asked_before = true;
+            signalled_before = true;
         }
     }
 }

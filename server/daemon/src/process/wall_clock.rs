@@ -3,10 +3,10 @@
 //! Commands, log timestamps and the replica set all read this clock.
 
 use quire_execution::Clock;
-use quire_request::clock_dial::{ClockDial, ClockSetting};
+use quire_request::adjustable_clock::{AdjustableClock, ClockSetting};
 use std::time::{Duration, SystemTime};
 
-static DIAL: ClockDial = ClockDial::new();
+static DIAL: AdjustableClock = AdjustableClock::new();
 
 /// The system time, as adjusted by tests.
 pub(crate) struct WallClock;

@@ -9,9 +9,9 @@ use crate::process::shutdown::Shutdown;
 use quire_bson::doc;
 use quire_compat::parameters::Parameters;
 use quire_context::Server;
-use quire_execution::DiskRoom;
+use quire_execution::DiskSpaceLevel;
 use quire_request::host::DiskSpace;
-use quire_security::access::keep_provider_keys;
+use quire_security::access::key_refresh_tasks;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -46,39 +46,39 @@ const CHECKPOINT_EVERY: Duration = Duration::from_secs(30);
 const CHECKPOINT_WHEN_FULL: Duration = Duration::from_secs(1);
 
 /// Retry delay after a failure to persist sessions.
-const SESSIONS_AGAIN: Duration = Duration::from_secs(5);
+const SESSIONS_RETRY_DELAY: Duration = Duration::from_secs(5);
 
 /// Retry delay after a failed pass.
-const AGAIN_AFTER: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// Minimum interval between checks for orphaned index builds and collections.
-const TEND_EVERY: Duration = Duration::from_secs(1);
+const ORPHAN_CHECK_EVERY: Duration = Duration::from_secs(1);
 
 /// Interval between checks for insertion-order index backfills.
-const SETTLE_EVERY: Duration = Duration::from_secs(10);
+const BACKFILL_EVERY: Duration = Duration::from_secs(10);
 
 /// Interval between checks for expired transactions.
-const TRANSACTIONS_LOOK: Duration = Duration::from_secs(1);
+const TRANSACTION_CHECK_EVERY: Duration = Duration::from_secs(1);
 
 /// Interval between checks of whether periodic no-ops have been re-enabled.
-const NOOPS_LOOK: Duration = Duration::from_secs(1);
+const NOOP_CHECK_EVERY: Duration = Duration::from_secs(1);
 
 /// Starts all background tasks. They end at shutdown.
 pub(crate) fn start(server: &Arc<Server>, shutdown: &Arc<Shutdown>) {
     spawn(shutdown, watch_disk(server.clone()));
-    spawn(shutdown, make_durable(server.clone()));
+    spawn(shutdown, write_checkpoints(server.clone()));
     spawn(shutdown, expire(server.clone()));
     spawn(shutdown, expire_transactions(server.clone()));
     spawn(shutdown, refresh_sessions(server.clone()));
     spawn(shutdown, delete_expired(server.clone()));
     spawn(shutdown, trim_capped(server.clone()));
-    spawn(shutdown, forget_sessions(server.clone()));
-    spawn(shutdown, tend_index_builds(server.clone()));
+    spawn(shutdown, reap_sessions(server.clone()));
+    spawn(shutdown, resume_index_builds(server.clone()));
     spawn(shutdown, drop_orphans(server.clone()));
-    spawn(shutdown, settle_arrivals(server.clone()));
+    spawn(shutdown, backfill_insertion_order(server.clone()));
     spawn(shutdown, write_noops(server.clone()));
     spawn(shutdown, follow_changes(server.clone()));
-    for keeping in keep_provider_keys(server.security()) {
+    for keeping in key_refresh_tasks(server.security()) {
         spawn(shutdown, keeping);
     }
 }
@@ -88,7 +88,7 @@ pub(crate) fn spawn(shutdown: &Arc<Shutdown>, work: impl Future<Output = ()> + S
     let shutdown = shutdown.clone();
     tokio::spawn(async move {
         tokio::select! {
-            () = shutdown.begun() => {}
+            () = shutdown.started() => {}
             () = work => {}
         }
     });
@@ -115,7 +115,7 @@ async fn watch_disk(server: Arc<Server>) {
         let pause = match server.host().disk() {
             Some(space) => {
                 let reserve = reserve(&server, space);
-                note_disk(&server, space, reserve);
+                update_disk_state(&server, space, reserve);
                 let is_nearly_full = space.free < reserve.saturating_add(NEARLY_FULL_BYTES);
                 if is_nearly_full { NEARLY_FULL_EVERY } else { DISK_EVERY }
             }
@@ -134,17 +134,17 @@ fn reserve(server: &Server, space: DiskSpace) -> u64 {
         .saturating_add(unflushed.saturating_mul(UNFLUSHED_COPIES))
 }
 
-fn note_disk(server: &Server, space: DiskSpace, reserve: u64) {
+fn update_disk_state(server: &Server, space: DiskSpace, reserve: u64) {
     let room = if space.free >= reserve {
-        DiskRoom::Plenty
+        DiskSpaceLevel::Plenty
     } else if space.free >= reserve / RESERVE_FOR_DELETIONS {
-        DiskRoom::ForDeletions
+        DiskSpaceLevel::ForDeletions
     } else {
-        DiskRoom::None
+        DiskSpaceLevel::None
     };
-    let full = room != DiskRoom::Plenty;
+    let full = room != DiskSpaceLevel::Plenty;
     let was_full = server.groups().all().fold(false, |was_full, group| {
-        was_full | (group.sequencer.set_disk_room(room) != DiskRoom::Plenty)
+        was_full | (group.sequencer.set_disk_space(room) != DiskSpaceLevel::Plenty)
     });
     if full && !was_full {
         tracing::error!(
@@ -164,25 +164,26 @@ fn note_disk(server: &Server, space: DiskSpace, reserve: u64) {
     }
 }
 
-async fn make_durable(server: Arc<Server>) {
+async fn write_checkpoints(server: Arc<Server>) {
     // The last checkpointed index of each Raft group, keyed by the group's position.
     let mut durable = BTreeMap::from([(0, server.groups().replicated().replica().applied().index)]);
     loop {
         let mut waited = Duration::ZERO;
         while waited < CHECKPOINT_EVERY {
             tokio::time::sleep(CHECKPOINT_WHEN_FULL).await;
-            let is_full = server.groups().replicated().sequencer.disk_room() < DiskRoom::Plenty;
+            let is_full =
+                server.groups().replicated().sequencer.disk_space() < DiskSpaceLevel::Plenty;
             waited = if is_full { CHECKPOINT_EVERY } else { waited + CHECKPOINT_WHEN_FULL };
         }
         let replicas: Vec<_> = server.groups().all().map(|group| group.replica().clone()).collect();
-        for (place, replica) in replicas.into_iter().enumerate() {
+        for (position, replica) in replicas.into_iter().enumerate() {
             let applied = replica.applied().index;
-            if durable.get(&place) == Some(&applied) {
+            if durable.get(&position) == Some(&applied) {
                 continue;
             }
             match tokio::task::spawn_blocking(move || replica.checkpoint()).await {
                 Ok(Ok(())) => {
-                    durable.insert(place, applied);
+                    durable.insert(position, applied);
                 }
                 Ok(Err(fatal)) => tracing::error!(
                     target: "STORAGE",
@@ -205,7 +206,7 @@ async fn expire(server: Arc<Server>) {
 
 async fn expire_transactions(server: Arc<Server>) {
     loop {
-        tokio::time::sleep(TRANSACTIONS_LOOK).await;
+        tokio::time::sleep(TRANSACTION_CHECK_EVERY).await;
         server.transactions().expire_transactions();
     }
 }
@@ -213,17 +214,17 @@ async fn expire_transactions(server: Arc<Server>) {
 /// Persists sessions periodically, and immediately when another member reports its sessions.
 async fn refresh_sessions(server: Arc<Server>) {
     let mut pause = server.parameters().session_refresh_interval();
-    let mut seen = server.sessions().told_of.generation();
+    let mut seen = server.sessions().remote_reported.generation();
     loop {
         tokio::select! {
             () = tokio::time::sleep(pause) => {}
-            () = server.sessions().told_of.changed_since(seen) => {}
+            () = server.sessions().remote_reported.changed_since(seen) => {}
         }
         pause = server.parameters().session_refresh_interval();
         // Read the generation first, so that a report that arrives meanwhile triggers another pass.
-        seen = server.sessions().told_of.generation();
+        seen = server.sessions().remote_reported.generation();
         if let Err(error) = server.session_upkeep().refresh_sessions().await {
-            pause = pause.min(SESSIONS_AGAIN);
+            pause = pause.min(SESSIONS_RETRY_DELAY);
             tracing::debug!(
                 target: "CONTROL",
                 id = 7_100_071,
@@ -246,50 +247,50 @@ async fn delete_expired(server: Arc<Server>) {
 /// Trims oversized capped collections, including work that a previous primary left.
 async fn trim_capped(server: Arc<Server>) {
     loop {
-        let seen = server.groups().surplus_seen();
+        let seen = server.groups().capped_overflow_generation();
         if server.trim_capped().await {
-            server.groups().surplus_left(seen).await;
+            server.groups().wait_for_capped_overflow(seen).await;
         } else {
-            tokio::time::sleep(AGAIN_AFTER).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 }
 
-async fn forget_sessions(server: Arc<Server>) {
+async fn reap_sessions(server: Arc<Server>) {
     loop {
         sleep_for(server.parameters(), Parameters::session_refresh_interval).await;
-        server.forget_sessions().await;
+        server.expire_session_records().await;
     }
 }
 
 /// Adopts orphaned index builds, including those that a restart interrupted.
-async fn tend_index_builds(server: Arc<Server>) {
+async fn resume_index_builds(server: Arc<Server>) {
     loop {
-        let seen = server.builder_wanted_seen();
-        server.tend_index_builds().await;
+        let seen = server.abandoned_builds_generation();
+        server.resume_index_builds().await;
         // Avoid a tight retry loop on a build that keeps failing.
-        tokio::time::sleep(TEND_EVERY).await;
-        server.builder_wanted(seen).await;
+        tokio::time::sleep(ORPHAN_CHECK_EVERY).await;
+        server.wait_for_abandoned_builds(seen).await;
     }
 }
 
 /// Drops orphaned temporary collections, including those that a restart left.
 async fn drop_orphans(server: Arc<Server>) {
     loop {
-        let seen = server.orphans_left_seen();
+        let seen = server.orphans_generation();
         if server.drop_orphans().await {
-            tokio::time::sleep(TEND_EVERY).await;
-            server.orphans_left(seen).await;
+            tokio::time::sleep(ORPHAN_CHECK_EVERY).await;
+            server.wait_for_orphans(seen).await;
         } else {
-            tokio::time::sleep(AGAIN_AFTER).await;
+            tokio::time::sleep(RETRY_DELAY).await;
         }
     }
 }
 
-async fn settle_arrivals(server: Arc<Server>) {
+async fn backfill_insertion_order(server: Arc<Server>) {
     loop {
-        tokio::time::sleep(SETTLE_EVERY).await;
-        server.settle_arrivals().await;
+        tokio::time::sleep(BACKFILL_EVERY).await;
+        server.backfill_insertion_order().await;
     }
 }
 
@@ -297,17 +298,19 @@ async fn settle_arrivals(server: Arc<Server>) {
 /// from its last write.
 async fn write_noops(server: Arc<Server>) {
     // A single-node replica set has no secondaries.
-    let Some(set) = server.replica_set().cloned().filter(|set| !set.is_lone()) else { return };
+    let Some(set) = server.replica_set().cloned().filter(|set| !set.is_standalone()) else {
+        return;
+    };
     loop {
         let seen = set.operation_time();
         let interval = server.parameters().noop_interval();
-        tokio::time::sleep(interval.unwrap_or(NOOPS_LOOK)).await;
-        let is_idle =
-            set.operation_time() == seen && server.groups().replicated().sequencer.holds() == 0;
-        if interval.is_some() && is_idle && server.groups().takes_writes() {
+        tokio::time::sleep(interval.unwrap_or(NOOP_CHECK_EVERY)).await;
+        let is_idle = set.operation_time() == seen
+            && server.groups().replicated().sequencer.fsync_lock_count() == 0;
+        if interval.is_some() && is_idle && server.groups().accepts_writes() {
             let note = doc! { "msg": "periodic noop" };
             // Ignore failure: the member may have just stepped down.
-            let _ = set.write_note(note).await;
+            let _ = set.write_noop(note).await;
         }
     }
 }

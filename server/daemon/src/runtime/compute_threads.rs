@@ -10,8 +10,8 @@
 
 use quire_errors::Result;
 use quire_execution::wait::BoxedFuture;
-use quire_query::interruption::time_passes;
-use quire_request::computing::{ComputePool, ComputeTurn};
+use quire_query::interruption::advance_epoch;
+use quire_request::compute_pool::{ComputePermit, ComputePool};
 use std::cell::RefCell;
 use std::io;
 use std::sync::Arc;
@@ -36,10 +36,10 @@ const TICKS_SERVING: u32 = 4;
 
 /// Ticks after which a computation yields its permit if others are waiting. Computations that can
 /// wait without a thread yield earlier.
-const TICKS_OF_TURN: u32 = 20;
+const TICKS_PER_PERMIT: u32 = 20;
 
 /// How often a computation that waits for a permit checks for interruption.
-const ASKED_EVERY: Duration = Duration::from_millis(20);
+const INTERRUPT_CHECK_EVERY: Duration = Duration::from_millis(20);
 
 /// Idle ticks after which the ticker thread parks.
 const TICKS_IDLE: u32 = 100;
@@ -52,8 +52,8 @@ const HELD_MAX: usize = 256;
 const BYTES_SERVING_MAX: usize = 512 << 10;
 
 pub(crate) struct ComputeThreads {
-    turns: Arc<Semaphore>,
-    places: Arc<Semaphore>,
+    cpu_permits: Arc<Semaphore>,
+    thread_slots: Arc<Semaphore>,
     /// Number of computations waiting for a permit, with or without a thread.
     queued: Arc<AtomicUsize>,
     ticker: Ticker,
@@ -81,21 +81,21 @@ struct Computation {
     /// The tick at which the computation started or last acquired a permit.
     since: u32,
     /// The CPU permit, held only on a pool thread.
-    turn: Option<ComputeTurn>,
-    place: Option<OwnedSemaphorePermit>,
+    turn: Option<ComputePermit>,
+    thread_slot: Option<OwnedSemaphorePermit>,
 }
 
 thread_local! {
     static COMPUTATION: RefCell<Computation> =
-        const { RefCell::new(Computation { since: 0, turn: None, place: None }) };
+        const { RefCell::new(Computation { since: 0, turn: None, thread_slot: None }) };
 }
 
 impl ComputeThreads {
     pub(crate) fn start() -> io::Result<ComputeThreads> {
-        let processors = thread::available_parallelism().map_or(1, usize::from);
+        let cpus = thread::available_parallelism().map_or(1, usize::from);
         Ok(ComputeThreads {
-            turns: Arc::new(Semaphore::new(processors)),
-            places: Arc::new(Semaphore::new(HELD_MAX)),
+            cpu_permits: Arc::new(Semaphore::new(cpus)),
+            thread_slots: Arc::new(Semaphore::new(HELD_MAX)),
             queued: Arc::default(),
             ticker: Ticker::start()?,
         })
@@ -105,17 +105,17 @@ impl ComputeThreads {
     /// one, and so may block its thread.
     fn holds_thread(&self) -> bool {
         COMPUTATION.with_borrow_mut(|own| {
-            if own.place.is_none() {
-                own.place = self.places.clone().try_acquire_owned().ok();
+            if own.thread_slot.is_none() {
+                own.thread_slot = self.thread_slots.clone().try_acquire_owned().ok();
             }
-            own.place.is_some()
+            own.thread_slot.is_some()
         })
     }
 
     /// Blocks the current thread, which is no longer a runtime worker, until a permit is available.
-    fn wait_for_turn(&self, check: &dyn Fn() -> Result<()>) -> Result<()> {
+    fn wait_for_permit(&self, check: &dyn Fn() -> Result<()>) -> Result<()> {
         // `block_in_place` also disables Tokio's cooperative scheduling budget.
-        let turn = block_in_place(|| wait(self.turn(), check))?;
+        let turn = block_in_place(|| wait(self.permit(), check))?;
         COMPUTATION.with_borrow_mut(|own| {
             own.turn = Some(turn);
             own.since = self.ticker.now();
@@ -135,37 +135,37 @@ impl Wake for Unpark {
 
 /// Blocks until the permit is granted or `check` fails.
 fn wait(
-    mut turn: BoxedFuture<'static, ComputeTurn>,
+    mut turn: BoxedFuture<'static, ComputePermit>,
     check: &dyn Fn() -> Result<()>,
-) -> Result<ComputeTurn> {
+) -> Result<ComputePermit> {
     let waker = Waker::from(Arc::new(Unpark(thread::current())));
     let mut cx = Context::from_waker(&waker);
     loop {
         if let Poll::Ready(turn) = turn.as_mut().poll(&mut cx) {
             return Ok(turn);
         }
-        thread::park_timeout(ASKED_EVERY);
+        thread::park_timeout(INTERRUPT_CHECK_EVERY);
         check()?;
     }
 }
 
 impl ComputePool for ComputeThreads {
-    fn begins(&self) {
-        self.ticker.count_on();
+    fn on_start(&self) {
+        self.ticker.keep_running();
         COMPUTATION.with_borrow_mut(|own| own.since = self.ticker.now());
     }
 
-    fn goes_on(&self, check: &dyn Fn() -> Result<()>) -> Result<bool> {
-        self.ticker.count_on();
+    fn on_tick(&self, check: &dyn Fn() -> Result<()>) -> Result<bool> {
+        self.ticker.keep_running();
         let (since, has_turn) = COMPUTATION.with_borrow(|own| (own.since, own.turn.is_some()));
         // A single step may have taken many ticks.
         let ticks = self.ticker.now().wrapping_sub(since);
         if has_turn {
             let others_wait = self.queued.load(Ordering::Relaxed) > 0;
-            if ticks >= TICKS_OF_TURN && others_wait && self.holds_thread() {
+            if ticks >= TICKS_PER_PERMIT && others_wait && self.holds_thread() {
                 let over = COMPUTATION.with_borrow_mut(|own| own.turn.take());
                 drop(over);
-                self.wait_for_turn(check)?;
+                self.wait_for_permit(check)?;
             }
             return Ok(true);
         }
@@ -176,13 +176,13 @@ impl ComputePool for ComputeThreads {
             return Ok(false);
         }
         leave_runtime();
-        self.wait_for_turn(check)?;
+        self.wait_for_permit(check)?;
         Ok(true)
     }
 
     fn blocked(&self) {
-        let was_in_pool =
-            COMPUTATION.with_borrow_mut(|own| own.turn.take().is_some() || own.place.is_some());
+        let was_in_pool = COMPUTATION
+            .with_borrow_mut(|own| own.turn.take().is_some() || own.thread_slot.is_some());
         // Without a thread slot, the next checkpoint fails the request.
         if !self.holds_thread() {
             return;
@@ -193,27 +193,27 @@ impl ComputePool for ComputeThreads {
         COMPUTATION.with_borrow_mut(|own| own.since = self.ticker.now());
     }
 
-    fn ends(&self) {
+    fn on_end(&self) {
         let _ = COMPUTATION.with_borrow_mut(std::mem::take);
     }
 
-    fn turn(&self) -> BoxedFuture<'static, ComputeTurn> {
-        let (turns, queued) = (self.turns.clone(), Queued::among(&self.queued));
+    fn permit(&self) -> BoxedFuture<'static, ComputePermit> {
+        let (cpu_permits, queued) = (self.cpu_permits.clone(), Queued::among(&self.queued));
         Box::pin(async move {
             // This fails only if the semaphore is closed, which never happens.
-            let turn = turns.acquire_owned().await;
+            let turn = cpu_permits.acquire_owned().await;
             drop(queued);
-            Box::new(turn) as ComputeTurn
+            Box::new(turn) as ComputePermit
         })
     }
 
-    fn run(&self, turn: ComputeTurn, compute: &mut dyn FnMut()) {
+    fn run(&self, turn: ComputePermit, compute: &mut dyn FnMut()) {
         COMPUTATION.with_borrow_mut(|own| {
             own.turn = Some(turn);
             own.since = self.ticker.now();
         });
         block_in_place(compute);
-        self.ends();
+        self.on_end();
     }
 }
 
@@ -262,7 +262,7 @@ impl Ticker {
         self.state.ticks.load(Ordering::Relaxed)
     }
 
-    fn count_on(&self) {
+    fn keep_running(&self) {
         if !self.state.wanted.load(Ordering::SeqCst) {
             self.state.wanted.store(true, Ordering::SeqCst);
             if self.state.stopped.load(Ordering::SeqCst) {
@@ -278,7 +278,7 @@ impl TickerState {
         loop {
             thread::sleep(TICK);
             self.ticks.fetch_add(1, Ordering::Relaxed);
-            time_passes();
+            advance_epoch();
             idle = if self.wanted.swap(false, Ordering::SeqCst) { 0 } else { idle + 1 };
             if idle >= TICKS_IDLE {
                 self.stopped.store(true, Ordering::SeqCst);
@@ -297,13 +297,13 @@ mod tests {
     use super::{ComputeThreads, HELD_MAX, TICKS_SERVING};
     use quire_errors::Result;
     use quire_query::interruption::{Supervisor, checkpoint, supervised};
-    use quire_request::computing::ComputePool;
+    use quire_request::compute_pool::ComputePool;
     use std::sync::Arc;
     use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
     use std::time::{Duration, Instant};
 
     /// Generous enough for a heavily loaded machine.
-    const PATIENCE: Duration = Duration::from_secs(120);
+    const TIMEOUT: Duration = Duration::from_secs(120);
 
     /// A supervisor that never interrupts its computation.
     struct Endless {
@@ -316,21 +316,21 @@ mod tests {
     const TICKS: usize = 2 * TICKS_SERVING as usize;
 
     impl Supervisor for Endless {
-        fn begins(&self) -> Result<()> {
-            self.threads.begins();
+        fn on_start(&self) -> Result<()> {
+            self.threads.on_start();
             Ok(())
         }
 
-        fn goes_on(&self) -> Result<()> {
-            assert!(self.threads.goes_on(&|| Ok(()))?);
+        fn on_tick(&self) -> Result<()> {
+            assert!(self.threads.on_tick(&|| Ok(()))?);
             if self.ticks.fetch_add(1, Ordering::Relaxed) == TICKS {
                 self.had_turns.fetch_add(1, Ordering::Relaxed);
             }
             Ok(())
         }
 
-        fn ends(&self) {
-            self.threads.ends();
+        fn on_end(&self) {
+            self.threads.on_end();
         }
     }
 
@@ -345,7 +345,7 @@ mod tests {
         let began = Instant::now();
         supervised(&mut Some(Arc::new(endless) as Arc<dyn Supervisor>), || {
             while !is_over() {
-                assert!(began.elapsed() < PATIENCE, "other tasks were starved");
+                assert!(began.elapsed() < TIMEOUT, "other tasks were starved");
                 checkpoint().unwrap();
             }
         });
@@ -367,7 +367,7 @@ mod tests {
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn computations_share_cpu_permits() {
         let threads = Arc::new(ComputeThreads::start().unwrap());
-        let count = threads.turns.available_permits() * 3;
+        let count = threads.cpu_permits.available_permits() * 3;
         let had_turns = Arc::new(AtomicUsize::new(0));
         let computing = (0..count).map(|_| {
             let (threads, had_turns) = (threads.clone(), had_turns.clone());
@@ -378,6 +378,6 @@ mod tests {
         for computing in computing.collect::<Vec<_>>() {
             computing.await.unwrap();
         }
-        assert_eq!(threads.places.available_permits(), HELD_MAX);
+        assert_eq!(threads.thread_slots.available_permits(), HELD_MAX);
     }
 }

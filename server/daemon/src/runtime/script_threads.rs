@@ -11,7 +11,7 @@ use quire_dispatch::Response;
 use quire_errors::{Code, CommandError};
 use quire_protocol::Request;
 use quire_request::client::Client;
-use quire_request::reply::{Answer, error_reply};
+use quire_request::reply::{FinishedReply, error_reply};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::runtime::Handle;
@@ -39,7 +39,7 @@ impl ScriptThreads {
     ) -> Response {
         match self.start(server, client, request).await {
             Ok(response) => response,
-            Err(error) => Response::Answer(Answer::of(error_reply(&error))),
+            Err(error) => Response::Answer(FinishedReply::of(error_reply(&error))),
         }
     }
 
@@ -56,7 +56,8 @@ impl ScriptThreads {
             None => permit.await,
         };
         drop(queued);
-        let mut watch = Watch { server: server.clone(), client: client.clone(), over: false };
+        let mut watch =
+            InterruptOnDrop { server: server.clone(), client: client.clone(), finished: false };
         let (answer, answered) = oneshot::channel();
         let (server, client, request) = (server.clone(), client.clone(), request.clone());
         let runtime = Handle::current();
@@ -67,27 +68,28 @@ impl ScriptThreads {
             let _ = answer.send(runtime.block_on(in_context(client.name().into(), work)));
         };
         let thread = std::thread::Builder::new().name("script".to_owned()).stack_size(STACK_BYTES);
-        thread
-            .spawn(run)
-            .map_err(|error| CommandError::internal(format!("failed to start a script thread: {error}")))?;
-        let response =
-            answered.await.map_err(|_| CommandError::internal("the script thread exited without a result"))?;
-        watch.over = true;
+        thread.spawn(run).map_err(|error| {
+            CommandError::internal(format!("failed to start a script thread: {error}"))
+        })?;
+        let response = answered
+            .await
+            .map_err(|_| CommandError::internal("the script thread exited without a result"))?;
+        watch.finished = true;
         Ok(response)
     }
 }
 
 /// Interrupts the client's operations when dropped, unless the request has finished.
-struct Watch {
+struct InterruptOnDrop {
     server: Arc<Server>,
     client: Arc<Client>,
-    over: bool,
+    finished: bool,
 }
 
-impl Drop for Watch {
+impl Drop for InterruptOnDrop {
     fn drop(&mut self) {
-        if !self.over {
-            self.server.operations().client_left(&self.client);
+        if !self.finished {
+            self.server.operations().on_disconnect(&self.client);
         }
     }
 }

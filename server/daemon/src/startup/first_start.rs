@@ -23,15 +23,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// How often a member checks whether it has become primary.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_EVERY: Duration = Duration::from_millis(500);
 
 /// Retry delay after a failed initialisation.
-const AGAIN_AFTER: Duration = Duration::from_secs(10);
+const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// A marker file that exists during initialisation and remains if it does not complete.
-const UNFINISHED: &str = "initializing";
+const MARKER_FILE: &str = "initializing";
 
-struct Beginning {
+struct Initialisation {
     server: Arc<Server>,
     shutdown: Arc<Shutdown>,
     user: Option<FirstUser>,
@@ -40,7 +40,7 @@ struct Beginning {
 
 /// Initialises the server now or, in a replica set, starts a task that does so on the first
 /// primary.
-pub(crate) async fn provide(
+pub(crate) async fn initialise(
     server: &Arc<Server>,
     shutdown: &Arc<Shutdown>,
     first: &FirstStart,
@@ -49,50 +49,52 @@ pub(crate) async fn provide(
     let failed = |why: String| FatalError::new(FAILURE, why);
     let scripts = Arc::new(InitScripts::read(first).map_err(failed)?);
     let (server, shutdown, user) = (server.clone(), shutdown.clone(), first.user.clone());
-    let beginning = Beginning { server, shutdown, user, scripts };
-    if beginning.server.replica_set().is_none_or(|set| set.is_lone()) {
-        return beginning.make_alone(data).await.map_err(failed);
+    let initialisation = Initialisation { server, shutdown, user, scripts };
+    if initialisation.server.replica_set().is_none_or(|set| set.is_standalone()) {
+        return initialisation.run_without_peers(data).await.map_err(failed);
     }
-    if let Some(user) = beginning.user.as_ref().filter(|_| beginning.lacks_user()) {
-        expect_first_user(beginning.server.security(), &user.name, user.password.reveal())
+    if let Some(user) = initialisation.user.as_ref().filter(|_| initialisation.lacks_user()) {
+        expect_first_user(initialisation.server.security(), &user.name, user.password.reveal())
             .map_err(|error| failed(format!("The first user cannot be created: {error}")))?;
     }
     tokio::spawn(async move {
-        let shutdown = beginning.shutdown.clone();
+        let shutdown = initialisation.shutdown.clone();
         tokio::select! {
-            () = shutdown.begun() => {}
-            () = beginning.make_in_set() => {}
+            () = shutdown.started() => {}
+            () = initialisation.run_in_replica_set() => {}
         }
     });
     Ok(())
 }
 
-impl Beginning {
+impl Initialisation {
     /// Initialises a server without peers. After an incomplete initialisation the server refuses to
     /// start, since it would otherwise look healthy.
-    async fn make_alone(&self, data: Option<&Path>) -> Result<(), String> {
-        let Some(note) = data.map(|data| data.join(UNFINISHED)) else { return self.make().await };
-        let failed = |error: std::io::Error| format!("{}: {error}", note.display());
-        if note.exists() {
+    async fn run_without_peers(&self, data: Option<&Path>) -> Result<(), String> {
+        let Some(marker) = data.map(|data| data.join(MARKER_FILE)) else {
+            return self.run_once().await;
+        };
+        let failed = |error: std::io::Error| format!("{}: {error}", marker.display());
+        if marker.exists() {
             return Err(format!(
                 "A previous run of the init scripts did not complete. Start again with an empty \
                  data directory, or remove {}",
-                note.display()
+                marker.display()
             ));
         }
         if !self.lacks_data() {
-            return self.make().await;
+            return self.run_once().await;
         }
-        File::create(&note).map_err(failed)?;
-        self.make().await?;
-        std::fs::remove_file(&note).map_err(failed)
+        File::create(&marker).map_err(failed)?;
+        self.run_once().await?;
+        std::fs::remove_file(&marker).map_err(failed)
     }
 
-    async fn make_in_set(&self) {
+    async fn run_in_replica_set(&self) {
         while self.lacks_user() || self.lacks_data() {
-            if !self.server.groups().takes_writes() {
-                tokio::time::sleep(LOOK_EVERY).await;
-            } else if let Err(why) = self.make().await {
+            if !self.server.groups().accepts_writes() {
+                tokio::time::sleep(POLL_EVERY).await;
+            } else if let Err(why) = self.run_once().await {
                 tracing::error!(
                     target: "CONTROL",
                     id = 7_100_103,
@@ -100,7 +102,7 @@ impl Beginning {
                     "Failed to initialise the replica set with the first user and init scripts; \
                      will retry"
                 );
-                tokio::time::sleep(AGAIN_AFTER).await;
+                tokio::time::sleep(RETRY_DELAY).await;
             } else if !self.lacks_user() {
                 return;
             }
@@ -118,10 +120,10 @@ impl Beginning {
         !self.scripts.is_empty() && catalog.databases().all(is_own)
     }
 
-    async fn make(&self) -> Result<(), String> {
+    async fn run_once(&self) -> Result<(), String> {
         let lacks_data = self.lacks_data();
         if let Some(user) = self.user.as_ref().filter(|_| self.lacks_user()) {
-            self.make_user(user).await?;
+            self.create_user(user).await?;
         }
         if lacks_data {
             scripts::run(&self.server, &self.shutdown, &self.scripts).await?;
@@ -129,11 +131,11 @@ impl Beginning {
         Ok(())
     }
 
-    async fn make_user(&self, user: &FirstUser) -> Result<(), String> {
+    async fn create_user(&self, user: &FirstUser) -> Result<(), String> {
         let (name, password) = (&*user.name, user.password.reveal());
         let command = doc! { "createUser": name, "pwd": password, "roles": ["root"] };
-        let request = Request::part("admin", DocBuf::from(&command).as_raw());
-        let client = own_client();
+        let request = Request::embedded("admin", DocBuf::from(&command).as_raw());
+        let client = internal_client();
         let Response::Answer(answer) = quire_dispatch::run(&self.server, &client, &request).await
         else {
             return Err("The first user cannot be created: createUser returned no reply".to_owned());
@@ -147,8 +149,8 @@ impl Beginning {
 }
 
 /// Returns an internal client with all privileges.
-fn own_client() -> Arc<Client> {
+fn internal_client() -> Arc<Client> {
     let client = Arc::new(Client::new(0, None));
-    client.login.enter_as_server();
+    client.login.log_in_as_server();
     client
 }

@@ -1,32 +1,32 @@
 //! The [`Host`] implementation, which gives commands access to the runtime, the log, network
 //! counters and the operating system.
 
-use crate::cluster::asking::{self, MemberLogin};
-use crate::logging::{Component, Logging, RecentLog, starting_log};
+use crate::cluster::member_client::{self, MemberLogin};
+use crate::logging::{Component, Logging, RecentLog, startup_log};
 use crate::network::connections::Connections;
 use crate::network::traffic::Traffic;
 use crate::process::shutdown::Shutdown;
 use crate::process::wall_clock::WallClock;
 use crate::process::{machine, random, system_metrics};
 use crate::storage::oplog_size;
+use crate::transport::http_client;
 use crate::transport::tls::TlsContext;
-use crate::transport::web;
 use quire_bson::{DocBuf, Document};
 use quire_consensus::Retention;
 use quire_execution::wait::BoxedFuture;
-use quire_request::clock_dial::ClockSetting;
-use quire_request::encryption::TlsHost;
+use quire_request::adjustable_clock::ClockSetting;
 use quire_request::host::{
     CompressionCounts, ConnectionCounts, DiskSpace, Host, HostProcessUsage, MemoryUse,
     NetworkCounts, ShutdownRequest,
 };
+use quire_request::tls::TlsHost;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
 /// How long a log rotation waits for a slow disk.
-const ROTATION_PATIENCE: Duration = Duration::from_secs(10);
+const ROTATION_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) struct ProcessHost {
     pub(crate) logging: Arc<Logging>,
@@ -74,11 +74,11 @@ impl Host for ProcessHost {
     }
 
     fn clear_log(&self) {
-        self.logging.forget_recent(RecentLog::Global);
+        self.logging.clear_recent(RecentLog::Global);
     }
 
     fn rotate_log(&self) -> Result<(), String> {
-        self.logging.rotate(ROTATION_PATIENCE).map_err(|error| error.to_string())
+        self.logging.rotate(ROTATION_TIMEOUT).map_err(|error| error.to_string())
     }
 
     fn set_log_verbosity(&self, level: u8) {
@@ -95,12 +95,16 @@ impl Host for ProcessHost {
         self.tls.as_deref().map(|tls| tls as &dyn TlsHost)
     }
 
-    fn ask(&self, host: String, command: DocBuf) -> BoxedFuture<'static, Result<DocBuf, String>> {
-        Box::pin(asking::ask((self.tls.clone(), self.login.clone()), host, command))
+    fn send_command(
+        &self,
+        host: String,
+        command: DocBuf,
+    ) -> BoxedFuture<'static, Result<DocBuf, String>> {
+        Box::pin(member_client::send_command((self.tls.clone(), self.login.clone()), host, command))
     }
 
     fn fetch(&self, address: String) -> BoxedFuture<'static, Result<Vec<u8>, String>> {
-        Box::pin(web::fetch(address))
+        Box::pin(http_client::fetch(address))
     }
 
     fn shut_down(&self, request: ShutdownRequest) {
@@ -138,12 +142,12 @@ impl Host for ProcessHost {
         machine::memory()
     }
 
-    fn process_use(&self) -> HostProcessUsage {
+    fn process_usage(&self) -> HostProcessUsage {
         machine::process_use()
     }
 
     fn defects(&self) -> u64 {
-        starting_log::defects()
+        startup_log::panic_count()
     }
 
     fn system_metrics(&self) -> Document {
@@ -156,7 +160,7 @@ impl Host for ProcessHost {
         machine::disk(&directory.join("data")).or_else(|| machine::disk(directory))
     }
 
-    fn beside(&self, work: Box<dyn FnOnce() + Send>) -> BoxedFuture<'static, ()> {
+    fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>) -> BoxedFuture<'static, ()> {
         let working = tokio::task::spawn_blocking(work);
         Box::pin(async move {
             // A panic has already been logged.
@@ -164,9 +168,9 @@ impl Host for ProcessHost {
         })
     }
 
-    fn keep_retention(&self, retention: Retention) -> Result<(), String> {
+    fn persist_retention(&self, retention: Retention) -> Result<(), String> {
         let Some(data) = &self.data else { return Ok(()) };
-        oplog_size::keep(data, retention).map_err(|error| error.to_string())
+        oplog_size::persist(data, retention).map_err(|error| error.to_string())
     }
 
     fn host_info(&self) -> Document {

@@ -4,15 +4,15 @@
 //! repaired, because dropping unreadable data would silently lose acknowledged writes. Only
 //! `--discardLogFrom` discards data: the log from an entry that cannot be applied onwards.
 
-use crate::cluster::{own_group, standalone};
+use crate::cluster::{local_group, standalone};
 use crate::process::exit::FatalError;
 use crate::process::wall_clock::WallClock;
-use crate::storage::discarded::Discarded;
+use crate::storage::discarded::DiscardedEntryFiles;
 use crate::storage::oplog_size;
 use crate::storage::stores::Stores;
 use quire_config::exit::ABRUPT;
 use quire_config::{Oplog, Storage};
-use quire_consensus::{RecoveryError, Start};
+use quire_consensus::{RecoveryError, StartMode};
 use quire_documents::{Collection, ReadView, ValidationReport};
 use quire_execution::rules_of;
 use quire_log::{Completeness, Fatal, LogError, LogIndex, LogStore, StateMachine};
@@ -30,8 +30,8 @@ const READ_BYTES: usize = 4 << 20;
 /// Validates every collection, and fails if any is corrupt.
 pub(crate) fn run(storage: &Storage) -> Result<(), FatalError> {
     let mut damaged = check_stores(storage)?;
-    let own = own_group::storage_within(storage);
-    if own_group::is_there(&own) {
+    let own = local_group::storage_within(storage);
+    if local_group::exists(&own) {
         damaged.extend(check_stores(&own)?);
     }
     if damaged.is_empty() {
@@ -54,9 +54,9 @@ pub(crate) fn run(storage: &Storage) -> Result<(), FatalError> {
 
 /// Recovers and validates one store. Returns the names of its corrupt collections.
 fn check_stores(storage: &Storage) -> Result<Vec<String>, FatalError> {
-    let retention = oplog_size::decide_alone(&Oplog::default(), storage.on_disk());
+    let retention = oplog_size::decide_single_node(&Oplog::default(), storage.on_disk());
     let clock = Arc::new(WallClock);
-    let stores = Stores::open(storage, Start::Alone, clock, None, |log, machine| {
+    let stores = Stores::open(storage, StartMode::Standalone, clock, None, |log, machine| {
         if let Some(directory) = storage.on_disk() {
             if let Some(first) = storage.discard_log_from {
                 discard_log(log.as_ref(), machine.as_ref(), LogIndex(first), directory)?;
@@ -82,12 +82,12 @@ fn check_stores(storage: &Storage) -> Result<Vec<String>, FatalError> {
             }
             Ok(report) => {
                 for (index, finding) in &report.findings {
-                    note_damage(collection, index.as_deref(), finding);
+                    log_corruption(collection, index.as_deref(), finding);
                 }
                 damaged.push(collection.namespace.to_string());
             }
             Err(why) => {
-                note_damage(collection, None, &why);
+                log_corruption(collection, None, &why);
                 damaged.push(collection.namespace.to_string());
             }
         }
@@ -113,7 +113,7 @@ fn discard_log(
         );
         return Err(Fatal::retryable(reason).into());
     }
-    let (discarded, mut next) = (Discarded::beside(directory), first);
+    let (discarded, mut next) = (DiscardedEntryFiles::in_directory(directory), first);
     while next <= last {
         let entries = log.read(next.0..=last.0, READ_BYTES)?;
         discarded.write(&entries).map_err(LogError::from)?;
@@ -142,7 +142,7 @@ fn replay(
     let follows = log.term(applied.index).is_ok_and(|term| term == Some(applied.term));
     if !follows
         || log.gap().is_some()
-        || machine.completeness() != Completeness::Whole
+        || machine.completeness() != Completeness::Complete
         || machine.has_no_data()
     {
         return Ok(());
@@ -150,7 +150,8 @@ fn replay(
     let path = directory.join(POSITION_FILE);
     let position = File::create(&path).map_err(LogError::from)?;
     // A server without a replica set commits every entry of its log.
-    let is_member = machine.configuration().is_some() || standalone::begins_a_set(log)?;
+    let is_member =
+        machine.configuration().is_some() || standalone::has_initial_configuration(log)?;
     let last = if is_member { log.hard_state().commit } else { log.last_index() };
     while machine.applied().index < last {
         let next = machine.applied().index.next();
@@ -174,7 +175,7 @@ fn check(view: &ReadView, collection: &Collection) -> Result<ValidationReport, S
     view.validate(collection, Some(&member)).map_err(|error| error.to_string())
 }
 
-fn note_damage(collection: &Collection, index: Option<&str>, finding: &str) {
+fn log_corruption(collection: &Collection, index: Option<&str>, finding: &str) {
     tracing::error!(
         target: "STORAGE",
         id = 7_100_038,

@@ -3,21 +3,21 @@
 //! Startup order: logging, sockets, stores, clients. Shutdown order: stop accepting clients, wait
 //! for running commands, flush the log, close the stores.
 
-use crate::cluster::asking::{MemberLogin, MemberProof};
 use crate::cluster::key_file::KeyFile;
+use crate::cluster::member_client::{MemberCredential, MemberLogin};
 use crate::cluster::peers::Keys;
 use crate::cluster::replication::Replication;
-use crate::cluster::{lone, own_group, standalone};
-use crate::logging::{Logging, audit_file, starting_log};
+use crate::cluster::{local_group, single_node, standalone};
+use crate::logging::{Logging, audit_file, startup_log};
 use crate::monitoring::admin::{AdminLimits, AdminServer};
 use crate::monitoring::history::{self, SampleHistory};
 use crate::monitoring::metrics::Metrics;
 use crate::network::connections::Connections;
-use crate::network::listener::{Accepting, Listeners};
+use crate::network::listener::{Acceptor, Listeners};
 use crate::network::recorder::Recorder;
 use crate::network::traffic::Traffic;
 use crate::process::exit::FatalError;
-use crate::process::file_modes::{self, Inherited};
+use crate::process::file_modes::{self, InheritedUmask};
 use crate::process::shutdown::{Shutdown, Signals};
 use crate::process::wall_clock::WallClock;
 use crate::process::{fork, machine, request_memory};
@@ -32,14 +32,14 @@ use crate::storage::{corruption, oplog_size};
 use crate::transport::tls::{TlsContext, keep_stapled, watch_expiry};
 use quire_access::MemberKeys;
 use quire_bson::{Bson, Document, ObjectId};
-use quire_compat::facts::Facts;
+use quire_compat::emulated_version::{Behaviour, EmulatedVersion};
 use quire_compat::parameters::Parameters;
-use quire_compat::persona::{Behaviour, Persona};
+use quire_compat::server_info::ServerInfo;
 use quire_config::exit::{ABRUPT, BAD_OPTIONS, NET_ERROR, UNCAUGHT};
 use quire_config::{AccessMode, ClusterAuth, Net, ProfileMode, Settings, Tree};
-use quire_consensus::{Retention, Start};
+use quire_consensus::{Retention, StartMode};
 use quire_context::{Server, ServerParts};
-use quire_execution::{Clock, Failing};
+use quire_execution::{Clock, FailPointStateMachine};
 use quire_javascript::JavaScript;
 use quire_memory::MemoryBudget;
 use quire_query::scripts::ScriptEngine;
@@ -56,17 +56,17 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant, SystemTime};
 
 /// How long a primary waits for another member to take over during shutdown.
-const LEAVE_PATIENCE: Duration = Duration::from_secs(10);
+const STEP_DOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Timeout for flushing or rotating the server log.
-const LOG_PATIENCE: Duration = Duration::from_secs(2);
+const LOG_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Runs the server until shutdown.
 pub(crate) fn serve(settings: Settings) -> Result<(), FatalError> {
     let started = Instant::now();
     // Restrict the umask before any thread can create a file that other users could read.
-    let umask = file_modes::close();
-    let logging = starting_log::open(&settings.log)?;
+    let umask = file_modes::restrict_umask();
+    let logging = startup_log::open(&settings.log)?;
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .thread_name("worker")
@@ -84,28 +84,29 @@ pub(crate) fn serve(settings: Settings) -> Result<(), FatalError> {
             "DBException in initAndListen, terminating"
         );
     }
-    runtime.shutdown_timeout(LOG_PATIENCE);
-    logging.flush(LOG_PATIENCE);
+    runtime.shutdown_timeout(LOG_FLUSH_TIMEOUT);
+    logging.flush(LOG_FLUSH_TIMEOUT);
     outcome
 }
 
 async fn run(
     settings: Settings,
     logging: Arc<Logging>,
-    (started, umask): (Instant, Inherited),
+    (started, umask): (Instant, InheritedUmask),
 ) -> Result<(), FatalError> {
     let persona = persona(&settings)?;
-    starting_log::tell(&settings, persona);
+    startup_log::log_startup(&settings, persona);
     if settings.storage.repair {
         // Run before signal handlers are installed, so that a signal can abort the repair.
         return repair::run(&settings.storage);
     }
     let shutdown = Arc::new(Shutdown::new());
     let serving = Arc::new(OnceLock::new());
-    serve_signals(&shutdown, &logging, &serving)?;
+    install_signal_handlers(&shutdown, &logging, &serving)?;
     if settings.process.ends_with_input {
-        let failed = |error| FatalError::new(ABRUPT, format!("cannot watch standard input: {error}"));
-        shutdown.end_with_input().map_err(failed)?;
+        let failed =
+            |error| FatalError::new(ABRUPT, format!("cannot watch standard input: {error}"));
+        shutdown.watch_stdin().map_err(failed)?;
     }
     let parameters = parameters(&settings, persona)?;
     umask.change(parameters.umask());
@@ -127,19 +128,19 @@ async fn run(
     let connections_max = host.connections_max;
     let set = match &replication {
         Some(replication) => Some(replication.set.clone()),
-        None => lone::set(&settings.lone, &facts, &stores, listeners.loopback()),
+        None => single_node::set(&settings.single_node, &facts, &stores, listeners.loopback()),
     };
     let workspace = workspace(&settings, &stores)?;
     let parts = server_parts(&settings, parameters, &stores, host, facts, set, workspace)?;
     let access = access(&settings, keys.as_ref());
-    let own_group = own_group::of_member(&settings.storage, replication.is_some())?;
+    let own_group = local_group::of_member(&settings.storage, replication.is_some())?;
     let server = Arc::new(Server::new(ServerParts { access, audit_log, own_group, ..parts }));
     let _ = serving.set(server.clone());
-    lone::begin(&server).await;
+    single_node::initialise_cluster_time(&server).await;
     background::start(&server, &shutdown);
     if let Some(tls) = &tls {
         background::spawn(&shutdown, watch_expiry(tls.clone()));
-        if server.parameters().staples() {
+        if server.parameters().ocsp_enabled() {
             background::spawn(&shutdown, keep_stapled(tls.clone(), server.failpoints().clone()));
         }
     }
@@ -150,9 +151,9 @@ async fn run(
         serve_admin(admin, &server, &shutdown, &logging);
     }
     let data = settings.storage.on_disk();
-    first_start::provide(&server, &shutdown, &settings.first_start, data).await?;
+    first_start::initialise(&server, &shutdown, &settings.first_start, data).await?;
     let port = listeners.port;
-    let acceptors = listeners.accept(&Accepting {
+    let acceptors = listeners.accept(&Acceptor {
         server: server.clone(),
         traffic,
         connections,
@@ -164,16 +165,16 @@ async fn run(
         tls: tls.clone(),
         recorder,
     });
-    starting_log::tell_of_port(port, tls.is_some());
+    startup_log::log_listening(port, tls.is_some());
     if let Some(replication) = &replication {
-        replication.initiate_unasked(&shutdown);
+        replication.auto_initiate(&shutdown);
     }
     announce(&settings, &logging)?;
     tokio::select! {
-        () = shutdown.begun() => {}
+        () = shutdown.started() => {}
         error = corruption::unrecoverable(&server, replication.is_some()) => return Err(error),
     }
-    go_down(&server, &shutdown, acceptors, replication.as_ref()).await?;
+    shut_down(&server, &shutdown, acceptors, replication.as_ref()).await?;
     drop(stores);
     Ok(())
 }
@@ -181,7 +182,7 @@ async fn run(
 fn recorder(
     settings: &Settings,
     parameters: &Parameters,
-    persona: Persona,
+    persona: EmulatedVersion,
     port: u16,
 ) -> Result<Option<Arc<Recorder>>, FatalError> {
     let Some(setting) = &settings.recording else { return Ok(None) };
@@ -195,7 +196,9 @@ async fn bind_admin(
 ) -> Result<Option<AdminServer>, FatalError> {
     let Some(address) = net.admin else { return Ok(None) };
     let bound = AdminServer::bind(address, AdminLimits::default(), tls).await;
-    let failed = |error| FatalError::new(NET_ERROR, format!("cannot listen on admin address {address}: {error}"));
+    let failed = |error| {
+        FatalError::new(NET_ERROR, format!("cannot listen on admin address {address}: {error}"))
+    };
     bound.map(Some).map_err(failed)
 }
 
@@ -203,25 +206,29 @@ async fn bind_admin(
 fn open_stores(
     settings: &Settings,
     parameters: &Parameters,
-    facts: &Facts,
+    facts: &ServerInfo,
     (keys, tls): (Option<&KeyFile>, Option<Arc<TlsContext>>),
 ) -> Result<(Stores, Option<Replication>), FatalError> {
     let mut replication = None;
-    let keys = keys_of_links(settings, keys);
+    let keys = peer_link_keys(settings, keys);
     let points = parameters.test_commands_enabled().then(|| parameters.failpoints().clone());
     let clock = Arc::new(WallClock);
-    let belonging = if settings.replica_set.is_some() { Start::InSet } else { Start::Alone };
+    let start_mode = if settings.replica_set.is_some() {
+        StartMode::ReplicaSetMember
+    } else {
+        StartMode::Standalone
+    };
     let storage = &settings.storage;
-    let stores = Stores::open(storage, belonging, clock, points.as_ref(), |log, machine| {
+    let stores = Stores::open(storage, start_mode, clock, points.as_ref(), |log, machine| {
         let machine = match &points {
-            Some(points) => Arc::new(Failing::new(machine, points.clone())),
+            Some(points) => Arc::new(FailPointStateMachine::new(machine, points.clone())),
             None => machine,
         };
         let Some(setting) = &settings.replica_set else {
-            let retention = oplog_size::decide_alone(&settings.oplog, storage.on_disk());
+            let retention = oplog_size::decide_single_node(&settings.oplog, storage.on_disk());
             return standalone::open(log, machine, retention);
         };
-        let node = stores::node_of(log.as_ref())?;
+        let node = stores::node_id(log.as_ref())?;
         let address = HostPort::new(facts.host.clone(), facts.port);
         let process = facts.process;
         let member = Replication::new(setting, keys, tls, address, process, node, points.clone());
@@ -232,16 +239,16 @@ fn open_stores(
         replication.insert(member).join(log, machine, retention)
     })?;
     if let Some(directory) = &stores.directory {
-        file_modes::close_data(directory.path(), parameters.umask());
+        file_modes::restrict_data_files(directory.path(), parameters.umask());
     }
     if let Some(replication) = &replication {
-        replication.open_doors(&stores);
+        replication.attach_stores(&stores);
     }
     Ok((stores, replication))
 }
 
 /// Returns the keys for authenticating peer links, according to the cluster authentication mode.
-fn keys_of_links(settings: &Settings, keys: Option<&KeyFile>) -> Keys {
+fn peer_link_keys(settings: &Settings, keys: Option<&KeyFile>) -> Keys {
     let keys = keys.map_or(&[][..], KeyFile::keys);
     match (settings.security.cluster_auth, settings.security.access) {
         (ClusterAuth::X509, _) => Keys::new(&[]),
@@ -272,8 +279,8 @@ fn process_host(
 /// Returns the credentials with which this member authenticates to other members.
 fn login(settings: &Settings, keys: Option<&KeyFile>) -> Option<MemberLogin> {
     let proof = match settings.security.cluster_auth.needs_certificates() {
-        true => MemberProof::Certificate,
-        false => MemberProof::Key(keys?.keys().first()?.clone()),
+        true => MemberCredential::Certificate,
+        false => MemberCredential::Key(keys?.keys().first()?.clone()),
     };
     let is_optional = settings.security.access == AccessMode::Transition;
     Some(MemberLogin { proof, is_optional })
@@ -294,7 +301,10 @@ fn workspace(settings: &Settings, stores: &Stores) -> Result<Workspace, FatalErr
             let path = directory.path();
             let files = SpillDirectory::open(path, settings.spill_bytes).map_err(|error| {
                 let path = path.display();
-                FatalError::new(UNCAUGHT, format!("cannot create the directory for temporary files in {path}: {error}"))
+                FatalError::new(
+                    UNCAUGHT,
+                    format!("cannot create the directory for temporary files in {path}: {error}"),
+                )
             })?;
             DiskUse::Allowed(Arc::new(files))
         }
@@ -307,7 +317,7 @@ fn announce(settings: &Settings, logging: &Logging) -> Result<(), FatalError> {
     write_pid_file(settings)?;
     if fork::is_child() {
         // Flush first: a script may read the log as soon as the parent exits.
-        logging.flush(LOG_PATIENCE);
+        logging.flush(LOG_FLUSH_TIMEOUT);
         fork::announce_ready();
     }
     Ok(())
@@ -316,7 +326,7 @@ fn announce(settings: &Settings, logging: &Logging) -> Result<(), FatalError> {
 /// Shuts down: stops accepting clients, waits for running operations or interrupts them, and
 /// flushes all data. In quiesce mode a replica set member keeps accepting connections while it
 /// waits, and reports that it is shutting down.
-async fn go_down(
+async fn shut_down(
     server: &Arc<Server>,
     shutdown: &Shutdown,
     acceptors: Vec<tokio::task::JoinHandle<()>>,
@@ -325,17 +335,20 @@ async fn go_down(
     if let Some(replication) = replication {
         // Step down while clients are still connected, so that they learn of the new primary
         // immediately.
-        replication.set.leave(shutdown.patience().min(LEAVE_PATIENCE)).await;
+        replication
+            .set
+            .step_down_for_shutdown(shutdown.grace_period().min(STEP_DOWN_TIMEOUT))
+            .await;
     }
     let since = Instant::now();
-    server.topology().shut_down(shutdown.patience());
-    if !(replication.is_some() && server.facts().persona.has(Behaviour::Quiesce)) {
-        shutdown.close_doors();
+    server.topology().shut_down(shutdown.grace_period());
+    if !(replication.is_some() && server.facts().emulated_version.has(Behaviour::Quiesce)) {
+        shutdown.stop_accepting();
     }
-    while server.operations().count_at_work() > 0 && since.elapsed() < shutdown.patience() {
+    while server.operations().count_active() > 0 && since.elapsed() < shutdown.grace_period() {
         tokio::time::sleep(Duration::from_millis(5)).await;
     }
-    shutdown.close_doors();
+    shutdown.stop_accepting();
     for acceptor in acceptors {
         let _ = acceptor.await;
     }
@@ -374,7 +387,7 @@ fn server_parts(
     parameters: Parameters,
     stores: &Stores,
     host: ProcessHost,
-    facts: Facts,
+    facts: ServerInfo,
     replica_set: Option<Arc<ReplicaSet>>,
     workspace: Workspace,
 ) -> Result<ServerParts, FatalError> {
@@ -407,16 +420,16 @@ const HIDE_CLIENT_DATA: &str = "redactClientLogData";
 
 /// Parses the server parameters. Runs before anything is opened, so an invalid value has no side
 /// effects.
-fn parameters(settings: &Settings, persona: Persona) -> Result<Parameters, FatalError> {
-    let mut given = settings.parameters.clone();
+fn parameters(settings: &Settings, persona: EmulatedVersion) -> Result<Parameters, FatalError> {
+    let mut values = settings.parameters.clone();
     if !settings.net.connections_override.is_empty() {
         let ranges = serde_json::json!({ "ranges": settings.net.connections_override });
-        given.entry(CONNECTIONS_OVERRIDE.to_owned()).or_insert_with(|| ranges.to_string());
+        values.entry(CONNECTIONS_OVERRIDE.to_owned()).or_insert_with(|| ranges.to_string());
     }
-    if settings.security.hides_client_data {
-        given.entry(HIDE_CLIENT_DATA.to_owned()).or_insert_with(|| true.to_string());
+    if settings.security.redacts_client_data {
+        values.entry(HIDE_CLIENT_DATA.to_owned()).or_insert_with(|| true.to_string());
     }
-    let parameters = Parameters::new(persona, &given)
+    let parameters = Parameters::new(persona, &values)
         .map_err(|error| FatalError::new(BAD_OPTIONS, error.message().to_owned()))?;
     for warning in parameters.warnings() {
         tracing::warn!(
@@ -454,10 +467,10 @@ fn profiling(settings: &Settings) -> Profiling {
 }
 
 /// Returns the emulated MongoDB version that the settings select.
-fn persona(settings: &Settings) -> Result<Persona, FatalError> {
+fn persona(settings: &Settings) -> Result<EmulatedVersion, FatalError> {
     let asked = &settings.emulate_version;
-    Persona::named(asked).ok_or_else(|| {
-        let known = Persona::names();
+    EmulatedVersion::named(asked).ok_or_else(|| {
+        let known = EmulatedVersion::names();
         FatalError::new(
             BAD_OPTIONS,
             format!("Bad value for compatibility.emulateVersion: {asked}; expected one of {known}"),
@@ -465,15 +478,20 @@ fn persona(settings: &Settings) -> Result<Persona, FatalError> {
     })
 }
 
-fn facts(settings: &Settings, persona: Persona, port: u16, started: Instant) -> Facts {
+fn facts(
+    settings: &Settings,
+    emulated_version: EmulatedVersion,
+    port: u16,
+    started: Instant,
+) -> ServerInfo {
     let name = |compressor: &quire_config::CompressorName| match compressor {
         quire_config::CompressorName::Noop => "noop",
         quire_config::CompressorName::Snappy => "snappy",
         quire_config::CompressorName::Zlib => "zlib",
         quire_config::CompressorName::Zstd => "zstd",
     };
-    Facts {
-        persona,
+    ServerInfo {
+        emulated_version,
         host: machine::host_name(),
         port,
         process: ObjectId::new(),
@@ -515,32 +533,34 @@ fn value(tree: &Tree) -> Bson {
 
 /// Installs the signal handlers for shutdown and log rotation. Until then, a signal terminates the
 /// process immediately.
-fn serve_signals(
+fn install_signal_handlers(
     shutdown: &Arc<Shutdown>,
     logging: &Arc<Logging>,
     serving: &Arc<OnceLock<Arc<Server>>>,
 ) -> Result<(), FatalError> {
     use tokio::signal::unix::{SignalKind, signal};
-    let failed = |error: std::io::Error| FatalError::new(ABRUPT, format!("cannot install signal handlers: {error}"));
+    let failed = |error: std::io::Error| {
+        FatalError::new(ABRUPT, format!("cannot install signal handlers: {error}"))
+    };
     let ends = Signals::listen().map_err(failed)?;
     let watched = shutdown.clone();
     let (serving, audited) = (serving.clone(), serving.clone());
     // Evaluated on the first signal. Before the server exists, there are no operations to wait for.
-    let patience = move || {
+    let grace_period = move || {
         let Some(server) = serving.get() else { return Duration::ZERO };
         server
             .security()
             .audit(None, AuditEvent { kind: "shutdown", param: Document::new(), result: 0 });
         server.parameters().signal_shutdown_timeout()
     };
-    tokio::spawn(async move { watched.watch(ends, patience).await });
+    tokio::spawn(async move { watched.watch(ends, grace_period).await });
     let mut rotations = signal(SignalKind::user_defined1()).map_err(failed)?;
     let logging = logging.clone();
     tokio::spawn(async move {
         while rotations.recv().await.is_some() {
             let (logging, audited) = (logging.clone(), audited.clone());
             let rotate = move || {
-                logging.rotate(LOG_PATIENCE).map_err(|error| error.to_string())?;
+                logging.rotate(LOG_FLUSH_TIMEOUT).map_err(|error| error.to_string())?;
                 let audit_log = audited.get().and_then(|server| server.security().audit_log());
                 audit_log.map_or(Ok(()), AuditLog::rotate)
             };
@@ -582,10 +602,10 @@ fn serve_admin(
     };
     let (server, shutdown) = (server.clone(), shutdown.clone());
     tokio::spawn(async move {
-        let serving = admin.serve(Arc::new(metrics), async move { shutdown.begun().await });
+        let serving = admin.serve(Arc::new(metrics), async move { shutdown.started().await });
         tokio::select! {
             () = serving => {}
-            () = history::keep(history, server) => {}
+            () = history::record_samples(history, server) => {}
         }
     });
 }

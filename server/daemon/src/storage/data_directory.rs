@@ -23,17 +23,17 @@ pub(crate) struct DataDirectory {
 impl DataDirectory {
     /// Locks the directory. Fails without modifying anything if it is missing, read-only, in use,
     /// or belongs to mongod.
-    pub(crate) fn take(path: &Path) -> Result<DataDirectory, FatalError> {
+    pub(crate) fn acquire(path: &Path) -> Result<DataDirectory, FatalError> {
         let shown = path.display();
         if !path.is_dir() {
-            return Err(refused(format!(
+            return Err(startup_error(format!(
                 "NonExistentPath: Data directory {shown} not found. Create the missing directory \
                  or specify another path using (1) the --dbpath command line option, or (2) by \
                  adding the 'storage.dbPath' option in the configuration file."
             )));
         }
         if let Some(file) = MONGOD_FILES.iter().find(|file| path.join(file).exists()) {
-            return Err(refused(format!(
+            return Err(startup_error(format!(
                 "UnsupportedFormat: {shown} is a data directory of mongod (it contains '{file}'), \
                  which Quire cannot read. Nothing was changed. To migrate, start mongod on it and \
                  run mongodump, then start quired with an empty --dbpath and run mongorestore; see \
@@ -46,7 +46,7 @@ impl DataDirectory {
             .write(true)
             .open(path.join(LOCK_FILE))
             .map_err(|error| {
-                refused(format!(
+                startup_error(format!(
                     "IllegalOperation: Attempted to create a lock file on a read-only directory: \
                      {shown} ({error})"
                 ))
@@ -54,24 +54,24 @@ impl DataDirectory {
         match lock.try_lock() {
             Ok(()) => {}
             Err(TryLockError::WouldBlock) => {
-                return Err(refused(format!(
+                return Err(startup_error(format!(
                     "DBPathInUse: Unable to lock the lock file: {shown}/{LOCK_FILE} (Resource \
                      temporarily unavailable). Another quired instance is already running on the \
                      {shown} directory"
                 )));
             }
             Err(TryLockError::Error(error)) => {
-                return Err(refused(format!("cannot lock {shown}/{LOCK_FILE}: {error}")));
+                return Err(startup_error(format!("cannot lock {shown}/{LOCK_FILE}: {error}")));
             }
         }
         let mut directory = DataDirectory { path: path.to_owned(), lock };
-        directory.note_process().map_err(|error| {
-            refused(format!("cannot write to the data directory {shown}: {error}"))
+        directory.write_process_id().map_err(|error| {
+            startup_error(format!("cannot write to the data directory {shown}: {error}"))
         })?;
         Ok(directory)
     }
 
-    fn note_process(&mut self) -> std::io::Result<()> {
+    fn write_process_id(&mut self) -> std::io::Result<()> {
         self.lock.set_len(0)?;
         writeln!(self.lock, "{}", std::process::id())
     }
@@ -88,6 +88,6 @@ impl Drop for DataDirectory {
     }
 }
 
-fn refused(message: String) -> FatalError {
+fn startup_error(message: String) -> FatalError {
     FatalError::new(UNCAUGHT, format!("exception in initAndListen: {message}, terminating"))
 }

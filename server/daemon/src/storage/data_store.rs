@@ -15,9 +15,9 @@ pub(crate) fn open(
     let root = directory.unwrap_or(Path::new("/quire"));
     let mut options = RocksOptions::data(root.join("data"), DATA_SPACES);
     // Rows get point lookups before every write and in finds.
-    options.looked_up = &["rows"];
+    options.point_lookup_spaces = &["rows"];
     // The log position, counts and session records are overwritten by every write.
-    options.rewritten = &["meta", "sessions"];
+    options.hot_key_spaces = &["meta", "sessions"];
     if directory.is_none() {
         options.memory_files = Some(MemoryFileSystem::new()?);
     }

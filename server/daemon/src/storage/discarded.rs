@@ -5,7 +5,7 @@
 
 use parking_lot::Mutex;
 use quire_bson::{Bson, DocBuf, doc};
-use quire_consensus::Keeper;
+use quire_consensus::DiscardedEntryArchive;
 use quire_log::{Entry, EntryKind, LogIndex};
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
@@ -15,14 +15,14 @@ use std::time::SystemTime;
 /// The subdirectory of the data directory that holds these files.
 const FOLDER: &str = "discarded";
 
-pub(crate) struct Discarded {
+pub(crate) struct DiscardedEntryFiles {
     folder: PathBuf,
     open: Mutex<Option<(File, LogIndex)>>,
 }
 
-impl Discarded {
-    pub(crate) fn beside(data: &Path) -> Discarded {
-        Discarded { folder: data.join(FOLDER), open: Mutex::new(None) }
+impl DiscardedEntryFiles {
+    pub(crate) fn in_directory(data: &Path) -> DiscardedEntryFiles {
+        DiscardedEntryFiles { folder: data.join(FOLDER), open: Mutex::new(None) }
     }
 
     pub(crate) fn write(&self, entries: &[Entry]) -> io::Result<()> {
@@ -74,7 +74,7 @@ fn document(entry: &Entry) -> DocBuf {
     })
 }
 
-impl Keeper for Discarded {
+impl DiscardedEntryArchive for DiscardedEntryFiles {
     fn keep(&self, entries: &[Entry]) {
         if let Err(error) = self.write(entries) {
             tracing::error!(
@@ -106,7 +106,7 @@ mod tests {
     fn consecutive_entries_share_one_file() {
         let root = std::env::temp_dir().join(format!("quire-discarded-{}", std::process::id()));
         let _ = std::fs::remove_dir_all(&root);
-        let discarded = Discarded::beside(&root);
+        let discarded = DiscardedEntryFiles::in_directory(&root);
         discarded.keep(&[entry(4), entry(5)]);
         discarded.keep(&[entry(6)]);
         let files: Vec<_> = std::fs::read_dir(root.join(FOLDER)).unwrap().collect();

@@ -38,16 +38,19 @@ impl FailingDisk {
 
     /// Evaluates the fail point. A delay blocks the writing thread, as a slow disk would.
     fn before_write(&self, target: DiskTarget) -> io::Result<()> {
-        match self.0.quire_disk.enter_if(|disk| disk.strikes(target)).map(|disk| disk.fault) {
+        match self.0.quire_disk.enter_if(|disk| disk.affects_write(target)).map(|disk| disk.fault) {
             None => Ok(()),
             Some(DiskFault::Delay(delay)) => {
                 std::thread::sleep(delay);
                 Ok(())
             }
-            Some(DiskFault::Fail) => Err(io::Error::other("I/O error injected by the quireDisk fail point")),
-            Some(DiskFault::Full) => {
-                Err(io::Error::new(ErrorKind::StorageFull, "disk full, injected by the quireDisk fail point"))
+            Some(DiskFault::Fail) => {
+                Err(io::Error::other("I/O error injected by the quireDisk fail point"))
             }
+            Some(DiskFault::Full) => Err(io::Error::new(
+                ErrorKind::StorageFull,
+                "disk full, injected by the quireDisk fail point",
+            )),
         }
     }
 }
@@ -101,13 +104,17 @@ mod tests {
         put(data.as_ref(), 1).expect("no fault yet");
         let full = DocBuf::from(&doc! { "target": "data", "action": "full" });
         let point = points.find("quireDisk").expect("the fail point exists");
-        point.configure(FailPointMode::Times(2), full.as_raw()).expect("the fail point is configured");
+        point
+            .configure(FailPointMode::Times(2), full.as_raw())
+            .expect("the fail point is configured");
         assert!(matches!(put(data.as_ref(), 2), Err(EngineError::NoSpace(_))));
         assert!(matches!(data.flush(), Err(EngineError::NoSpace(_))));
         assert_eq!(data.get(SPACE, b"key").expect("readable"), Some(vec![1]));
         put(data.as_ref(), 3).expect("the fail point has expired");
         let of_the_log = DocBuf::from(&doc! { "target": "log", "action": "full" });
-        point.configure(FailPointMode::AlwaysOn, of_the_log.as_raw()).expect("the fail point is configured");
+        point
+            .configure(FailPointMode::AlwaysOn, of_the_log.as_raw())
+            .expect("the fail point is configured");
         put(data.as_ref(), 4).expect("a data store fault does not affect the log");
         assert_eq!(memory.get(SPACE, b"key").expect("readable"), Some(vec![4]));
     }
@@ -132,14 +139,18 @@ mod tests {
         log.append(&[entry(1)], None).expect("no fault yet");
         let full = DocBuf::from(&doc! { "target": "log", "action": "full" });
         let point = points.find("quireDisk").expect("the fail point exists");
-        point.configure(FailPointMode::Times(2), full.as_raw()).expect("the fail point is configured");
+        point
+            .configure(FailPointMode::Times(2), full.as_raw())
+            .expect("the fail point is configured");
         assert!(matches!(log.append(&[entry(2)], None), Err(LogError::NoSpace(_))));
         assert!(matches!(log.reopen(LogIndex(1)), Err(LogError::NoSpace(_))));
         assert_eq!(log.read(1..=9, usize::MAX).expect("readable"), [entry(1)]);
         log.reopen(LogIndex(1)).expect("the fail point has expired");
         log.append(&[entry(2)], None).expect("the fail point has expired");
         let of_data = DocBuf::from(&doc! { "target": "data", "action": "full" });
-        point.configure(FailPointMode::AlwaysOn, of_data.as_raw()).expect("the fail point is configured");
+        point
+            .configure(FailPointMode::AlwaysOn, of_data.as_raw())
+            .expect("the fail point is configured");
         log.append(&[entry(3)], None).expect("a data store fault does not affect the log");
         assert_eq!(log.last_index(), LogIndex(3));
     }

@@ -19,18 +19,18 @@ const MEGABYTE: u64 = 1 << 20;
 
 /// The default size is the free disk space divided by this, within the bounds below.
 const DISK_PARTS: u64 = 20;
-const LEAST_BYTES: u64 = 990 * MEGABYTE;
-const MOST_BYTES: u64 = 50 << 30;
+const DEFAULT_BYTES_MIN: u64 = 990 * MEGABYTE;
+const DEFAULT_BYTES_MAX: u64 = 50 << 30;
 
 /// The default size with in-memory storage.
 const IN_MEMORY_BYTES: u64 = 50 * MEGABYTE;
 
 /// The default retention without `--replSet`: enough to avoid frequent segment switches and to let
 /// change streams resume after a short disconnect.
-const ALONE: Retention = Retention::Size { bytes: 64 * MEGABYTE, seconds: 0 };
+const SINGLE_NODE_RETENTION: Retention = Retention::Size { bytes: 64 * MEGABYTE, seconds: 0 };
 
 /// The content of `oplog.bson`.
-enum Kept {
+enum StoredSize {
     Nothing,
     Size { bytes: u64, seconds: u64 },
     Unreadable,
@@ -38,31 +38,31 @@ enum Kept {
 
 /// Determines the log retention from the settings and the stored file. `data` is the data
 /// directory, or `None` for in-memory storage.
-pub(crate) fn decide(asked: &Oplog, data: Option<&Path>) -> Retention {
-    let kept = data.map_or(Kept::Nothing, read);
+pub(crate) fn decide(configured: &Oplog, data: Option<&Path>) -> Retention {
+    let kept = data.map_or(StoredSize::Nothing, read);
     let (kept_bytes, kept_seconds) = match kept {
-        Kept::Size { bytes, seconds } => (Some(bytes), seconds),
-        Kept::Nothing | Kept::Unreadable => (None, 0),
+        StoredSize::Size { bytes, seconds } => (Some(bytes), seconds),
+        StoredSize::Nothing | StoredSize::Unreadable => (None, 0),
     };
-    let asked_bytes = asked.size_mb.map(|megabytes| u64::from(megabytes) * MEGABYTE);
-    if let (Some(kept), Some(asked)) = (kept_bytes, asked_bytes)
-        && kept != asked
+    let asked_bytes = configured.size_mb.map(|megabytes| u64::from(megabytes) * MEGABYTE);
+    if let (Some(kept), Some(configured)) = (kept_bytes, asked_bytes)
+        && kept != configured
     {
         tracing::warn!(
             target: "REPL",
             id = 7_200_070,
             keptBytes = kept,
-            askedBytes = asked,
+            askedBytes = configured,
             "Ignoring the configured oplog size because a size is already stored; use \
              replSetResizeOplog to change it"
         );
     }
-    let bytes = kept_bytes.or(asked_bytes).unwrap_or_else(|| usual(data));
-    let seconds = asked.min_retention_seconds.unwrap_or(kept_seconds);
+    let bytes = kept_bytes.or(asked_bytes).unwrap_or_else(|| default_size(data));
+    let seconds = configured.min_retention_seconds.unwrap_or(kept_seconds);
     let is_new = match kept {
-        Kept::Nothing => true,
-        Kept::Size { bytes: was, seconds: were } => (was, were) != (bytes, seconds),
-        Kept::Unreadable => false,
+        StoredSize::Nothing => true,
+        StoredSize::Size { bytes: was, seconds: were } => (was, were) != (bytes, seconds),
+        StoredSize::Unreadable => false,
     };
     if let Some(data) = data.filter(|_| is_new)
         && let Err(error) = write(data, bytes, seconds)
@@ -79,39 +79,39 @@ pub(crate) fn decide(asked: &Oplog, data: Option<&Path>) -> Retention {
 
 /// Determines the log retention without `--replSet`. No other member needs the log, so it is small
 /// unless configured.
-pub(crate) fn decide_alone(asked: &Oplog, data: Option<&Path>) -> Retention {
+pub(crate) fn decide_single_node(configured: &Oplog, data: Option<&Path>) -> Retention {
     let is_chosen = data.is_some_and(|data| data.join(FILE).exists());
-    match *asked == Oplog::default() && !is_chosen {
-        true => ALONE,
-        false => decide(asked, data),
+    match *configured == Oplog::default() && !is_chosen {
+        true => SINGLE_NODE_RETENTION,
+        false => decide(configured, data),
     }
 }
 
 /// Persists the retention that `replSetResizeOplog` set.
-pub(crate) fn keep(data: &Path, retention: Retention) -> io::Result<()> {
+pub(crate) fn persist(data: &Path, retention: Retention) -> io::Result<()> {
     match retention {
         Retention::Size { bytes, seconds } => write(data, bytes, seconds),
         Retention::Entries(_) => Ok(()),
     }
 }
 
-fn usual(data: Option<&Path>) -> u64 {
+fn default_size(data: Option<&Path>) -> u64 {
     let Some(data) = data else { return IN_MEMORY_BYTES };
     let free = machine::disk(data).map_or(0, |space| space.free);
-    (free / DISK_PARTS).clamp(LEAST_BYTES, MOST_BYTES)
+    (free / DISK_PARTS).clamp(DEFAULT_BYTES_MIN, DEFAULT_BYTES_MAX)
 }
 
-fn read(data: &Path) -> Kept {
+fn read(data: &Path) -> StoredSize {
     let path = data.join(FILE);
     let why = match std::fs::read(&path) {
         Ok(bytes) => {
             let valid = quire_bson::validate(&bytes, DocumentLimits::default());
-            match valid.ok().and_then(understand) {
-                Some((bytes, seconds)) => return Kept::Size { bytes, seconds },
+            match valid.ok().and_then(parse) {
+                Some((bytes, seconds)) => return StoredSize::Size { bytes, seconds },
                 None => "the file is malformed".to_owned(),
             }
         }
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Kept::Nothing,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return StoredSize::Nothing,
         Err(error) => error.to_string(),
     };
     tracing::warn!(
@@ -122,10 +122,10 @@ fn read(data: &Path) -> Kept {
         "Failed to read the stored oplog size; using the configured or default size, and leaving \
          the file unchanged until replSetResizeOplog"
     );
-    Kept::Unreadable
+    StoredSize::Unreadable
 }
 
-fn understand(kept: RawDoc<'_>) -> Option<(u64, u64)> {
+fn parse(kept: RawDoc<'_>) -> Option<(u64, u64)> {
     let number = |name| match kept.get(name) {
         Some(RawValue::Int64(n)) => u64::try_from(n).ok(),
         _ => None,
@@ -147,11 +147,14 @@ fn write(data: &Path, bytes: u64, seconds: u64) -> io::Result<()> {
 
 #[cfg(test)]
 mod tests {
-    use super::{ALONE, FILE, LEAST_BYTES, MEGABYTE, MOST_BYTES, decide, decide_alone, keep};
+    use super::{
+        DEFAULT_BYTES_MAX, DEFAULT_BYTES_MIN, FILE, MEGABYTE, SINGLE_NODE_RETENTION, decide,
+        decide_single_node, persist,
+    };
     use quire_config::Oplog;
     use quire_consensus::Retention;
 
-    fn asked(size_mb: Option<u32>, min_retention_seconds: Option<u64>) -> Oplog {
+    fn configured(size_mb: Option<u32>, min_retention_seconds: Option<u64>) -> Oplog {
         Oplog { size_mb, min_retention_seconds }
     }
 
@@ -159,14 +162,14 @@ mod tests {
     fn stored_size_persists_until_resized() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path();
-        let decide = |size, seconds| match decide(&asked(size, seconds), Some(path)) {
+        let decide = |size, seconds| match decide(&configured(size, seconds), Some(path)) {
             Retention::Size { bytes, seconds } => (bytes / MEGABYTE, seconds),
             Retention::Entries(_) => panic!("unexpected entry-count retention"),
         };
         assert_eq!(decide(Some(40), Some(60)), (40, 60));
         assert_eq!(decide(Some(80), None), (40, 60), "the stored size wins over the setting");
         assert_eq!(decide(None, Some(5)), (40, 5), "the latest retention period wins");
-        keep(path, Retention::Size { bytes: 2_000 * MEGABYTE, seconds: 7 }).unwrap();
+        persist(path, Retention::Size { bytes: 2_000 * MEGABYTE, seconds: 7 }).unwrap();
         assert_eq!(decide(None, None), (2_000, 7));
     }
 
@@ -174,13 +177,20 @@ mod tests {
     fn single_node_defaults_to_small_oplog() {
         let directory = tempfile::tempdir().unwrap();
         let path = directory.path();
-        let nothing = asked(None, None);
-        assert_eq!(decide_alone(&nothing, Some(path)), ALONE);
-        assert!(!path.join(FILE).exists(), "the default is not stored, so a later replica set member chooses its own");
-        assert_eq!(decide_alone(&nothing, None), ALONE);
+        let nothing = configured(None, None);
+        assert_eq!(decide_single_node(&nothing, Some(path)), SINGLE_NODE_RETENTION);
+        assert!(
+            !path.join(FILE).exists(),
+            "the default is not stored, so a later replica set member chooses its own"
+        );
+        assert_eq!(decide_single_node(&nothing, None), SINGLE_NODE_RETENTION);
         let chosen = Retention::Size { bytes: 40 * MEGABYTE, seconds: 60 };
-        assert_eq!(decide_alone(&asked(Some(40), Some(60)), Some(path)), chosen);
-        assert_eq!(decide_alone(&nothing, Some(path)), chosen, "the configured size is stored");
+        assert_eq!(decide_single_node(&configured(Some(40), Some(60)), Some(path)), chosen);
+        assert_eq!(
+            decide_single_node(&nothing, Some(path)),
+            chosen,
+            "the configured size is stored"
+        );
     }
 
     #[test]
@@ -190,27 +200,27 @@ mod tests {
         let of = |bytes, seconds| Retention::Size { bytes: bytes * MEGABYTE, seconds };
         std::fs::write(path.join(FILE), b"?").unwrap();
         for _ in 0..2 {
-            assert_eq!(decide(&asked(Some(50), Some(9)), Some(path)), of(50, 9));
+            assert_eq!(decide(&configured(Some(50), Some(9)), Some(path)), of(50, 9));
             assert_eq!(std::fs::read(path.join(FILE)).unwrap(), b"?");
         }
-        keep(path, of(60, 3)).unwrap();
-        assert_eq!(decide(&asked(Some(50), None), Some(path)), of(60, 3));
+        persist(path, of(60, 3)).unwrap();
+        assert_eq!(decide(&configured(Some(50), None), Some(path)), of(60, 3));
         // A file that fails with an I/O error is not replaced either.
         std::fs::remove_file(path.join(FILE)).unwrap();
         std::fs::create_dir(path.join(FILE)).unwrap();
-        assert_eq!(decide(&asked(Some(50), None), Some(path)), of(50, 0));
+        assert_eq!(decide(&configured(Some(50), None), Some(path)), of(50, 0));
         assert!(path.join(FILE).is_dir());
     }
 
     #[test]
     fn default_size_is_share_of_disk() {
         let directory = tempfile::tempdir().unwrap();
-        let first = decide(&asked(None, None), Some(directory.path()));
+        let first = decide(&configured(None, None), Some(directory.path()));
         let Retention::Size { bytes, seconds: 0 } = first else { panic!("{first:?}") };
-        assert!((LEAST_BYTES..=MOST_BYTES).contains(&bytes), "{bytes}");
-        assert_eq!(decide(&asked(None, None), Some(directory.path())), first);
+        assert!((DEFAULT_BYTES_MIN..=DEFAULT_BYTES_MAX).contains(&bytes), "{bytes}");
+        assert_eq!(decide(&configured(None, None), Some(directory.path())), first);
         assert_eq!(
-            decide(&asked(None, None), None),
+            decide(&configured(None, None), None),
             Retention::Size { bytes: 50 << 20, seconds: 0 }
         );
     }

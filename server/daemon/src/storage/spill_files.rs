@@ -20,10 +20,10 @@ const DIRECTORY: &str = "_tmp";
 /// Spilling stops when free space falls below this size or a fifth of the disk, whichever is
 /// smaller.
 const RESERVE_BYTES: u64 = 1 << 30;
-const RESERVE_PARTS: u64 = 5;
+const RESERVE_DIVISOR: u64 = 5;
 
 /// By default, all files together may use this fraction of the disk.
-const QUOTA_PARTS: u64 = 4;
+const QUOTA_DIVISOR: u64 = 4;
 
 /// The directory that holds the spill files.
 #[derive(Debug)]
@@ -70,7 +70,7 @@ impl SpillDirectory {
             Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
             Ok(()) | Err(_) => DirBuilder::new().mode(0o700).create(&path)?,
         }
-        let default = || machine::disk(&path).map_or(u64::MAX, |disk| disk.total / QUOTA_PARTS);
+        let default = || machine::disk(&path).map_or(u64::MAX, |disk| disk.total / QUOTA_DIVISOR);
         let quota = Quota { bytes_max: bytes_max.unwrap_or_else(default), used: AtomicU64::new(0) };
         Ok(SpillDirectory { path: path.into(), next: AtomicU64::new(0), quota: Arc::new(quota) })
     }
@@ -78,7 +78,7 @@ impl SpillDirectory {
 
 impl SpillStore for SpillDirectory {
     fn create(&self) -> Result<Box<dyn SpillFile>> {
-        check_room(&self.path)?;
+        check_free_space(&self.path)?;
         let name = self.next.fetch_add(1, Ordering::Relaxed).to_string();
         let path = self.path.join(name);
         OpenOptions::new().write(true).create_new(true).mode(0o600).open(&path).map_err(failure)?;
@@ -97,7 +97,7 @@ struct NamedFile {
 
 impl SpillFile for NamedFile {
     fn append(&mut self, bytes: &[u8]) -> Result<()> {
-        check_room(&self.directory)?;
+        check_free_space(&self.directory)?;
         self.quota.take(bytes.len() as u64)?;
         self.bytes += bytes.len() as u64;
         let file = OpenOptions::new().append(true).open(&self.path);
@@ -107,8 +107,8 @@ impl SpillFile for NamedFile {
     fn read(&self, at: u64, count: usize, out: &mut Vec<u8>) -> Result<()> {
         let start = out.len();
         out.resize(start.saturating_add(count), 0);
-        let room = out.get_mut(start..).unwrap_or_default();
-        File::open(&self.path).and_then(|file| file.read_exact_at(room, at)).map_err(failure)
+        let buffer = out.get_mut(start..).unwrap_or_default();
+        File::open(&self.path).and_then(|file| file.read_exact_at(buffer, at)).map_err(failure)
     }
 
     /// Punches a hole. Where the file system cannot, the space stays charged until the file is removed.
@@ -133,9 +133,9 @@ impl Drop for NamedFile {
     }
 }
 
-fn check_room(directory: &Path) -> Result<()> {
+fn check_free_space(directory: &Path) -> Result<()> {
     match machine::disk(directory) {
-        Some(space) if space.free < RESERVE_BYTES.min(space.total / RESERVE_PARTS) => {
+        Some(space) if space.free < RESERVE_BYTES.min(space.total / RESERVE_DIVISOR) => {
             Err(no_space())
         }
         _ => Ok(()),

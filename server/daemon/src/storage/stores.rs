@@ -10,10 +10,10 @@ use crate::storage::data_store;
 use crate::storage::failing_disk::FailingDisk;
 use quire_config::exit::{NEED_DOWNGRADE, UNCAUGHT};
 use quire_config::{Storage, StorageEngine};
-use quire_consensus::{RecoveryError, Replica, Start};
+use quire_consensus::{RecoveryError, Replica, StartMode};
 use quire_documents::{Documents, OpenError};
 use quire_execution::wait::Signal;
-use quire_execution::{Announcing, Clock, Sequencer};
+use quire_execution::{Clock, NotifyingStateMachine, Sequencer};
 use quire_failpoints::FailPoints;
 use quire_groups::RaftGroup;
 use quire_log::{
@@ -35,27 +35,27 @@ impl Stores {
     /// single-node or as a replica set member. `points` is set only if test commands are enabled.
     pub(crate) fn open(
         storage: &Storage,
-        belonging: Start,
+        start_mode: StartMode,
         clock: Arc<dyn Clock>,
         points: Option<&Arc<FailPoints>>,
         start: impl FnOnce(Arc<dyn LogStore>, Arc<dyn StateMachine>) -> Result<Replica, RecoveryError>,
     ) -> Result<Stores, FatalError> {
         let directory = match storage.engine {
-            StorageEngine::WiredTiger => Some(DataDirectory::take(&storage.db_path)?),
+            StorageEngine::WiredTiger => Some(DataDirectory::acquire(&storage.db_path)?),
             StorageEngine::InMemory | StorageEngine::EphemeralForTest => None,
         };
         let path = directory.as_ref().map(DataDirectory::path);
         let data = data_store::open(path, storage.cache_bytes)
-            .map_err(|error| refused(UNCAUGHT, &error.to_string()))?;
+            .map_err(|error| startup_error(UNCAUGHT, &error.to_string()))?;
         let data = FailingDisk::wrap_engine(data, points);
-        let log = open_log(path, belonging, points)?;
+        let log = open_log(path, start_mode, points)?;
         let documents = Arc::new(Documents::open(data).map_err(|e| open_failure(&e))?);
         let applied = Arc::new(Signal::default());
-        let machine = Arc::new(Announcing::new(documents.clone(), applied.clone()));
+        let machine = Arc::new(NotifyingStateMachine::new(documents.clone(), applied.clone()));
         let history = machine.history().clone();
         let replica = start(log, machine).map_err(|error| match &error {
             RecoveryError::Log(error) => log_failure(error),
-            RecoveryError::Missing { .. } => refused(
+            RecoveryError::Missing { .. } => startup_error(
                 UNCAUGHT,
                 &format!(
                     "{error}. Nothing was changed. Restore a backup, or delete the file \
@@ -64,9 +64,9 @@ impl Stores {
                 ),
             ),
             RecoveryError::Apply(fatal) if fatal.kind == FatalKind::Corruption => {
-                refused(UNCAUGHT, &format!("{error}. {}", crate::storage::corruption::ADVICE))
+                startup_error(UNCAUGHT, &format!("{error}. {}", crate::storage::corruption::ADVICE))
             }
-            _ => refused(UNCAUGHT, &error.to_string()),
+            _ => startup_error(UNCAUGHT, &error.to_string()),
         })?;
         let sequencer = Sequencer::new(documents.clone(), Arc::new(replica), clock, applied);
         let group = RaftGroup { documents, sequencer: Arc::new(sequencer), history };
@@ -75,7 +75,7 @@ impl Stores {
 }
 
 /// Returns the data directory's Raft node id, generating and persisting a random one on first use.
-pub(crate) fn node_of(log: &dyn LogStore) -> Result<u64, LogError> {
+pub(crate) fn node_id(log: &dyn LogStore) -> Result<u64, LogError> {
     if let Some(node) = log.identity() {
         return Ok(node);
     }
@@ -88,7 +88,7 @@ pub(crate) fn node_of(log: &dyn LogStore) -> Result<u64, LogError> {
 /// storage engine.
 fn open_log(
     directory: Option<&Path>,
-    belonging: Start,
+    start_mode: StartMode,
     points: Option<&Arc<FailPoints>>,
 ) -> Result<Arc<dyn LogStore>, FatalError> {
     let (files, segment_bytes): (Arc<dyn SegmentFiles>, u64) = match directory {
@@ -99,9 +99,9 @@ fn open_log(
         None => (Arc::new(VolatileFiles::default()), VOLATILE_SEGMENT_BYTES),
     };
     let files = FailingDisk::wrap_files(files, points);
-    let opened = match belonging {
-        Start::Alone => SegmentLog::open(files, segment_bytes).map(|log| (log, None)),
-        Start::InSet => SegmentLog::open_among_others(&files, segment_bytes),
+    let opened = match start_mode {
+        StartMode::Standalone => SegmentLog::open(files, segment_bytes).map(|log| (log, None)),
+        StartMode::ReplicaSetMember => SegmentLog::open_or_quarantine(&files, segment_bytes),
     };
     let (log, damage) = opened.map_err(|error| log_failure(&error))?;
     if let Some(damage) = damage {
@@ -120,9 +120,9 @@ fn open_log(
 
 fn log_failure(error: &LogError) -> FatalError {
     match error {
-        LogError::Newer(_) => refused(NEED_DOWNGRADE, &error.to_string()),
+        LogError::UnsupportedFormat(_) => startup_error(NEED_DOWNGRADE, &error.to_string()),
         // Skipping corrupt entries could silently lose acknowledged writes.
-        LogError::Corruption(_) => refused(
+        LogError::Corruption(_) => startup_error(
             UNCAUGHT,
             &format!(
                 "{error}; acknowledged writes may be affected, so nothing was changed. Restart a \
@@ -131,7 +131,7 @@ fn log_failure(error: &LogError) -> FatalError {
             ),
         ),
         LogError::NoSpace(_) | LogError::Io(_) | LogError::Compacted(_) => {
-            refused(UNCAUGHT, &error.to_string())
+            startup_error(UNCAUGHT, &error.to_string())
         }
     }
 }
@@ -139,11 +139,11 @@ fn log_failure(error: &LogError) -> FatalError {
 fn open_failure(error: &OpenError) -> FatalError {
     let code = match error {
         OpenError::Newer { .. } => NEED_DOWNGRADE,
-        OpenError::Damaged { .. } | OpenError::Foreign | OpenError::Engine(_) => UNCAUGHT,
+        OpenError::Corrupt { .. } | OpenError::Foreign | OpenError::Engine(_) => UNCAUGHT,
     };
-    refused(code, &error.to_string())
+    startup_error(code, &error.to_string())
 }
 
-fn refused(code: i32, message: &str) -> FatalError {
+fn startup_error(code: i32, message: &str) -> FatalError {
     FatalError::new(code, format!("exception in initAndListen: {message}, terminating"))
 }

@@ -8,14 +8,14 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
 use std::time::Duration;
 
 /// Connect and read timeout. A supervisor's own timeout is usually shorter.
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Maximum length of the HTTP status line.
 const LINE_BYTES_MAX: u64 = 1024;
 
 /// Succeeds only if the server at this HTTP address reports that it is healthy.
 pub(crate) fn run(http: Option<SocketAddr>) -> Result<(), FatalError> {
-    let address = http.map(within_this_machine).ok_or_else(|| {
+    let address = http.map(unspecified_to_loopback).ok_or_else(|| {
         let message = "--checkHealth requires --httpPort";
         FatalError::new(BAD_OPTIONS, message)
     })?;
@@ -25,11 +25,14 @@ pub(crate) fn run(http: Option<SocketAddr>) -> Result<(), FatalError> {
     if status.contains(" 200 ") {
         return Ok(());
     }
-    Err(FatalError::new(FAILURE, format!("health check failed: the server at {address} returned '{status}'")))
+    Err(FatalError::new(
+        FAILURE,
+        format!("health check failed: the server at {address} returned '{status}'"),
+    ))
 }
 
 /// Replaces an unspecified address (`0.0.0.0` or `::`) with loopback.
-fn within_this_machine(mut address: SocketAddr) -> SocketAddr {
+fn unspecified_to_loopback(mut address: SocketAddr) -> SocketAddr {
     match address.ip() {
         IpAddr::V4(ip) if ip.is_unspecified() => address.set_ip(Ipv4Addr::LOCALHOST.into()),
         IpAddr::V6(ip) if ip.is_unspecified() => address.set_ip(Ipv6Addr::LOCALHOST.into()),
@@ -40,8 +43,8 @@ fn within_this_machine(mut address: SocketAddr) -> SocketAddr {
 
 /// Requests `/healthz` and returns the status line.
 fn status(address: SocketAddr) -> io::Result<String> {
-    let mut server = TcpStream::connect_timeout(&address, PATIENCE)?;
-    server.set_read_timeout(Some(PATIENCE))?;
+    let mut server = TcpStream::connect_timeout(&address, TIMEOUT)?;
+    server.set_read_timeout(Some(TIMEOUT))?;
     server.write_all(b"GET /healthz HTTP/1.1\r\nhost: localhost\r\nconnection: close\r\n\r\n")?;
     let mut line = String::new();
     BufReader::new(server.take(LINE_BYTES_MAX)).read_line(&mut line)?;

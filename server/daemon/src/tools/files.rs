@@ -47,12 +47,14 @@ pub(super) fn open(path: &Path) -> Result<OpenRecording, FatalError> {
 }
 
 /// Prints a warning if a replayed recording was incomplete.
-pub(super) fn tell_of_gaps(recording: &OpenRecording) {
-    if recording.left_out > 0 {
-        exit::print(&format!("{} exchanges could not be read.\n", recording.left_out));
+pub(super) fn report_gaps(recording: &OpenRecording) {
+    if recording.skipped > 0 {
+        exit::print(&format!("{} exchanges could not be read.\n", recording.skipped));
     }
     if recording.is_full {
-        exit::print("The recording is incomplete because it reached its size limit; see --recordSizeMB.\n");
+        exit::print(
+            "The recording is incomplete because it reached its size limit; see --recordSizeMB.\n",
+        );
     }
 }
 

@@ -3,15 +3,15 @@
 //! The recording is replayed against a fresh server for each version, so differences come from the
 //! versions and not from the recorded server or its clients.
 
-use super::own_server::OwnServer;
+use super::child_server::ChildServer;
 use super::{files, versions};
 use crate::process::exit::{self, FatalError};
 use quire_config::exit::FAILURE;
 use quire_recordings::compare_servers;
 use std::path::{Path, PathBuf};
 
-pub(super) fn run(recordings: &[PathBuf], given: &[String]) -> Result<(), FatalError> {
-    let versions = versions::known(given)?;
+pub(super) fn run(recordings: &[PathBuf], requested: &[String]) -> Result<(), FatalError> {
+    let versions = versions::resolve(requested)?;
     let mut differ = 0;
     for path in files::list(recordings)? {
         let recorded = files::open(&path)?.start.version;
@@ -29,9 +29,9 @@ pub(super) fn compare(path: &Path, first: &str, others: &[String]) -> Result<usi
     let others: Vec<&str> =
         others.iter().map(String::as_str).filter(|version| *version != first).collect();
     let versions = std::iter::once(first).chain(others.iter().copied());
-    let servers = versions.map(OwnServer::of_version);
-    let servers = servers.collect::<Result<Vec<OwnServer>, FatalError>>()?;
-    let mut players: Vec<_> = servers.iter().map(OwnServer::player).collect();
+    let servers = versions.map(ChildServer::of_version);
+    let servers = servers.collect::<Result<Vec<ChildServer>, FatalError>>()?;
+    let mut players: Vec<_> = servers.iter().map(ChildServer::player).collect();
     let mut recording = files::open(path)?;
     let compared = compare_servers(&mut recording, &mut players);
     let compared = compared.map_err(|fault| files::failed(path, &fault))?;
@@ -39,9 +39,9 @@ pub(super) fn compare(path: &Path, first: &str, others: &[String]) -> Result<usi
     for (version, findings) in others.iter().zip(&compared) {
         differ += findings.found().len();
         if findings.asked > 0 {
-            exit::print(&format!("{}: {}", path.display(), findings.tell(first, version)));
+            exit::print(&format!("{}: {}", path.display(), findings.report(first, version)));
         }
     }
-    files::tell_of_gaps(&recording);
+    files::report_gaps(&recording);
     Ok(differ)
 }

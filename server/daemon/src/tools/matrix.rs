@@ -4,7 +4,7 @@
 //! The suite finds its server through environment variables. A suite that starts `quired` itself
 //! inherits the version and the recording settings in the same way.
 
-use super::{files, lint, own_server::OwnServer, versions};
+use super::{child_server::ChildServer, files, lint, versions};
 use crate::process::exit::{self, FatalError};
 use quire_config::exit::{ABRUPT, FAILURE};
 use quire_config::{MatrixSetting, TestServer};
@@ -14,13 +14,13 @@ use std::path::Path;
 use std::process::{Command, ExitStatus, Stdio};
 
 /// The environment variables from which test suites read the connection string.
-const ADDRESSES: [&str; 3] = ["MONGODB_URI", "MONGO_URI", "MONGO_URL"];
+const URI_VARIABLES: [&str; 3] = ["MONGODB_URI", "MONGO_URI", "MONGO_URL"];
 
 /// The file that captures a suite's output in a parallel run.
 const OUTPUT: &str = "output.txt";
 
 pub(super) fn run(setting: &MatrixSetting) -> Result<(), FatalError> {
-    let versions = versions::known(&setting.versions)?;
+    let versions = versions::resolve(&setting.versions)?;
     let directory = match &setting.directory {
         Some(directory) => directory.clone(),
         None => std::env::temp_dir().join(format!("quired-matrix-{}", std::process::id())),
@@ -38,21 +38,22 @@ fn run_in(
     setting: &MatrixSetting,
 ) -> Result<(), FatalError> {
     let run = |version: &String| run_suite(&directory.join(version), version, setting);
-    let ended: Vec<Result<ExitStatus, FatalError>> = match setting.at_once {
+    let ended: Vec<Result<ExitStatus, FatalError>> = match setting.concurrent {
         false => versions.iter().map(run).collect(),
         true => std::thread::scope(|scope| {
             let runs: Vec<_> =
                 versions.iter().map(|version| scope.spawn(move || run(version))).collect();
-            let gave_up = |_| Err(FatalError::new(ABRUPT, "a test suite thread panicked"));
-            runs.into_iter().map(|run| run.join().unwrap_or_else(gave_up)).collect()
+            let panicked = |_| Err(FatalError::new(ABRUPT, "a test suite thread panicked"));
+            runs.into_iter().map(|run| run.join().unwrap_or_else(panicked)).collect()
         }),
     };
     let ended = ended.into_iter().collect::<Result<Vec<ExitStatus>, FatalError>>()?;
-    if setting.at_once {
+    if setting.concurrent {
         for version in versions {
             exit::print(&format!("--- {version}\n"));
-            let told = File::open(directory.join(version).join(OUTPUT));
-            let _ = told.and_then(|mut told| io::copy(&mut told, &mut io::stdout().lock()));
+            let captured = File::open(directory.join(version).join(OUTPUT));
+            let _ =
+                captured.and_then(|mut captured| io::copy(&mut captured, &mut io::stdout().lock()));
         }
     }
     compare(directory, versions)?;
@@ -67,9 +68,10 @@ fn run_in(
     }
     match failed.is_empty() {
         true => Ok(()),
-        false => {
-            Err(FatalError::new(FAILURE, format!("the test suite failed on these versions: {}", failed.join(", "))))
-        }
+        false => Err(FatalError::new(
+            FAILURE,
+            format!("the test suite failed on these versions: {}", failed.join(", ")),
+        )),
     }
 }
 
@@ -92,14 +94,14 @@ fn run_suite(
         port: setting.port,
         recordings: Some(recordings.clone()),
     };
-    let running = OwnServer::start(&server)?;
-    let Some((program, words)) = setting.command.split_first() else {
+    let running = ChildServer::start(&server)?;
+    let Some((program, arguments)) = setting.command.split_first() else {
         return Err(FatalError::new(FAILURE, "no test suite command was given"));
     };
     let address = format!("mongodb://{}/", running.address());
     let mut suite = Command::new(program);
-    suite.args(words).envs(server.variables()).envs(ADDRESSES.map(|name| (name, &address)));
-    if setting.at_once {
+    suite.args(arguments).envs(server.variables()).envs(URI_VARIABLES.map(|name| (name, &address)));
+    if setting.concurrent {
         let output = recordings.join(OUTPUT);
         let to_file = || -> io::Result<(File, File)> {
             let file = File::create(&output)?;

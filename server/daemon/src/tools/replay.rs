@@ -1,16 +1,16 @@
 //! `quired replay`: sends the requests of a recording to a server, and reports the replies that
 //! differ.
 
+use super::child_server::ChildServer;
 use super::files;
-use super::own_server::OwnServer;
 use crate::process::exit::{self, FatalError};
 use crate::process::random;
-use quire_config::ReplayedAgainst;
+use quire_config::ReplayTarget;
 use quire_config::exit::FAILURE;
 use quire_recordings::{Findings, Player, SocketServer, replay};
 use std::path::{Path, PathBuf};
 
-pub(super) fn run(recordings: &[PathBuf], against: &ReplayedAgainst) -> Result<(), FatalError> {
+pub(super) fn run(recordings: &[PathBuf], against: &ReplayTarget) -> Result<(), FatalError> {
     let mut differ = 0;
     for path in files::list(recordings)? {
         differ += play(&path, against)?.found().len();
@@ -21,24 +21,24 @@ pub(super) fn run(recordings: &[PathBuf], against: &ReplayedAgainst) -> Result<(
     }
 }
 
-fn play(path: &Path, against: &ReplayedAgainst) -> Result<Findings, FatalError> {
+fn play(path: &Path, against: &ReplayTarget) -> Result<Findings, FatalError> {
     let mut recording = files::open(path)?;
     let recorded = recording.start.version.clone();
     let (found, name) = match against {
-        ReplayedAgainst::Server(address) => {
+        ReplayTarget::Server(address) => {
             let server = SocketServer::at(address.clone());
             let found = replay(&mut recording, &mut Player::new(server, random::bits()));
             (found, address.clone())
         }
-        ReplayedAgainst::ThisProgram { version } => {
+        ReplayTarget::ThisProgram { version } => {
             let version = version.as_ref().unwrap_or(&recorded);
-            let server = OwnServer::of_version(version)?;
+            let server = ChildServer::of_version(version)?;
             let found = replay(&mut recording, &mut server.player());
             (found, format!("quired emulating {version}"))
         }
     };
     let found = found.map_err(|fault| files::failed(path, &fault))?;
-    exit::print(&format!("{}: {}", path.display(), found.tell("the recording", &name)));
-    files::tell_of_gaps(&recording);
+    exit::print(&format!("{}: {}", path.display(), found.report("the recording", &name)));
+    files::report_gaps(&recording);
     Ok(found)
 }

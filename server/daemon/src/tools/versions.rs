@@ -1,19 +1,19 @@
 //! Parses the MongoDB version arguments of the recording tools.
 
 use crate::process::exit::FatalError;
-use quire_compat::persona::Persona;
+use quire_compat::emulated_version::EmulatedVersion;
 use quire_config::exit::BAD_OPTIONS;
 
 /// Returns the requested versions without duplicates, or all supported versions if none was
 /// requested.
-pub(super) fn known(given: &[String]) -> Result<Vec<String>, FatalError> {
-    let all = Persona::names();
-    if given.is_empty() {
+pub(super) fn resolve(requested: &[String]) -> Result<Vec<String>, FatalError> {
+    let all = EmulatedVersion::names();
+    if requested.is_empty() {
         return Ok(all.split(", ").map(str::to_owned).collect());
     }
     let mut versions = Vec::new();
-    for name in given {
-        let Some(persona) = Persona::named(name) else {
+    for name in requested {
+        let Some(persona) = EmulatedVersion::named(name) else {
             let why = format!("unsupported version {name}; expected one of {all}");
             return Err(FatalError::new(BAD_OPTIONS, why));
         };
@@ -27,12 +27,12 @@ pub(super) fn known(given: &[String]) -> Result<Vec<String>, FatalError> {
 
 #[cfg(test)]
 mod tests {
-    use super::known;
+    use super::resolve;
 
     #[test]
     fn versions_are_normalised_and_deduplicated() {
         let named =
-            |names: &[&str]| known(&names.iter().map(ToString::to_string).collect::<Vec<_>>());
+            |names: &[&str]| resolve(&names.iter().map(ToString::to_string).collect::<Vec<_>>());
         assert_eq!(named(&["9.0", "4.2.24", "9.0"]).unwrap(), ["9.0", "4.2"]);
         let all = named(&[]).unwrap();
         assert_eq!((all.first().unwrap(), all.last().unwrap()), (&"4.0".into(), &"9.0".into()));

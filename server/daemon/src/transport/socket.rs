@@ -19,11 +19,11 @@ use tokio::net::{TcpStream, UnixStream, tcp, unix};
 pub(crate) trait Socket: AsyncRead + AsyncWrite + Unpin + Send + 'static {
     /// Registers the socket with the caller's runtime instead of the one that accepted it. The
     /// returned value must be retained for as long as the connection is in use.
-    fn settle_here(&mut self) -> io::Result<Box<dyn Send>>;
+    fn move_to_current_runtime(&mut self) -> io::Result<Box<dyn Send>>;
 }
 
 impl Socket for SharedSocket<tcp::OwnedReadHalf, tcp::OwnedWriteHalf> {
-    fn settle_here(&mut self) -> io::Result<Box<dyn Send>> {
+    fn move_to_current_runtime(&mut self) -> io::Result<Box<dyn Send>> {
         let again = self.as_fd().try_clone_to_owned()?;
         let again = SharedSocket::from(TcpStream::from_std(again.into())?);
         Ok(Box::new(std::mem::replace(self, again)))
@@ -31,7 +31,7 @@ impl Socket for SharedSocket<tcp::OwnedReadHalf, tcp::OwnedWriteHalf> {
 }
 
 impl Socket for SharedSocket<unix::OwnedReadHalf, unix::OwnedWriteHalf> {
-    fn settle_here(&mut self) -> io::Result<Box<dyn Send>> {
+    fn move_to_current_runtime(&mut self) -> io::Result<Box<dyn Send>> {
         let again = self.as_fd().try_clone_to_owned()?;
         let again = SharedSocket::from(UnixStream::from_std(again.into())?);
         Ok(Box::new(std::mem::replace(self, again)))
@@ -114,9 +114,9 @@ impl<W: SocketHalf> RemoteEnd for Watched<W> {
     fn has_hung_up(&self) -> bool {
         let Some(writer) = self.0.upgrade() else { return true };
         let writer = writer.lock();
-        let mut looked_at = [PollFd::from_borrowed_fd(writer.descriptor(), PollFlags::RDHUP)];
+        let mut poll_fds = [PollFd::from_borrowed_fd(writer.descriptor(), PollFlags::RDHUP)];
         let at_once = Timespec { tv_sec: 0, tv_nsec: 0 };
-        matches!(poll(&mut looked_at, Some(&at_once)), Ok(ended) if ended > 0)
+        matches!(poll(&mut poll_fds, Some(&at_once)), Ok(ended) if ended > 0)
     }
 }
 

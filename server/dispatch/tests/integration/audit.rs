@@ -4,13 +4,13 @@ use quire_bson::{Binary, BinarySubtype, Bson, Document, doc};
 use quire_rig::Rig;
 
 /// Drains the audit log and returns the type, parameters and result of each event.
-fn told(rig: &Rig) -> Vec<(String, Document, i32)> {
+fn audited(rig: &Rig) -> Vec<(String, Document, i32)> {
     let records = std::mem::take(&mut *rig.host.audited.lock());
-    let told = records.into_iter().map(|record| {
+    let audited = records.into_iter().map(|record| {
         let kind = record.get_str("atype").unwrap().to_owned();
         (kind, record.get_document("param").unwrap().clone(), record.get_i32("result").unwrap())
     });
-    told.collect()
+    audited.collect()
 }
 
 fn event(kind: &str, param: Document) -> (String, Document, i32) {
@@ -27,7 +27,7 @@ fn audits_ddl_but_not_document_writes() {
     rig.ok("db", doc! {"find": "b"});
     let created = |param| event("createCollection", param);
     assert_eq!(
-        told(&rig),
+        audited(&rig),
         [
             created(doc! {"ns": "db.a"}),
             created(doc! {"ns": "db.v", "viewOn": "a", "pipeline": []}),
@@ -41,7 +41,7 @@ fn audits_ddl_but_not_document_writes() {
     rig.ok("db", doc! {"drop": "c"});
     rig.ok("db", doc! {"dropDatabase": 1});
     assert_eq!(
-        told(&rig),
+        audited(&rig),
         [
             event(
                 "createIndex",
@@ -75,7 +75,7 @@ fn audits_collection_created_by_pipeline() {
         rig.ok("db", doc! {"aggregate": "a", "pipeline": [last], "cursor": {}});
     }
     let made = |ns: &str| event("createCollection", doc! {"ns": ns});
-    assert_eq!(told(&rig), [made("db.b"), made("other.c"), made("db.d")]);
+    assert_eq!(audited(&rig), [made("db.b"), made("other.c"), made("db.d")]);
 }
 
 #[test]
@@ -83,13 +83,13 @@ fn audits_collection_created_from_local_database() {
     let rig = Rig::audited_primary();
     let made = |ns: &str| event("createCollection", doc! {"ns": ns});
     rig.ok("local", doc! {"insert": "marks", "documents": [{"_id": 1}]});
-    assert_eq!(told(&rig), [made("local.marks")]);
+    assert_eq!(audited(&rig), [made("local.marks")]);
     let out = doc! {"$out": {"db": "db", "coll": "c"}};
     let command = doc! {"aggregate": "marks", "pipeline": [out], "cursor": {}};
     rig.ok("local", command.clone());
-    assert_eq!(told(&rig), [made("db.c")]);
+    assert_eq!(audited(&rig), [made("db.c")]);
     rig.ok("local", command);
-    assert!(told(&rig).is_empty(), "the collection already existed");
+    assert!(audited(&rig).is_empty(), "the collection already existed");
 }
 
 #[test]
@@ -108,18 +108,18 @@ fn audits_transaction_collections_on_commit() {
         run("create", "a".into(), number, doc! {"startTransaction": true});
         run("insert", "b".into(), number, documents.clone());
         run("insert", "b".into(), number, doc! {"documents": [{"_id": 2}]});
-        assert!(told(&rig).is_empty(), "uncommitted collections are not audited");
+        assert!(audited(&rig).is_empty(), "uncommitted collections are not audited");
         run(end, 1.into(), number, doc! {});
     }
     let made = |ns: &str| event("createCollection", doc! {"ns": ns});
-    assert_eq!(told(&rig), [made("db.a"), made("db.b")]);
+    assert_eq!(audited(&rig), [made("db.a"), made("db.b")]);
     run("commitTransaction", 1.into(), 2, doc! {});
-    assert!(told(&rig).is_empty(), "the transaction was already committed");
+    assert!(audited(&rig).is_empty(), "the transaction was already committed");
 }
 
 #[test]
 fn audits_collections_replaced_by_restore_and_fork() {
-    let rig = Rig::with_audit_log(None).for_tests();
+    let rig = Rig::with_audit_log(None).with_test_commands();
     rig.ok("db", doc! {"create": "a"});
     rig.ok("admin", doc! {"quireSnapshot": "clean"});
     rig.ok("db", doc! {"drop": "a"});
@@ -129,11 +129,11 @@ fn audits_collections_replaced_by_restore_and_fork() {
     rig.ok("admin", doc! {"quireRestore": "clean"});
     let restored =
         [of("dropCollection", "new.b"), of("dropDatabase", "new"), of("createCollection", "db.a")];
-    assert_eq!(told(&rig), restored);
+    assert_eq!(audited(&rig), restored);
     rig.ok("admin", doc! {"quireFork": "db", "to": "copy"});
-    assert_eq!(told(&rig), [of("createCollection", "copy.a")]);
+    assert_eq!(audited(&rig), [of("createCollection", "copy.a")]);
     rig.ok("admin", doc! {"quireFork": "db", "to": "copy", "dropTarget": true});
-    assert_eq!(told(&rig), [of("dropCollection", "copy.a"), of("createCollection", "copy.a")]);
+    assert_eq!(audited(&rig), [of("dropCollection", "copy.a"), of("createCollection", "copy.a")]);
 }
 
 #[test]
@@ -155,7 +155,7 @@ fn audits_direct_auth_mutation_without_contents() {
     let written =
         |ns: &str, by: &str| event("directAuthMutation", doc! {"ns": ns, "operation": by});
     assert_eq!(
-        told(&rig),
+        audited(&rig),
         [
             written(users, "update"),
             written(roles, "applyOps"),
@@ -168,19 +168,19 @@ fn audits_direct_auth_mutation_without_contents() {
 
 #[test]
 fn audits_denied_command_with_arguments() {
-    let rig = Rig::with_audit_log(None).for_tests();
+    let rig = Rig::with_audit_log(None).with_test_commands();
     let data = doc! {"errorCode": 13, "failCommands": ["find", "insert"]};
     let on = doc! {"configureFailPoint": "failCommand", "mode": {"times": 2}, "data": data};
     rig.ok("admin", on);
-    rig.refused("db", doc! {"find": "c", "filter": {"a": 1}});
-    let told = told(&rig);
-    let [(kind, param, 13)] = told.as_slice() else { panic!("{told:?}") };
+    rig.rejected("db", doc! {"find": "c", "filter": {"a": 1}});
+    let audited = audited(&rig);
+    let [(kind, param, 13)] = audited.as_slice() else { panic!("{audited:?}") };
     assert_eq!((kind.as_str(), param.get_str("command").ok()), ("authCheck", Some("find")));
     assert_eq!(param.get_str("ns").ok(), Some("db.c"));
     let wanted = param.get_document("args").unwrap();
     assert_eq!(wanted.get_document("filter").ok(), Some(&doc! {"a": 1}));
 
-    rig.refused("db", doc! {"insert": "c", "documents": [{}]});
+    rig.rejected("db", doc! {"insert": "c", "documents": [{}]});
     rig.ok("admin", doc! {"setParameter": 1, "auditAuthorizationSuccess": true});
     rig.host.audited.lock().clear();
     rig.ok("db", doc! {"count": "c"});
@@ -192,16 +192,20 @@ fn audits_denied_command_with_arguments() {
 
 #[test]
 fn audits_interrupted_changes() {
-    let rig = Rig::with_audit_log(None).for_tests();
+    let rig = Rig::with_audit_log(None).with_test_commands();
     for code in [50, 11601, 26] {
         let data = doc! {"errorCode": code, "failCommands": ["dropUser"]};
         let on = doc! {"configureFailPoint": "failCommand", "mode": {"times": 1}, "data": data};
         rig.ok("admin", on);
-        rig.refused("db", doc! {"dropUser": "ann"});
+        rig.rejected("db", doc! {"dropUser": "ann"});
     }
     let ann = doc! {"user": "ann", "db": "db"};
     let ended = |code| ("dropUser".to_owned(), ann.clone(), code);
-    assert_eq!(told(&rig), [ended(50), ended(11601)], "the last command was rejected, not interrupted");
+    assert_eq!(
+        audited(&rig),
+        [ended(50), ended(11601)],
+        "the last command was rejected, not interrupted"
+    );
 }
 
 #[test]
@@ -210,10 +214,10 @@ fn application_messages_are_audited_and_filtered() {
     rig.ok("db", doc! {"create": "a"});
     rig.ok("admin", doc! {"logApplicationMessage": "b"});
     rig.ok("admin", doc! {"logApplicationMessage": "a deploy"});
-    assert_eq!(told(&rig), [event("applicationMessage", doc! {"msg": "a deploy"})]);
-    assert_eq!(rig.refused("admin", doc! {"logApplicationMessage": 1}).0, 14);
+    assert_eq!(audited(&rig), [event("applicationMessage", doc! {"msg": "a deploy"})]);
+    assert_eq!(rig.rejected("admin", doc! {"logApplicationMessage": 1}).0, 14);
     rig.ok("admin", doc! {"logRotate": "audit"});
-    assert_eq!(Rig::new().refused("admin", doc! {"logRotate": "audit"}).0, 4);
+    assert_eq!(Rig::new().rejected("admin", doc! {"logRotate": "audit"}).0, 4);
     Rig::new().ok("admin", doc! {"logApplicationMessage": "to the log"});
 }
 
@@ -245,7 +249,7 @@ fn forwarded_command_is_audited_as_impersonated_user() {
         doc! {"create": name, "$audit": {"$impersonatedUser": user, "$impersonatedRoles": roles}}
     };
     rig.ok("db", sent("a"));
-    rig.client.login.enter_as_server();
+    rig.client.login.log_in_as_server();
     rig.client.note_internal();
     rig.ok("db", doc! {"create": "b"});
     rig.ok("db", sent("c"));
@@ -257,7 +261,11 @@ fn forwarded_command_is_audited_as_impersonated_user() {
             users.map(|user| user.as_document().unwrap().get_str("user").unwrap()).collect()
         })
         .collect();
-    assert_eq!(users, [vec![], vec!["__system"], vec!["ann"]], "only members may impersonate a user");
+    assert_eq!(
+        users,
+        [vec![], vec!["__system"], vec!["ann"]],
+        "only members may impersonate a user"
+    );
     let roles = records[2].get_array("roles").unwrap();
     assert_eq!(roles, &[Bson::from(doc! {"role": "readWrite", "db": "db"})]);
 }
@@ -271,7 +279,7 @@ fn audits_logins_and_user_changes_without_passwords() {
     let ann = doc! {"user": "ann", "db": "db"};
     let with = |more: Document| ann.clone().into_iter().chain(more).collect::<Document>();
     assert_eq!(
-        told(&rig),
+        audited(&rig),
         [
             event("createUser", with(doc! {"roles": ["read"]})),
             event("updateUser", with(doc! {"passwordChanged": true})),
@@ -279,7 +287,7 @@ fn audits_logins_and_user_changes_without_passwords() {
         ]
     );
     let wrong = doc! {"authenticate": 1, "mechanism": "MONGODB-X509", "user": "CN=ann"};
-    assert_eq!(rig.refused("$external", wrong).0, 18);
+    assert_eq!(rig.rejected("$external", wrong).0, 18);
     let param = doc! {"user": "CN=ann", "db": "$external", "mechanism": "MONGODB-X509"};
-    assert_eq!(told(&rig), [("authenticate".to_owned(), param, 18)]);
+    assert_eq!(audited(&rig), [("authenticate".to_owned(), param, 18)]);
 }

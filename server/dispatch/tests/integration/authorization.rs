@@ -6,10 +6,10 @@ use quire_rig::Rig;
 
 #[test]
 fn localhost_exception_is_off_during_initial_sync() {
-    let rig = Rig::guarded(&[]);
+    let rig = Rig::secured(&[]);
     rig.server.groups().replicated().documents.begin_install().unwrap();
     let create = doc! {"createUser": "root", "pwd": "secret", "roles": ["root"]};
     for command in [create, doc! {"replSetReconfig": {}, "force": true}] {
-        assert_eq!(rig.refused("admin", command).0, 13);
+        assert_eq!(rig.rejected("admin", command).0, 13);
     }
 }

@@ -7,18 +7,18 @@ use quire_rig::Rig;
 const KEY: &str = "c2VjcmV0";
 
 /// Adds a `$clusterTime` to a command.
-fn having_heard(time: Timestamp, mut command: Document) -> Document {
+fn with_cluster_time(time: Timestamp, mut command: Document) -> Document {
     command.insert("$clusterTime", doc! {"clusterTime": time});
     command
 }
 
 fn find_after(time: Timestamp) -> Document {
-    having_heard(time, doc! {"find": "c", "readConcern": {"afterClusterTime": time}})
+    with_cluster_time(time, doc! {"find": "c", "readConcern": {"afterClusterTime": time}})
 }
 
 /// Returns a root connection to a secured replica set, its cluster time, and a future time.
 fn guarded() -> (Rig, Timestamp, Timestamp) {
-    let rig = Rig::guarded_primary(KEY);
+    let rig = Rig::secured_primary(KEY);
     rig.ok("admin", doc! {"createUser": "root", "pwd": "secret", "roles": ["root"]});
     let root = rig.connect_as("root", "secret");
     let now = told(&root.ok("db", doc! {"ping": 1}));
@@ -32,9 +32,9 @@ fn told(reply: &Document) -> Timestamp {
 #[test]
 fn ordinary_user_cannot_advance_cluster_time() {
     let (root, now, later) = guarded();
-    assert_eq!(told(&root.ok("db", having_heard(later, doc! {"ping": 1}))), now);
+    assert_eq!(told(&root.ok("db", with_cluster_time(later, doc! {"ping": 1}))), now);
     // Waiting for that time fails too, because the primary knows that no write has it.
-    assert_eq!(root.refused("db", find_after(later)).0, 72);
+    assert_eq!(root.rejected("db", find_after(later)).0, 72);
     root.ok("db", find_after(now));
     let wrote = root.ok("db", doc! {"insert": "c", "documents": [{}]});
     assert!(wrote.get_timestamp("operationTime").unwrap() < later);
@@ -42,7 +42,7 @@ fn ordinary_user_cannot_advance_cluster_time() {
     let member = root.connect();
     let known = member.log_in(ScramMechanism::Sha256, "local", ("__system", KEY));
     assert_eq!(known, Ok(()));
-    assert_eq!(told(&member.ok("db", having_heard(later, doc! {"ping": 1}))), later);
+    assert_eq!(told(&member.ok("db", with_cluster_time(later, doc! {"ping": 1}))), later);
     root.ok("db", find_after(later));
 }
 
@@ -53,5 +53,5 @@ fn secondary_waits_for_unverified_cluster_time() {
     let mut find = find_after(later);
     find.insert("$readPreference", doc! {"mode": "secondary"});
     find.insert("maxTimeMS", 20);
-    assert_eq!(root.refused("db", find).0, 50);
+    assert_eq!(root.rejected("db", find).0, 50);
 }

@@ -64,7 +64,7 @@ fn single_member_satisfies_basic_write_concerns() {
     for (concern, code) in
         [(doc! {"w": -1}, 9), (doc! {"w": 51}, 9), (doc! {"w": true}, 9), (doc! {"x": 1}, 40415)]
     {
-        assert_eq!(rig.refused("db", insert(concern.clone())).0, code, "{concern}");
+        assert_eq!(rig.rejected("db", insert(concern.clone())).0, code, "{concern}");
     }
 }
 
@@ -73,7 +73,7 @@ fn read_only_command_rejects_write_concern() {
     let refused = (72, "Command does not support writeConcern".to_owned());
     for rig in [Rig::primary(), Rig::new()] {
         let ping = doc! {"ping": 1, "writeConcern": {"w": 1}};
-        assert_eq!(rig.refused("admin", ping), refused);
+        assert_eq!(rig.rejected("admin", ping), refused);
     }
 }
 
@@ -84,10 +84,10 @@ fn all_read_concern_levels_are_supported() {
         rig.ok("db", find(doc! {"level": level}));
     }
     rig.ok("db", find(doc! {}));
-    assert_eq!(rig.refused("db", find(doc! {"level": "none"})).0, 2);
+    assert_eq!(rig.rejected("db", find(doc! {"level": "none"})).0, 2);
     let mut write = doc! {"insert": "c", "documents": [{}]};
     write.insert("readConcern", doc! {"level": "linearizable"});
-    assert_eq!(rig.refused("db", write).0, 72);
+    assert_eq!(rig.rejected("db", write).0, 72);
 }
 
 #[test]
@@ -95,7 +95,7 @@ fn linearizable_read_requires_primary() {
     let rig = Rig::secondary();
     let mut command = find(doc! {"level": "linearizable"});
     command.insert("$readPreference", doc! {"mode": "secondary"});
-    assert_eq!(rig.refused("db", command).0, 10107);
+    assert_eq!(rig.rejected("db", command).0, 10107);
 }
 
 #[test]
@@ -112,10 +112,10 @@ fn after_cluster_time_waits_for_timestamp() {
     let reply = rig.ok("db", after(later));
     assert!(reply.get_timestamp("operationTime").unwrap() >= later);
     let unknown = Timestamp { time: now.time + 500, increment: 1 };
-    assert_eq!(rig.refused("db", after(unknown)).0, 72);
-    assert_eq!(rig.refused("db", after(Timestamp { time: 0, increment: 0 })).0, 72);
+    assert_eq!(rig.rejected("db", after(unknown)).0, 72);
+    assert_eq!(rig.rejected("db", after(Timestamp { time: 0, increment: 0 })).0, 72);
     let both = find(doc! {"level": "available", "afterClusterTime": now});
-    assert_eq!(rig.refused("db", both).0, 72);
+    assert_eq!(rig.rejected("db", both).0, 72);
 }
 
 #[test]
@@ -128,7 +128,7 @@ fn secondary_after_cluster_time_respects_max_time() {
     command.insert("$clusterTime", doc! {"clusterTime": later});
     command.insert("$readPreference", doc! {"mode": "secondary"});
     command.insert("maxTimeMS", 20);
-    assert_eq!(rig.refused("db", command).0, 50);
+    assert_eq!(rig.rejected("db", command).0, 50);
 }
 
 #[test]

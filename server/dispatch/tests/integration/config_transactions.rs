@@ -91,7 +91,7 @@ fn writes_are_rejected() {
         },
     ];
     for command in table {
-        assert_eq!(rig.refused("config", command.clone()).0, 73, "{command}");
+        assert_eq!(rig.rejected("config", command.clone()).0, 73, "{command}");
     }
     assert_eq!(found(&rig, doc! {}).len(), 1);
 }

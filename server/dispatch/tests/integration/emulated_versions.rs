@@ -36,8 +36,8 @@ fn hello_exists_since_4_2() {
     let [before, since] =
         before_and_since(["4.0", "4.2"], |rig| rig.run("admin", doc! {"hello": 1}));
     assert_eq!((code(&before), code(&since)), (59, 0));
-    let asked = doc! {"isMaster": 1, "helloOk": true};
-    let [before, since] = before_and_since(["4.0", "4.2"], |rig| rig.ok("admin", asked.clone()));
+    let request = doc! {"isMaster": 1, "helloOk": true};
+    let [before, since] = before_and_since(["4.0", "4.2"], |rig| rig.ok("admin", request.clone()));
     assert!(before.get("helloOk").is_none());
     assert!(since.get_bool("helloOk").unwrap());
 }
@@ -89,7 +89,7 @@ fn topology_version_exists_since_4_4() {
 }
 
 /// Steps down and returns the reply to a retryable write.
-fn refused_write(rig: &Rig) -> Document {
+fn rejected_write(rig: &Rig) -> Document {
     rig.step_down();
     let lsid = quire_bson::Binary { subtype: quire_bson::BinarySubtype::Uuid, bytes: vec![7; 16] };
     rig.run(
@@ -100,7 +100,7 @@ fn refused_write(rig: &Rig) -> Document {
 
 #[test]
 fn error_labels_exist_since_4_4() {
-    let [before, since] = before_and_since(["4.2", "4.4"], refused_write);
+    let [before, since] = before_and_since(["4.2", "4.4"], rejected_write);
     assert!(before.get("errorLabels").is_none(), "{before}");
     assert!(since.get("errorLabels").is_some(), "{since}");
 }
@@ -109,7 +109,7 @@ fn error_labels_exist_since_4_4() {
 fn no_writes_performed_label_since_6_0() {
     let refused_after_a_write = |rig: &Rig| {
         rig.ok("test", doc! {"insert": "c", "documents": [{}]});
-        refused_write(rig)
+        rejected_write(rig)
     };
     let [before, since] = before_and_since(["5.0", "6.0"], refused_after_a_write);
     assert_eq!(before.get_array("errorLabels").unwrap().len(), 1, "{before}");
@@ -118,7 +118,7 @@ fn no_writes_performed_label_since_6_0() {
 
 #[test]
 fn errors_say_primary_since_5_0() {
-    let [before, since] = before_and_since(["4.4", "5.0"], refused_write);
+    let [before, since] = before_and_since(["4.4", "5.0"], rejected_write);
     assert_eq!((code(&before), code(&since)), (10107, 10107));
     assert_eq!(before.get_str("codeName").unwrap(), "NotMaster");
     assert_eq!(since.get_str("codeName").unwrap(), "NotWritablePrimary");
@@ -170,7 +170,7 @@ fn dropping_missing_collection_succeeds_since_7_0() {
 #[test]
 fn set_fcv_requires_confirm_since_7_0() {
     let set = |rig: &Rig| {
-        let own = rig.server.facts().persona.feature_compatibility_version();
+        let own = rig.server.facts().emulated_version.feature_compatibility_version();
         rig.run("admin", doc! {"setFeatureCompatibilityVersion": own})
     };
     let [before, since] = before_and_since(["6.0", "7.0"], set);

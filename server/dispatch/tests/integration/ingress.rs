@@ -4,12 +4,12 @@ use quire_bson::{Document, doc};
 use quire_rig::Rig;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-const SOMEBODY: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
+const REMOTE_IP: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
 
 /// Returns a remote client of a server with these parameters.
 fn rig(settings: Document) -> Rig {
     let rig = Rig::new();
-    let remote = SocketAddr::new(SOMEBODY, 40_000);
+    let remote = SocketAddr::new(REMOTE_IP, 40_000);
     let mut command = doc! { "setParameter": 1 };
     command.extend(settings);
     rig.ok("admin", command);
@@ -49,16 +49,20 @@ fn hello_and_unix_socket_bypass_request_limit() {
     }
     let status = rig.ok("admin", doc! { "serverStatus": 1 });
     let network = status.get_document("network").unwrap();
-    let figures = network.get_document("ingressRequestRateLimiter").unwrap();
-    assert_eq!(figures.get_i64("rejectedAdmissions").unwrap(), 0);
-    assert!(figures.get_i64("exemptedAdmissions").unwrap() >= 40, "{figures}");
+    let stats = network.get_document("ingressRequestRateLimiter").unwrap();
+    assert_eq!(stats.get_i64("rejectedAdmissions").unwrap(), 0);
+    assert!(stats.get_i64("exemptedAdmissions").unwrap() >= 40, "{stats}");
 }
 
 #[test]
 fn commit_and_abort_bypass_request_limit() {
     let rig = rig(three_per_second());
     for name in ["commitTransaction", "abortTransaction"].repeat(10) {
-        assert_eq!(rig.refused("admin", doc! { name: 1 }).0, 125, "expected a transaction error, not an overload error");
+        assert_eq!(
+            rig.rejected("admin", doc! { name: 1 }).0,
+            125,
+            "expected a transaction error, not an overload error"
+        );
     }
 }
 

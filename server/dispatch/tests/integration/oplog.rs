@@ -1,6 +1,6 @@
 //! `local.oplog.rs`.
 
-mod following;
+mod replay;
 
 use quire_bson::{Binary, BinarySubtype, Bson, Document, Timestamp, doc};
 use quire_rig::{Rig, first_batch};
@@ -35,7 +35,7 @@ fn writes_appear_in_order() {
     }
     rig.ok("db", doc! {"delete": "c", "deletes": [{"q": {}, "limit": 0}]});
     let shown = of(&rig, "db.c");
-    let told: Vec<(&str, &Document, Option<&Document>)> = shown
+    let actual: Vec<(&str, &Document, Option<&Document>)> = shown
         .iter()
         .map(|one| {
             let (o, o2) = (one.get_document("o").unwrap(), one.get_document("o2").ok());
@@ -51,7 +51,7 @@ fn writes_appear_in_order() {
         ("d", &one, None),
         ("d", &doc! {"_id": 2.0}, None),
     ];
-    assert_eq!(told, expected, "a delete must report the document's exact _id");
+    assert_eq!(actual, expected, "a delete must report the document's exact _id");
     let first = &shown[0];
     assert_eq!(names(first), ["op", "ns", "ui", "o", "o2", "ts", "t", "v", "wall"]);
     assert!(matches!(first.get("wall"), Some(Bson::DateTime(_))));
@@ -75,7 +75,7 @@ fn catalog_changes_appear_as_commands() {
     rig.ok("admin", doc! {"renameCollection": "db.c", "to": "db.d", "dropTarget": true});
     rig.ok("db", doc! {"drop": "d"});
     let shown = of(&rig, "db.$cmd");
-    let told: Vec<Document> =
+    let actual: Vec<Document> =
         shown.iter().map(|one| one.get_document("o").unwrap().clone()).collect();
     let id_index = doc! {"v": 2, "key": {"_id": 1}, "name": "_id_"};
     let dropped = shown[5].get("ui").cloned();
@@ -89,7 +89,7 @@ fn catalog_changes_appear_as_commands() {
         doc! {"renameCollection": "db.c", "to": "db.d", "stayTemp": false, "dropTarget": dropped},
         doc! {"drop": "d"},
     ];
-    assert_eq!(told, expected);
+    assert_eq!(actual, expected);
     assert!(shown.iter().all(|one| one.get_str("op").unwrap() == "c"));
     let has_uuid = |(n, one): (usize, &Document)| one.get("ui").is_some() == (n != 4);
     assert!(shown.iter().enumerate().all(has_uuid), "only the view has no UUID");
@@ -114,18 +114,18 @@ fn entries_keep_namespace_at_write_time() {
 fn retryable_writes_include_session_and_statement_id() {
     let rig = Rig::primary();
     let id = Binary { subtype: BinarySubtype::Uuid, bytes: vec![7; 16] };
-    let numbered = |mut command: Document, number: i64| {
+    let retryable = |mut command: Document, number: i64| {
         command.extend(doc! {"lsid": {"id": id.clone()}, "txnNumber": number});
         rig.ok("db", command);
     };
-    numbered(doc! {"insert": "c", "documents": [{"_id": 1}, {"_id": 2}]}, 3);
-    numbered(doc! {"delete": "c", "deletes": [{"q": {"_id": 2}, "limit": 1}]}, 4);
+    retryable(doc! {"insert": "c", "documents": [{"_id": 1}, {"_id": 2}]}, 3);
+    retryable(doc! {"delete": "c", "deletes": [{"q": {"_id": 2}, "limit": 1}]}, 4);
     let shown = of(&rig, "db.c");
-    let told: Vec<(i64, i32)> = shown
+    let actual: Vec<(i64, i32)> = shown
         .iter()
         .map(|one| (one.get_i64("txnNumber").unwrap(), one.get_i32("stmtId").unwrap()))
         .collect();
-    assert_eq!(told, [(3, 0), (3, 1), (4, 0)]);
+    assert_eq!(actual, [(3, 0), (3, 1), (4, 0)]);
     assert_eq!(
         names(&shown[1]),
         [
@@ -172,13 +172,13 @@ fn reverse_scan_returns_newest_first() {
         rig.ok("db", doc! {"insert": "c", "documents": [{"_id": n}]});
     }
     let forward = find(&rig, doc! {"batchSize": 2_000});
-    for way in [
+    for order in [
         doc! {"sort": {"$natural": -1}},
         doc! {"hint": {"$natural": -1}},
         doc! {"sort": {"ts": -1}},
     ] {
         let mut command = doc! {"batchSize": 2_000};
-        command.extend(way);
+        command.extend(order);
         let mut backward = find(&rig, command);
         backward.reverse();
         assert_eq!(backward, forward);
@@ -219,7 +219,7 @@ fn timestamp_filter_bounds_scan() {
 
 #[test]
 fn tailable_cursor_receives_new_entries() {
-    let rig = Rig::with_own_group();
+    let rig = Rig::with_local_group();
     rig.ok("admin", doc! {"replSetInitiate": {}});
     // Writes to `local` go to the local group's log and do not appear in the oplog.
     rig.ok("local", doc! {"insert": "marks", "documents": [{"_id": 1}]});
@@ -268,7 +268,7 @@ fn oplog_is_read_only_capped_collection() {
         (doc! {"find": "oplog.rs", "hint": "ts_1"}, 2),
     ];
     for (command, code) in table {
-        assert_eq!(rig.refused("local", command.clone()).0, code, "{command}");
+        assert_eq!(rig.rejected("local", command.clone()).0, code, "{command}");
     }
 }
 

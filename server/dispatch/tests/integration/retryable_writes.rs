@@ -11,7 +11,7 @@ fn lsid(n: u8) -> Document {
 }
 
 /// Turns a command into a retryable write in session 1.
-fn numbered(command: &Document, number: i64) -> Document {
+fn retryable(command: &Document, number: i64) -> Document {
     let mut command = command.clone();
     command.insert("lsid", lsid(1));
     command.insert("txnNumber", number);
@@ -19,7 +19,7 @@ fn numbered(command: &Document, number: i64) -> Document {
 }
 
 /// Strips the fields common to all replies.
-fn own(mut reply: Document) -> Document {
+fn strip_common_fields(mut reply: Document) -> Document {
     for name in ["$clusterTime", "operationTime"] {
         reply.remove(name);
     }
@@ -94,17 +94,21 @@ fn retry_returns_original_result_without_writing() {
     ];
     for (command, wanted) in table {
         let rig = rig();
-        let first = own(rig.ok("db", numbered(&command, 5)));
+        let first = strip_common_fields(rig.ok("db", retryable(&command, 5)));
         let after = rig.stored("db", "c");
         let retried = rig.connect();
         for _ in 0..2 {
-            assert_eq!(own(retried.ok("db", numbered(&command, 5))), wanted, "{command}");
+            assert_eq!(
+                strip_common_fields(retried.ok("db", retryable(&command, 5))),
+                wanted,
+                "{command}"
+            );
         }
         assert_eq!(rig.stored("db", "c"), after, "{command}");
-        let mut told = wanted;
-        told.remove("retriedStmtIds");
-        told.remove("retriedStmtId");
-        assert_eq!(first, told, "{command}");
+        let mut original = wanted;
+        original.remove("retriedStmtIds");
+        original.remove("retriedStmtId");
+        assert_eq!(first, original, "{command}");
     }
 }
 
@@ -112,10 +116,10 @@ fn retry_returns_original_result_without_writing() {
 fn no_op_statements_are_reevaluated() {
     let rig = rig();
     let command = update(vec![increment(1), increment(5)]);
-    let first = rig.ok("db", numbered(&command, 1));
+    let first = rig.ok("db", retryable(&command, 1));
     assert_eq!(first.get_i32("n").unwrap(), 1);
     rig.ok("db", insert(&[5]));
-    let retried = rig.ok("db", numbered(&command, 1));
+    let retried = rig.ok("db", retryable(&command, 1));
     assert_eq!(retried.get_i32("n").unwrap(), 2);
     assert_eq!(retried.get_array("retriedStmtIds").unwrap(), &[Bson::Int32(0)]);
     assert_eq!(rig.stored("db", "c")[2], doc! {"_id": 5, "n": 1});
@@ -126,12 +130,12 @@ fn no_op_statements_are_reevaluated() {
 fn retry_resumes_at_failed_statement() {
     let rig = rig();
     let command = insert(&[10, 1, 11]);
-    let first = rig.run("db", numbered(&command, 1));
+    let first = rig.run("db", retryable(&command, 1));
     assert_eq!(first.get_i32("n").unwrap(), 1);
     rig.ok("db", doc! {"delete": "c", "deletes": [{"q": {"_id": 1}, "limit": 1}]});
-    let retried = own(rig.ok("db", numbered(&command, 1)));
+    let retried = strip_common_fields(rig.ok("db", retryable(&command, 1)));
     assert_eq!(retried, doc! {"n": 3, "retriedStmtIds": [0], "ok": 1.0});
-    let again = own(rig.ok("db", numbered(&command, 1)));
+    let again = strip_common_fields(rig.ok("db", retryable(&command, 1)));
     assert_eq!(again, doc! {"n": 3, "retriedStmtIds": [0, 1, 2], "ok": 1.0});
 }
 
@@ -139,8 +143,8 @@ fn retry_resumes_at_failed_statement() {
 fn large_insert_is_retried_completely() {
     let rig = rig();
     let ids: Vec<i32> = (100..2600).collect();
-    rig.ok("db", numbered(&insert(&ids), 1));
-    let retried = rig.ok("db", numbered(&insert(&ids), 1));
+    rig.ok("db", retryable(&insert(&ids), 1));
+    let retried = rig.ok("db", retryable(&insert(&ids), 1));
     assert_eq!(retried.get_i32("n").unwrap(), 2500);
     assert_eq!(retried.get_array("retriedStmtIds").unwrap().len(), 2500);
     assert_eq!(rig.stored("db", "c").len(), 2502);
@@ -149,14 +153,14 @@ fn large_insert_is_retried_completely() {
 #[test]
 fn client_statement_ids_are_honoured() {
     let rig = rig();
-    let mut command = numbered(&update(vec![increment(1), increment(2)]), 1);
+    let mut command = retryable(&update(vec![increment(1), increment(2)]), 1);
     command.insert("stmtIds", vec![7, 3]);
     rig.ok("db", command.clone());
-    let mut other = numbered(&update(vec![increment(2)]), 1);
+    let mut other = retryable(&update(vec![increment(2)]), 1);
     other.insert("stmtId", 3);
     let retried = rig.ok("db", other);
     assert_eq!(retried.get_array("retriedStmtIds").unwrap(), &[Bson::Int32(3)]);
-    let mut third = numbered(&update(vec![increment(1), increment(1)]), 1);
+    let mut third = retryable(&update(vec![increment(1), increment(1)]), 1);
     third.insert("stmtId", 6);
     let third = rig.ok("db", third);
     assert_eq!(third.get_array("retriedStmtIds").unwrap(), &[Bson::Int32(7)], "statement 6 is new");
@@ -167,7 +171,7 @@ fn client_statement_ids_are_honoured() {
 fn invalid_retryable_writes_are_rejected() {
     let rig = rig();
     let with = |name: &str, value: Bson| {
-        let mut command = numbered(&update(vec![increment(1), increment(2)]), 3);
+        let mut command = retryable(&update(vec![increment(1), increment(2)]), 3);
         command.insert(name, value);
         command
     };
@@ -183,32 +187,32 @@ fn invalid_retryable_writes_are_rejected() {
         (with("stmtIds", Bson::Int32(1)), 14, "'stmtIds' is the wrong type 'int'"),
         (with("stmtId", Bson::from("x")), 14, "'stmtId' is the wrong type 'string'"),
         (
-            numbered(&update(vec![many]), 3),
+            retryable(&update(vec![many]), 3),
             72,
             "Cannot use (or request) retryable writes with multi=true",
         ),
         (
-            numbered(&doc! {"delete": "c", "deletes": [{"q": {}, "limit": 0}]}, 3),
+            retryable(&doc! {"delete": "c", "deletes": [{"q": {}, "limit": 0}]}, 3),
             72,
             "Cannot use (or request) retryable writes with limit=0",
         ),
-        (numbered(&modify(), -1), 72, "Transaction number cannot be negative"),
-        (numbered(&doc! {"find": "c"}, 3), 50768, "find is not a retryable write command"),
+        (retryable(&modify(), -1), 72, "Transaction number cannot be negative"),
+        (retryable(&doc! {"find": "c"}, 3), 50768, "find is not a retryable write command"),
     ];
     for (command, code, text) in table {
-        let (found, message) = rig.refused("db", command.clone());
+        let (found, message) = rig.rejected("db", command.clone());
         assert_eq!(found, code, "{command}: {message}");
         assert!(message.contains(text), "{message}");
     }
-    let unnumbered = doc! {"delete": "c", "deletes": [{"q": {}, "limit": 0}]};
-    assert_eq!(rig.ok("db", unnumbered).get_i32("n").unwrap(), 2);
+    let plain = doc! {"delete": "c", "deletes": [{"q": {}, "limit": 0}]};
+    assert_eq!(rig.ok("db", plain).get_i32("n").unwrap(), 2);
 }
 
 #[test]
 fn multi_statement_fails_individually() {
     let rig = rig();
     let many = doc! {"q": {}, "u": {"$inc": {"n": 1}}, "multi": true};
-    let mut command = numbered(&update(vec![many, increment(1)]), 1);
+    let mut command = retryable(&update(vec![many, increment(1)]), 1);
     command.insert("ordered", false);
     let reply = rig.run("db", command);
     let errors = reply.get_array("writeErrors").unwrap();
@@ -220,8 +224,8 @@ fn multi_statement_fails_individually() {
 #[test]
 fn older_txn_number_is_rejected() {
     let rig = rig();
-    rig.ok("db", numbered(&insert(&[10]), 5));
-    let (code, message) = rig.refused("db", numbered(&insert(&[11]), 4));
+    rig.ok("db", retryable(&insert(&[10]), 5));
+    let (code, message) = rig.rejected("db", retryable(&insert(&[11]), 4));
     assert_eq!(code, 225);
     assert_eq!(
         message,
@@ -230,8 +234,8 @@ fn older_txn_number_is_rejected() {
          because a newer retryable write with txnNumber 5 has already started on this session."
     );
     // A write that changed nothing also advances the transaction number.
-    rig.ok("db", numbered(&update(vec![increment(99)]), 6));
-    assert_eq!(rig.refused("db", numbered(&insert(&[11]), 5)).0, 225);
+    rig.ok("db", retryable(&update(vec![increment(99)]), 6));
+    assert_eq!(rig.rejected("db", retryable(&insert(&[11]), 5)).0, 225);
     let mut elsewhere = insert(&[11]);
     elsewhere.insert("lsid", lsid(2));
     elsewhere.insert("txnNumber", 1_i64);
@@ -242,7 +246,7 @@ fn older_txn_number_is_rejected() {
 fn new_txn_number_executes_again() {
     let rig = rig();
     for number in 1..=3 {
-        rig.ok("db", numbered(&update(vec![increment(1)]), number));
+        rig.ok("db", retryable(&update(vec![increment(1)]), number));
     }
     assert_eq!(rig.stored("db", "c")[0], doc! {"_id": 1, "n": 3});
 }
@@ -273,14 +277,14 @@ fn incompatible_retry_is_rejected() {
     ];
     for (first, second, wanted) in table {
         let rig = rig();
-        rig.ok("db", numbered(first, 1));
+        rig.ok("db", retryable(first, 1));
         let after = rig.stored("db", "c");
-        let reply = rig.run("db", numbered(&second, 1));
-        let told = match reply.get_i32("code") {
+        let reply = rig.run("db", retryable(&second, 1));
+        let original = match reply.get_i32("code") {
             Ok(code) => Err(code),
             Err(_) => Ok(reply.get_i32("n").unwrap()),
         };
-        assert_eq!(told, wanted, "{second} after {first}: {reply}");
+        assert_eq!(original, wanted, "{second} after {first}: {reply}");
         assert_eq!(rig.stored("db", "c"), after, "{second} after {first}");
     }
 }
@@ -294,7 +298,7 @@ fn retries_are_counted() {
         ["retriedCommandsCount", "retriedStatementsCount"]
             .map(|name| transactions.get_i64(name).unwrap())
     };
-    let two = numbered(&update(vec![increment(1), increment(1)]), 1);
+    let two = retryable(&update(vec![increment(1), increment(1)]), 1);
     rig.ok("db", two.clone());
     assert_eq!(counts(), [0, 0]);
     rig.ok("db", two);
@@ -302,7 +306,7 @@ fn retries_are_counted() {
     let find =
         doc! { "findAndModify": "c", "query": { "_id": 1 }, "update": { "$inc": { "n": 1 } } };
     for _ in 0..2 {
-        rig.ok("db", numbered(&find, 2));
+        rig.ok("db", retryable(&find, 2));
     }
     assert_eq!(counts(), [2, 3]);
 }
@@ -313,7 +317,7 @@ fn held_back<'s>(
     rig: &'s Rig,
     command: &'s Document,
 ) -> ScopedJoinHandle<'s, Document> {
-    rig.server.groups().replicated().sequencer.hold_writes();
+    rig.server.groups().replicated().sequencer.fsync_lock();
     let attempt = scope.spawn(|| rig.connect().ok("db", command.clone()));
     while rig.server.transactions().checkouts().count() == 0 {
         std::thread::sleep(Duration::from_millis(1));
@@ -324,13 +328,13 @@ fn held_back<'s>(
 #[test]
 fn retry_waits_for_running_attempt() {
     let rig = rig();
-    let command = numbered(&update(vec![increment(1)]), 1);
+    let command = retryable(&update(vec![increment(1)]), 1);
     std::thread::scope(|scope| {
         let first = held_back(scope, &rig, &command);
         let second = scope.spawn(|| rig.connect().ok("db", command.clone()));
         std::thread::sleep(Duration::from_millis(30));
         assert!(!first.is_finished() && !second.is_finished());
-        rig.server.groups().replicated().sequencer.release_writes();
+        rig.server.groups().replicated().sequencer.fsync_unlock();
         let replies = [first.join().unwrap(), second.join().unwrap()];
         let retried = replies.iter().filter(|reply| reply.contains_key("retriedStmtIds")).count();
         assert_eq!(retried, 1);
@@ -341,13 +345,13 @@ fn retry_waits_for_running_attempt() {
 #[test]
 fn session_checkout_respects_max_time() {
     let rig = rig();
-    let command = numbered(&update(vec![increment(1)]), 1);
+    let command = retryable(&update(vec![increment(1)]), 1);
     std::thread::scope(|scope| {
         let first = held_back(scope, &rig, &command);
         let mut limited = command.clone();
         limited.insert("maxTimeMS", 20);
-        assert_eq!(rig.connect().refused("db", limited).0, 50);
-        rig.server.groups().replicated().sequencer.release_writes();
+        assert_eq!(rig.connect().rejected("db", limited).0, 50);
+        rig.server.groups().replicated().sequencer.fsync_unlock();
         first.join().unwrap();
     });
     let retried = rig.ok("db", command);
@@ -358,12 +362,12 @@ fn session_checkout_respects_max_time() {
 fn cancelled_write_releases_session_and_retries_once() {
     let rig = rig();
     for (id, number) in (100..140).zip(1..) {
-        let command = numbered(&insert(&[id]), number);
+        let command = retryable(&insert(&[id]), number);
         let one = request("db", command.clone(), &[]);
         // Cancel at varying points: before, during or after the proposal.
         let begun = quire_dispatch::run(&rig.server, &rig.client, &one);
         let mut polls = number % 4;
-        let given_up = std::future::poll_fn(|_| match polls {
+        let cancel = std::future::poll_fn(|_| match polls {
             0 => std::task::Poll::Ready(()),
             _ => {
                 polls -= 1;
@@ -371,9 +375,9 @@ fn cancelled_write_releases_session_and_retries_once() {
             }
         });
         block_on(async {
-            let given_up = std::pin::pin!(given_up);
+            let cancel = std::pin::pin!(cancel);
             let begun = std::pin::pin!(begun);
-            let outcome = race(begun, given_up).await;
+            let outcome = race(begun, cancel).await;
             assert!(matches!(outcome, Either::First(_) | Either::Second(())));
         });
         let retried = rig.ok("db", command);
@@ -385,7 +389,7 @@ fn cancelled_write_releases_session_and_retries_once() {
 #[test]
 fn concurrent_retries_execute_once() {
     let rig = rig();
-    let command = numbered(&update(vec![increment(1), increment(2)]), 1);
+    let command = retryable(&update(vec![increment(1), increment(2)]), 1);
     std::thread::scope(|scope| {
         for _ in 0..8 {
             scope.spawn(|| {
@@ -401,14 +405,14 @@ fn concurrent_retries_execute_once() {
 fn idle_session_table_is_bounded() {
     let rig = Rig::primary();
     let (sequencer, deadline) =
-        (&rig.server.groups().replicated().sequencer, quire_execution::CommitDeadline::endless());
+        (&rig.server.groups().replicated().sequencer, quire_execution::CommitDeadline::unlimited());
     for n in 0..70_000_u32 {
         let mut session = quire_documents::SessionKey { id: [0; 16], user: [0; 32] };
         session.id[..4].copy_from_slice(&n.to_be_bytes());
         let name = (session, 1, Default::default());
         let held = block_on(rig.server.transactions().checkouts().take(sequencer, name, &deadline))
             .unwrap();
-        held.settled();
+        held.resolve();
     }
     assert!(rig.server.transactions().checkouts().count() <= 65_537);
 }
@@ -416,30 +420,30 @@ fn idle_session_table_is_bounded() {
 #[test]
 fn idle_session_records_expire() {
     let rig = rig();
-    rig.ok("db", numbered(&insert(&[10]), 5));
+    rig.ok("db", retryable(&insert(&[10]), 5));
     rig.host.advance(Duration::from_secs(29 * 60));
     let mut other = insert(&[11]);
     other.insert("lsid", lsid(2));
     other.insert("txnNumber", 1_i64);
     rig.ok("db", other);
     let count = || rig.ok("config", doc! {"count": "transactions"}).get_i32("n").unwrap();
-    block_on(rig.server.forget_sessions());
+    block_on(rig.server.expire_session_records());
     assert_eq!(count(), 2);
     rig.host.advance(Duration::from_secs(2 * 60));
-    block_on(rig.server.forget_sessions());
+    block_on(rig.server.expire_session_records());
     assert_eq!(count(), 1);
     let left = first_batch(&rig.ok("config", doc! {"find": "transactions"}));
     assert_eq!(left[0].get_i64("txnNum").unwrap(), 1);
-    rig.ok("db", numbered(&insert(&[12]), 6));
+    rig.ok("db", retryable(&insert(&[12]), 6));
 }
 
 #[test]
 fn secondary_does_not_expire_session_records() {
     let rig = rig();
-    rig.ok("db", numbered(&insert(&[10]), 5));
+    rig.ok("db", retryable(&insert(&[10]), 5));
     rig.host.advance(Duration::from_secs(31 * 60));
     rig.step_down();
-    block_on(rig.server.forget_sessions());
+    block_on(rig.server.expire_session_records());
     let session = rig.server.groups().replicated().documents.view();
     let mut kept = 0;
     let mut count = |_, _| {
@@ -464,7 +468,7 @@ fn faulty_rig() -> (Rig, [Document; 4]) {
         doc! {"delete": "c", "deletes": [{"q": {"_id": 2}, "limit": 1}]},
         modify(),
     ];
-    (rig().for_tests(), commands)
+    (rig().with_test_commands(), commands)
 }
 
 #[test]
@@ -473,10 +477,10 @@ fn write_survives_disconnect_after_commit() {
         let (rig, _) = faulty_rig();
         let before = rig.stored("db", "c");
         switch(&rig, doc! {"times": 1}, doc! {});
-        assert_eq!(rig.try_run("db", numbered(&command, 1)), None, "{command}");
+        assert_eq!(rig.try_run("db", retryable(&command, 1)), None, "{command}");
         let after = rig.stored("db", "c");
         assert_ne!(after, before, "{command}");
-        let retried = rig.ok("db", numbered(&command, 1));
+        let retried = rig.ok("db", retryable(&command, 1));
         let names = ["retriedStmtIds", "retriedStmtId"];
         assert!(names.iter().any(|name| retried.contains_key(name)), "command {n}: {retried}");
         assert_eq!(rig.stored("db", "c"), after, "{command}");
@@ -490,12 +494,12 @@ fn retry_executes_write_that_failed_before_commit() {
         let before = rig.stored("db", "c");
         let data = doc! {"failBeforeCommitExceptionCode": 91, "closeConnection": false};
         switch(&rig, doc! {"times": 1}, data);
-        let reply = rig.run("db", numbered(&command, 1));
+        let reply = rig.run("db", retryable(&command, 1));
         assert_eq!(reply.get_i32("code").ok(), Some(91), "{command} returned {reply}");
         let labels = reply.get_array("errorLabels").unwrap();
         assert!(labels.contains(&Bson::from("RetryableWriteError")), "{reply}");
         assert_eq!(rig.stored("db", "c"), before, "{command}");
-        let retried = rig.ok("db", numbered(&command, 1));
+        let retried = rig.ok("db", retryable(&command, 1));
         let names = ["retriedStmtIds", "retriedStmtId"];
         assert!(!names.iter().any(|name| retried.contains_key(name)), "{retried}");
         assert_ne!(rig.stored("db", "c"), before, "{command}");
@@ -503,7 +507,7 @@ fn retry_executes_write_that_failed_before_commit() {
         let both = doc! {"failBeforeCommitExceptionCode": 1};
         let (rig, _) = faulty_rig();
         switch(&rig, doc! {"times": 1}, both);
-        assert_eq!(rig.try_run("db", numbered(&command, 1)), None, "{command}");
+        assert_eq!(rig.try_run("db", retryable(&command, 1)), None, "{command}");
         assert_eq!(rig.stored("db", "c"), before, "{command}");
     }
 }
@@ -514,10 +518,10 @@ fn fail_point_triggers_once_per_commit() {
     let off = |rig: &Rig| switch(rig, "off", doc! {});
     let data = || doc! {"closeConnection": false};
     let begun = switch(&rig, "alwaysOn", data());
-    rig.ok("db", numbered(&insert(&(100..2600).collect::<Vec<_>>()), 1));
+    rig.ok("db", retryable(&insert(&(100..2600).collect::<Vec<_>>()), 1));
     assert_eq!(off(&rig) - begun, 1);
     switch(&rig, "alwaysOn", data());
-    let command = numbered(&update(vec![increment(1), increment(99), increment(2)]), 2);
+    let command = retryable(&update(vec![increment(1), increment(99), increment(2)]), 2);
     rig.ok("db", command.clone());
     assert_eq!(off(&rig) - begun, 3, "a no-op statement must not count");
     switch(&rig, "alwaysOn", data());
@@ -528,15 +532,15 @@ fn fail_point_triggers_once_per_commit() {
     switch(&rig, "alwaysOn", doc! {"closeConnection": false});
     let large: Vec<Document> =
         (0..3).map(|id| doc! {"_id": 9000 + id, "text": "x".repeat(5 << 20)}).collect();
-    let mut inserting = numbered(&doc! {"insert": "c"}, 3);
+    let mut inserting = retryable(&doc! {"insert": "c"}, 3);
     inserting.insert("ordered", true);
     rig.run_with("db", inserting, &[("documents", &large)]);
     assert_eq!(off(&rig) - begun, 6);
     // The second statement fails; the first stays committed.
     let data = doc! {"failBeforeCommitExceptionCode": 10107, "closeConnection": false};
     switch(&rig, doc! {"skip": 1}, data);
-    let command = numbered(&update(vec![increment(1), increment(2)]), 4);
-    assert_eq!(rig.refused("db", command.clone()).0, 10107);
+    let command = retryable(&update(vec![increment(1), increment(2)]), 4);
+    assert_eq!(rig.rejected("db", command.clone()).0, 10107);
     off(&rig);
     let retried = rig.ok("db", command);
     assert_eq!(retried.get_array("retriedStmtIds").unwrap(), &[Bson::Int32(0)]);

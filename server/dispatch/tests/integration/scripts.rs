@@ -6,7 +6,7 @@ use quire_rig::Rig;
 use std::time::{Duration, Instant};
 
 /// Upper bound on the time to interrupt a script.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
 fn rig() -> Rig {
     let rig = Rig::with_scripts();
@@ -190,9 +190,9 @@ fn invalid_script_uses_are_rejected() {
             "The args field must be of type array",
         ),
     ] {
-        let (given, words) = rig.refused("db", command.clone());
-        assert_eq!(given, code, "{command}: {words}");
-        assert!(words.contains(message), "{command}: {words}");
+        let (actual, errmsg) = rig.rejected("db", command.clone());
+        assert_eq!(actual, code, "{command}: {errmsg}");
+        assert!(errmsg.contains(message), "{command}: {errmsg}");
     }
 }
 
@@ -200,15 +200,15 @@ fn invalid_script_uses_are_rejected() {
 fn disabled_scripting_error_explains_how_to_enable() {
     let rig = Rig::new();
     let how = "without --noscripting and without security.javascriptEnabled: false";
-    let (code, words) = rig.refused("db", doc! {"find": "c", "filter": {"$where": "true"}});
+    let (code, errmsg) = rig.rejected("db", doc! {"find": "c", "filter": {"$where": "true"}});
     assert_eq!(code, 6_108_304);
-    assert!(words.contains(how), "{words}");
+    assert!(errmsg.contains(how), "{errmsg}");
     let function = doc! {"$function": {"body": "x", "args": [], "lang": "js"}};
     let pipeline = vec![doc! {"$project": {"x": function}}];
     let aggregate = doc! {"aggregate": "c", "pipeline": pipeline, "cursor": {}};
-    let (code, words) = rig.refused("db", aggregate);
+    let (code, errmsg) = rig.rejected("db", aggregate);
     assert_eq!(code, 31264);
-    assert!(words.contains(how), "{words}");
+    assert!(errmsg.contains(how), "{errmsg}");
 }
 
 #[test]
@@ -231,9 +231,9 @@ fn max_time_ms_interrupts_script() {
                 {"q": {"$where": script}, "limit": 0},
             ]},
         ] {
-            assert_eq!(rig.refused("db", command).0, 50, "{script}");
+            assert_eq!(rig.rejected("db", command).0, 50, "{script}");
         }
-        assert!(began.elapsed() < PATIENCE, "{script}");
+        assert!(began.elapsed() < TIMEOUT, "{script}");
     }
     assert_eq!(rig.stored("db", "c").len(), 10);
 }
@@ -246,7 +246,7 @@ fn kill_op_interrupts_script() {
         let began = Instant::now();
         let refused = std::thread::scope(|scope| {
             let find = doc! {"find": "c", "filter": {"$where": script}};
-            let spinning = scope.spawn(|| rig.refused("db", find));
+            let spinning = scope.spawn(|| rig.rejected("db", find));
             while !spinning.is_finished() {
                 for operation in other.server.operations().list() {
                     if operation.command.name == "find" {
@@ -258,7 +258,7 @@ fn kill_op_interrupts_script() {
             spinning.join().unwrap()
         });
         assert_eq!(refused, (11601, "operation was interrupted".to_owned()));
-        assert!(began.elapsed() < PATIENCE, "{script}");
+        assert!(began.elapsed() < TIMEOUT, "{script}");
     }
 }
 
@@ -268,12 +268,12 @@ fn client_disconnect_interrupts_script() {
     let began = Instant::now();
     let (code, _) = std::thread::scope(|scope| {
         let find = doc! {"find": "c", "filter": {"$where": "while (true) {}"}};
-        let spinning = scope.spawn(|| rig.refused("db", find));
-        rig.server.operations().client_left(&rig.client);
+        let spinning = scope.spawn(|| rig.rejected("db", find));
+        rig.server.operations().on_disconnect(&rig.client);
         spinning.join().unwrap()
     });
     assert_eq!(code, 279);
-    assert!(began.elapsed() < PATIENCE);
+    assert!(began.elapsed() < TIMEOUT);
 }
 
 #[test]

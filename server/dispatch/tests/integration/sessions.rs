@@ -2,15 +2,15 @@
 
 use quire_bson::{Binary, BinarySubtype, Bson, DateTime, Document, doc};
 use quire_documents::SessionKey;
-use quire_replset::set::{Notice, SessionUse, SessionUses};
-use quire_request::lsid::NOBODY;
+use quire_replset::set::{PeerNotice, SessionUse, SessionUses};
+use quire_request::lsid::ANONYMOUS_UID;
 use quire_rig::{Rig, block_on, first_batch};
 use std::time::Duration;
 
 const MINUTE: Duration = Duration::from_secs(60);
 
 fn key(n: u8) -> SessionKey {
-    SessionKey { id: [n; 16], user: NOBODY }
+    SessionKey { id: [n; 16], user: ANONYMOUS_UID }
 }
 
 fn uuid(n: u8) -> Binary {
@@ -140,11 +140,11 @@ fn refresh_stores_sessions_of_other_members() {
     let rig = Rig::primary();
     use_session(&rig, 1);
     refresh(&rig);
-    let seen = rig.server.sessions().told_of.generation();
+    let seen = rig.server.sessions().remote_reported.generation();
     let at_millis = rig.server.now_millis();
     let used = vec![SessionUse { session: key(2), at_millis }];
-    rig.server.told(Notice::Sessions(SessionUses { used, ended: vec![key(1)] }));
-    block_on(rig.server.sessions().told_of.changed_since(seen));
+    rig.server.told(PeerNotice::Sessions(SessionUses { used, ended: vec![key(1)] }));
+    block_on(rig.server.sessions().remote_reported.changed_since(seen));
     refresh(&rig);
     assert_eq!(stored(&rig), [2]);
     assert_eq!(rig.server.sessions().count(), 0, "a remote session must not enter the local cache");
@@ -162,13 +162,13 @@ fn failed_refresh_keeps_changes() {
 fn stored_sessions_without_cursors_are_evicted() {
     let rig = Rig::primary();
     open_cursor(&rig, 1, false);
-    let most = rig.server.parameters().sessions_max() / 2;
+    let limit = rig.server.parameters().sessions_max() / 2;
     let now = rig.server.now_millis();
     refresh(&rig);
-    for n in 0..most {
+    for n in 0..limit {
         let mut id = [0; 16];
         id[..8].copy_from_slice(&(n as u64).to_be_bytes());
-        let key = SessionKey { id, user: NOBODY };
+        let key = SessionKey { id, user: ANONYMOUS_UID };
         rig.server.sessions().touch(&key, now, usize::MAX).unwrap();
     }
     rig.server.sessions().take_changes();
@@ -192,30 +192,30 @@ fn list_sessions_filters_by_user() {
         let pipeline = vec![doc! {"$listLocalSessions": options}];
         doc! {"aggregate": 1, "pipeline": pipeline, "cursor": {}}
     };
-    let somebody = vec![doc! {"user": "u", "db": "admin"}];
-    for (options, shown) in [
+    let other_user = vec![doc! {"user": "u", "db": "admin"}];
+    for (options, expected) in [
         (doc! {}, vec![1]),
         (doc! {"users": []}, vec![1]),
         (doc! {"allUsers": true}, vec![1, 2]),
-        (doc! {"users": somebody.clone()}, vec![]),
+        (doc! {"users": other_user.clone()}, vec![]),
     ] {
         let listed = first_batch(&rig.ok("config", list(options.clone())));
-        assert_eq!(ids(&listed), shown, "{options}");
+        assert_eq!(ids(&listed), expected, "{options}");
         let listed = first_batch(&rig.ok("admin", local(options.clone())));
-        assert_eq!(ids(&listed), shown, "{options}");
+        assert_eq!(ids(&listed), expected, "{options}");
     }
     for (options, code) in [
-        (doc! {"allUsers": true, "users": somebody}, 12),
+        (doc! {"allUsers": true, "users": other_user}, 12),
         (doc! {"users": [{"user": "u"}]}, 40414),
         (doc! {"users": [1]}, 14),
         (doc! {"allUsers": 1}, 14),
         (doc! {"foo": 1}, 40415),
     ] {
-        assert_eq!(rig.refused("config", list(options.clone())).0, code, "{options}");
+        assert_eq!(rig.rejected("config", list(options.clone())).0, code, "{options}");
     }
     let pipeline = vec![doc! {"$listSessions": {}}];
     let elsewhere = doc! {"aggregate": "c", "pipeline": pipeline, "cursor": {}};
-    assert_eq!(rig.refused("db", elsewhere).0, 73);
+    assert_eq!(rig.rejected("db", elsewhere).0, 73);
 }
 
 #[test]
@@ -238,12 +238,12 @@ fn remote_session_use_keeps_cursors_open() {
     rig.host.advance(29 * MINUTE);
     let at_millis = rig.server.now_millis();
     let used = vec![SessionUse { session: key(1), at_millis }];
-    rig.server.told(Notice::Sessions(SessionUses { used, ended: Vec::new() }));
+    rig.server.told(PeerNotice::Sessions(SessionUses { used, ended: Vec::new() }));
     refresh(&rig);
     rig.host.advance(2 * MINUTE);
     rig.server.expire_idle();
     assert_eq!(open_cursors(&rig), 1);
-    assert!(rig.server.sessions().is_known(&key(1)));
+    assert!(rig.server.sessions().contains(&key(1)));
 }
 
 #[test]

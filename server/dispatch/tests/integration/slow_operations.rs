@@ -22,7 +22,7 @@ fn records(rig: &Rig) -> Vec<Document> {
     records
 }
 
-fn holds(record: &Document, expected: Document) {
+fn assert_fields(record: &Document, expected: Document) {
     for (name, value) in expected {
         assert_eq!(record.get(&name), Some(&value), "{name} of {record}");
     }
@@ -42,13 +42,13 @@ fn each_update_statement_is_profiled() {
     let records = records(&rig);
     assert_eq!(records.len(), 3, "{records:#?}");
     for record in &records {
-        holds(record, doc! {"op": "update", "ns": "test.c"});
+        assert_fields(record, doc! {"op": "update", "ns": "test.c"});
         assert!(!record.contains_key("responseLength"), "{record}");
     }
     let many = doc! {
         "q": {"a": {"$gte": 4}}, "u": {"$set": {"b": 1}}, "multi": true, "upsert": false, "hint": "a_1",
     };
-    holds(
+    assert_fields(
         &records[0],
         doc! {
             "command": many, "planSummary": "IXSCAN { a: 1 }", "keysExamined": 2_i64,
@@ -56,14 +56,14 @@ fn each_update_statement_is_profiled() {
         },
     );
     let one = doc! {"q": {"_id": 0}, "u": {"$set": {"a": 0}}, "multi": false, "upsert": false};
-    holds(
+    assert_fields(
         &records[1],
         doc! {
             "command": one, "planSummary": "EXPRESS_IXSCAN { _id: 1 },EXPRESS_UPDATE",
             "docsExamined": 1_i64, "nMatched": 1_i64, "nModified": 0_i64,
         },
     );
-    holds(
+    assert_fields(
         &records[2],
         doc! {"planSummary": "COLLSCAN", "nMatched": 0_i64, "nModified": 0_i64, "nUpserted": 1_i64},
     );
@@ -77,18 +77,18 @@ fn each_delete_is_profiled_with_its_error() {
         {"q": {"a": {"$nonsense": 1}}, "limit": 0},
         {"q": {"_id": 3}, "limit": 0, "collation": {"locale": "simple"}},
     ]};
-    assert_eq!(rig.refused("test", deletes).0, 2);
+    assert_eq!(rig.rejected("test", deletes).0, 2);
     let records = records(&rig);
     assert_eq!(records.len(), 3, "{records:#?}");
     let command = doc! {"q": {"a": 1}, "limit": 1};
-    holds(
+    assert_fields(
         &records[0],
         doc! {"op": "remove", "command": command, "planSummary": "IXSCAN { a: 1 }", "ndeleted": 1_i64},
     );
-    holds(&records[1], doc! {"op": "remove", "ok": 0, "errCode": 2});
+    assert_fields(&records[1], doc! {"op": "remove", "ok": 0, "errCode": 2});
     assert!(!records[1].contains_key("ndeleted"), "{records:#?}");
     let command = doc! {"q": {"_id": 3}, "limit": 0, "collation": {"locale": "simple"}};
-    holds(&records[2], doc! {"command": command, "ndeleted": 1_i64});
+    assert_fields(&records[2], doc! {"command": command, "ndeleted": 1_i64});
 }
 
 #[test]
@@ -117,15 +117,15 @@ fn get_more_record_includes_originating_command() {
     let records = records(&rig);
     assert_eq!(records.len(), 3, "{records:#?}");
     for (record, op) in records.iter().zip(["query", "getmore", "getmore"]) {
-        holds(record, doc! {"op": op, "cursorid": id, "planSummary": "IXSCAN { a: 1 }"});
+        assert_fields(record, doc! {"op": op, "cursorid": id, "planSummary": "IXSCAN { a: 1 }"});
     }
     let shape = |record: &Document| record.get_str("queryShapeHash").unwrap().to_owned();
     assert!(records.iter().all(|record| shape(record) == shape(&records[0])), "{records:#?}");
     assert!(!records[0].contains_key("originatingCommand"));
     let originating = records[1].get_document("originatingCommand").unwrap();
-    holds(originating, doc! {"find": "c", "filter": {"a": {"$gt": 0}}});
+    assert_fields(originating, doc! {"find": "c", "filter": {"a": {"$gt": 0}}});
     assert!(!records[1].contains_key("cursorExhausted"), "{records:#?}");
-    holds(&records[2], doc! {"cursorExhausted": true, "nreturned": 2_i64});
+    assert_fields(&records[2], doc! {"cursorExhausted": true, "nreturned": 2_i64});
 }
 
 #[test]
@@ -133,9 +133,9 @@ fn record_reports_blocking_sort() {
     let rig = rig();
     let find = |sort: Document| doc! {"find": "c", "filter": {"a": {"$gte": 0}}, "sort": sort};
     rig.ok("test", find(doc! {"a": 1}));
-    let mut by_hand = find(doc! {"b": 1});
-    by_hand.insert("batchSize", 1);
-    let id = rig.ok("test", by_hand).get_document("cursor").unwrap().get_i64("id").unwrap();
+    let mut blocking_sort = find(doc! {"b": 1});
+    blocking_sort.insert("batchSize", 1);
+    let id = rig.ok("test", blocking_sort).get_document("cursor").unwrap().get_i64("id").unwrap();
     rig.ok("test", doc! {"getMore": id, "collection": "c"});
     let records = records(&rig);
     let sorted = records.iter().map(|record| record.get_bool("hasSortStage").ok());
@@ -145,11 +145,11 @@ fn record_reports_blocking_sort() {
 #[test]
 fn profiling_requires_and_protects_capped_collection() {
     let rig = rig();
-    assert_eq!(rig.refused("test", doc! {"drop": "system.profile"}).0, 20);
+    assert_eq!(rig.rejected("test", doc! {"drop": "system.profile"}).0, 20);
     rig.ok("test", doc! {"profile": 0});
     rig.ok("test", doc! {"drop": "system.profile"});
     rig.ok("test", doc! {"create": "system.profile"});
-    assert_eq!(rig.refused("test", doc! {"profile": 2}).0, 48);
+    assert_eq!(rig.rejected("test", doc! {"profile": 2}).0, 48);
     assert_eq!(rig.ok("test", doc! {"profile": -1}).get_i32("was").unwrap(), 0);
 }
 

@@ -75,7 +75,7 @@ fn get_more_ignores_read_concern() {
     // A cursor opened without a snapshot keeps reading the latest state.
     let opened = rig.ok("db", doc! {"find": "c", "batchSize": 0});
     let after = doc! {"level": "local", "afterClusterTime": fourth};
-    assert_eq!(rig.refused("db", more(&opened, 1, after)).0, 72);
+    assert_eq!(rig.rejected("db", more(&opened, 1, after)).0, 72);
     let batch = rig.ok("db", more(&opened, 10, snapshot_at(at)));
     assert_eq!(cursor(&batch).get_array("nextBatch").unwrap().len(), 4);
     assert!(!cursor(&batch).contains_key("atClusterTime"));
@@ -126,7 +126,7 @@ fn unretained_timestamp_is_too_old() {
     let rig = rig();
     let early = insert(&rig, 4);
     insert(&rig, 5);
-    let refused = rig.refused("db", doc! {"find": "c", "readConcern": snapshot_at(early)});
+    let refused = rig.rejected("db", doc! {"find": "c", "readConcern": snapshot_at(early)});
     assert_eq!(refused.0, 239, "{refused:?}");
 }
 
@@ -141,9 +141,9 @@ fn history_window_expires_snapshots_and_cursors() {
     assert_eq!(seen(&rig, snapshot_at(at)), 3);
     rig.host.advance(Duration::from_secs(70));
     insert(&rig, 5);
-    assert_eq!(rig.refused("db", doc! {"find": "c", "readConcern": snapshot_at(at)}).0, 239);
+    assert_eq!(rig.rejected("db", doc! {"find": "c", "readConcern": snapshot_at(at)}).0, 239);
     let id = cursor(&opened).get_i64("id").unwrap();
-    assert_eq!(rig.refused("db", doc! {"getMore": id, "collection": "c"}).0, 239);
+    assert_eq!(rig.rejected("db", doc! {"getMore": id, "collection": "c"}).0, 239);
 }
 
 #[test]
@@ -159,10 +159,10 @@ fn snapshot_requires_document_read_on_replica_set() {
         ("admin", doc! {"aggregate": 1, "pipeline": [{"$listLocalSessions": {}}], "cursor": {}}),
     ] {
         command.insert("readConcern", snapshot());
-        assert_eq!(rig.refused(database, command.clone()).0, 72, "{command}");
+        assert_eq!(rig.rejected(database, command.clone()).0, 72, "{command}");
     }
     let find = doc! {"find": "c", "readConcern": snapshot()};
-    assert_eq!(Rig::new().refused("db", find.clone()).0, 123);
+    assert_eq!(Rig::new().rejected("db", find.clone()).0, 123);
     assert_eq!(Rig::without_configuration().run("db", find).get_f64("ok").unwrap(), 0.0);
 }
 
@@ -171,15 +171,15 @@ fn at_cluster_time_must_not_exceed_cluster_time() {
     let rig = rig();
     let now = insert(&rig, 4);
     let ahead = Timestamp { time: now.time + 1000, increment: 1 };
-    let refused = rig.refused("db", doc! {"find": "c", "readConcern": snapshot_at(ahead)});
+    let refused = rig.rejected("db", doc! {"find": "c", "readConcern": snapshot_at(ahead)});
     assert_eq!(refused.0, 72);
     assert!(refused.1.starts_with("readConcern atClusterTime value must not be"), "{}", refused.1);
     let mut find = doc! {"find": "c", "readConcern": snapshot_at(ahead)};
     find.insert("$clusterTime", doc! {"clusterTime": ahead});
     assert_eq!(cursor(&rig.ok("db", find)).get_array("firstBatch").unwrap().len(), 4);
     let null = Timestamp { time: 0, increment: 0 };
-    assert_eq!(rig.refused("db", doc! {"find": "c", "readConcern": snapshot_at(null)}).0, 72);
+    assert_eq!(rig.rejected("db", doc! {"find": "c", "readConcern": snapshot_at(null)}).0, 72);
     let mut both = snapshot_at(now);
     both.insert("afterClusterTime", now);
-    assert_eq!(rig.refused("db", doc! {"find": "c", "readConcern": both}).0, 72);
+    assert_eq!(rig.rejected("db", doc! {"find": "c", "readConcern": both}).0, 72);
 }

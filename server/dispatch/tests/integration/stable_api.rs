@@ -4,8 +4,8 @@ use quire_bson::{Bson, Document, doc};
 use quire_rig::Rig;
 
 /// Starts a server with test commands enabled and these parameters.
-fn rig(given: &[(&str, &str)]) -> Rig {
-    let all = [("enableTestCommands", "1")].into_iter().chain(given.iter().copied());
+fn rig(settings: &[(&str, &str)]) -> Rig {
+    let all = [("enableTestCommands", "1")].into_iter().chain(settings.iter().copied());
     Rig::with_parameters(&all.collect::<Vec<_>>())
 }
 
@@ -25,14 +25,14 @@ fn invalid_api_parameters_are_rejected() {
         (doc! {"apiVersion": "1", "apiStrict": 1}, 14, "expected type 'bool'"),
     ];
     let rig = rig(&[]);
-    for (declared, code, words) in table {
-        let refused = rig.refused("test", with(doc! {"ping": 1}, &declared));
+    for (declared, code, text) in table {
+        let refused = rig.rejected("test", with(doc! {"ping": 1}, &declared));
         assert_eq!(refused.0, code, "{declared}");
-        assert!(refused.1.contains(words), "{declared}: {}", refused.1);
+        assert!(refused.1.contains(text), "{declared}: {}", refused.1);
     }
     let second = self::rig(&[("acceptApiVersion2", "true")]);
     second.ok("test", doc! {"ping": 1, "apiVersion": "2"});
-    let refused = second.refused("test", doc! {"ping": 1, "apiVersion": "x"});
+    let refused = second.rejected("test", doc! {"ping": 1, "apiVersion": "x"});
     assert_eq!(refused, (322, "API version must be \"1\"".to_owned()));
 }
 
@@ -57,9 +57,9 @@ fn api_strict_allows_only_commands_in_version() {
             rig.ok("admin", doc! { name: 1, "apiVersion": version, "apiStrict": false });
         }
     }
-    let (_, words) =
-        rig.refused("db", doc! {"distinct": "c", "key": "x", "apiVersion": "1", "apiStrict": true});
-    assert!(words.contains("command distinct is not in API Version 1"), "{words}");
+    let (_, text) = rig
+        .rejected("db", doc! {"distinct": "c", "key": "x", "apiVersion": "1", "apiStrict": true});
+    assert!(text.contains("command distinct is not in API Version 1"), "{text}");
 }
 
 #[test]
@@ -74,9 +74,9 @@ fn deprecation_errors_are_opt_in_per_version() {
     for (name, version, refused) in table {
         let command = doc! { name: 1, "apiVersion": version, "apiDeprecationErrors": true };
         if refused {
-            let (code, words) = rig.refused("db", command);
+            let (code, text) = rig.rejected("db", command);
             let expected = format!("command {name} is deprecated in API Version {version}");
-            assert!(code == 324 && words.contains(&expected), "{code} {words}");
+            assert!(code == 324 && text.contains(&expected), "{code} {text}");
         } else {
             rig.ok("db", command);
         }
@@ -119,7 +119,7 @@ fn api_strict_rejects_unstable_fields_and_stages() {
     ];
     let strict = doc! {"apiVersion": "1", "apiStrict": true};
     for (command, words) in refused {
-        let (code, message) = rig.refused("db", with(command.clone(), &strict));
+        let (code, message) = rig.rejected("db", with(command.clone(), &strict));
         assert!(code == 323 && message.contains(words), "{command}: {code} {message}");
     }
     rig.ok("db", with(doc! {"find": "c", "filter": {}, "batchSize": 1}, &strict));
@@ -134,8 +134,8 @@ fn newer_stages_are_unknown_rather_than_unstable() {
     let read = doc! {"aggregate": "c", "pipeline": stages.clone(), "cursor": {}};
     let update = doc! {"update": "c", "updates": [{"q": {}, "u": stages}]};
     let (before, since) = (Rig::primary_as("8.0"), Rig::primary_as("8.2"));
-    assert_eq!(before.refused("db", with(read.clone(), &strict)).0, 40324);
-    assert_eq!(since.refused("db", with(read, &strict)).0, 323);
+    assert_eq!(before.rejected("db", with(read.clone(), &strict)).0, 40324);
+    assert_eq!(since.rejected("db", with(read, &strict)).0, 323);
     // An unknown stage fails the whole command; a known but disallowed one fails only its
     // statement.
     let of_statement = |rig: &Rig| rig.run("db", update.clone()).get("writeErrors").is_some();
@@ -152,21 +152,21 @@ fn get_more_requires_same_api_parameters() {
         found.get_document("cursor").unwrap().get_i64("id").unwrap()
     };
     rig.ok("db", with(doc! {"getMore": open(), "collection": "c"}, &declared));
-    let refused = rig.refused("db", doc! {"getMore": open(), "collection": "c"});
-    let words = "API parameter mismatch: getMore used params {}, the cursor-creating command used \
+    let refused = rig.rejected("db", doc! {"getMore": open(), "collection": "c"});
+    let text = "API parameter mismatch: getMore used params {}, the cursor-creating command used \
                  { apiVersion: \"1\", apiStrict: true }";
-    assert_eq!(refused, (347, words.to_owned()));
+    assert_eq!(refused, (347, text.to_owned()));
 }
 
 #[test]
 fn require_api_version_rejects_unversioned_commands() {
     let rig = rig(&[("requireApiVersion", "true")]);
-    let (code, words) = rig.refused("admin", doc! {"hello": 1});
-    assert!(code == 498_870 && words.contains("apiVersion parameter is required"), "{words}");
+    let (code, text) = rig.rejected("admin", doc! {"hello": 1});
+    assert!(code == 498_870 && text.contains("apiVersion parameter is required"), "{text}");
     rig.ok("admin", doc! {"setParameter": 1, "requireApiVersion": false, "apiVersion": "1"});
     rig.ok("admin", doc! {"ping": 1});
     rig.ok("admin", doc! {"setParameter": 1, "requireApiVersion": true});
-    assert_eq!(rig.refused("admin", doc! {"ping": 1}).0, 498_870);
+    assert_eq!(rig.rejected("admin", doc! {"ping": 1}).0, 498_870);
     rig.ok("admin", doc! {"ping": 1, "apiVersion": "1"});
 }
 

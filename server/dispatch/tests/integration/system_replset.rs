@@ -14,7 +14,7 @@ fn system_replset_is_readable() {
     let count = rig.ok("local", doc! {"count": "system.replset"});
     assert_eq!(count.get_i32("n").unwrap(), 1);
     let insert = doc! {"insert": "system.replset", "documents": [{}]};
-    assert_eq!(rig.refused("local", insert).0, 73);
+    assert_eq!(rig.rejected("local", insert).0, 73);
     let alone = Rig::new().ok("local", doc! {"find": "system.replset"});
     assert!(first_batch(&alone).is_empty());
 }

@@ -24,8 +24,8 @@ fn system_views_lists_and_drops_views() {
     assert_eq!(all(), [definition("v", "c", &pipeline), definition("w", "v", &[])]);
     assert_eq!(names(&rig), ["c", "v", "w", "system.views"]);
     let insert = doc! {"insert": "system.views", "documents": [{}]};
-    assert_eq!(rig.refused("db", insert).0, 73);
-    assert_eq!(rig.refused("db", doc! {"convertToCapped": "system.views", "size": 1}).0, 2);
+    assert_eq!(rig.rejected("db", insert).0, 73);
+    assert_eq!(rig.rejected("db", doc! {"convertToCapped": "system.views", "size": 1}).0, 2);
     let dropped = rig.ok("db", doc! {"drop": "system.views"});
     assert_eq!(dropped, doc! {"nIndexesWas": 1, "ns": "db.system.views", "ok": 1.0});
     assert_eq!(names(&rig), ["c"]);

@@ -3,7 +3,7 @@
 use quire_bson::{Binary, BinarySubtype, Document, doc};
 use quire_rig::Rig;
 
-fn numbered_insert() -> Document {
+fn retryable_insert() -> Document {
     let id = Binary { subtype: BinarySubtype::Uuid, bytes: vec![1; 16] };
     doc! {"insert": "c", "documents": [{}], "lsid": {"id": id}, "txnNumber": 1_i64}
 }
@@ -48,10 +48,10 @@ fn not_primary_error_includes_topology_version() {
 fn only_retryable_writes_get_retry_label() {
     let rig = Rig::secondary();
     let labels = |command| rig.run("db", command).get_array("errorLabels").cloned().ok();
-    assert_eq!(labels(numbered_insert()), Some(vec!["RetryableWriteError".into()]));
+    assert_eq!(labels(retryable_insert()), Some(vec!["RetryableWriteError".into()]));
     assert_eq!(labels(doc! {"insert": "c", "documents": [{}]}), None);
     let primary = Rig::primary();
-    let mut duplicate = numbered_insert();
+    let mut duplicate = retryable_insert();
     duplicate.insert("documents", vec![doc! {"_id": 1}, doc! {"_id": 1}]);
     let reply = primary.run("db", duplicate);
     assert!(reply.contains_key("writeErrors") && !reply.contains_key("errorLabels"), "{reply}");

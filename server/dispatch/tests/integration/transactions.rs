@@ -1,6 +1,6 @@
 //! Client-level tests of multi-document transactions.
 
-mod figures;
+mod monitoring;
 
 use quire_bson::{Binary, BinarySubtype, Bson, Document, doc};
 use quire_memory::{MemoryBudget, MemoryCharge, MemoryUser};
@@ -16,12 +16,12 @@ struct Session {
     rig: Rig,
     id: u8,
     number: i64,
-    is_begun: bool,
+    is_started: bool,
 }
 
 impl Session {
     fn new(rig: &Rig, id: u8) -> Session {
-        Session { rig: rig.connect(), id, number: 1, is_begun: false }
+        Session { rig: rig.connect(), id, number: 1, is_started: false }
     }
 
     /// Adds the session and transaction fields to a command.
@@ -29,7 +29,7 @@ impl Session {
         command.insert("lsid", lsid(self.id));
         command.insert("txnNumber", self.number);
         command.insert("autocommit", false);
-        if !std::mem::replace(&mut self.is_begun, true) {
+        if !std::mem::replace(&mut self.is_started, true) {
             command.insert("startTransaction", true);
         }
         command
@@ -48,8 +48,8 @@ impl Session {
 
     /// Returns the command's error code, and whether it has the `TransientTransactionError` label.
     #[track_caller]
-    fn refused(&mut self, command: Document) -> (i32, bool) {
-        refusal(&self.run(command))
+    fn rejected(&mut self, command: Document) -> (i32, bool) {
+        error_of(&self.run(command))
     }
 
     fn end(&self, name: &str) -> Document {
@@ -72,7 +72,7 @@ impl Session {
 
     /// Moves on to the session's next transaction.
     fn next(&mut self) {
-        (self.number, self.is_begun) = (self.number + 1, false);
+        (self.number, self.is_started) = (self.number + 1, false);
     }
 }
 
@@ -81,7 +81,7 @@ fn lsid(n: u8) -> Document {
 }
 
 #[track_caller]
-fn refusal(reply: &Document) -> (i32, bool) {
+fn error_of(reply: &Document) -> (i32, bool) {
     let code = reply.get_i32("code").unwrap_or_else(|_| panic!("no failure in {reply}"));
     let labels = reply.get_array("errorLabels").cloned().unwrap_or_default();
     (code, labels.contains(&Bson::from(TRANSIENT)))
@@ -111,8 +111,12 @@ fn commit_runs_after_client_disconnect() {
     let rig = rig();
     let mut session = Session::new(&rig, 1);
     session.ok(increment(1));
-    rig.server.operations().client_left(&session.rig.client);
-    assert_eq!(session.refused(increment(2)).0, 279, "statements of a disconnected client are interrupted");
+    rig.server.operations().on_disconnect(&session.rig.client);
+    assert_eq!(
+        session.rejected(increment(2)).0,
+        279,
+        "statements of a disconnected client are interrupted"
+    );
     session.commit();
     rig.ok("db", increment(1));
     assert_eq!(rig.stored("db", "c")[0], doc! { "_id": 1, "n": 2 });
@@ -184,8 +188,8 @@ fn abort_discards_writes() {
     session.ok(increment(1));
     session.abort();
     assert_eq!(rig.stored("db", "c"), before);
-    assert_eq!(refusal(&session.end("abortTransaction")), (251, true));
-    assert_eq!(refusal(&session.end("commitTransaction")), (251, true));
+    assert_eq!(error_of(&session.end("abortTransaction")), (251, true));
+    assert_eq!(error_of(&session.end("commitTransaction")), (251, true));
     session.next();
     session.ok(increment(1));
     session.commit();
@@ -201,8 +205,8 @@ fn repeated_commit_is_idempotent() {
         session.commit();
     }
     assert_eq!(rig.stored("db", "c")[0], doc! { "_id": 1, "n": 1 });
-    assert_eq!(refusal(&session.end("abortTransaction")).0, 256);
-    assert_eq!(session.refused(increment(1)).0, 256);
+    assert_eq!(error_of(&session.end("abortTransaction")).0, 256);
+    assert_eq!(session.rejected(increment(1)).0, 256);
     let listed = first_batch(&rig.ok("config", doc! { "find": "transactions" }));
     assert_eq!(listed[0].get_str("state").ok(), Some("committed"));
 }
@@ -231,8 +235,8 @@ fn transaction_reads_from_snapshot() {
     rig.ok("db", increment(2));
     rig.ok("db", insert("c", 7));
     assert_eq!(first_batch(&session.ok(all("c"))), seen);
-    assert_eq!(session.refused(increment(2)), (112, true), "a concurrent write must conflict");
-    assert_eq!(session.refused(all("c")), (251, true), "the conflict must abort the transaction");
+    assert_eq!(session.rejected(increment(2)), (112, true), "a concurrent write must conflict");
+    assert_eq!(session.rejected(all("c")), (251, true), "the conflict must abort the transaction");
 }
 
 #[test]
@@ -241,7 +245,7 @@ fn second_transaction_fails_on_write_conflict() {
     let (mut first, mut second) = (Session::new(&rig, 1), Session::new(&rig, 2));
     first.ok(increment(1));
     second.ok(increment(2));
-    assert_eq!(second.refused(increment(1)), (112, true));
+    assert_eq!(second.rejected(increment(1)), (112, true));
     first.ok(increment(2));
     first.commit();
     let n = |document: &Document| document.get_i32("n").unwrap();
@@ -256,7 +260,7 @@ fn plain_write_waits_for_row_lock() {
         session.ok(increment(1));
         let mut hurried = increment(1);
         hurried.insert("maxTimeMS", 20);
-        assert_eq!(rig.refused("db", hurried).0, 50);
+        assert_eq!(rig.rejected("db", hurried).0, 50);
         std::thread::scope(|scope| {
             let waiting = scope.spawn(|| rig.connect().ok("db", increment(1)));
             rig.connect().ok("db", increment(2));
@@ -285,7 +289,7 @@ fn write_error_aborts_transaction_even_unordered() {
         let errors = reply.get_array("writeErrors").unwrap();
         assert_eq!((errors.len(), reply.get_i32("n").unwrap()), (1, 1), "{reply}");
         assert_eq!(errors[0].as_document().unwrap().get_i32("code").unwrap(), 11000);
-        assert_eq!(refusal(&session.end("commitTransaction")), (251, true));
+        assert_eq!(error_of(&session.end("commitTransaction")), (251, true));
     }
     assert_eq!(rig.stored("db", "c").len(), 2);
 }
@@ -308,7 +312,7 @@ fn transaction_is_limited_to_quarter_of_memory() {
     let reply = session.run(large(8));
     let error = reply.get_array("writeErrors").unwrap()[0].as_document().unwrap();
     assert_eq!(error.get_i32("code").unwrap(), 257);
-    assert_eq!(refusal(&session.end("commitTransaction")), (251, true));
+    assert_eq!(error_of(&session.end("commitTransaction")), (251, true));
     let taken = memory.shares().find(|share| share.user == MemoryUser::Transactions);
     assert_eq!(taken.map(|share| share.bytes), Some(0));
 }
@@ -333,7 +337,7 @@ fn bulk_write_runs_in_transaction() {
     let command = session.statement(bulk);
     let reply = rig.run("admin", command);
     assert_eq!(reply.get_i32("nErrors").unwrap(), 1, "{reply}");
-    assert_eq!(refusal(&session.end("commitTransaction")), (251, true));
+    assert_eq!(error_of(&session.end("commitTransaction")), (251, true));
 }
 
 #[test]
@@ -349,13 +353,17 @@ fn cursor_is_bound_to_its_transaction() {
     assert_eq!(rest.get_document("cursor").unwrap().get_array("nextBatch").unwrap().len(), 2);
     let mut outside = more(second);
     outside.insert("lsid", lsid(1));
-    assert_eq!(rig.refused("db", outside).0, 50740);
+    assert_eq!(rig.rejected("db", outside).0, 50740);
     let mut plain = few();
     plain.insert("lsid", lsid(1));
     let plain = open(rig.ok("db", plain));
-    assert_eq!(session.refused(more(plain)).0, 50739);
+    assert_eq!(session.rejected(more(plain)).0, 50739);
     rig.server.expire_idle();
-    assert_eq!(rig.server.cursors().counts().open, 1, "the aborted transaction's cursor must be closed");
+    assert_eq!(
+        rig.server.cursors().counts().open,
+        1,
+        "the aborted transaction's cursor must be closed"
+    );
 }
 
 #[test]
@@ -377,17 +385,17 @@ fn creates_collections_and_indexes_in_transaction() {
     rig.ok("db", doc! { "create": "meanwhile" });
     session.commit();
     assert_eq!(names(&rig).len(), 5);
-    assert_eq!(rig.refused("db", insert("new", 2)).0, 11000, "the unique index must exist");
+    assert_eq!(rig.rejected("db", insert("new", 2)).0, 11000, "the unique index must exist");
     for on in ["c", "d"] {
         session.next();
-        assert_eq!(session.refused(indexes(on)), (263, false));
+        assert_eq!(session.rejected(indexes(on)), (263, false));
     }
     session.next();
-    assert_eq!(session.refused(doc! { "create": "c" }), (48, false));
+    assert_eq!(session.rejected(doc! { "create": "c" }), (48, false));
     session.next();
     session.ok(doc! { "create": "raced" });
     rig.ok("db", doc! { "create": "raced" });
-    assert_eq!(refusal(&session.end("commitTransaction")), (112, true));
+    assert_eq!(error_of(&session.end("commitTransaction")), (112, true));
 }
 
 #[test]
@@ -436,7 +444,7 @@ fn ddl_waits_for_open_transactions() {
     writer.ok(all("d"));
     rig.ok("db", doc! { "drop": "d" });
     reader.ok(all("d"));
-    assert_eq!(writer.refused(insert("d", 1)), (112, true));
+    assert_eq!(writer.rejected(insert("d", 1)), (112, true));
 }
 
 #[test]
@@ -444,7 +452,7 @@ fn pending_ddl_blocks_new_transactions() {
     let rig = rig();
     let (mut open, mut late) = (Session::new(&rig, 1), Session::new(&rig, 2));
     open.ok(increment(1));
-    let told = std::thread::scope(|scope| {
+    let outcome = std::thread::scope(|scope| {
         let altering = scope.spawn(|| rig.connect().ok("db", doc! { "drop": "c" }));
         // New transactions succeed until the drop starts waiting.
         while !altering.is_finished() && late.run(increment(2)).get("code").is_none() {
@@ -452,12 +460,12 @@ fn pending_ddl_blocks_new_transactions() {
             late.next();
         }
         late.next();
-        let told = late.run(increment(2));
+        let outcome = late.run(increment(2));
         open.end("commitTransaction");
         altering.join().unwrap();
-        told
+        outcome
     });
-    assert_eq!(refusal(&told), (24, true));
+    assert_eq!(error_of(&outcome), (24, true));
     assert!(rig.stored("db", "c").is_empty());
 }
 
@@ -472,7 +480,7 @@ fn transaction_expires_after_lifetime_limit() {
     rig.host.advance(Duration::from_secs(2));
     rig.server.transactions().expire_transactions();
     rig.ok("db", increment(1));
-    assert_eq!(refusal(&session.end("commitTransaction")), (251, true));
+    assert_eq!(error_of(&session.end("commitTransaction")), (251, true));
     let status = rig.ok("admin", doc! { "serverStatus": 1 });
     let counted = status.get_document("transactions").unwrap();
     let counts = ["totalStarted", "totalAborted", "totalCommitted", "currentOpen"]
@@ -486,7 +494,7 @@ fn memory_shortage_is_transient_error() {
     let mut others = MemoryCharge::new(&rig.server.workspace().memory, MemoryUser::Stages);
     others.hold(usize::MAX - 100).unwrap();
     let mut session = Session::new(&rig, 1);
-    assert_eq!(session.refused(increment(1)), (112, true));
+    assert_eq!(session.rejected(increment(1)), (112, true));
     drop(others);
     session.next();
     session.ok(increment(1));
@@ -501,7 +509,7 @@ fn step_down_aborts_transactions() {
     committed.ok(increment(2));
     committed.commit();
     rig.step_down();
-    assert_eq!(refusal(&open.end("commitTransaction")).0, 10107);
+    assert_eq!(error_of(&open.end("commitTransaction")).0, 10107);
     rig.server.transactions().expire_transactions();
     assert_eq!(
         rig.server
@@ -521,20 +529,24 @@ fn newer_txn_number_supersedes_open_transaction() {
     session.ok(increment(1));
     session.next();
     session.ok(increment(1));
-    let mut older = Session { rig: rig.connect(), id: 1, number: 1, is_begun: true };
-    assert_eq!(older.refused(increment(1)).0, 225);
-    let mut again = Session { rig: rig.connect(), id: 1, number: 2, is_begun: false };
-    assert_eq!(again.refused(increment(1)).0, 117);
-    let mut unknown = Session { rig: rig.connect(), id: 1, number: 9, is_begun: true };
-    assert_eq!(unknown.refused(increment(1)), (251, true));
+    let mut older = Session { rig: rig.connect(), id: 1, number: 1, is_started: true };
+    assert_eq!(older.rejected(increment(1)).0, 225);
+    let mut again = Session { rig: rig.connect(), id: 1, number: 2, is_started: false };
+    assert_eq!(again.rejected(increment(1)).0, 117);
+    let mut unknown = Session { rig: rig.connect(), id: 1, number: 9, is_started: true };
+    assert_eq!(unknown.rejected(increment(1)), (251, true));
     session.commit();
-    let mut numbered = increment(1);
-    numbered.insert("lsid", lsid(1));
-    numbered.insert("txnNumber", 2_i64);
-    assert_eq!(rig.refused("db", numbered.clone()).0, 217, "the txnNumber was used by a transaction");
-    numbered.insert("txnNumber", 3_i64);
-    rig.ok("db", numbered);
-    assert_eq!(refusal(&session.end("commitTransaction")).0, 225);
+    let mut retryable = increment(1);
+    retryable.insert("lsid", lsid(1));
+    retryable.insert("txnNumber", 2_i64);
+    assert_eq!(
+        rig.rejected("db", retryable.clone()).0,
+        217,
+        "the txnNumber was used by a transaction"
+    );
+    retryable.insert("txnNumber", 3_i64);
+    rig.ok("db", retryable);
+    assert_eq!(error_of(&session.end("commitTransaction")).0, 225);
     assert_eq!(rig.stored("db", "c")[0], doc! { "_id": 1, "n": 2 });
 }
 
@@ -549,7 +561,7 @@ fn ending_or_killing_session_aborts_transaction() {
         let sessions = if is_list { vec![lsid(1)] } else { Vec::new() };
         rig.ok("admin", doc! { name: sessions });
         rig.ok("db", increment(1));
-        assert_eq!(refusal(&session.end("commitTransaction")), (251, true), "{name}");
+        assert_eq!(error_of(&session.end("commitTransaction")), (251, true), "{name}");
     }
 }
 
@@ -576,8 +588,9 @@ fn current_op_shows_statement_waiting_for_ddl() {
     let mut session = Session::new(&rig, 1);
     std::thread::scope(|scope| {
         let waiting = scope.spawn(|| session.ok(increment(1)));
-        let asked = doc! { "currentOp": 1, "transaction.parameters.txnNumber": 1, "active": true };
-        while rig.ok("admin", asked.clone()).get_array("inprog").unwrap().is_empty() {
+        let request =
+            doc! { "currentOp": 1, "transaction.parameters.txnNumber": 1, "active": true };
+        while rig.ok("admin", request.clone()).get_array("inprog").unwrap().is_empty() {
             assert!(!waiting.is_finished());
             std::thread::sleep(Duration::from_millis(1));
         }
@@ -600,12 +613,12 @@ fn oplog_shows_transaction_as_apply_ops() {
     assert_eq!(shown.len(), 1, "{shown:?}");
     assert_eq!(shown[0].get_i64("txnNumber").unwrap(), 1);
     let operations = shown[0].get_document("o").unwrap().get_array("applyOps").unwrap();
-    let told: Vec<(&str, &str)> = operations
+    let outcome: Vec<(&str, &str)> = operations
         .iter()
         .map(|one| one.as_document().unwrap())
         .map(|one| (one.get_str("op").unwrap(), one.get_str("ns").unwrap()))
         .collect();
-    assert_eq!(told, [("u", "db.c"), ("i", "db.d")]);
+    assert_eq!(outcome, [("u", "db.c"), ("i", "db.d")]);
 }
 
 /// Returns the oplog's `applyOps` entries, without their operations.
@@ -665,14 +678,14 @@ fn transaction_parts_support_reverse_and_bounded_scans() {
     let mut backward = applied(&rig, doc! {}, -1);
     backward.reverse();
     assert_eq!(backward, all);
-    for place in [0, 4, all.len() - 1] {
-        let at = time(&all[place]);
-        assert_eq!(applied(&rig, doc! { "ts": { "$gte": at } }, 1), all[place..]);
-        assert_eq!(applied(&rig, doc! { "ts": { "$gt": at } }, 1), all[place + 1..]);
-        assert_eq!(applied(&rig, doc! { "ts": { "$lte": at } }, 1), all[..=place]);
+    for index in [0, 4, all.len() - 1] {
+        let at = time(&all[index]);
+        assert_eq!(applied(&rig, doc! { "ts": { "$gte": at } }, 1), all[index..]);
+        assert_eq!(applied(&rig, doc! { "ts": { "$gt": at } }, 1), all[index + 1..]);
+        assert_eq!(applied(&rig, doc! { "ts": { "$lte": at } }, 1), all[..=index]);
         let mut before = applied(&rig, doc! { "ts": { "$lte": at } }, -1);
         before.reverse();
-        assert_eq!(before, all[..=place]);
+        assert_eq!(before, all[..=index]);
     }
 }
 
@@ -682,7 +695,7 @@ fn disallowed_command_does_not_abort_transaction() {
     let mut session = Session::new(&rig, 1);
     session.ok(increment(1));
     let out = vec![doc! { "$out": "x" }];
-    let refused = [
+    let rejected = [
         ("db", doc! { "count": "c" }, 263),
         ("db", doc! { "drop": "c" }, 263),
         ("db", doc! { "listCollections": 1 }, 263),
@@ -697,15 +710,19 @@ fn disallowed_command_does_not_abort_transaction() {
         ("db", doc! { "find": "c", "readConcern": { "level": "local" } }, 72),
         ("db", doc! { "insert": "c", "documents": [{}], "writeConcern": { "w": 1 } }, 72),
     ];
-    for (database, command, code) in refused {
+    for (database, command, code) in rejected {
         let statement = session.statement(command.clone());
         let reply = rig.run(database, statement);
-        assert_eq!(refusal(&reply), (code, false), "{command} returned {reply}");
+        assert_eq!(error_of(&reply), (code, false), "{command} returned {reply}");
     }
     session.ok(increment(1));
     let written = doc! { "aggregate": "c", "pipeline": out, "cursor": {} };
-    assert_eq!(session.refused(written), (263, false));
-    assert_eq!(refusal(&session.end("commitTransaction")), (251, true), "a statement that fails after starting must abort the transaction");
+    assert_eq!(session.rejected(written), (263, false));
+    assert_eq!(
+        error_of(&session.end("commitTransaction")),
+        (251, true),
+        "a statement that fails after starting must abort the transaction"
+    );
 }
 
 #[test]
@@ -734,7 +751,7 @@ fn views_and_tailable_cursors_are_rejected() {
     let rig = rig();
     rig.ok("db", doc! { "create": "capped", "capped": true, "size": 4096 });
     rig.ok("db", insert("capped", 1));
-    let refused = [
+    let rejected = [
         (doc! { "create": "view", "viewOn": "c" }, 263),
         (doc! { "find": "capped", "tailable": true }, 72),
         (doc! { "find": "c", "readOnce": true }, 263),
@@ -742,8 +759,8 @@ fn views_and_tailable_cursors_are_rejected() {
         (doc! { "aggregate": "c", "pipeline": [{ "$unionWith": "c" }], "cursor": {} }, 263),
         (doc! { "aggregate": "c", "pipeline": [{ "$changeStream": {} }], "cursor": {} }, 263),
     ];
-    for (id, (command, code)) in (1..).zip(refused) {
-        assert_eq!(Session::new(&rig, id).refused(command), (code, false));
+    for (id, (command, code)) in (1..).zip(rejected) {
+        assert_eq!(Session::new(&rig, id).rejected(command), (code, false));
     }
 }
 
@@ -769,12 +786,12 @@ fn transaction_read_concern_levels_are_validated() {
 #[test]
 fn commit_requires_open_transaction() {
     let rig = rig();
-    let bare = |command: Document| rig.refused("admin", command).0;
+    let bare = |command: Document| rig.rejected("admin", command).0;
     assert_eq!(bare(doc! { "commitTransaction": 1 }), 125);
-    let mut numbered = doc! { "commitTransaction": 1, "lsid": lsid(1), "txnNumber": 1_i64 };
-    assert_eq!(bare(numbered.clone()), 50768);
-    numbered.insert("autocommit", false);
-    assert_eq!(bare(numbered.clone()), 251);
-    numbered.insert("startTransaction", true);
-    assert_eq!(bare(numbered), 263);
+    let mut retryable = doc! { "commitTransaction": 1, "lsid": lsid(1), "txnNumber": 1_i64 };
+    assert_eq!(bare(retryable.clone()), 50768);
+    retryable.insert("autocommit", false);
+    assert_eq!(bare(retryable.clone()), 251);
+    retryable.insert("startTransaction", true);
+    assert_eq!(bare(retryable), 263);
 }

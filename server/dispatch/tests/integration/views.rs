@@ -37,7 +37,7 @@ fn view_cursor_uses_view_namespace() {
     let rig = rig();
     let reply = rig.ok("db", doc! {"find": "v", "batchSize": 1});
     let id = reply.get_document("cursor").unwrap().get_i64("id").unwrap();
-    assert_eq!(rig.refused("db", doc! {"getMore": id, "collection": "c"}).0, 13);
+    assert_eq!(rig.rejected("db", doc! {"getMore": id, "collection": "c"}).0, 13);
     rig.ok("db", doc! {"getMore": id, "collection": "v"});
 }
 
@@ -45,8 +45,8 @@ fn view_cursor_uses_view_namespace() {
 fn view_rejects_tailable_and_natural_sort() {
     let rig = rig();
     let tailing = doc! {"find": "v", "tailable": true};
-    assert_eq!(rig.refused("db", tailing).0, 168);
-    assert_eq!(rig.refused("db", doc! {"find": "v", "sort": {"$natural": 1}}).0, 168);
+    assert_eq!(rig.rejected("db", tailing).0, 168);
+    assert_eq!(rig.rejected("db", doc! {"find": "v", "sort": {"$natural": 1}}).0, 168);
 }
 
 #[test]
@@ -63,5 +63,5 @@ fn view_depth_is_limited() {
         }
         below = name;
     }
-    assert_eq!(rig.refused("db", doc! {"find": below}).0, 165);
+    assert_eq!(rig.rejected("db", doc! {"find": below}).0, 165);
 }

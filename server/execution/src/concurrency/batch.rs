@@ -3,14 +3,14 @@
 //! A batch holds changes to one or more collections. It becomes a single log entry, so every member
 //! sees all of its changes or none.
 
-use super::claims::TransactionId;
 use super::unique::{self, PreparedChange};
+use super::write_locks::TransactionId;
 use super::{CurrentRow, ProposedPosition};
-use crate::known::rules_of;
+use crate::collection_cache::rules_of;
 use quire_bson::DocBuf;
-use quire_bson::difference::WholeValues;
+use quire_bson::difference::ReplacedPaths;
 use quire_documents::{
-    Collection, CollectionId, Effect, Effects, IndexId, LeftOutFrom, ReadView, SessionKey,
+    Collection, CollectionId, DiffOnlyThreshold, Effect, Effects, IndexId, ReadView, SessionKey,
     StatementResult, Statements,
 };
 use quire_errors::{Code, CommandError, Result};
@@ -31,7 +31,7 @@ pub enum RowChange {
         doc: Arc<DocBuf>,
         partial: Vec<IndexId>,
         /// For operator updates, the values that the oplog reports in full rather than as a diff.
-        whole: Option<WholeValues>,
+        whole: Option<ReplacedPaths>,
     },
     Replace {
         row_key: Vec<u8>,
@@ -78,7 +78,7 @@ pub struct WriteBatch<'a, 'c> {
 #[derive(Debug)]
 pub struct StatementRecord {
     pub session: SessionKey,
-    pub number: i64,
+    pub txn_number: i64,
     /// The epoch in which the session's record was read.
     pub epoch: u64,
     /// For each change, its statement id and the result to return on retry. A statement with
@@ -105,7 +105,7 @@ pub enum ChangeVerdict {
 
 /// The reason a whole batch was rejected before validation.
 #[derive(Debug)]
-pub enum BatchRefusal {
+pub enum BatchRejection {
     /// The batch was planned against an outdated catalog, or against writes that have since been
     /// lost.
     CatalogChanged,
@@ -115,7 +115,7 @@ pub enum BatchRefusal {
     CatalogBusy { generation: u64 },
     /// A transaction has locked one of the rows, or has written to the collection being altered.
     /// The caller must wait for it to end.
-    Claimed { by: TransactionId, collection: CollectionId },
+    Locked { by: TransactionId, collection: CollectionId },
     /// Writes are currently not possible.
     Error(CommandError),
 }
@@ -126,7 +126,7 @@ pub struct Admitted {
     /// One verdict per change.
     pub verdicts: Vec<ChangeVerdict>,
     /// Log position of the pending writes that the verdicts depend on.
-    pub rests_on: ProposedPosition,
+    pub depends_on: ProposedPosition,
     /// `None` if no change was accepted.
     pub entry: Option<PlannedEntry>,
     /// A capped collection is still over its limits and needs further trimming.
@@ -166,12 +166,12 @@ impl<'a> PreparedWrites<'a> {
         read_at: Timestamp,
         collection: &'a Collection,
         changes: Vec<RowChange>,
-        left_out_from: LeftOutFrom,
+        left_out_from: DiffOnlyThreshold,
     ) -> Result<PreparedWrites<'a>> {
         let rules = rules_of(collection)?;
         let count = changes.len();
         let mut changes = unique::prepare(collection, &rules, changes, left_out_from)?;
-        unique::look_for_rows(read, read_at, collection, &mut changes)?;
+        unique::check_rows_absent(read, read_at, collection, &mut changes)?;
         Ok(PreparedWrites { collection, deferred: count - changes.len(), changes })
     }
 
@@ -193,11 +193,11 @@ impl WriteBatch<'_, '_> {
 impl StatementRecord {
     /// Rejects a batch whose session record was read in an earlier epoch, since another primary may
     /// have extended the record.
-    pub(super) fn check(&self, epoch: u64) -> Result<(), BatchRefusal> {
+    pub(super) fn check(&self, epoch: u64) -> Result<(), BatchRejection> {
         if self.epoch == epoch {
             return Ok(());
         }
-        Err(BatchRefusal::Error(CommandError::new(
+        Err(BatchRejection::Error(CommandError::new(
             Code::InterruptedDueToReplStateChange,
             "operation was interrupted because pending writes were lost or a new primary was \
              elected",
@@ -206,14 +206,14 @@ impl StatementRecord {
 
     /// Builds the effect that records the accepted statements in the session.
     pub(super) fn into_effect(self, verdicts: &[ChangeVerdict], revision: Timestamp) -> Effect {
-        let StatementRecord { session, number, statements: all, .. } = self;
+        let StatementRecord { session, txn_number, statements: all, .. } = self;
         let mut statements = Vec::new();
         for ((id, result), verdict) in all.into_iter().zip(verdicts) {
             if matches!(verdict, ChangeVerdict::Accepted) {
                 Statements::push(&mut statements, id, result);
             }
         }
-        Effect::RecordStatements { session, number, revision, statements }
+        Effect::RecordStatements { session, txn_number, revision, statements }
     }
 }
 
@@ -233,7 +233,7 @@ impl Draft {
     }
 
     /// Aborts the batch: every change except the last, failed one is marked as skipped.
-    pub(super) fn give_up(&mut self, changes: usize) {
+    pub(super) fn abort(&mut self, changes: usize) {
         let others = self.verdicts.iter_mut().rev().skip(1);
         others.for_each(|verdict| *verdict = ChangeVerdict::Skipped);
         self.verdicts.resize(changes, ChangeVerdict::Skipped);
@@ -242,8 +242,8 @@ impl Draft {
     }
 }
 
-impl From<CommandError> for BatchRefusal {
-    fn from(error: CommandError) -> BatchRefusal {
-        BatchRefusal::Error(error)
+impl From<CommandError> for BatchRejection {
+    fn from(error: CommandError) -> BatchRejection {
+        BatchRejection::Error(error)
     }
 }

@@ -6,12 +6,14 @@
 //! example after lowering the cap, is trimmed incrementally later.
 
 use super::batch::Draft;
-use super::{BatchRefusal, ConcurrencyControl, CurrentRow, ENTRY_BYTES_AIM, RowChange, unique};
-use crate::known::rules_of;
+use super::{
+    BatchRejection, ConcurrencyControl, CurrentRow, ENTRY_BYTES_TARGET, RowChange, unique,
+};
+use crate::collection_cache::rules_of;
 use quire_bson::DocBuf;
 use quire_documents::{
-    Capped, Collection, CollectionCounts, CollectionId, Direction, Effect, Layout, LeftOutFrom,
-    Range, ReadView, Row, UpdatedRow,
+    Capped, Collection, CollectionCounts, CollectionId, DiffOnlyThreshold, Direction, Effect,
+    Layout, Range, ReadView, Row, UpdatedRow,
 };
 use quire_errors::Result;
 use quire_query::interruption::supervised;
@@ -22,7 +24,7 @@ use std::sync::Arc;
 const ROWS_MAX: usize = 1000;
 
 /// Maximum number of collections whose eviction position is cached.
-const REMEMBERED_MAX: usize = 1024;
+const CACHED_COLLECTIONS_MAX: usize = 1024;
 
 /// The size of a capped collection relative to its limits.
 struct Excess {
@@ -44,7 +46,7 @@ impl Excess {
             docs_max: capped.documents_max.map_or(u64::MAX, at_most),
             bytes_max: at_most(capped.bytes_max),
             rows_left: ROWS_MAX,
-            bytes_left: ENTRY_BYTES_AIM,
+            bytes_left: ENTRY_BYTES_TARGET,
         }
     }
 
@@ -57,11 +59,11 @@ impl Excess {
             | Effect::UpdateRow { row: UpdatedRow::Whole { doc, .. }, .. } => doc.as_bytes().len(),
             _ => 0,
         };
-        let come = effects.iter().map(bytes).fold(0, usize::saturating_add);
+        let added_bytes = effects.iter().map(bytes).fold(0, usize::saturating_add);
         self.rows_left = self.rows_left.saturating_add(effects.len().saturating_mul(2));
         self.bytes_left = match keeps_images {
-            true => self.bytes_left.max(come),
-            false => self.bytes_left.saturating_add(come.saturating_mul(2)),
+            true => self.bytes_left.max(added_bytes),
+            false => self.bytes_left.saturating_add(added_bytes.saturating_mul(2)),
         };
         self
     }
@@ -90,7 +92,7 @@ struct Oldest {
     /// A row in the range was spared, so the evicted rows are not a contiguous prefix.
     leaves_one: bool,
     /// The eviction budget ran out before the collection was within its limits.
-    is_part: bool,
+    is_partial: bool,
 }
 
 /// The excess of a capped collection over its limits, used for background trimming.
@@ -121,7 +123,7 @@ impl Surplus {
                 return ControlFlow::Break(());
             }
             let seen =
-                CurrentRow::found(row.revision, row.arrival, Arc::new(DocBuf::from(row.doc)));
+                CurrentRow::found(row.revision, row.inserted_at, Arc::new(DocBuf::from(row.doc)));
             excess.take(&seen);
             changes.push(RowChange::Delete { row_key: row_key.to_vec(), seen });
             ControlFlow::Continue(())
@@ -144,30 +146,31 @@ impl ConcurrencyControl {
         collection: &Collection,
         first: usize,
         draft: &mut Draft,
-    ) -> Result<(), BatchRefusal> {
+    ) -> Result<(), BatchRejection> {
         let own = &draft.effects[first..];
         if !own.iter().any(|effect| matches!(effect, Effect::InsertRow { .. })) {
             return Ok(());
         }
         let Some(excess) = self.excess(view, collection)? else { return Ok(()) };
         let mut oldest =
-            self.oldest(view, collection, excess.after(own, collection.keeps_images()))?;
+            self.oldest(view, collection, excess.after(own, collection.stores_pre_images()))?;
         let rows = std::mem::take(&mut oldest.rows);
         let count = rows.len();
         let changes =
             rows.into_iter().map(|(row_key, seen)| RowChange::Delete { row_key, seen }).collect();
         let rules = rules_of(collection)?;
         // Other writers wait for the sequencer's lock, so this thread must not be suspended.
-        let prepare = || unique::prepare(collection, &rules, changes, LeftOutFrom::WITH_OTHERS);
+        let prepare =
+            || unique::prepare(collection, &rules, changes, DiffOnlyThreshold::REPLICATED);
         let changes = supervised(&mut None, prepare)?;
-        draft.leaves_surplus |= oldest.is_part || changes.len() < count;
+        draft.leaves_surplus |= oldest.is_partial || changes.len() < count;
         if !oldest.leaves_one {
             let through = changes.last().and_then(|last| last.row_key.clone());
             draft.evicted.extend(through.map(|through| (collection.id, through)));
         }
         for change in changes {
             draft.key_cost += change.key_cost;
-            draft.effects.extend(change.image(collection));
+            draft.effects.extend(change.pre_image(collection));
             let revision = self.next_timestamp(draft.now_millis);
             let (accepted, effect) = change.into_effect(collection, revision);
             self.pending.add(accepted);
@@ -186,7 +189,7 @@ impl ConcurrencyControl {
         // Drop pending writes that this snapshot already includes. Counting them twice would evict
         // rows that fit.
         let applied = view.applied().map_err(crate::local_failure)?;
-        self.pending.forget_through(applied.timestamp);
+        self.pending.discard_through(applied.timestamp);
         let counts = view.counts(collection.id).map_err(crate::local_failure)?;
         let excess = Excess::new(counts, self.pending.growth(collection.id), capped);
         Ok(excess.is_over().then_some(excess))
@@ -202,7 +205,7 @@ impl ConcurrencyControl {
     /// Records that all rows up to this key are evicted, so that later scans for the oldest row can
     /// skip their tombstones.
     pub fn note_evicted(&mut self, collection: CollectionId, through: &[u8]) {
-        if self.evicted.len() >= REMEMBERED_MAX {
+        if self.evicted.len() >= CACHED_COLLECTIONS_MAX {
             self.evicted.clear();
         }
         let known = self.evicted.entry(collection).or_default();
@@ -228,7 +231,7 @@ impl ConcurrencyControl {
         let newest = self.pending.newest_row(collection.id).map(<[u8]>::to_vec);
         let mut go = |row_key: &[u8], row: CurrentRow| {
             if !excess.may_take() {
-                oldest.is_part = excess.is_over();
+                oldest.is_partial = excess.is_over();
                 return ControlFlow::Break(());
             }
             if newest.as_deref() == Some(row_key) {
@@ -245,7 +248,7 @@ impl ConcurrencyControl {
         view.scan_rows(collection.id, &range, Direction::Forward, &mut |row_key, row| {
             let current = self.pending.row(collection.id, row_key).unwrap_or_else(|| {
                 let doc = Arc::new(DocBuf::from(row.doc));
-                Some(CurrentRow::found(row.revision, row.arrival, doc))
+                Some(CurrentRow::found(row.revision, row.inserted_at, doc))
             });
             let flow = current.map_or(ControlFlow::Continue(()), |current| go(row_key, current));
             ended = flow.is_break();

@@ -76,7 +76,7 @@ struct Versions<T> {
 #[derive(Clone, Copy)]
 enum End {
     Applied,
-    Refused,
+    Rejected,
 }
 
 impl<T> Versions<T> {
@@ -94,7 +94,7 @@ impl<T> Versions<T> {
                 }
                 self.newest.0 > revision
             }
-            End::Refused => {
+            End::Rejected => {
                 while self.newest.0 >= revision {
                     let Some(before) = self.older.pop_back() else { return false };
                     self.newest = before;
@@ -133,8 +133,8 @@ impl Pending {
 
     /// Records that writes up to `applied` bypassed this overlay, such as those from another
     /// leader.
-    pub(super) fn note_others(&mut self, applied: Timestamp) {
-        self.recent.begin_again(applied);
+    pub(super) fn note_external_writes(&mut self, applied: Timestamp) {
+        self.recent.restart_at(applied);
     }
 
     /// Returns true if the row is certainly unchanged since `read_at`. Otherwise the caller must
@@ -223,24 +223,24 @@ impl Pending {
     }
 
     /// Removes the versions that have been applied.
-    pub(super) fn forget_through(&mut self, applied: Timestamp) {
+    pub(super) fn discard_through(&mut self, applied: Timestamp) {
         while self.order.front().is_some_and(|oldest| oldest.revision <= applied) {
             if let Some(trace) = self.order.pop_front() {
-                self.forget(trace, End::Applied);
+                self.discard(trace, End::Applied);
             }
         }
     }
 
     /// Removes the versions that the log rejected, restoring their predecessors.
-    pub(super) fn forget_above(&mut self, proposed: Timestamp) {
+    pub(super) fn discard_above(&mut self, proposed: Timestamp) {
         while self.order.back().is_some_and(|newest| newest.revision > proposed) {
             if let Some(trace) = self.order.pop_back() {
-                self.forget(trace, End::Refused);
+                self.discard(trace, End::Rejected);
             }
         }
     }
 
-    fn forget(&mut self, trace: Trace, end: End) {
+    fn discard(&mut self, trace: Trace, end: End) {
         let Trace { revision, row, values, growth } = trace;
         if let Some(grown) = self.growth.get_mut(&row.0) {
             grown.subtract(growth);
@@ -249,9 +249,9 @@ impl Pending {
             }
         }
         for value in values {
-            forget_version(&mut self.values, value, revision, end);
+            discard_version(&mut self.values, value, revision, end);
         }
-        forget_version(&mut self.rows, row, revision, end);
+        discard_version(&mut self.rows, row, revision, end);
     }
 }
 
@@ -269,7 +269,7 @@ fn add_version<Id: Eq + Hash, T>(
     }
 }
 
-fn forget_version<Id: Eq + Hash, T>(
+fn discard_version<Id: Eq + Hash, T>(
     map: &mut HashMap<KeyName<Id>, Versions<T>>,
     name: KeyName<Id>,
     revision: Timestamp,
@@ -315,7 +315,7 @@ mod tests {
         pending.add(write(1, Some(1)));
         pending.add(write(2, None));
         assert_eq!(newest(&pending), Some(None));
-        pending.forget_above(Timestamp(1));
+        pending.discard_above(Timestamp(1));
         assert_eq!(newest(&pending), Some(Some(Timestamp(1))));
         assert_eq!(pending.holder(INDEX, b"new"), Some(&b"row"[..]));
         assert_eq!(pending.growth(COLLECTION), (1, 10));
@@ -326,9 +326,9 @@ mod tests {
         let mut pending = Pending::over(Timestamp::ZERO);
         pending.add(write(1, Some(1)));
         pending.add(write(2, Some(2)));
-        pending.forget_through(Timestamp(1));
+        pending.discard_through(Timestamp(1));
         assert_eq!(newest(&pending), Some(Some(Timestamp(2))));
-        pending.forget_through(Timestamp(2));
+        pending.discard_through(Timestamp(2));
         assert_eq!(newest(&pending), None);
         assert_eq!(pending.holder(INDEX, b"new"), None);
         assert_eq!(pending.growth(COLLECTION), (0, 0));
@@ -344,7 +344,7 @@ mod tests {
         assert_eq!(pending.holder(INDEX, b"old"), Some(&b"row"[..]));
         pending.add(write(2, Some(2)));
         assert_eq!(pending.holder(INDEX, b"old"), None);
-        pending.forget_above(Timestamp(1));
+        pending.discard_above(Timestamp(1));
         assert_eq!(pending.holder(INDEX, b"old"), Some(&b"row"[..]));
     }
 
@@ -356,15 +356,15 @@ mod tests {
         pending.add(growing(1, (1, 10)));
         pending.add(growing(2, (-1, -10)));
         pending.add(growing(3, (1, 10)));
-        pending.forget_through(Timestamp(2));
+        pending.discard_through(Timestamp(2));
         assert_eq!(pending.growth(COLLECTION), (1, 10));
         // Repeat, removing rejected writes from the newest end.
         pending.add(growing(4, (-1, -10)));
         pending.add(growing(5, (1, 10)));
         pending.add(growing(6, (-2, -20)));
-        pending.forget_above(Timestamp(3));
+        pending.discard_above(Timestamp(3));
         assert_eq!(pending.growth(COLLECTION), (1, 10));
-        pending.forget_through(Timestamp(3));
+        pending.discard_through(Timestamp(3));
         assert_eq!(pending.growth(COLLECTION), (0, 0));
         assert!(pending.growth.is_empty(), "no growth entries should remain");
     }

@@ -9,7 +9,7 @@ use quire_log::Timestamp;
 
 /// With a few hundred writes between a row's read and its write, about 1% of checks hit a slot
 /// collision. The table uses 512 KiB when fully populated.
-const PLACES: usize = 1 << 16;
+const SLOTS: usize = 1 << 16;
 
 #[derive(Debug)]
 pub(super) struct RecentWrites {
@@ -22,16 +22,16 @@ pub(super) struct RecentWrites {
 impl RecentWrites {
     /// Creates an empty table. The caller must record every write from `since` onwards.
     pub(super) fn since(since: Timestamp) -> RecentWrites {
-        RecentWrites { since, last: vec![0; PLACES] }
+        RecentWrites { since, last: vec![0; SLOTS] }
     }
 
     /// Marks writes up to `since` as untracked.
-    pub(super) fn begin_again(&mut self, since: Timestamp) {
+    pub(super) fn restart_at(&mut self, since: Timestamp) {
         self.since = since.max(self.since);
     }
 
     pub(super) fn record(&mut self, collection: CollectionId, row_key: &[u8], revision: Timestamp) {
-        if let Some(last) = self.last.get_mut(place(collection, row_key)) {
+        if let Some(last) = self.last.get_mut(slot(collection, row_key)) {
             *last = revision.0.max(*last);
         }
     }
@@ -43,14 +43,14 @@ impl RecentWrites {
         row_key: &[u8],
         read_at: Timestamp,
     ) -> bool {
-        let last = self.last.get(place(collection, row_key));
+        let last = self.last.get(slot(collection, row_key));
         read_at >= self.since && last.is_some_and(|last| *last <= read_at.0)
     }
 }
 
 /// Hashes a row to its slot. The hash is unseeded so that runs are reproducible. Crafted collisions
 /// only cause extra lookups, which a client could also cause by writing to every slot.
-fn place(collection: CollectionId, row_key: &[u8]) -> usize {
+fn slot(collection: CollectionId, row_key: &[u8]) -> usize {
     const ODD: u64 = 0x9e37_79b9_7f4a_7c15;
     let (words, rest) = row_key.as_chunks::<8>();
     let mut last = [0; 8];
@@ -61,7 +61,7 @@ fn place(collection: CollectionId, row_key: &[u8]) -> usize {
     };
     let begin = mix(u64::from(collection.0), row_key.len() as u64);
     let hash = words.iter().map(|word| u64::from_le_bytes(*word)).fold(begin, mix);
-    (mix(hash, u64::from_le_bytes(last)) >> 16) as usize % PLACES
+    (mix(hash, u64::from_le_bytes(last)) >> 16) as usize % SLOTS
 }
 
 #[cfg(test)]
@@ -86,9 +86,9 @@ mod tests {
     #[test]
     fn consecutive_keys_rarely_collide() {
         let keys = (0..1000_u64).map(|id| [&[0x1e][..], &id.to_be_bytes()].concat());
-        let places: std::collections::BTreeSet<usize> =
-            keys.map(|key| super::place(COLLECTION, &key)).collect();
-        assert!(places.len() > 980, "{}", places.len());
+        let slots: std::collections::BTreeSet<usize> =
+            keys.map(|key| super::slot(COLLECTION, &key)).collect();
+        assert!(slots.len() > 980, "{}", slots.len());
     }
 
     #[test]
@@ -97,7 +97,7 @@ mod tests {
         assert!(!recent.unchanged_since(COLLECTION, b"a", Timestamp(9)));
         assert!(recent.unchanged_since(COLLECTION, b"a", Timestamp(11)));
         for since in [12, 5] {
-            recent.begin_again(Timestamp(since));
+            recent.restart_at(Timestamp(since));
             assert!(!recent.unchanged_since(COLLECTION, b"a", Timestamp(11)));
         }
     }

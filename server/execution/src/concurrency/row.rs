@@ -12,7 +12,7 @@ use std::sync::Arc;
 pub struct CurrentRow {
     pub revision: Timestamp,
     /// The revision that inserted the row.
-    pub arrival: Timestamp,
+    pub inserted_at: Timestamp,
     pub doc: Arc<DocBuf>,
     /// The read saw all writes to the row up to this timestamp.
     pub(super) read_at: Timestamp,
@@ -20,16 +20,16 @@ pub struct CurrentRow {
 
 impl CurrentRow {
     /// Creates a row version that is only known to have been current at its own revision.
-    pub fn found(revision: Timestamp, arrival: Timestamp, doc: Arc<DocBuf>) -> CurrentRow {
-        CurrentRow { revision, arrival, doc, read_at: revision }
+    pub fn found(revision: Timestamp, inserted_at: Timestamp, doc: Arc<DocBuf>) -> CurrentRow {
+        CurrentRow { revision, inserted_at, doc, read_at: revision }
     }
 }
 
 /// A row's last-write and insertion timestamps.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct RowStamps {
+pub(super) struct RowTimestamps {
     pub(super) revision: Timestamp,
-    pub(super) arrival: Timestamp,
+    pub(super) inserted_at: Timestamp,
 }
 
 /// The result of a writer's row lookup.
@@ -39,7 +39,7 @@ pub struct Lookup {
     pub row: Option<CurrentRow>,
     /// Timestamp of the pending write that this result depends on, or zero if it is applied. No
     /// reply based on the result, even a no-op, may be sent until that write commits.
-    pub rests_on: Timestamp,
+    pub depends_on: Timestamp,
 }
 
 impl Lookup {
@@ -53,12 +53,12 @@ impl Lookup {
     ) -> Result<Lookup> {
         let mut found = None;
         read.get_row(collection, row_key, &mut |row| {
-            let Row { revision, arrival, doc, .. } = row;
+            let Row { revision, inserted_at, doc, .. } = row;
             let (doc, read_at) = (Arc::new(DocBuf::from(doc)), read_at.max(revision));
-            found = Some(CurrentRow { revision, arrival, doc, read_at });
+            found = Some(CurrentRow { revision, inserted_at, doc, read_at });
         })
         .map_err(crate::local_failure)?;
-        Ok(Lookup { row: found, rests_on: Timestamp::ZERO })
+        Ok(Lookup { row: found, depends_on: Timestamp::ZERO })
     }
 }
 
@@ -66,7 +66,7 @@ impl ConcurrencyControl {
     /// Returns the result of the row's newest pending write, or `None` if the applied state is
     /// current.
     pub fn pending_row(&self, collection: CollectionId, row_key: &[u8]) -> Option<Lookup> {
-        let (rests_on, row) = self.pending.last_write(collection, row_key)?;
-        Some(Lookup { row, rests_on })
+        let (depends_on, row) = self.pending.last_write(collection, row_key)?;
+        Some(Lookup { row, depends_on })
     }
 }

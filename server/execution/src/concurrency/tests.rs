@@ -4,12 +4,12 @@
 mod transactions;
 
 use super::{
-    Admitted, BatchMode, BatchRefusal, ChangeVerdict, ConcurrencyControl, CurrentRow, Lookup,
+    Admitted, BatchMode, BatchRejection, ChangeVerdict, ConcurrencyControl, CurrentRow, Lookup,
     PlannedEntry, PreparedWrites, Progress, RowChange, StatementRecord, WriteBatch,
 };
 use quire_bson::{DocBuf, Document, RawValue, doc};
 use quire_documents::{
-    Collection, CollectionId, Documents, Effect, Effects, Layout, LeftOutFrom, Namespace,
+    Collection, CollectionId, DiffOnlyThreshold, Documents, Effect, Effects, Layout, Namespace,
     SessionKey, StatementResult, id_row_key,
 };
 use quire_engine::MemoryEngine;
@@ -115,7 +115,7 @@ impl Primary {
         mode: BatchMode,
         record: Option<StatementRecord>,
         parts: Vec<(&str, Vec<RowChange>)>,
-    ) -> Result<Admitted, BatchRefusal> {
+    ) -> Result<Admitted, BatchRejection> {
         let named = parts.into_iter().map(|(name, changes)| (self.collection(name), changes));
         let named: Vec<(Arc<Collection>, Vec<RowChange>)> = named.collect();
         let (live, read_at) = (self.documents.live(), self.documents.applied().timestamp);
@@ -127,7 +127,7 @@ impl Primary {
                     read_at,
                     collection,
                     changes.clone(),
-                    LeftOutFrom::WITH_OTHERS,
+                    DiffOnlyThreshold::REPLICATED,
                 )
                 .unwrap()
             })
@@ -221,7 +221,7 @@ fn withdrawn_entry_leaves_no_pending_state() {
     let parts = || vec![("b", vec![insert(doc! { "_id": 1, "u": "x" })])];
     let entry = primary.admit(BatchMode::Ordered, None, parts()).unwrap().entry.unwrap();
     assert!(primary.row("b", 1).is_some());
-    primary.control.take_back(&entry);
+    primary.control.withdraw_entry(&entry);
     assert!(primary.row("b", 1).is_none());
     assert_eq!(primary.write(BatchMode::Ordered, parts()), ["accepted"]);
     primary.apply();
@@ -239,7 +239,10 @@ fn change_based_on_lost_write_is_stale() {
     primary.lose();
     let now = primary.row("a", 1).unwrap().doc.as_raw().to_document();
     assert_eq!(now, doc! { "_id": 1, "n": 0 });
-    assert!(primary.control.horizon_of(lost.revision).is_none(), "a lost write must have no log position");
+    assert!(
+        primary.control.position_of(lost.revision).is_none(),
+        "a lost write must have no log position"
+    );
     let change = replace(1, lost, doc! { "_id": 1, "n": 2 });
     assert_eq!(primary.write(BatchMode::Ordered, vec![("a", vec![change])]), ["stale"]);
     let seen = primary.row("a", 1).unwrap();
@@ -255,8 +258,8 @@ fn writers_wait_for_pending_catalog_change() {
     let collection = primary.collection("b").id;
     for is_lost in [true, false] {
         primary.plan(vec![Effect::DropCollection { id: collection }]);
-        let refused = primary.admit(BatchMode::Ordered, None, parts()).unwrap_err();
-        assert!(matches!(refused, BatchRefusal::CatalogBusy { .. }), "{refused:?}");
+        let rejected = primary.admit(BatchMode::Ordered, None, parts()).unwrap_err();
+        assert!(matches!(rejected, BatchRejection::CatalogBusy { .. }), "{rejected:?}");
         if is_lost {
             primary.lose()
         } else {
@@ -292,7 +295,7 @@ fn statement_is_recorded_once_within_its_epoch() {
     let session = SessionKey { id: [1; 16], user: [2; 32] };
     let record = |epoch| {
         let statements = vec![(4, StatementResult::Updated)];
-        Some(StatementRecord { session, number: 1, epoch, statements })
+        Some(StatementRecord { session, txn_number: 1, epoch, statements })
     };
     let parts =
         || vec![("a", vec![insert(doc! { "_id": 1 })]), ("b", vec![insert(doc! { "_id": 1 })])];
@@ -319,7 +322,7 @@ fn admission_is_deterministic() {
             primary.write(BatchMode::Unordered, parts);
             entries.extend(primary.proposed.last().map(|entry| entry.effects.encode()));
         }
-        (entries, primary.control.horizon().revision)
+        (entries, primary.control.last_proposed().revision)
     };
     let ((entries, last), again) = (run(), run());
     assert!(last > Timestamp::new(1000, 1));

@@ -9,18 +9,18 @@
 //! only when a statement reads them.
 
 mod admission;
-mod cutting;
+mod split;
 
-pub use cutting::EntrySizes;
+pub use split::EntrySizes;
 
-use super::claims::TransactionId;
 use super::unique::{self, PreparedChange};
-use super::{ChangeVerdict, ConcurrencyControl, Lookup, RowChange, arrivals};
+use super::write_locks::TransactionId;
+use super::{ChangeVerdict, ConcurrencyControl, Lookup, RowChange, insertion_order};
 use crate::catalog_check::check_catalog_change;
-use crate::known::rules_of;
+use crate::collection_cache::rules_of;
 use crate::local_failure;
 use quire_documents::{
-    Catalog, Collection, CollectionId, Effect, KEY_COST_MAX, Layout, LeftOutFrom, Namespace,
+    Catalog, Collection, CollectionId, DiffOnlyThreshold, Effect, KEY_COST_MAX, Layout, Namespace,
     ReadView, SessionKey, UncommittedState,
 };
 use quire_errors::{Code, CommandError, Result};
@@ -29,7 +29,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 
 /// Base for provisional revisions, which exceed every real log timestamp.
-const MADE_UP: Timestamp = Timestamp(0xffff_ffff_0000_0000);
+const PROVISIONAL_BASE: Timestamp = Timestamp(0xffff_ffff_0000_0000);
 
 /// Approximate memory overhead of one change and its locks, excluding the document.
 const CHANGE_BYTES: usize = 512;
@@ -45,13 +45,13 @@ pub struct Transaction {
     id: TransactionId,
     /// The session that, with `txn_number`, identifies the transaction to its client.
     session: SessionKey,
-    number: i64,
+    txn_number: i64,
     /// The epoch in which the transaction started. An epoch change aborts it.
     epoch: u64,
     state: UncommittedState,
     /// Catalog effects that create collections and indexes, private to the transaction until it
     /// commits.
-    made: Vec<Effect>,
+    created: Vec<Effect>,
     changes: Vec<UncommittedChange>,
     /// Number of trailing changes not yet materialised in `state`. `unread_bytes` is their
     /// approximate size.
@@ -63,7 +63,7 @@ pub struct Transaction {
     /// starts.
     greatest: HashMap<CollectionId, Vec<u8>>,
     /// Number of leading changes whose locks are held.
-    claimed: usize,
+    locked: usize,
     /// The last provisional revision assigned.
     last: Timestamp,
     log_bytes: usize,
@@ -71,7 +71,7 @@ pub struct Transaction {
     left_out_bytes: usize,
     /// The cost of the index entries that its changes add and remove.
     key_cost: usize,
-    left_out_from: LeftOutFrom,
+    left_out_from: DiffOnlyThreshold,
 }
 
 /// A buffered change that is validated again at commit.
@@ -99,7 +99,7 @@ impl Transaction {
 
     /// Returns the transaction's snapshot, overlaid with its own writes.
     pub fn view(&mut self) -> Result<ReadView> {
-        self.make_rows()?;
+        self.materialise_rows()?;
         Ok(self.state.view())
     }
 
@@ -110,18 +110,18 @@ impl Transaction {
             own.id == collection && change.row_key.as_deref() == Some(row_key)
         };
         if unread.any(writes_it) {
-            self.make_rows()?;
+            self.materialise_rows()?;
         }
         Lookup::applied(&self.state.view(), self.read_at(), collection, row_key)
     }
 
     /// Applies the unmaterialised changes to the overlay.
-    fn make_rows(&mut self) -> Result<()> {
+    fn materialise_rows(&mut self) -> Result<()> {
         if self.unread == 0 {
             return Ok(());
         }
-        let made = self.changes.len().saturating_sub(self.unread);
-        let unread = self.changes.iter().skip(made);
+        let created = self.changes.len().saturating_sub(self.unread);
+        let unread = self.changes.iter().skip(created);
         let effects: Vec<Effect> = unread.map(UncommittedChange::effect).collect();
         self.state.apply(&effects).map_err(local_failure)?;
         (self.unread, self.unread_bytes) = (0, 0);
@@ -129,9 +129,9 @@ impl Transaction {
     }
 
     /// Frees the overlay rows after the last statement. The commit does not need them.
-    pub fn forget_rows(&mut self) {
+    pub fn release_rows(&mut self) {
         (self.unread, self.unread_bytes) = (0, 0);
-        self.state.forget();
+        self.state.discard_rows();
     }
 
     /// Returns the catalog as the transaction sees it. Unmaterialised changes never affect the
@@ -153,8 +153,8 @@ impl Transaction {
 
     /// Fails if the cost of the transaction's index keys exceeds `capacity` or the per-transaction
     /// limit.
-    pub fn check_key_cost(&self, room: usize) -> Result<()> {
-        let limit = room.min(TRANSACTION_KEY_COST_MAX);
+    pub fn check_key_cost(&self, capacity: usize) -> Result<()> {
+        let limit = capacity.min(TRANSACTION_KEY_COST_MAX);
         if self.key_cost <= limit {
             return Ok(());
         }
@@ -173,7 +173,7 @@ impl Transaction {
 
     /// Returns true if the transaction has anything to commit.
     pub fn has_written(&self) -> bool {
-        !self.changes.is_empty() || !self.made.is_empty()
+        !self.changes.is_empty() || !self.created.is_empty()
     }
 
     /// Returns true if the transaction has written to the database.
@@ -182,42 +182,42 @@ impl Transaction {
     }
 
     /// Returns true if the transaction holds write locks that can block other writers.
-    pub fn has_claims(&self) -> bool {
-        self.claimed > 0
+    pub fn has_locks(&self) -> bool {
+        self.locked > 0
     }
 
     /// Returns true if this transaction created the collection.
-    pub fn has_made(&self, collection: CollectionId) -> bool {
-        let is_it = |effect: &Effect| matches!(effect, Effect::CreateCollection { id, .. } if *id == collection);
-        self.made.iter().any(is_it)
+    pub fn has_created(&self, collection: CollectionId) -> bool {
+        let creates_collection = |effect: &Effect| matches!(effect, Effect::CreateCollection { id, .. } if *id == collection);
+        self.created.iter().any(creates_collection)
     }
 
     /// Returns the namespaces of the collections that this transaction created.
-    pub fn made_collections(&self) -> impl Iterator<Item = &Namespace> {
-        self.made.iter().filter_map(|effect| match effect {
+    pub fn created_collections(&self) -> impl Iterator<Item = &Namespace> {
+        self.created.iter().filter_map(|effect| match effect {
             Effect::CreateCollection { namespace, .. } => Some(namespace),
             _ => None,
         })
     }
 
     /// Returns the collection of each change that has not been locked yet.
-    pub fn unclaimed(&self) -> impl Iterator<Item = CollectionId> {
-        self.changes.iter().skip(self.claimed).map(|change| change.collection.id)
+    pub fn unlocked_collections(&self) -> impl Iterator<Item = CollectionId> {
+        self.changes.iter().skip(self.locked).map(|change| change.collection.id)
     }
 
     /// Creates collections and indexes within the transaction, using ids from
     /// [`ConcurrencyControl::reserve_ids`].
-    pub fn make(&mut self, effects: Vec<Effect>) -> Result<()> {
+    pub fn create(&mut self, effects: Vec<Effect>) -> Result<()> {
         check_catalog_change(self.catalog(), &effects)?;
-        self.make_rows()?;
+        self.materialise_rows()?;
         self.state.apply(&effects).map_err(local_failure)?;
-        self.note_bytes(&effects);
+        self.add_bytes(&effects);
         for collection in effects.iter().filter_map(Effect::collection) {
             // Drop the cached collection so that later writes maintain the new indexes.
             self.written.remove(&collection);
         }
         let last = effects.last().and_then(Effect::collection);
-        self.made.extend(effects);
+        self.created.extend(effects);
         last.map_or(Ok(()), |collection| self.recheck_changes(collection))
     }
 
@@ -231,7 +231,7 @@ impl Transaction {
             }
             let mut change = self.changes[n].change.clone();
             change.key_cost = 0;
-            change.note_new_keys(&collection)?;
+            change.compute_new_keys(&collection)?;
             change.unindexable.map_or(Ok(()), Err)?;
             // Once for adding its entries, and once for removing them.
             self.key_cost += 2 * change.key_cost;
@@ -277,7 +277,7 @@ impl Transaction {
         self.key_cost += change.key_cost;
         self.check_key_cost(usize::MAX)?;
         if change.takes_keys()
-            && let Some(error) = unique::taken_in(&self.view()?, collection, &change)?
+            && let Some(error) = unique::find_duplicate_in(&self.view()?, collection, &change)?
         {
             return Ok(ChangeVerdict::Duplicate(error));
         }
@@ -293,16 +293,16 @@ impl Transaction {
         self.log_bytes = self.log_bytes.saturating_add(in_log);
         self.left_out_bytes = self.left_out_bytes.saturating_add(left_out);
         // The pre-image is only stored at commit, but counts towards the size now.
-        self.note_bytes(change.image(collection).as_slice());
-        change.forget_seen_document(collection);
+        self.add_bytes(change.pre_image(collection).as_slice());
+        change.drop_old_document(collection);
         // Materialise inserts and multikey changes at once: the next insert reads new rows, and
         // every statement reads the catalog.
-        let may_wait = change.seen.is_some() && !change.marks_index;
+        let may_wait = change.seen.is_some() && !change.marks_multikey;
         self.changes.push(UncommittedChange { collection: collection.clone(), revision, change });
         self.unread += 1;
         self.unread_bytes = self.unread_bytes.saturating_add(in_log).saturating_add(left_out);
         if !may_wait || self.unread >= UNREAD_MAX {
-            self.make_rows()?;
+            self.materialise_rows()?;
         }
         Ok(ChangeVerdict::Accepted)
     }
@@ -311,31 +311,31 @@ impl Transaction {
     /// commit will.
     fn keep_natural_order(&mut self, collection: &Collection, row_key: &[u8]) -> Result<()> {
         let id = collection.id;
-        let is_noted = |now: &Arc<Collection>| now.arrivals.is_some();
+        let is_indexed = |now: &Arc<Collection>| now.insertion_order.is_some();
         if collection.layout != Layout::ById
             || collection.is_clustered()
-            || self.catalog().collection(id).is_none_or(is_noted)
+            || self.catalog().collection(id).is_none_or(is_indexed)
         {
             return Ok(());
         }
         let greatest = match self.greatest.remove(&id) {
             Some(greatest) => greatest,
-            None => arrivals::last_key(&self.view()?, id).map_err(local_failure)?,
+            None => insertion_order::last_key(&self.view()?, id).map_err(local_failure)?,
         };
         if row_key > greatest.as_slice() {
             self.greatest.insert(id, row_key.to_vec());
             return Ok(());
         }
         self.last = self.last.next();
-        let note =
-            arrivals::note_behind_all(&self.view()?, id, self.last).map_err(local_failure)?;
+        let note = insertion_order::start_order_index_after_all(&self.view()?, id, self.last)
+            .map_err(local_failure)?;
         self.state.apply(&[note]).map_err(local_failure)
     }
 
-    fn note_bytes(&mut self, effects: &[Effect]) {
+    fn add_bytes(&mut self, effects: &[Effect]) {
         let bytes = effects.iter().map(Effect::encoded_bytes);
         self.log_bytes = bytes.fold(self.log_bytes, usize::saturating_add);
-        let left_out = effects.iter().map(Effect::left_out_bytes);
+        let left_out = effects.iter().map(Effect::omitted_bytes);
         self.left_out_bytes = left_out.fold(self.left_out_bytes, usize::saturating_add);
     }
 }
@@ -345,23 +345,23 @@ impl ConcurrencyControl {
     pub fn begin_transaction(
         &mut self,
         state: UncommittedState,
-        (session, number): (SessionKey, i64),
-        left_out_from: LeftOutFrom,
+        (session, txn_number): (SessionKey, i64),
+        left_out_from: DiffOnlyThreshold,
     ) -> Transaction {
         Transaction {
-            id: self.claims.next_id(),
+            id: self.locks.next_id(),
             session,
-            number,
+            txn_number,
             epoch: self.progress.epoch,
             state,
-            made: Vec::new(),
+            created: Vec::new(),
             changes: Vec::new(),
             unread: 0,
             unread_bytes: 0,
             written: HashMap::new(),
             greatest: HashMap::new(),
-            claimed: 0,
-            last: MADE_UP,
+            locked: 0,
+            last: PROVISIONAL_BASE,
             log_bytes: 0,
             left_out_bytes: 0,
             key_cost: 0,

@@ -1,13 +1,13 @@
 //! Unique index checks, and the preparation of changes outside the sequencer's lock.
 
 use super::pending::AcceptedChange;
-use super::{ConcurrencyControl, CurrentRow, ENTRY_KEY_COST_AIM, RowChange};
+use super::{ConcurrencyControl, CurrentRow, ENTRY_KEY_COST_TARGET, RowChange};
 use crate::DocumentRules;
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
 use quire_documents::{
-    Collection, CollectionId, Direction, Effect, Index, IndexId, IndexKeys, IndexPlace, KeyError,
-    KeyGenerator, Layout, LeftOutFrom, PriorRow, Range, ReadView, RowDifference, TextError,
-    UpdatedRow, id_alone, values_of,
+    Collection, CollectionId, DiffOnlyThreshold, Direction, Effect, Index, IndexId, IndexKeys,
+    IndexStorage, KeyError, KeyGenerator, Layout, PriorRow, Range, ReadView, RowDifference,
+    TextError, UpdatedRow, id_document, values_of,
 };
 use quire_errors::{Code, CommandError, Result};
 use quire_log::Timestamp;
@@ -25,7 +25,7 @@ pub(super) struct PreparedChange {
     seen_bytes: usize,
     pub(super) unindexable: Option<CommandError>,
     /// True if the change marks an index field as multikey in the catalog.
-    pub(super) marks_index: bool,
+    pub(super) marks_multikey: bool,
     /// For an insert, a timestamp at which no row had this key, if known.
     pub(super) absent_at: Option<Timestamp>,
     /// The cost of the index entries of the old and the new document.
@@ -45,7 +45,7 @@ pub(super) fn prepare(
     collection: &Collection,
     rules: &DocumentRules,
     changes: Vec<RowChange>,
-    left_out_from: LeftOutFrom,
+    left_out_from: DiffOnlyThreshold,
 ) -> Result<Vec<PreparedChange>> {
     let mut prepared = Vec::with_capacity(changes.len());
     let mut key_cost = 0;
@@ -53,7 +53,7 @@ pub(super) fn prepare(
         let change = prepare_one(collection, rules, change, left_out_from)?;
         key_cost += change.key_cost;
         prepared.push(change);
-        if key_cost >= ENTRY_KEY_COST_AIM {
+        if key_cost >= ENTRY_KEY_COST_TARGET {
             break;
         }
     }
@@ -64,7 +64,7 @@ fn prepare_one(
     collection: &Collection,
     rules: &DocumentRules,
     change: RowChange,
-    left_out_from: LeftOutFrom,
+    left_out_from: DiffOnlyThreshold,
 ) -> Result<PreparedChange> {
     let difference = match &change {
         RowChange::Update { seen, doc, whole, .. } => Some(RowDifference::between(
@@ -96,7 +96,7 @@ fn prepare_one(
         seen_bytes,
         absent_at: None,
         unindexable: None,
-        marks_index: false,
+        marks_multikey: false,
         key_cost: 0,
         doc,
         difference,
@@ -108,8 +108,8 @@ fn prepare_one(
         Some(seen) => rules.partial_of(seen.doc.as_raw())?,
         None => Vec::new(),
     };
-    prepared.note_old_keys(collection, &partial_before)?;
-    prepared.note_new_keys(collection)?;
+    prepared.compute_old_keys(collection, &partial_before)?;
+    prepared.compute_new_keys(collection)?;
     Ok(prepared)
 }
 
@@ -137,7 +137,11 @@ impl PreparedChange {
 
     /// Records the old document's index key cost and the unique values that it releases.
     /// `partial_before` lists the partial indexes that currently contain the row.
-    fn note_old_keys(&mut self, collection: &Collection, partial_before: &[IndexId]) -> Result<()> {
+    fn compute_old_keys(
+        &mut self,
+        collection: &Collection,
+        partial_before: &[IndexId],
+    ) -> Result<()> {
         let Some(seen) = &self.seen else { return Ok(()) };
         let mut generator = self.key_generator(&seen.doc);
         for index in indexes_with_entries(collection) {
@@ -156,7 +160,7 @@ impl PreparedChange {
     }
 
     /// Checks that the new document can be indexed, and records its key cost and unique values.
-    pub(super) fn note_new_keys(&mut self, collection: &Collection) -> Result<()> {
+    pub(super) fn compute_new_keys(&mut self, collection: &Collection) -> Result<()> {
         let Some(doc) = &self.doc else { return Ok(()) };
         let mut generator = self.key_generator(doc);
         self.held.clear();
@@ -167,7 +171,7 @@ impl PreparedChange {
                 Err(error @ KeyError::Interrupted) => return Err(key_error(&error)),
                 _ if !is_member(index, &self.partial) => {}
                 Ok(keys) => {
-                    self.marks_index |= keys.multikey() & !index.multikey != 0;
+                    self.marks_multikey |= keys.multikey() & !index.multikey != 0;
                     if is_unique(index) {
                         self.held.extend(named(index, &keys));
                     }
@@ -180,15 +184,15 @@ impl PreparedChange {
     }
 
     /// Returns the effect that stores the pre-image, if the collection has pre-images enabled.
-    pub(super) fn image(&self, collection: &Collection) -> Option<Effect> {
-        let seen = self.seen.as_ref().filter(|_| collection.keeps_images())?;
-        Some(Effect::KeepImage { collection: collection.id, doc: seen.doc.clone().into() })
+    pub(super) fn pre_image(&self, collection: &Collection) -> Option<Effect> {
+        let seen = self.seen.as_ref().filter(|_| collection.stores_pre_images())?;
+        Some(Effect::PreImage { collection: collection.id, doc: seen.doc.clone().into() })
     }
 
     /// Drops the old document except for its `_id`, unless it is needed as a pre-image.
-    pub(super) fn forget_seen_document(&mut self, collection: &Collection) {
-        if let Some(seen) = self.seen.as_mut().filter(|_| !collection.keeps_images()) {
-            seen.doc = Arc::new(id_alone(seen.doc.as_raw()).unwrap_or_default());
+    pub(super) fn drop_old_document(&mut self, collection: &Collection) {
+        if let Some(seen) = self.seen.as_mut().filter(|_| !collection.stores_pre_images()) {
+            seen.doc = Arc::new(id_document(seen.doc.as_raw()).unwrap_or_default());
         }
     }
 
@@ -199,10 +203,10 @@ impl PreparedChange {
         let length = |doc: &DocBuf| doc.as_bytes().len();
         let doc = self.doc.as_deref().map_or(0, length);
         let (documents, left_out) = match &self.difference {
-            Some(RowDifference { document, suffices_with: Some(id) }) => {
+            Some(RowDifference { document, diff_only_id: Some(id) }) => {
                 (length(document) + length(id), doc)
             }
-            Some(RowDifference { document, suffices_with: None }) => (length(document) + doc, 0),
+            Some(RowDifference { document, diff_only_id: None }) => (length(document) + doc, 0),
             None => (doc, 0),
         };
         let row_key = self.row_key.as_ref().map_or(0, Vec::len);
@@ -227,10 +231,11 @@ impl PreparedChange {
         );
         let inserted = self.seen.is_none();
         let before = self.seen.as_ref();
-        let before = before.map(|seen| PriorRow { bytes: seen_bytes, arrival: seen.arrival });
-        let arrival = before.map_or(revision, |before| before.arrival);
+        let before =
+            before.map(|seen| PriorRow { bytes: seen_bytes, inserted_at: seen.inserted_at });
+        let arrival = before.map_or(revision, |before| before.inserted_at);
         let deleted = self.seen.as_ref().filter(|_| self.doc.is_none());
-        let id = deleted.and_then(|seen| id_alone(seen.doc.as_raw()));
+        let id = deleted.and_then(|seen| id_document(seen.doc.as_raw()));
         let accepted = AcceptedChange {
             collection: collection.id,
             row_key: row_key.clone(),
@@ -250,11 +255,11 @@ impl PreparedChange {
                 Effect::InsertRow { collection, revision, doc: doc.into(), partial }
             }
             (Some(doc), Some(((difference, seen), before))) => {
-                let row = match difference.suffices_with {
+                let row = match difference.diff_only_id {
                     Some(id) => {
                         let bytes = doc.as_bytes().len();
-                        let made = Some((doc.into(), before));
-                        UpdatedRow::Patched { seen: seen.revision, bytes, id, made }
+                        let result = Some((doc.into(), before));
+                        UpdatedRow::Patched { seen: seen.revision, bytes, id, result }
                     }
                     None => UpdatedRow::Whole { doc: doc.into(), before },
                 };
@@ -271,7 +276,7 @@ impl PreparedChange {
 }
 
 fn indexes_with_entries(collection: &Collection) -> impl Iterator<Item = &Arc<Index>> {
-    collection.indexes.iter().filter(|index| index.place == IndexPlace::Entries)
+    collection.indexes.iter().filter(|index| index.storage == IndexStorage::Entries)
 }
 
 fn is_unique(index: &Index) -> bool {
@@ -296,15 +301,15 @@ pub fn key_error(error: &KeyError) -> CommandError {
         KeyError::ParallelArrays { .. } => Code::CannotIndexParallelArrays,
         KeyError::AmbiguousField { .. } => Code::Location(16746),
         KeyError::HashedArray { .. } => Code::Location(16766),
-        KeyError::ArrayBesideText { .. } => Code::CannotBuildIndexKeys,
+        KeyError::ArrayInTextIndex { .. } => Code::CannotBuildIndexKeys,
         KeyError::Text(TextError::LanguageType) => Code::Location(17261),
         KeyError::Text(TextError::Language(_)) => Code::Location(17262),
         KeyError::Text(TextError::Terms) => Code::Location(16732),
         KeyError::Text(TextError::TermBytes) => Code::Location(16733),
-        KeyError::NoPlace(_) => Code::Location(16755),
-        KeyError::NoPair(_) => Code::Location(13026),
-        KeyError::NoPairs => Code::Location(16804),
-        KeyError::PlaceBeyond { .. } => Code::Location(13027),
+        KeyError::InvalidGeometry(_) => Code::Location(16755),
+        KeyError::InvalidCoordinatePair(_) => Code::Location(13026),
+        KeyError::InvalidLocationArray => Code::Location(16804),
+        KeyError::PointOutOfBounds { .. } => Code::Location(13027),
         KeyError::TooLarge => Code::TransactionTooLargeForCache,
         // The checkpoint repeats the reason for the interruption.
         KeyError::Interrupted => match checkpoint() {
@@ -317,7 +322,7 @@ pub fn key_error(error: &KeyError) -> CommandError {
 
 /// Checks outside the sequencer's lock whether the rows to insert already exist, so that validation
 /// only needs to check for writes after `read_at`.
-pub(super) fn look_for_rows(
+pub(super) fn check_rows_absent(
     read: &ReadView,
     read_at: Timestamp,
     collection: &Collection,
@@ -325,9 +330,9 @@ pub(super) fn look_for_rows(
 ) -> Result<()> {
     for change in prepared.iter_mut().filter(|change| change.seen.is_none()) {
         let Some(row_key) = &change.row_key else { continue };
-        let is_there =
+        let exists =
             read.get_row(collection.id, row_key, &mut |_| ()).map_err(crate::local_failure)?;
-        change.absent_at = (!is_there).then_some(read_at);
+        change.absent_at = (!exists).then_some(read_at);
     }
     Ok(())
 }
@@ -335,7 +340,7 @@ pub(super) fn look_for_rows(
 impl ConcurrencyControl {
     /// Returns a duplicate key error if another applied or pending row has the change's `_id` or
     /// one of its unique values.
-    pub(super) fn taken(
+    pub(super) fn find_duplicate(
         &self,
         read: &ReadView,
         collection: &Collection,
@@ -347,7 +352,7 @@ impl ConcurrencyControl {
             && !change.absent_at.is_some_and(|read_at| {
                 self.pending.is_untouched_since(read_at, collection.id, row_key)
             })
-            && self.row_stamps(read, collection.id, row_key)?.is_some()
+            && self.row_timestamps(read, collection.id, row_key)?.is_some()
             && let Some(index) = collection.id_index()
         {
             return Ok(Some(duplicate(collection, index, doc.as_raw(), row_key)));
@@ -392,7 +397,7 @@ impl ConcurrencyControl {
     }
 
     /// Returns true if the row is unchanged, or still absent, since the change was planned.
-    pub(super) fn is_as_seen(
+    pub(super) fn is_unchanged(
         &self,
         read: &ReadView,
         collection: CollectionId,
@@ -403,14 +408,14 @@ impl ConcurrencyControl {
         if seen_at.is_some_and(|at| self.pending.is_untouched_since(at, collection, row_key)) {
             return Ok(true);
         }
-        let now = self.row_stamps(read, collection, row_key)?.map(|row| row.revision);
+        let now = self.row_timestamps(read, collection, row_key)?.map(|row| row.revision);
         Ok(now == change.seen.as_ref().map(|seen| seen.revision))
     }
 }
 
 /// Returns a duplicate key error if another row in `view` has the change's `_id` or one of its
 /// unique values. Ignores pending writes.
-pub(super) fn taken_in(
+pub(super) fn find_duplicate_in(
     view: &ReadView,
     collection: &Collection,
     change: &PreparedChange,
@@ -425,7 +430,10 @@ pub(super) fn taken_in(
     }
     for (id, value) in change.new_values() {
         if let Some(index) = collection.index(*id)
-            && view.holder_of(index, value, row_key).map_err(crate::local_failure)?.is_some()
+            && view
+                .find_row_with_key(index, value, row_key)
+                .map_err(crate::local_failure)?
+                .is_some()
         {
             return Ok(Some(duplicate(collection, index, doc.as_raw(), value)));
         }

@@ -36,14 +36,14 @@ pub async fn find_duplicates(
     sequencer: &Sequencer,
     index: &Index,
     watch: &dyn Watch,
-    most: usize,
+    limit: usize,
 ) -> Result<Vec<Duplicate>> {
     let mut found: Vec<(Vec<u8>, Duplicate)> = Vec::new();
-    let mut rest = Range::ALL;
+    let mut remaining = Range::ALL;
     loop {
         watch.check()?;
         let view = sequencer.documents().view();
-        let entries = read(&view, index, &rest, watch)?;
+        let entries = read(&view, index, &remaining, watch)?;
         for pair in entries.windows(2) {
             let [before, entry] = pair else { continue };
             if before.fields != entry.fields || before.row_key == entry.row_key {
@@ -53,14 +53,14 @@ pub async fn find_duplicates(
                 && *fields == entry.fields
             {
                 duplicate.row_keys.push(entry.row_key.clone());
-            } else if found.len() >= most {
+            } else if found.len() >= limit {
                 return Ok(only_duplicates(found));
             } else {
-                found.extend(begin(&view, index, before, entry)?);
+                found.extend(start_group(&view, index, before, entry)?);
             }
         }
         match entries.last() {
-            Some(last) if entries.len() > 1 => rest.lower = Bound::Included(last.key.clone()),
+            Some(last) if entries.len() > 1 => remaining.lower = Bound::Included(last.key.clone()),
             _ => return Ok(only_duplicates(found)),
         }
         yield_now().await;
@@ -71,10 +71,15 @@ fn only_duplicates(found: Vec<(Vec<u8>, Duplicate)>) -> Vec<Duplicate> {
     found.into_iter().map(|(_, duplicate)| duplicate).collect()
 }
 
-fn read(view: &ReadView, index: &Index, rest: &Range, watch: &dyn Watch) -> Result<Vec<Entry>> {
+fn read(
+    view: &ReadView,
+    index: &Index,
+    remaining: &Range,
+    watch: &dyn Watch,
+) -> Result<Vec<Entry>> {
     let mut entries = Vec::new();
     let mut slice = TimeSlice::begin();
-    view.scan_index(index, rest, Direction::Forward, &mut |entry| {
+    view.scan_index(index, remaining, Direction::Forward, &mut |entry| {
         let (key, fields) = (entry.key.to_vec(), entry.fields.to_vec());
         entries.push(Entry { key, fields, row_key: entry.row_key.to_vec() });
         // Read at least two entries, or the scan would not advance.
@@ -87,7 +92,7 @@ fn read(view: &ReadView, index: &Index, rest: &Range, watch: &dyn Watch) -> Resu
 }
 
 /// Starts a duplicate group from the first two entries with the same key.
-fn begin(
+fn start_group(
     view: &ReadView,
     index: &Index,
     first: &Entry,

@@ -1,11 +1,11 @@
 //! Fill phase of an index build: scans the collection and logs the rows to index.
 
 use super::building;
-use crate::concurrency::ENTRY_KEY_COST_AIM;
+use crate::concurrency::ENTRY_KEY_COST_TARGET;
 use crate::wait::yield_now;
 use crate::{Sequencer, TimeSlice, Watch, key_error, local_failure, rules_of};
 use quire_documents::{
-    Collection, CollectionId, Direction, Effect, Index, IndexId, IndexPlace, KeyGenerator, Range,
+    Collection, CollectionId, Direction, Effect, Index, IndexId, IndexStorage, KeyGenerator, Range,
     ReadView, Row,
 };
 use quire_errors::{CommandError, Result};
@@ -16,13 +16,13 @@ use std::ops::{Bound, ControlFlow};
 /// Maximum number of rows per batch. Long keys end a batch earlier.
 const CHUNK_ROWS: usize = 500;
 
-pub(super) struct Filling<'a> {
+pub(super) struct FillPhase<'a> {
     sequencer: &'a Sequencer,
     collection: CollectionId,
     indexes: &'a [IndexId],
     watch: &'a dyn Watch,
     /// The key range that remains to be scanned.
-    rest: Range,
+    remaining: Range,
 }
 
 /// One batch of scanned rows.
@@ -38,14 +38,14 @@ struct Chunk {
     ended: bool,
 }
 
-impl<'a> Filling<'a> {
+impl<'a> FillPhase<'a> {
     pub(super) fn new(
         sequencer: &'a Sequencer,
         collection: CollectionId,
         indexes: &'a [IndexId],
         watch: &'a dyn Watch,
-    ) -> Filling<'a> {
-        Filling { sequencer, collection, indexes, watch, rest: Range::ALL }
+    ) -> FillPhase<'a> {
+        FillPhase { sequencer, collection, indexes, watch, remaining: Range::ALL }
     }
 
     pub(super) async fn run(mut self) -> Result<()> {
@@ -62,7 +62,7 @@ impl<'a> Filling<'a> {
                 return Ok(());
             }
             if let Some(last) = last {
-                self.rest.lower = Bound::Excluded(last);
+                self.remaining.lower = Bound::Excluded(last);
             }
             yield_now().await;
         }
@@ -95,23 +95,28 @@ impl<'a> Filling<'a> {
         let rules = rules_of(collection)?;
         let mut slice = TimeSlice::begin();
         let mut failure = None;
-        view.scan_rows(self.collection, &self.rest, Direction::Forward, &mut |row_key, row| {
-            match rules.partial_of(row.doc) {
-                Ok(partial) => chunk.add(collection, indexes, &partial, row_key, row),
-                Err(error) => failure = Some(error),
-            }
-            let stop = failure.is_some()
-                || chunk.unindexable.is_some()
-                || chunk.rows >= CHUNK_ROWS
-                || chunk.key_cost >= ENTRY_KEY_COST_AIM
-                || slice.is_over();
-            if !stop {
-                return ControlFlow::Continue(());
-            }
-            chunk.ended = false;
-            chunk.last = Some(row_key.to_vec());
-            ControlFlow::Break(())
-        })
+        view.scan_rows(
+            self.collection,
+            &self.remaining,
+            Direction::Forward,
+            &mut |row_key, row| {
+                match rules.partial_of(row.doc) {
+                    Ok(partial) => chunk.add(collection, indexes, &partial, row_key, row),
+                    Err(error) => failure = Some(error),
+                }
+                let stop = failure.is_some()
+                    || chunk.unindexable.is_some()
+                    || chunk.rows >= CHUNK_ROWS
+                    || chunk.key_cost >= ENTRY_KEY_COST_TARGET
+                    || slice.is_over();
+                if !stop {
+                    return ControlFlow::Continue(());
+                }
+                chunk.ended = false;
+                chunk.last = Some(row_key.to_vec());
+                ControlFlow::Break(())
+            },
+        )
         .map_err(local_failure)?;
         Ok(failure)
     }
@@ -122,7 +127,7 @@ impl<'a> Filling<'a> {
         let effects = members.filter(|(_, rows)| !rows.is_empty()).map(|(index, rows)| {
             Effect::IndexRows { collection: self.collection, index: *index, rows }
         });
-        if chunk.key_cost >= ENTRY_KEY_COST_AIM {
+        if chunk.key_cost >= ENTRY_KEY_COST_TARGET {
             for effect in effects {
                 self.sequencer.append_with_cost(vec![effect], chunk.key_cost).await?;
             }
@@ -176,7 +181,7 @@ impl Chunk {
         let mut remaining = indexes.len();
         for index in &collection.indexes {
             let new = indexes.iter().position(|new| new.id == index.id);
-            if remaining == 0 || index.place != IndexPlace::Entries {
+            if remaining == 0 || index.storage != IndexStorage::Entries {
                 continue;
             }
             let cost_before = generator.cost();

@@ -12,33 +12,33 @@ use std::collections::HashSet;
 
 /// The index builds running in this process.
 #[derive(Debug, Default)]
-pub struct Builders {
+pub struct IndexBuildRegistry {
     state: Mutex<State>,
     changed: Signal,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    claimed: HashSet<IndexId>,
+    active: HashSet<IndexId>,
     /// Cancelled builds whose indexes have not been dropped yet.
     cancelled: HashSet<IndexId>,
 }
 
-impl Builders {
+impl IndexBuildRegistry {
     /// Registers a build of `indexes`. Returns `None` if any of them is already being built.
-    pub fn claim<'a>(
+    pub fn register<'a>(
         &'a self,
         collection: CollectionId,
         indexes: Vec<IndexId>,
         watch: &'a dyn Watch,
-    ) -> Option<Build<'a>> {
+    ) -> Option<IndexBuildGuard<'a>> {
         let mut state = self.state.lock();
-        if indexes.iter().any(|index| state.claimed.contains(index)) {
+        if indexes.iter().any(|index| state.active.contains(index)) {
             return None;
         }
-        state.claimed.extend(&indexes);
+        state.active.extend(&indexes);
         drop(state);
-        Some(Build { builders: self, collection, indexes, watch, settled: false })
+        Some(IndexBuildGuard { registry: self, collection, indexes, watch, finished: false })
     }
 
     pub fn is_cancelled(&self, index: IndexId) -> bool {
@@ -52,42 +52,42 @@ impl Builders {
 }
 
 /// A registered build of one collection's indexes. Dropping it lets another builder take over.
-pub struct Build<'a> {
-    builders: &'a Builders,
+pub struct IndexBuildGuard<'a> {
+    registry: &'a IndexBuildRegistry,
     pub(super) watch: &'a dyn Watch,
     pub(super) collection: CollectionId,
     pub(super) indexes: Vec<IndexId>,
-    settled: bool,
+    finished: bool,
 }
 
-impl Build<'_> {
+impl IndexBuildGuard<'_> {
     /// Marks the build as finished, successfully or not.
-    pub(super) fn settle(&mut self) {
-        self.settled = true;
+    pub(super) fn finish(&mut self) {
+        self.finished = true;
     }
 
     /// Returns true if the operation was killed or timed out, so its indexes must be dropped.
-    fn is_called_off(&self) -> bool {
+    fn is_cancelled(&self) -> bool {
         self.watch
             .check()
             .is_err_and(|error| matches!(error.code(), Code::Interrupted | Code::MaxTimeMSExpired))
     }
 }
 
-impl Drop for Build<'_> {
+impl Drop for IndexBuildGuard<'_> {
     fn drop(&mut self) {
-        let called_off = !self.settled && self.is_called_off();
+        let cancelled = !self.finished && self.is_cancelled();
         {
-            let mut state = self.builders.state.lock();
+            let mut state = self.registry.state.lock();
             for index in &self.indexes {
-                state.claimed.remove(index);
-                if called_off {
+                state.active.remove(index);
+                if cancelled {
                     state.cancelled.insert(*index);
-                } else if self.settled {
+                } else if self.finished {
                     state.cancelled.remove(index);
                 }
             }
         }
-        self.builders.changed.notify();
+        self.registry.changed.notify();
     }
 }

@@ -3,8 +3,8 @@
 //! The tree describes the plan only; the caller that ran the query adds execution statistics. It is
 //! built on demand.
 
-use super::by_keys::NUMBER;
-use super::rejected::PlannedQuestion;
+use super::index_only::FAST_COUNT;
+use super::rejected::RetainedPlannerInput;
 use super::{COLLECTION_SCAN, ChosenPlan, UsableIndexes, entry_use};
 use crate::EntryUse;
 use quire_bson::validate::USER_BYTES_MAX;
@@ -13,7 +13,7 @@ use quire_documents::{FieldOrder, Index, IndexKind};
 use quire_query::TextSearch;
 use quire_query::filter::Filter;
 use quire_query::plan::{
-    AccessPath as Planned, IndexScan, KeyFilter, MergedScan, QueryPlan, ToldFields,
+    AccessPath as Planned, CoveredFields, IndexScan, KeyFilter, MergedScan, QueryPlan,
 };
 use std::sync::Arc;
 
@@ -49,21 +49,21 @@ impl PlanNode {
     }
 
     /// Appends this stage and its inputs. `stats` adds each stage's execution statistics.
-    pub fn append_to(&self, stage: &mut DocBuilder, figures: &dyn Fn(&PlanNode, &mut DocBuilder)) {
+    pub fn append_to(&self, stage: &mut DocBuilder, stats: &dyn Fn(&PlanNode, &mut DocBuilder)) {
         stage.append_str("stage", self.stage);
-        figures(self, stage);
+        stats(self, stage);
         for detail in self.details.as_raw() {
             stage.append_element(detail);
         }
         match self.inputs.as_slice() {
             [] => {}
             [input] => {
-                stage.append_with("inputStage", |stage| input.append_to(stage, figures));
+                stage.append_with("inputStage", |stage| input.append_to(stage, stats));
             }
             inputs => {
                 stage.append_array("inputStages", |list| {
                     for input in inputs {
-                        list.push_with(|stage| input.append_to(stage, figures));
+                        list.push_with(|stage| input.append_to(stage, stats));
                     }
                 });
             }
@@ -81,7 +81,7 @@ impl PlanNode {
     }
 
     /// Adds the filter that the stage evaluates on index keys.
-    fn ask(&mut self, filter: RawDoc<'_>) {
+    fn add_filter(&mut self, filter: RawDoc<'_>) {
         if filter.is_empty() {
             return;
         }
@@ -93,7 +93,7 @@ impl PlanNode {
     }
 
     /// Appends more `explain` fields to the stage.
-    pub fn tell(&mut self, more: impl FnOnce(&mut DocBuilder)) {
+    pub fn add_details(&mut self, more: impl FnOnce(&mut DocBuilder)) {
         self.details = build(|details| {
             self.details.as_raw().iter().for_each(|detail| _ = details.append_element(detail));
             more(details);
@@ -126,10 +126,10 @@ impl PlanNode {
     }
 
     /// Returns the `EOF` plan for a query known to have no results.
-    pub fn nothing(reason: NothingToFind) -> PlanNode {
+    pub fn nothing(reason: EmptyResultReason) -> PlanNode {
         let reason = match reason {
-            NothingToFind::NoCollection => "nonExistentNamespace",
-            NothingToFind::NoMatch => "predicateEvalsToFalse",
+            EmptyResultReason::NoCollection => "nonExistentNamespace",
+            EmptyResultReason::NoMatch => "predicateEvalsToFalse",
         };
         PlanNode {
             stage: NOTHING,
@@ -142,7 +142,7 @@ impl PlanNode {
 
 /// The reason a query is known to have no results.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum NothingToFind {
+pub enum EmptyResultReason {
     /// The collection does not exist.
     NoCollection,
     /// No document can match.
@@ -177,8 +177,8 @@ pub struct ExplainablePlan {
     /// The filter evaluated on index entries before fetching documents.
     key_filter: Option<KeyFilter>,
     /// True if the query is answered from the collection's stored document count.
-    pub(super) is_number: bool,
-    pub(super) asked: PlannedQuestion,
+    pub(super) is_fast_count: bool,
+    pub(super) planner_input: RetainedPlannerInput,
 }
 
 impl ExplainablePlan {
@@ -186,16 +186,23 @@ impl ExplainablePlan {
         plan: QueryPlan,
         indexes: Arc<UsableIndexes>,
         key_filter: Option<KeyFilter>,
-        asked: PlannedQuestion,
+        planner_input: RetainedPlannerInput,
     ) -> ExplainablePlan {
         let entry_use = match &plan.access {
             Planned::Index(scan) => entry_use(scan),
             _ => EntryUse::Documents,
         };
-        ExplainablePlan { plan, indexes, entry_use, key_filter, is_number: false, asked }
+        ExplainablePlan {
+            plan,
+            indexes,
+            entry_use,
+            key_filter,
+            is_fast_count: false,
+            planner_input,
+        }
     }
 
-    pub(super) fn walks_all_rows(&self) -> bool {
+    pub(super) fn is_collection_scan(&self) -> bool {
         matches!(self.plan.access, Planned::Rows { .. })
     }
 
@@ -210,21 +217,22 @@ impl ExplainablePlan {
 
     /// Builds the `explain` stage tree for `filter`.
     pub fn tree(&self, filter: &Filter) -> PlanNode {
-        if self.is_number {
+        if self.is_fast_count {
             let (role, details) = (StageRole::Documents, DocBuf::new());
-            return PlanNode { stage: NUMBER, role, details, inputs: Vec::new() };
+            return PlanNode { stage: FAST_COUNT, role, details, inputs: Vec::new() };
         }
-        let is_told = matches!(self.entry_use, EntryUse::Fields(_));
-        let shown = match is_told && self.plan.is_proof(filter, &self.indexes.descriptions) {
-            // The index bounds express the whole filter.
-            true => DocBuf::new(),
-            false => filter.to_bson(),
-        };
+        let is_covered = matches!(self.entry_use, EntryUse::Fields(_));
+        let shown =
+            match is_covered && self.plan.is_exact_index_scan(filter, &self.indexes.descriptions) {
+                // The index bounds express the whole filter.
+                true => DocBuf::new(),
+                false => filter.to_bson(),
+            };
         let mut tree = node(&self.plan.access, &self.indexes, shown.as_raw(), self.entry_use);
-        if let Some(asked) = &self.key_filter
+        if let Some(planner_input) = &self.key_filter
             && let Some(keys) = tree.inputs.first_mut()
         {
-            keys.ask(asked.filter.to_bson().as_raw());
+            keys.add_filter(planner_input.filter.to_bson().as_raw());
         }
         match (filter.text_search(), self.only_index()) {
             (Some(search), Some(index)) => text_match(search, index, tree),
@@ -282,7 +290,7 @@ fn node(
     entry_use: EntryUse,
 ) -> PlanNode {
     match planned {
-        Planned::Nothing => PlanNode::nothing(NothingToFind::NoMatch),
+        Planned::Nothing => PlanNode::nothing(EmptyResultReason::NoMatch),
         Planned::Rows { backwards, by_id: true } => {
             let ends = if *backwards { "[MaxKey, MinKey]" } else { "[MinKey, MaxKey]" };
             let bounds = build(|bounds| {
@@ -309,12 +317,14 @@ fn node(
                 let mut keys = index_scan(scan, index, entry_use);
                 match entry_use {
                     EntryUse::Count => keys,
-                    EntryUse::Fields(told) => {
-                        keys.ask(filter);
-                        covered(keys, index, told)
+                    EntryUse::Fields(covered_fields) => {
+                        keys.add_filter(filter);
+                        covered(keys, index, covered_fields)
                     }
-                    EntryUse::Distinct { told: Some(told), .. } => covered(keys, index, told),
-                    EntryUse::Documents | EntryUse::Distinct { told: None, .. } => {
+                    EntryUse::Distinct { covered: Some(covered_fields), .. } => {
+                        covered(keys, index, covered_fields)
+                    }
+                    EntryUse::Documents | EntryUse::Distinct { covered: None, .. } => {
                         fetch(keys, filter)
                     }
                 }
@@ -338,18 +348,18 @@ fn node(
             // Each branch repeats the whole filter, which is omitted where that would not fit into a reply.
             let fits = branches.len().saturating_mul(filter.as_bytes().len()) <= USER_BYTES_MAX;
             let repeated = if fits { filter } else { RawDoc::EMPTY };
-            either(branches.iter().map(|part| node(part, indexes, repeated, entry_use)), filter)
+            union_node(branches.iter().map(|part| node(part, indexes, repeated, entry_use)), filter)
         }
     }
 }
 
 /// Builds the `OR` stage for a union. If every branch fetches documents, shows a single `FETCH`
 /// above it.
-fn either(ways: impl Iterator<Item = PlanNode>, filter: RawDoc<'_>) -> PlanNode {
-    let mut inputs: Vec<PlanNode> = ways.collect();
-    let all_read = inputs.iter().all(|way| way.stage == FETCH && way.inputs.len() == 1);
+fn union_node(branches: impl Iterator<Item = PlanNode>, filter: RawDoc<'_>) -> PlanNode {
+    let mut inputs: Vec<PlanNode> = branches.collect();
+    let all_read = inputs.iter().all(|branch| branch.stage == FETCH && branch.inputs.len() == 1);
     if all_read {
-        inputs = inputs.into_iter().flat_map(|way| way.inputs).collect();
+        inputs = inputs.into_iter().flat_map(|branch| branch.inputs).collect();
     }
     let (role, details) = (StageRole::Above, DocBuf::new());
     let union = PlanNode { stage: "OR", role, details, inputs };
@@ -392,13 +402,15 @@ fn fetch(keys: PlanNode, filter: RawDoc<'_>) -> PlanNode {
 }
 
 /// Builds the projection stage of a covered query.
-fn covered(keys: PlanNode, index: &Index, told: ToldFields) -> PlanNode {
+fn covered(keys: PlanNode, index: &Index, covered_fields: CoveredFields) -> PlanNode {
     PlanNode::above(COVERED, keys, |details| {
         details.append_with("transformBy", |shown| {
-            for (_, field) in index.spec.fields.iter().enumerate().filter(|(n, _)| told.has(*n)) {
+            for (_, field) in
+                index.spec.fields.iter().enumerate().filter(|(n, _)| covered_fields.has(*n))
+            {
                 shown.append_bool(&field.path, true);
             }
-            shown.append_bool("_id", told.has_id());
+            shown.append_bool("_id", covered_fields.has_id());
         });
     })
 }

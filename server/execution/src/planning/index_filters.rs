@@ -38,7 +38,7 @@ pub struct IndexFilters {
 
 impl IndexFilters {
     pub fn of(collection: &Collection) -> Arc<IndexFilters> {
-        collection.lasting.value()
+        collection.local_state.value()
     }
 
     /// Adds a filter, replacing any for the same shape. Fails if the collection's limits would be
@@ -88,7 +88,7 @@ impl IndexFilters {
                 && one.shape.sort == sort
                 && one.shape.order == *filter.order()
         })?;
-        Some(indexes.among(found.indexes.as_raw()))
+        Some(indexes.restricted_to(found.indexes.as_raw()))
     }
 }
 
@@ -107,7 +107,7 @@ pub(super) fn only_natural(allowed: RawDoc<'_>) -> Option<Hint> {
 
 impl UsableIndexes {
     /// Returns the indexes whose name or key pattern appears in `allowed`.
-    pub(super) fn among(&self, allowed: RawDoc<'_>) -> UsableIndexes {
+    pub(super) fn restricted_to(&self, allowed: RawDoc<'_>) -> UsableIndexes {
         let is_allowed = |index: &Index| {
             allowed.iter().any(|allowed| match allowed.value() {
                 RawValue::String(name) => *name == *index.spec.name,

@@ -7,7 +7,7 @@
 
 use super::PlanNode;
 use super::plan_shape::{PlanShape, PlanShapeHash};
-use crate::work_account::WorkAccount;
+use crate::work_stats::QueryWorkStats;
 use parking_lot::Mutex;
 use quire_bson::{DateTime, DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_query::filter::Filter;
@@ -30,17 +30,17 @@ pub struct PlanCache {
 #[derive(Debug)]
 pub struct PlanCacheEntry {
     hash: PlanShapeHash,
-    made: DateTime,
+    created_at: DateTime,
     /// The query that created this entry.
     query: DocBuf,
     sort: DocBuf,
-    pub(super) work: Arc<WorkAccount>,
-    plan: Mutex<RememberedPlan>,
+    pub(super) work: Arc<QueryWorkStats>,
+    plan: Mutex<CachedPlan>,
 }
 
 /// The plan most recently chosen for a query shape.
 #[derive(Debug, Default)]
-struct RememberedPlan {
+struct CachedPlan {
     /// The plan summary, used to detect a change of plan.
     summary: String,
     shown: DocBuf,
@@ -82,16 +82,16 @@ impl PlanCacheEntry {
         }
         PlanCacheEntry {
             hash,
-            made: DateTime::now(),
-            query: short(filter.to_bson()),
-            sort: short(pattern.finish()),
+            created_at: DateTime::now(),
+            query: size_limited(filter.to_bson()),
+            sort: size_limited(pattern.finish()),
             work: Arc::default(),
             plan: Mutex::default(),
         }
     }
 
     /// Records the plan that a query chose.
-    pub(super) fn take(
+    pub(super) fn record_plan(
         &self,
         summary: &str,
         has_index_filter: bool,
@@ -99,15 +99,15 @@ impl PlanCacheEntry {
     ) {
         let mut plan = self.plan.lock();
         if plan.summary != summary {
-            let (summary, shown) = (summary.to_owned(), short(tree().to_bson()));
-            *plan = RememberedPlan { summary, shown, has_index_filter };
+            let (summary, shown) = (summary.to_owned(), size_limited(tree().to_bson()));
+            *plan = CachedPlan { summary, shown, has_index_filter };
         }
         plan.has_index_filter = has_index_filter;
     }
 
     /// Appends the `$planCacheStats` fields. `version` is the collection's catalog version.
     pub fn show(&self, shown: &mut DocBuilder, version: u64) {
-        let (works, plan) = (self.work.usual(), self.plan.lock());
+        let (works, plan) = (self.work.average(), self.plan.lock());
         shown.append_str("version", "1");
         for name in ["queryHash", "planCacheShapeHash"] {
             shown.append_str(name, &self.hash.text());
@@ -116,7 +116,7 @@ impl PlanCacheEntry {
         shown.append_bool("isActive", works.is_some());
         shown.append_bool("indexFilterSet", plan.has_index_filter);
         shown.append_i64("works", i64::try_from(works.unwrap_or(0)).unwrap_or(i64::MAX));
-        shown.append("timeOfCreation", RawValue::DateTime(self.made.timestamp_millis()));
+        shown.append("timeOfCreation", RawValue::DateTime(self.created_at.timestamp_millis()));
         shown.append_with("createdFromQuery", |query| {
             query.append_doc("query", self.query.as_raw()).append_doc("sort", self.sort.as_raw());
             query.append_doc("projection", RawDoc::EMPTY);
@@ -132,7 +132,7 @@ impl PlanCacheEntry {
 }
 
 /// Returns the document, or an empty one if it is too large to retain.
-fn short(document: DocBuf) -> DocBuf {
+fn size_limited(document: DocBuf) -> DocBuf {
     if document.as_bytes().len() <= SHOWN_BYTES_MAX { document } else { DocBuf::new() }
 }
 
@@ -159,7 +159,10 @@ mod tests {
         assert!(Arc::ptr_eq(&first, &cache.query(&on("first"), &[])));
         cache.query(&on("another"), &[]);
         assert_eq!(cache.list().len(), SHAPES_MAX);
-        assert!(Arc::ptr_eq(&first, &cache.query(&on("first"), &[])), "a recently used shape must be retained");
+        assert!(
+            Arc::ptr_eq(&first, &cache.query(&on("first"), &[])),
+            "a recently used shape must be retained"
+        );
         cache.clear(None);
         assert!(cache.list().is_empty());
     }

@@ -85,7 +85,8 @@ mod tests {
     fn hash(filter: &Document, sort: &[(&str, i32)]) -> String {
         let filter = DocBuf::from(filter);
         let filter = Filter::parse(filter.as_raw(), &Arc::new(Constants::default())).unwrap();
-        let sort: Vec<_> = sort.iter().map(|(path, way)| ((*path).to_owned(), *way)).collect();
+        let sort: Vec<_> =
+            sort.iter().map(|(path, direction)| ((*path).to_owned(), *direction)).collect();
         PlanShape::of(&filter, &sort).hash().text()
     }
 

@@ -9,7 +9,7 @@ use quire_query::plan::{PlanOptions, candidates};
 
 /// The planner's inputs other than the filter, retained to recompute the candidate plans.
 #[derive(Debug)]
-pub(super) struct PlannedQuestion {
+pub(super) struct RetainedPlannerInput {
     pub(super) sort: Vec<(String, i32)>,
     pub(super) wanted: Option<u64>,
     /// True if the client supplied a hint.
@@ -26,19 +26,19 @@ pub struct RejectedPlan {
     pub access: ScanAccess,
 }
 
-impl PlannedQuestion {
+impl RetainedPlannerInput {
     pub(super) fn new(
         collection: &Collection,
         sort: &[(String, i32)],
         wanted: Option<u64>,
         is_hinted: bool,
-    ) -> PlannedQuestion {
-        PlannedQuestion {
+    ) -> RetainedPlannerInput {
+        RetainedPlannerInput {
             sort: sort.to_vec(),
             wanted,
             is_hinted,
             clustered: collection.layout == Layout::ById,
-            natural_by_id: collection.arrivals.is_none(),
+            natural_by_id: collection.insertion_order.is_none(),
             version: collection.version,
         }
     }
@@ -47,7 +47,8 @@ impl PlannedQuestion {
 impl ExplainablePlan {
     /// Returns the candidate plans that were not chosen, best first by the planner's rules.
     pub fn rejected(&self, filter: &Filter) -> Vec<RejectedPlan> {
-        let PlannedQuestion { sort, wanted, is_hinted, clustered, natural_by_id, .. } = &self.asked;
+        let RetainedPlannerInput { sort, wanted, is_hinted, clustered, natural_by_id, .. } =
+            &self.planner_input;
         if *is_hinted {
             return Vec::new();
         }
@@ -62,21 +63,21 @@ impl ExplainablePlan {
             wanted: *wanted,
             // Show rejected plans as fetching documents, never as covered.
             needed: None,
-            any_order: false,
+            ignores_order: false,
             numbers: None,
             sort_order: filter.order(),
         };
         // Planning already succeeded for this filter, so an error here is an interruption, which is
         // reported elsewhere.
         let plans = candidates(filter, sort, &self.indexes.descriptions, &options);
-        let mut told = vec![shown(&self.plan.access, &self.indexes, filter)];
+        let mut seen = vec![shown(&self.plan.access, &self.indexes, filter)];
         let mut rejected = Vec::new();
         for plan in plans.unwrap_or_default() {
             let tree = shown(&plan.access, &self.indexes, filter);
-            if told.contains(&tree) {
+            if seen.contains(&tree) {
                 continue;
             }
-            told.push(tree.clone());
+            seen.push(tree.clone());
             let is_sorted = sort.is_empty() || plan.provides_sort;
             let tree = if is_sorted { tree } else { sorted_above(tree, sort) };
             rejected.push(RejectedPlan { tree, access: access(&plan.access, &self.indexes) });
@@ -86,7 +87,7 @@ impl ExplainablePlan {
 
     /// Returns the `planCacheShapeHash` and the `planCacheKey`.
     pub fn hashes(&self, filter: &Filter) -> [PlanShapeHash; 2] {
-        let hash = PlanShape::of(filter, &self.asked.sort).hash();
-        [hash, hash.with_version(self.asked.version)]
+        let hash = PlanShape::of(filter, &self.planner_input.sort).hash();
+        [hash, hash.with_version(self.planner_input.version)]
     }
 }

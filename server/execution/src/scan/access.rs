@@ -1,9 +1,9 @@
 //! Access paths: the key ranges that a plan scans, in scan order.
 
-use super::merged::SortedPart;
-use super::natural::ArrivalOrder;
-use super::unread::EntryUse;
-use quire_documents::{Arrivals, Collection, Direction, Index, Range};
+use super::count_distinct::EntryUse;
+use super::natural::InsertionOrderScan;
+use super::sort_merge::SortedPart;
+use quire_documents::{Collection, Direction, Index, InsertionOrderState, Range};
 use quire_query::plan::{KeyChecks, KeyFilter};
 use std::sync::Arc;
 
@@ -13,7 +13,12 @@ pub enum ScanAccess {
     /// Scans ranges of row keys, listed in scan order.
     Rows { ranges: Vec<Range>, direction: Direction },
     /// Scans all rows in natural order through the insertion-order index.
-    Natural { arrivals: Arrivals, order: Index, direction: Direction, effort: Option<Effort> },
+    Natural {
+        arrivals: InsertionOrderState,
+        order: Index,
+        direction: Direction,
+        limit: Option<NaturalOrderLimit>,
+    },
     /// Looks up the rows with these keys, in this order.
     Lookups { row_keys: Vec<Vec<u8>> },
     /// Scans an index and fetches the rows. `repeats` is true if a document can appear more than
@@ -31,14 +36,14 @@ pub enum ScanAccess {
         /// Pins the first step's snapshot for the whole scan. Otherwise a concurrently updated
         /// document could move in the index and appear twice or not at all, unlike in a collection
         /// scan.
-        is_of_one_moment: bool,
+        pins_snapshot: bool,
     },
     /// Sort-merge of index ranges whose keys share a sort order after each range's prefix.
     Merged { parts: Vec<SortedPart>, direction: Direction, repeats: bool },
     /// Index intersection: the rows present in all parts. Each part covers a single index key.
     Intersection(Vec<SortedPart>),
     /// Counts documents from the collection's stored count.
-    Number,
+    FastCount,
     /// Runs each branch in turn, returning a document found by several only once.
     Union(Vec<ScanAccess>),
 }
@@ -46,14 +51,14 @@ pub enum ScanAccess {
 /// Limits an insertion-order scan to `rows` rows in a collection larger than `bytes`. Such a scan
 /// reads rows at random, which thrashes the cache when the data exceeds memory.
 #[derive(Clone, Copy, Debug)]
-pub struct Effort {
+pub struct NaturalOrderLimit {
     pub rows: u64,
     pub bytes: u64,
 }
 
-impl Effort {
+impl NaturalOrderLimit {
     /// The limit for queries that do not request `$natural` order explicitly.
-    pub const USUAL: Effort = Effort { rows: 1_000_000, bytes: 4 << 30 };
+    pub const DEFAULT: NaturalOrderLimit = NaturalOrderLimit { rows: 1_000_000, bytes: 4 << 30 };
 }
 
 /// One sequential part of a scan.
@@ -64,16 +69,16 @@ pub(super) enum ScanLeaf {
         direction: Direction,
     },
     /// Rows that predate the insertion-order index, within their key range.
-    Unnoted {
+    Unindexed {
         range: Range,
         direction: Direction,
-        arrivals: Arc<Arrivals>,
+        arrivals: Arc<InsertionOrderState>,
     },
-    Noted(ArrivalOrder),
+    InsertionOrder(InsertionOrderScan),
     /// The rows that remain after the scan stops following insertion order.
     Rest {
         direction: Direction,
-        arrivals: Arc<Arrivals>,
+        arrivals: Arc<InsertionOrderState>,
     },
     Lookups {
         row_keys: Arc<[Vec<u8>]>,
@@ -86,7 +91,7 @@ pub(super) enum ScanLeaf {
         direction: Direction,
         entry_use: EntryUse,
     },
-    Number,
+    FastCount,
     Merged {
         parts: Arc<[SortedPart]>,
         direction: Direction,
@@ -138,12 +143,12 @@ impl ScanLeaf {
     pub(super) fn len(&self) -> usize {
         match self {
             ScanLeaf::Rows { ranges, .. } | ScanLeaf::Index { ranges, .. } => ranges.len(),
-            ScanLeaf::Unnoted { .. }
-            | ScanLeaf::Noted(_)
+            ScanLeaf::Unindexed { .. }
+            | ScanLeaf::InsertionOrder(_)
             | ScanLeaf::Rest { .. }
             | ScanLeaf::Merged { .. }
             | ScanLeaf::Intersection(_)
-            | ScanLeaf::Number => 1,
+            | ScanLeaf::FastCount => 1,
             ScanLeaf::Lookups { row_keys } => row_keys.len(),
         }
     }
@@ -157,9 +162,9 @@ impl ScanAccess {
 
     /// Scans all rows in natural (insertion) order.
     pub fn natural(collection: &Collection, direction: Direction) -> ScanAccess {
-        match collection.arrivals.clone().zip(collection.arrival_index()) {
+        match collection.insertion_order.clone().zip(collection.insertion_order_index()) {
             Some((arrivals, order)) => {
-                ScanAccess::Natural { arrivals, order, direction, effort: None }
+                ScanAccess::Natural { arrivals, order, direction, limit: None }
             }
             None => ScanAccess::everything(direction),
         }
@@ -167,9 +172,9 @@ impl ScanAccess {
 
     /// Limits how far the scan follows insertion order.
     #[must_use]
-    pub fn within(mut self, most: Effort) -> ScanAccess {
-        if let ScanAccess::Natural { effort, .. } = &mut self {
-            *effort = Some(most);
+    pub fn within(mut self, max: NaturalOrderLimit) -> ScanAccess {
+        if let ScanAccess::Natural { limit, .. } = &mut self {
+            *limit = Some(max);
         }
         self
     }
@@ -180,20 +185,24 @@ impl ScanAccess {
             ScanAccess::Rows { ranges, direction } => {
                 (vec![ScanLeaf::Rows { ranges: ranges.into(), direction }], false)
             }
-            ScanAccess::Natural { arrivals, order, direction, effort } => {
+            ScanAccess::Natural { arrivals, order, direction, limit } => {
                 let arrivals = Arc::new(arrivals);
-                let unnoted = arrivals.unnoted_range().map(|range| {
+                let unindexed = arrivals.unindexed_range().map(|range| {
                     let arrivals = Arc::clone(&arrivals);
-                    ScanLeaf::Unnoted { range, direction, arrivals }
+                    ScanLeaf::Unindexed { range, direction, arrivals }
                 });
                 let rest = ScanLeaf::Rest { direction, arrivals: Arc::clone(&arrivals) };
                 let order = Arc::new(order);
-                let mut leaves =
-                    vec![ScanLeaf::Noted(ArrivalOrder { arrivals, order, direction, effort })];
-                leaves.extend(effort.map(|_| rest));
+                let mut leaves = vec![ScanLeaf::InsertionOrder(InsertionOrderScan {
+                    arrivals,
+                    order,
+                    direction,
+                    limit,
+                })];
+                leaves.extend(limit.map(|_| rest));
                 match direction {
-                    Direction::Forward => leaves.splice(..0, unnoted).for_each(drop),
-                    Direction::Backward => leaves.extend(unnoted),
+                    Direction::Forward => leaves.splice(..0, unindexed).for_each(drop),
+                    Direction::Backward => leaves.extend(unindexed),
                 }
                 (leaves, false)
             }
@@ -208,14 +217,14 @@ impl ScanAccess {
                 direction,
                 repeats,
                 entry_use,
-                is_of_one_moment: _,
+                pins_snapshot: _,
             } => {
                 let ranges = ranges.into();
                 let leaf =
                     ScanLeaf::Index { index, ranges, checks, key_filter, direction, entry_use };
                 (vec![leaf], repeats)
             }
-            ScanAccess::Number => (vec![ScanLeaf::Number], false),
+            ScanAccess::FastCount => (vec![ScanLeaf::FastCount], false),
             ScanAccess::Merged { parts, direction, repeats } => {
                 (vec![ScanLeaf::Merged { parts: parts.into(), direction }], repeats)
             }

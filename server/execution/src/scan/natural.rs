@@ -4,12 +4,14 @@
 //! scan. For selective filters the scan switches to a *sweep*: it scans all rows sequentially,
 //! collects the matches, and returns them in insertion order.
 
-use super::access::Effort;
-use super::stoppable::scan_rows;
-use super::walk::WalkContext;
-use super::{Hit, ShowHit, behind};
+use super::access::NaturalOrderLimit;
+use super::interruptible::scan_rows;
+use super::step::ScanContext;
+use super::{Hit, VisitHit, range_after};
 use crate::local_failure;
-use quire_documents::{Arrivals, Direction, Index, Range, arrival_at, place_beside};
+use quire_documents::{
+    Direction, Index, InsertionOrderState, Range, insertion_timestamp_at, resume_position_after,
+};
 use quire_errors::Result;
 use quire_log::Timestamp;
 use quire_query::pipeline::{Flow, Stopped};
@@ -19,29 +21,29 @@ use std::sync::Arc;
 
 /// A scan over the insertion-order index.
 #[derive(Clone, Debug)]
-pub(super) struct ArrivalOrder {
+pub(super) struct InsertionOrderScan {
     /// The index's state at planning time. Rows backfilled later are returned with the unindexed
     /// rows instead.
-    pub(super) arrivals: Arc<Arrivals>,
+    pub(super) arrivals: Arc<InsertionOrderState>,
     pub(super) order: Arc<Index>,
     pub(super) direction: Direction,
-    pub(super) effort: Option<Effort>,
+    pub(super) limit: Option<NaturalOrderLimit>,
 }
 
 /// A sweep starts only after examining this many rows, and at least `1 / WALKED_PART` of the
 /// collection.
-const WALKED_LEAST: u64 = 1000;
+const WALKED_MIN: u64 = 1000;
 const WALKED_PART: u64 = 32;
 
 /// A sweep is used only if at most one in this many documents matches.
-const RARE: u64 = 8;
+const SWEEP_SELECTIVITY: u64 = 8;
 
 /// Maximum number of matches that a sweep retains, keeping the earliest.
 const KEPT_MAX: usize = 4096;
 
 /// State of a natural-order scan.
 #[derive(Default)]
-pub(super) struct Course {
+pub(super) struct NaturalScanState {
     /// Rows examined through the index since the last sweep; `found` counts those that matched.
     examined: u64,
     found: u64,
@@ -52,7 +54,7 @@ pub(super) struct Course {
     sweep: Option<Sweep>,
 }
 
-impl Course {
+impl NaturalScanState {
     /// Returns the last insertion timestamp visited in order, if the scan stopped following
     /// insertion order.
     pub(super) fn left_at(&self) -> Option<Timestamp> {
@@ -62,36 +64,40 @@ impl Course {
     /// Runs one step. Returns why it stopped, or `None` if it reached the last row.
     pub(super) fn run(
         &mut self,
-        noted: &ArrivalOrder,
-        walk: &mut WalkContext<'_>,
-        show: &mut ShowHit<'_>,
+        index_scan: &InsertionOrderScan,
+        walk: &mut ScanContext<'_>,
+        visit: &mut VisitHit<'_>,
     ) -> Result<Option<Stopped>> {
         if self.sweep.is_none() && self.is_slow(walk)? {
-            self.sweep = Some(Sweep::begin(noted, walk)?);
+            self.sweep = Some(Sweep::begin(index_scan, walk)?);
         }
         if let Some(sweep) = &mut self.sweep {
-            if let Some(stopped) = sweep.run(noted, walk, show)? {
+            if let Some(stopped) = sweep.run(index_scan, walk, visit)? {
                 return Ok(Some(stopped));
             }
-            *walk.after = Some(sweep.end(noted.direction));
-            *self = Course { walked: self.walked, ..Course::default() };
+            *walk.after = Some(sweep.end(index_scan.direction));
+            *self = NaturalScanState { walked: self.walked, ..NaturalScanState::default() };
         }
-        walk.most = match noted.effort {
-            Some(effort) if self.walked < effort.rows => effort.rows - self.walked,
-            Some(effort) if is_larger(walk, effort.bytes)? => {
-                self.left_at = walk.after.as_deref().and_then(arrival_at);
+        walk.limit = match index_scan.limit {
+            Some(limit) if self.walked < limit.rows => limit.rows - self.walked,
+            Some(limit) if is_larger(walk, limit.bytes)? => {
+                self.left_at = walk.after.as_deref().and_then(insertion_timestamp_at);
                 return Ok(None);
             }
             _ => u64::MAX,
         };
-        let rest = behind(Range::ALL, walk.after.clone(), noted.direction);
+        let rest = range_after(Range::ALL, walk.after.clone(), index_scan.direction);
         let mut found = 0;
         let mut count = |hit: Hit<'_>| {
             found += 1;
-            show(hit)
+            visit(hit)
         };
-        let stopped =
-            walk.entries(&noted.order, std::slice::from_ref(&rest), noted.direction, &mut count)?;
+        let stopped = walk.entries(
+            &index_scan.order,
+            std::slice::from_ref(&rest),
+            index_scan.direction,
+            &mut count,
+        )?;
         self.found = self.found.saturating_add(found);
         self.examined = self.examined.saturating_add(walk.examined);
         self.walked = self.walked.saturating_add(walk.examined);
@@ -100,8 +106,10 @@ impl Course {
 
     /// Returns true if a sweep is likely to be faster. While selectivity is unknown, the index scan
     /// runs no longer than a sweep would take.
-    fn is_slow(&self, walk: &WalkContext<'_>) -> Result<bool> {
-        if self.examined < WALKED_LEAST || self.found.saturating_mul(RARE) > self.examined {
+    fn is_slow(&self, walk: &ScanContext<'_>) -> Result<bool> {
+        if self.examined < WALKED_MIN
+            || self.found.saturating_mul(SWEEP_SELECTIVITY) > self.examined
+        {
             return Ok(false);
         }
         let all = walk.view.counts(walk.collection).map_err(local_failure)?.documents;
@@ -112,7 +120,7 @@ impl Course {
     }
 }
 
-fn is_larger(walk: &WalkContext<'_>, bytes: u64) -> Result<bool> {
+fn is_larger(walk: &ScanContext<'_>, bytes: u64) -> Result<bool> {
     Ok(walk.view.counts(walk.collection).map_err(local_failure)?.bytes > bytes)
 }
 
@@ -126,21 +134,21 @@ struct Sweep {
     after: Option<Vec<u8>>,
     kept: BinaryHeap<Match>,
     /// True if later matches may have been dropped because of the size limit.
-    is_cut: bool,
+    is_truncated: bool,
     /// The row keys to return, and how many have been returned.
-    showing: Option<(Vec<Vec<u8>>, usize)>,
+    results: Option<(Vec<Vec<u8>>, usize)>,
     last: Option<Timestamp>,
 }
 
 /// A matching row, ordered by its rank in the scan.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Match {
-    turn: u64,
+    rank: u64,
     row_key: Vec<u8>,
 }
 
 /// Maps an insertion timestamp to its rank in scan order. Lower ranks come first.
-pub(super) fn turn(arrival: Timestamp, direction: Direction) -> u64 {
+pub(super) fn rank(arrival: Timestamp, direction: Direction) -> u64 {
     match direction {
         Direction::Forward => arrival.0,
         Direction::Backward => !arrival.0,
@@ -148,61 +156,65 @@ pub(super) fn turn(arrival: Timestamp, direction: Direction) -> u64 {
 }
 
 impl Sweep {
-    fn begin(noted: &ArrivalOrder, walk: &WalkContext<'_>) -> Result<Sweep> {
-        let from = walk.after.as_deref().and_then(arrival_at);
-        let until = match noted.direction {
+    fn begin(index_scan: &InsertionOrderScan, walk: &ScanContext<'_>) -> Result<Sweep> {
+        let from = walk.after.as_deref().and_then(insertion_timestamp_at);
+        let until = match index_scan.direction {
             Direction::Forward => walk.view.applied().map_err(local_failure)?.timestamp,
             Direction::Backward => from.unwrap_or(Timestamp(u64::MAX)),
         };
-        let (after, kept, is_cut) = (None, BinaryHeap::new(), false);
-        Ok(Sweep { from, until, after, kept, is_cut, showing: None, last: None })
+        let (after, kept, is_truncated) = (None, BinaryHeap::new(), false);
+        Ok(Sweep { from, until, after, kept, is_truncated, results: None, last: None })
     }
 
     fn run(
         &mut self,
-        noted: &ArrivalOrder,
-        walk: &mut WalkContext<'_>,
-        show: &mut ShowHit<'_>,
+        index_scan: &InsertionOrderScan,
+        walk: &mut ScanContext<'_>,
+        visit: &mut VisitHit<'_>,
     ) -> Result<Option<Stopped>> {
-        if self.showing.is_none() {
-            if let Some(stopped) = self.collect(noted, walk)? {
+        if self.results.is_none() {
+            if let Some(stopped) = self.collect(index_scan, walk)? {
                 return Ok(Some(stopped));
             }
             let kept = std::mem::take(&mut self.kept).into_sorted_vec();
             // The rank mapping is its own inverse.
-            let arrival = |last: &Match| Timestamp(turn(Timestamp(last.turn), noted.direction));
+            let arrival =
+                |last: &Match| Timestamp(rank(Timestamp(last.rank), index_scan.direction));
             self.last = kept.last().map(arrival);
-            self.showing = Some((kept.into_iter().map(|found| found.row_key).collect(), 0));
+            self.results = Some((kept.into_iter().map(|found| found.row_key).collect(), 0));
         }
-        let Some((row_keys, shown)) = &mut self.showing else { return Ok(None) };
+        let Some((row_keys, shown)) = &mut self.results else { return Ok(None) };
         let until = self.until;
         // Skip a row that was deleted and reinserted in the meantime; it comes later in insertion
         // order.
-        let mut show = |hit: Hit<'_>| {
-            if hit.row.arrival <= until { show(hit) } else { Ok(Flow::More) }
+        let mut visit = |hit: Hit<'_>| {
+            if hit.row.inserted_at <= until { visit(hit) } else { Ok(Flow::More) }
         };
         let rest = row_keys.get(*shown..).unwrap_or_default();
-        walk.lookups(rest, shown, &mut show)
+        walk.lookups(rest, shown, &mut visit)
     }
 
     fn collect(
         &mut self,
-        noted: &ArrivalOrder,
-        walk: &mut WalkContext<'_>,
+        index_scan: &InsertionOrderScan,
+        walk: &mut ScanContext<'_>,
     ) -> Result<Option<Stopped>> {
-        let rest = behind(Range::ALL, self.after.clone(), Direction::Forward);
-        let from = self.from.map(|from| turn(from, noted.direction));
+        let rest = range_after(Range::ALL, self.after.clone(), Direction::Forward);
+        let from = self.from.map(|from| rank(from, index_scan.direction));
         let (view, filter, slice) = (walk.view, walk.filter, &mut *walk.slice);
         let mut examined = 0;
         let mut outcome = Ok(None);
         let rows = (walk.collection, &rest, Direction::Forward);
         let walked = scan_rows(view, rows, &mut |key, row| {
             examined += 1;
-            let turn = turn(row.arrival, noted.direction);
-            let is_ahead = from.is_none_or(|from| turn > from) && row.arrival <= self.until;
-            if is_ahead && noted.arrivals.has_noted(row.arrival, key) && self.has_room(turn) {
+            let rank = rank(row.inserted_at, index_scan.direction);
+            let is_ahead = from.is_none_or(|from| rank > from) && row.inserted_at <= self.until;
+            if is_ahead
+                && index_scan.arrivals.is_indexed(row.inserted_at, key)
+                && self.has_capacity(rank)
+            {
                 match filter.matches(row.doc) {
-                    Ok(true) => self.keep(turn, key),
+                    Ok(true) => self.keep(rank, key),
                     Ok(false) => {}
                     Err(error) => outcome = Err(error),
                 }
@@ -223,30 +235,30 @@ impl Sweep {
     }
 
     /// Returns true if a match with this rank would be retained.
-    fn has_room(&mut self, turn: u64) -> bool {
-        let is_behind = self.kept.peek().is_some_and(|last| last.turn < turn);
-        if self.kept.len() >= KEPT_MAX && is_behind {
-            self.is_cut = true;
+    fn has_capacity(&mut self, rank: u64) -> bool {
+        let is_later = self.kept.peek().is_some_and(|last| last.rank < rank);
+        if self.kept.len() >= KEPT_MAX && is_later {
+            self.is_truncated = true;
             return false;
         }
         true
     }
 
-    fn keep(&mut self, turn: u64, row_key: &[u8]) {
-        self.kept.push(Match { turn, row_key: row_key.to_vec() });
+    fn keep(&mut self, rank: u64, row_key: &[u8]) {
+        self.kept.push(Match { rank, row_key: row_key.to_vec() });
         if self.kept.len() > KEPT_MAX {
             self.kept.pop();
-            self.is_cut = true;
+            self.is_truncated = true;
         }
     }
 
     /// Returns the position from which the index scan continues.
     fn end(&self, direction: Direction) -> Vec<u8> {
-        let last = self.last.filter(|_| self.is_cut);
+        let last = self.last.filter(|_| self.is_truncated);
         let end = match direction {
             Direction::Forward => self.until,
             Direction::Backward => Timestamp::ZERO,
         };
-        place_beside(last.unwrap_or(end), direction)
+        resume_position_after(last.unwrap_or(end), direction)
     }
 }

@@ -6,20 +6,20 @@ use quire_documents::{Direction, Range};
 use std::ops::Bound;
 
 /// Returns the parts of `ranges` from `position` onwards.
-pub(super) fn from_place(
+pub(super) fn from_position(
     ranges: &[Range],
-    place: &Bound<Vec<u8>>,
+    position: &Bound<Vec<u8>>,
     direction: Direction,
 ) -> Vec<Range> {
     let cut = |range: &Range| match direction {
-        Direction::Forward => Range { lower: place.clone(), upper: range.upper.clone() },
-        Direction::Backward => Range { lower: range.lower.clone(), upper: place.clone() },
+        Direction::Forward => Range { lower: position.clone(), upper: range.upper.clone() },
+        Direction::Backward => Range { lower: range.lower.clone(), upper: position.clone() },
     };
     let passed = ranges.iter().take_while(|range| cut(range).is_empty()).count();
     let mut left = ranges.get(passed..).unwrap_or_default().to_vec();
     // The position may lie in the gap before the next range.
     if let Some(first) = left.first_mut()
-        && let Bound::Included(key) | Bound::Excluded(key) = place
+        && let Bound::Included(key) | Bound::Excluded(key) = position
         && first.contains(key)
     {
         *first = cut(first);
@@ -43,15 +43,27 @@ mod tests {
         ];
         let has = |ranges: &[Range], key: u8| ranges.iter().any(|range| range.contains(&[key]));
         let backwards: Vec<Range> = ranges.iter().rev().cloned().collect();
-        for place in 0..16 {
+        for position in 0..16 {
             for key in 0..16 {
-                let is_there = has(&ranges, key);
-                let behind = from_place(&ranges, &excluded(place), Direction::Forward);
-                assert_eq!(has(&behind, key), is_there && key > place, "{key} after {place}");
-                let from = from_place(&ranges, &included(place), Direction::Forward);
-                assert_eq!(has(&from, key), is_there && key >= place, "{key} from {place}");
-                let before = from_place(&backwards, &excluded(place), Direction::Backward);
-                assert_eq!(has(&before, key), is_there && key < place, "{key} before {place}");
+                let is_included = has(&ranges, key);
+                let after = from_position(&ranges, &excluded(position), Direction::Forward);
+                assert_eq!(
+                    has(&after, key),
+                    is_included && key > position,
+                    "{key} after {position}"
+                );
+                let from = from_position(&ranges, &included(position), Direction::Forward);
+                assert_eq!(
+                    has(&from, key),
+                    is_included && key >= position,
+                    "{key} from {position}"
+                );
+                let before = from_position(&backwards, &excluded(position), Direction::Backward);
+                assert_eq!(
+                    has(&before, key),
+                    is_included && key < position,
+                    "{key} before {position}"
+                );
             }
         }
     }

@@ -2,11 +2,11 @@
 //!
 //! Catalog changes are planned under the sequencer's lock, against the latest catalog.
 
-use super::refusal::lost;
+use super::rejection::lost;
 use super::{ProposalPace, Sequencer};
 use crate::catalog_check::check_catalog_change;
 use crate::commit_deadline::CommitDeadline;
-use crate::concurrency::BatchRefusal;
+use crate::concurrency::BatchRejection;
 use quire_consensus::{Membership, Submitted, Ticket};
 use quire_documents::{Catalog, CollectionId, Effect, IndexId};
 use quire_errors::Result;
@@ -20,7 +20,7 @@ impl Sequencer {
         &self,
         plan: impl FnMut(&Catalog) -> Result<(Vec<Effect>, T)>,
     ) -> Result<T> {
-        self.change_catalog_within(&CommitDeadline::endless(), plan).await
+        self.change_catalog_within(&CommitDeadline::unlimited(), plan).await
     }
 
     /// Like [`Sequencer::change_catalog`], but returns at the deadline without waiting for the
@@ -48,16 +48,16 @@ impl Sequencer {
                     deadline.wait(submitted.commit()).await.transpose().map_err(lost)?;
                     return Ok(value);
                 }
-                Err(BatchRefusal::CatalogBusy { generation }) => {
-                    deadline.wait_first(self.applied.changed_since(generation)).await?;
+                Err(BatchRejection::CatalogBusy { generation }) => {
+                    deadline.wait_prerequisite(self.applied.changed_since(generation)).await?;
                 }
-                Err(BatchRefusal::Claimed { by, collection }) => {
+                Err(BatchRejection::Locked { by, collection }) => {
                     // Block new transactions on the collection, or they could starve this change.
                     closed.push(self.close_to_transactions(collection));
-                    deadline.wait_first(self.transaction_over(by)).await?;
+                    deadline.wait_prerequisite(self.wait_for_transaction(by)).await?;
                 }
-                Err(BatchRefusal::CatalogChanged) => {}
-                Err(BatchRefusal::Error(error)) => return Err(error),
+                Err(BatchRejection::CatalogChanged) => {}
+                Err(BatchRejection::Error(error)) => return Err(error),
             }
         }
     }
@@ -65,7 +65,7 @@ impl Sequencer {
     fn propose_catalog_change<T>(
         &self,
         plan: &mut impl FnMut(&Catalog, &dyn Fn(CollectionId) -> bool) -> Result<(Vec<Effect>, T)>,
-    ) -> Result<(Option<Submitted>, T), BatchRefusal> {
+    ) -> Result<(Option<Submitted>, T), BatchRejection> {
         let mut state = self.lock_for_writes()?;
         state.control.check_not_busy()?;
         let catalog = state.control.with_reserved_ids(self.documents.catalog());
@@ -83,21 +83,22 @@ impl Sequencer {
             return Ok((None, value));
         }
         check_catalog_change(&catalog, &effects)?;
-        state.control.check_unclaimed_by_rows(&effects)?;
+        state.control.check_collections_unlocked(&effects)?;
         let mut entry = state.control.plan(&catalog, effects, self.clock.now_millis());
-        let submitted = self.propose(&mut state.control, &mut entry, None, ProposalPace::AtOnce)?;
+        let submitted =
+            self.propose(&mut state.control, &mut entry, None, ProposalPace::Immediate)?;
         Ok((Some(submitted), value))
     }
 
     /// Assigns index ids from `first` onwards, so that ids from different logs do not collide.
-    pub fn begin_index_ids(&self, first: IndexId) {
-        self.state.lock().control.begin_index_ids(first);
+    pub fn start_index_ids_at(&self, first: IndexId) {
+        self.state.lock().control.start_index_ids_at(first);
     }
 
     /// Ensures that all later timestamps exceed `seen`, a timestamp that a client observed
     /// elsewhere.
-    pub fn stamp_after(&self, seen: Timestamp) {
-        self.state.lock().control.stamp_after(seen);
+    pub fn advance_past(&self, seen: Timestamp) {
+        self.state.lock().control.advance_past(seen);
     }
 
     /// Proposes a replica set membership change, ordered with all other writes.
@@ -106,7 +107,7 @@ impl Sequencer {
         let timestamp = state.control.next_timestamp(self.clock.now_millis());
         let epoch = state.control.progress().epoch;
         let ticket = self.replica.propose_membership(epoch, timestamp, next);
-        let ticket = ticket.map_err(|refused| BatchRefusal::from_lost(refused).into_error())?;
+        let ticket = ticket.map_err(|rejected| BatchRejection::from_lost(rejected).into_error())?;
         state.control.note_membership(timestamp);
         Ok(ticket)
     }
@@ -125,10 +126,10 @@ impl Sequencer {
         let submitted = loop {
             match self.propose_unchecked(&effects, key_cost) {
                 Ok(submitted) => break submitted,
-                Err(BatchRefusal::CatalogBusy { generation }) => {
+                Err(BatchRejection::CatalogBusy { generation }) => {
                     self.applied.changed_since(generation).await;
                 }
-                Err(refusal) => return Err(refusal.into_error()),
+                Err(rejection) => return Err(rejection.into_error()),
             }
         };
         submitted.commit().await.map_err(lost)?;
@@ -139,11 +140,11 @@ impl Sequencer {
         &self,
         effects: &[Effect],
         key_cost: usize,
-    ) -> Result<Submitted, BatchRefusal> {
+    ) -> Result<Submitted, BatchRejection> {
         let mut state = self.lock_for_writes()?;
         let (catalog, now) = (self.documents.catalog(), self.clock.now_millis());
         let mut entry = state.control.plan(&catalog, effects.to_vec(), now);
         entry.key_cost = key_cost;
-        self.propose(&mut state.control, &mut entry, None, ProposalPace::AtOnce)
+        self.propose(&mut state.control, &mut entry, None, ProposalPace::Immediate)
     }
 }

@@ -3,9 +3,9 @@
 //! Writers wait for a transaction that has locked their rows. A catalog change waits for all
 //! transactions that write to the collection, and blocks new ones meanwhile.
 
-use super::reaching::BatchPlace;
+use super::commit_wait::ProposalStatus;
 use super::{ProposalPace, Sequenced, Sequencer, State};
-use crate::concurrency::{BatchRefusal, Transaction, TransactionId};
+use crate::concurrency::{BatchRejection, Transaction, TransactionId};
 use crate::wait::Signal;
 use quire_documents::{CollectionId, NextIds, SessionKey, UncommittedState};
 use quire_errors::{CommandError, Result};
@@ -15,7 +15,7 @@ use std::sync::Arc;
 const SHORT_BYTES_MAX: usize = 2 << 20;
 
 /// The reason a transaction could not acquire its write locks.
-pub(crate) enum ClaimRefusal {
+pub(crate) enum LockRejection {
     /// A catalog change is pending. Wait past this generation.
     Busy { generation: u64 },
     /// A catalog change is waiting for one of the collections. Wait past this generation.
@@ -32,8 +32,8 @@ pub(super) struct ClosedCollection<'a> {
 
 impl State {
     /// Removes and returns the signal for a transaction's waiters, unless it still holds locks.
-    fn awaited_no_more(&mut self, id: TransactionId) -> Option<Arc<Signal>> {
-        if self.control.has_claims(id) { None } else { self.awaited.remove(&id) }
+    fn take_waiters(&mut self, id: TransactionId) -> Option<Arc<Signal>> {
+        if self.control.has_locks(id) { None } else { self.awaited.remove(&id) }
     }
 }
 
@@ -47,24 +47,24 @@ impl Sequencer {
     }
 
     /// Acquires write locks for the transaction's changes since the last call.
-    pub(crate) fn claim(&self, transaction: &mut Transaction) -> Result<(), ClaimRefusal> {
+    pub(crate) fn acquire_locks(&self, transaction: &mut Transaction) -> Result<(), LockRejection> {
         let mut state = self.lock_for_writes()?;
         let id = transaction.id();
         let is_closed = |collection: CollectionId| {
             let is_closed = state.held.contains(&collection) || state.closed.contains(&collection);
-            is_closed && !state.control.is_in(id, collection)
+            is_closed && !state.control.has_locks_in(id, collection)
         };
         if !(state.held.is_empty() && state.closed.is_empty())
-            && transaction.unclaimed().any(is_closed)
+            && transaction.unlocked_collections().any(is_closed)
         {
             let generation = state.control.progress().generation;
-            return Err(ClaimRefusal::Closed { generation });
+            return Err(LockRejection::Closed { generation });
         }
-        Ok(state.control.claim(&self.documents.live(), transaction)?)
+        Ok(state.control.acquire_locks(&self.documents.live(), transaction)?)
     }
 
     /// Reserves ids for a collection and `indexes` indexes that a transaction creates.
-    pub(crate) fn reserve_ids(&self, indexes: u32) -> Result<NextIds, ClaimRefusal> {
+    pub(crate) fn reserve_ids(&self, indexes: u32) -> Result<NextIds, LockRejection> {
         let mut state = self.lock();
         Ok(state.control.reserve_ids(&self.documents.catalog(), indexes)?)
     }
@@ -73,28 +73,28 @@ impl Sequencer {
     pub(crate) fn commit_transaction(
         &self,
         transaction: &mut Transaction,
-    ) -> Result<Sequenced, BatchRefusal> {
-        let long_turn;
+    ) -> Result<Sequenced, BatchRejection> {
+        let long_hold;
         let (proposed, awaited) = {
             let mut state = self.lock_for_writes()?;
             // Queue only one split commit at a time: a client that stops waiting releases its
             // memory charge while the log's queue still holds the data.
-            if state.control.takes_several(transaction) && self.replica.has_parts_waiting() {
+            if state.control.needs_split(transaction) && self.replica.has_parts_waiting() {
                 return Err(state.busy());
             }
-            long_turn = (transaction.bytes() > SHORT_BYTES_MAX).then(|| self.long_turns.begin());
+            long_hold = (transaction.bytes() > SHORT_BYTES_MAX).then(|| self.long_holds.begin());
             let (live, now) = (self.documents.live(), self.clock.now_millis());
             let planned = state.control.commit(&live, transaction, now);
             let proposed = planned.and_then(|mut entry| {
                 let submitted =
-                    self.propose(&mut state.control, &mut entry, None, ProposalPace::AtOnce)?;
-                let place = BatchPlace::Submitted(submitted);
-                let rests_on = state.control.horizon();
-                Ok(Sequenced { verdicts: Vec::new(), place, rests_on, is_expensive: false })
+                    self.propose(&mut state.control, &mut entry, None, ProposalPace::Immediate)?;
+                let status = ProposalStatus::Submitted(submitted);
+                let depends_on = state.control.last_proposed();
+                Ok(Sequenced { verdicts: Vec::new(), status, depends_on, is_expensive: false })
             });
-            (proposed, state.awaited_no_more(transaction.id()))
+            (proposed, state.take_waiters(transaction.id()))
         };
-        drop(long_turn);
+        drop(long_hold);
         // The transaction's writes are now pending, so the woken writers see them.
         awaited.iter().for_each(|over| over.notify());
         proposed
@@ -105,16 +105,16 @@ impl Sequencer {
         let awaited = {
             let mut state = self.lock();
             state.control.end_transaction(id);
-            state.awaited_no_more(id)
+            state.take_waiters(id)
         };
         awaited.iter().for_each(|over| over.notify());
     }
 
     /// Waits until a transaction has committed or aborted.
-    pub async fn transaction_over(&self, id: TransactionId) {
+    pub async fn wait_for_transaction(&self, id: TransactionId) {
         let over = {
             let mut state = self.lock();
-            if !state.control.has_claims(id) {
+            if !state.control.has_locks(id) {
                 return;
             }
             state.awaited.entry(id).or_default().clone()
@@ -124,11 +124,11 @@ impl Sequencer {
     }
 
     /// Waits until no open transaction has written to the collection.
-    pub(super) async fn free_of_transactions(&self, collection: CollectionId) {
+    pub(super) async fn drain_transactions(&self, collection: CollectionId) {
         loop {
-            let claimant = self.lock().control.claimant_in(collection);
-            let Some(claimant) = claimant else { return };
-            self.transaction_over(claimant).await;
+            let lock_holder = self.lock().control.lock_holder_in(collection);
+            let Some(lock_holder) = lock_holder else { return };
+            self.wait_for_transaction(lock_holder).await;
         }
     }
 
@@ -151,11 +151,11 @@ impl Drop for ClosedCollection<'_> {
     }
 }
 
-impl From<BatchRefusal> for ClaimRefusal {
-    fn from(refusal: BatchRefusal) -> ClaimRefusal {
-        match refusal {
-            BatchRefusal::CatalogBusy { generation } => ClaimRefusal::Busy { generation },
-            refusal => ClaimRefusal::Error(refusal.into_error()),
+impl From<BatchRejection> for LockRejection {
+    fn from(rejection: BatchRejection) -> LockRejection {
+        match rejection {
+            BatchRejection::CatalogBusy { generation } => LockRejection::Busy { generation },
+            rejection => LockRejection::Error(rejection.into_error()),
         }
     }
 }

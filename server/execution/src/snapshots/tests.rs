@@ -1,6 +1,6 @@
 use super::{RECENT_BYTES_MAX, RECENT_MAX, SnapshotUnavailable};
 use crate::wait::Signal;
-use crate::{Announcing, SnapshotHistory};
+use crate::{NotifyingStateMachine, SnapshotHistory};
 use quire_bson::{DocBuf, doc};
 use quire_documents::{CollectionId, Documents, Effect, Effects, IndexId, Layout, Namespace};
 use quire_engine::MemoryEngine;
@@ -12,7 +12,7 @@ const COLLECTION: CollectionId = CollectionId(1);
 
 /// A state machine whose document count equals the number of inserts applied.
 struct Log {
-    machine: Announcing,
+    machine: NotifyingStateMachine,
     next: u64,
 }
 
@@ -20,7 +20,7 @@ impl Log {
     fn new() -> Log {
         let engine = Arc::new(MemoryEngine::new(KeySpace::ALL.len()));
         let documents = Arc::new(Documents::open(engine).unwrap());
-        let machine = Announcing::new(documents, Arc::new(Signal::default()));
+        let machine = NotifyingStateMachine::new(documents, Arc::new(Signal::default()));
         let mut log = Log { machine, next: 1 };
         let create = Effect::CreateCollection {
             id: COLLECTION,

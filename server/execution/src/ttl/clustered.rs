@@ -1,7 +1,7 @@
 //! TTL expiry for clustered collections, whose documents expire by the date in `_id`.
 
 use super::{CHUNK, delete};
-use crate::concurrency::ENTRY_BYTES_AIM;
+use crate::concurrency::ENTRY_BYTES_TARGET;
 use crate::wait::yield_now;
 use crate::{RowChange, Sequencer, Watch, local_failure};
 use quire_bson::{Number, RawValue};
@@ -30,7 +30,7 @@ pub(super) async fn delete_expired(
                 bytes = bytes.saturating_add(seen.doc.as_bytes().len());
                 changes.push(RowChange::Delete { row_key, seen });
             }
-            if bytes >= ENTRY_BYTES_AIM {
+            if bytes >= ENTRY_BYTES_TARGET {
                 break;
             }
         }

@@ -37,7 +37,7 @@ impl CommitBacklog {
         let verdicts = self.keep(sequenced);
         // Past the deadline, stop waiting and rely on the log's own backpressure.
         while self.waiting.lock().len() > entries_max
-            && self.settle_oldest(sequencer, deadline).await?
+            && self.wait_for_oldest(sequencer, deadline).await?
         {}
         Ok(verdicts)
     }
@@ -50,25 +50,25 @@ impl CommitBacklog {
     }
 
     /// Records that the reply depends on a possibly pending revision.
-    pub(super) fn note(&self, revision: Timestamp) {
+    pub(super) fn depend_on(&self, revision: Timestamp) {
         let mut seen = self.seen.lock();
         *seen = revision.max(*seen);
     }
 
     /// Waits, with no deadline, until all deferred batches are committed and readable.
-    pub(super) async fn settle(&self, sequencer: &Sequencer) -> Result<()> {
-        self.settle_within(sequencer, &CommitDeadline::endless()).await
+    pub(super) async fn drain(&self, sequencer: &Sequencer) -> Result<()> {
+        self.drain_within(sequencer, &CommitDeadline::unlimited()).await
     }
 
     /// Waits for all deferred batches until the deadline. Batches that have not committed by then
     /// remain in the backlog.
-    pub async fn settle_within(
+    pub async fn drain_within(
         &self,
         sequencer: &Sequencer,
         deadline: &CommitDeadline,
     ) -> Result<()> {
-        while self.settle_oldest(sequencer, deadline).await? {}
-        if deadline.is_over() {
+        while self.wait_for_oldest(sequencer, deadline).await? {}
+        if deadline.has_expired() {
             return Ok(());
         }
         let seen = *self.seen.lock();
@@ -83,16 +83,16 @@ impl CommitBacklog {
 
     /// Waits for the oldest batch. Returns false if there is none or the deadline passes. Fails if
     /// its verdicts depended on lost writes, since the statement can no longer be replanned.
-    async fn settle_oldest(
+    async fn wait_for_oldest(
         &self,
         sequencer: &Sequencer,
         deadline: &CommitDeadline,
     ) -> Result<bool> {
         let oldest = self.waiting.lock().pop_front();
         let Some(mut oldest) = oldest else { return Ok(false) };
-        let certain = deadline.wait(pin!(oldest.is_certain(sequencer))).await;
-        match certain {
-            Some(is_certain) => is_certain?.then_some(true).ok_or_else(superseded),
+        let outcome = deadline.wait(pin!(oldest.wait_committed(sequencer))).await;
+        match outcome {
+            Some(is_committed) => is_committed?.then_some(true).ok_or_else(superseded),
             None => {
                 self.waiting.lock().push_front(oldest);
                 Ok(false)

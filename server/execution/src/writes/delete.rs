@@ -1,7 +1,7 @@
 //! The delete statement.
 
 use super::WriteContext;
-use super::editing::{Edit, Editor, edit_all, edit_one};
+use super::row_edit::{Edit, Editor, edit_all, edit_one};
 use super::selection::Selection;
 use crate::{CurrentRow, DocumentRules};
 use quire_documents::Collection;
@@ -15,9 +15,9 @@ pub struct DeleteStatement {
 }
 
 /// Deletes every row that still matches.
-pub(super) struct Deleting<'a>(pub(super) &'a Selection);
+pub(super) struct DeleteEditor<'a>(pub(super) &'a Selection);
 
-impl Editor for Deleting<'_> {
+impl Editor for DeleteEditor<'_> {
     fn edit(
         &self,
         collection: &Collection,
@@ -25,7 +25,7 @@ impl Editor for Deleting<'_> {
         row: &CurrentRow,
         matched: bool,
     ) -> Result<Edit> {
-        let matches = matched || self.0.means(collection, row.doc.as_raw())?;
+        let matches = matched || self.0.matches(collection, row.doc.as_raw())?;
         Ok(if matches { Edit::Delete } else { Edit::Unmatched })
     }
 }
@@ -33,7 +33,7 @@ impl Editor for Deleting<'_> {
 /// Runs a delete statement and returns the number of documents deleted.
 pub async fn delete(writer: &WriteContext<'_>, statement: &DeleteStatement) -> Result<u64> {
     let selection = &statement.selection;
-    let editor = Deleting(selection);
+    let editor = DeleteEditor(selection);
     if statement.multi {
         return Ok(Box::pin(edit_all(writer, selection, &editor)).await?.modified);
     }

@@ -1,11 +1,11 @@
 //! `findAndModify`: updates or deletes one document and returns it.
 
 use super::WriteContext;
-use super::delete::Deleting;
-use super::editing::edit_one;
-use super::found::FoundAndModified;
+use super::delete::DeleteEditor;
+use super::modify_result::FoundAndModified;
+use super::row_edit::edit_one;
 use super::selection::Selection;
-use super::update::{UpdateStatement, Updating};
+use super::update::{UpdateEditor, UpdateStatement};
 use super::upsert::{Upserted, upsert};
 use quire_errors::Result;
 
@@ -15,7 +15,7 @@ pub async fn find_and_modify(
     statement: &UpdateStatement,
 ) -> Result<FoundAndModified> {
     let UpdateStatement { selection, update, .. } = statement;
-    let editor = Updating { writer, statement };
+    let editor = UpdateEditor { writer, statement };
     let mut attempts = 0;
     loop {
         if let Some(edited) = edit_one(writer, selection, &editor).await? {
@@ -38,7 +38,7 @@ pub async fn find_and_modify(
                     ..FoundAndModified::default()
                 });
             }
-            Upserted::Overtaken => {}
+            Upserted::LostRace => {}
         }
     }
 }
@@ -48,7 +48,7 @@ pub async fn find_and_remove(
     writer: &WriteContext<'_>,
     selection: &Selection,
 ) -> Result<FoundAndModified> {
-    let edited = edit_one(writer, selection, &Deleting(selection)).await?;
+    let edited = edit_one(writer, selection, &DeleteEditor(selection)).await?;
     Ok(edited.map_or_else(FoundAndModified::default, |edited| FoundAndModified {
         before: Some(edited.before),
         modified: true,

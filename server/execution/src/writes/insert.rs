@@ -2,10 +2,10 @@
 //!
 //! Checks and normalises documents for storage, and groups them into batches of one log entry each.
 
-use super::submit::{Put, ends_command, put};
+use super::submit::{SubmitOutcome, ends_command, put};
 use super::time_series::{check_measurement, with_sorted_meta};
 use super::{CommitBacklog, WriteContext};
-use crate::concurrency::ENTRY_BYTES_AIM;
+use crate::concurrency::ENTRY_BYTES_TARGET;
 use crate::{ChangeVerdict, DocumentRules, RowChange, rules_of};
 use quire_bson::validate::{STORED_LEVELS_MAX, USER_BYTES_MAX, is_nested_deeper_than};
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawElement, RawValue};
@@ -25,7 +25,7 @@ pub struct InsertOptions {
     /// Stores empty timestamps unchanged instead of replacing them with the current time.
     pub keep_empty_timestamps: bool,
     /// An additional check that can reject a document.
-    pub refuse: Option<fn(RawDoc<'_>) -> Result<()>>,
+    pub validate: Option<fn(RawDoc<'_>) -> Result<()>>,
 }
 
 /// The result of an insert.
@@ -49,14 +49,14 @@ pub async fn insert(
     let own = CommitBacklog::default();
     let backlog = writer.backlog.unwrap_or(&own);
     let bytes = documents.iter().map(|doc| doc.as_bytes().len()).fold(0, usize::saturating_add);
-    let is_one_entry = documents.len() <= BATCH_DOCUMENTS_MAX && bytes <= ENTRY_BYTES_AIM;
+    let is_one_entry = documents.len() <= BATCH_DOCUMENTS_MAX && bytes <= ENTRY_BYTES_TARGET;
     let more_follows = writer.more_follows || !is_one_entry;
     let done = {
         let writer = WriteContext { backlog: Some(backlog), more_follows, ..*writer };
         insert_all(&writer, documents, options).await?
     };
     if writer.backlog.is_none() {
-        own.settle_within(writer.sequencer, writer.deadline).await?;
+        own.drain_within(writer.sequencer, writer.deadline).await?;
     }
     Ok(done)
 }
@@ -68,7 +68,8 @@ async fn insert_all(
 ) -> Result<InsertOutcome> {
     let (batch, done) = (Batch::default(), InsertOutcome::default());
     let details = ErrorDetailBudget::default();
-    let mut inserting = Inserting { writer, options, batch, goes_on: false, done, details };
+    let mut inserting =
+        InsertState { writer, options, batch, continues_commit: false, done, details };
     for (position, doc) in documents.iter().enumerate() {
         checkpoint()?;
         if inserting.was_inserted(position)? {
@@ -89,9 +90,9 @@ async fn insert_all(
         if inserting.batch.is_full() {
             // Splitting by document count is an internal detail, so both batches count as one
             // commit.
-            let goes_on = inserting.batch.bytes < ENTRY_BYTES_AIM;
+            let continues_commit = inserting.batch.bytes < ENTRY_BYTES_TARGET;
             inserting.flush().await?;
-            inserting.goes_on = goes_on;
+            inserting.continues_commit = continues_commit;
             writer.watch.check()?;
         }
         if inserting.is_over() {
@@ -118,22 +119,22 @@ impl Batch {
     }
 
     fn is_full(&self) -> bool {
-        self.documents.len() >= BATCH_DOCUMENTS_MAX || self.bytes >= ENTRY_BYTES_AIM
+        self.documents.len() >= BATCH_DOCUMENTS_MAX || self.bytes >= ENTRY_BYTES_TARGET
     }
 }
 
 /// An insert statement in progress.
-struct Inserting<'a, 'w> {
+struct InsertState<'a, 'w> {
     writer: &'a WriteContext<'w>,
     options: InsertOptions,
     batch: Batch,
     /// True if this batch is part of the same commit as the previous one.
-    goes_on: bool,
+    continues_commit: bool,
     done: InsertOutcome,
     details: ErrorDetailBudget,
 }
 
-impl Inserting<'_, '_> {
+impl InsertState<'_, '_> {
     /// Returns true if an ordered insert has failed.
     fn is_over(&self) -> bool {
         self.options.ordered && !self.done.errors.is_empty()
@@ -141,8 +142,8 @@ impl Inserting<'_, '_> {
 
     /// Returns true if an earlier attempt of this retryable write inserted the document.
     fn was_inserted(&self, position: usize) -> Result<bool> {
-        match &self.writer.numbering {
-            Some(numbering) => numbering.was_carried_out(position),
+        match &self.writer.retryable {
+            Some(numbering) => numbering.was_executed(position),
             None => Ok(false),
         }
     }
@@ -194,12 +195,13 @@ impl Inserting<'_, '_> {
                 }
             }
             let ordered = self.options.ordered;
-            let numbering = self.writer.numbering;
-            let recording = numbering.map(|numbering| numbering.inserts(&positions, self.goes_on));
+            let numbering = self.writer.retryable;
+            let recording =
+                numbering.map(|numbering| numbering.inserts(&positions, self.continues_commit));
             match put(self.writer, &collection, changes, ordered, recording).await? {
-                Put::Replan => self.writer.watch.check()?,
-                Put::Done(verdicts) => {
-                    let deferred = self.note(positions, verdicts);
+                SubmitOutcome::Replan => self.writer.watch.check()?,
+                SubmitOutcome::Done(verdicts) => {
+                    let deferred = self.record_verdicts(positions, verdicts);
                     if self.is_over() {
                         return Ok(());
                     }
@@ -209,7 +211,7 @@ impl Inserting<'_, '_> {
                     let Some(first) = deferred else { return Ok(()) };
                     *rest =
                         &documents[documents.partition_point(|(position, _)| *position < first)..];
-                    self.goes_on = true;
+                    self.continues_commit = true;
                     self.writer.watch.check()?;
                     checkpoint()?;
                 }
@@ -234,7 +236,11 @@ impl Inserting<'_, '_> {
     }
 
     /// Records the verdicts and returns the position of the first deferred document.
-    fn note(&mut self, positions: Vec<usize>, verdicts: Vec<ChangeVerdict>) -> Option<usize> {
+    fn record_verdicts(
+        &mut self,
+        positions: Vec<usize>,
+        verdicts: Vec<ChangeVerdict>,
+    ) -> Option<usize> {
         for (position, verdict) in positions.into_iter().zip(verdicts) {
             match verdict {
                 ChangeVerdict::Accepted => self.done.count += 1,
@@ -269,11 +275,11 @@ fn storable(doc: RawDoc<'_>, writer: &WriteContext<'_>, options: InsertOptions) 
             "object to insert too large. size in bytes: {bytes}, max size: {USER_BYTES_MAX}"
         )));
     }
-    if let Some(refuse) = options.refuse {
-        refuse(doc)?;
+    if let Some(validate) = options.validate {
+        validate(doc)?;
     }
-    let seen = Seen::in_one_walk(doc);
-    if seen.nests && is_nested_deeper_than(doc, STORED_LEVELS_MAX) {
+    let summary = DocumentSummary::scan(doc);
+    if summary.nests && is_nested_deeper_than(doc, STORED_LEVELS_MAX) {
         return Err(CommandError::new(
             Code::Overflow,
             format!(
@@ -281,8 +287,8 @@ fn storable(doc: RawDoc<'_>, writer: &WriteContext<'_>, options: InsertOptions) 
             ),
         ));
     }
-    let id = seen.only_id()?;
-    let fills = seen.has_timestamp && !options.keep_empty_timestamps;
+    let id = summary.only_id()?;
+    let fills = summary.has_timestamp && !options.keep_empty_timestamps;
     let filled = if fills { fill_timestamps(doc, writer.constants) } else { None };
     let current = filled.as_ref().map_or(doc, DocBuf::as_raw);
     Ok(match id {
@@ -294,7 +300,7 @@ fn storable(doc: RawDoc<'_>, writer: &WriteContext<'_>, options: InsertOptions) 
 
 /// Properties of a document to insert, collected in a single pass over its fields.
 #[derive(Default)]
-struct Seen<'a> {
+struct DocumentSummary<'a> {
     /// The first `_id`, and its position.
     id: Option<(usize, RawElement<'a>)>,
     has_second_id: bool,
@@ -302,23 +308,23 @@ struct Seen<'a> {
     has_timestamp: bool,
 }
 
-impl<'a> Seen<'a> {
-    fn in_one_walk(doc: RawDoc<'a>) -> Seen<'a> {
-        let mut seen = Seen::default();
+impl<'a> DocumentSummary<'a> {
+    fn scan(doc: RawDoc<'a>) -> DocumentSummary<'a> {
+        let mut summary = DocumentSummary::default();
         for (position, element) in doc.iter().enumerate() {
             match element.tag() {
-                0x03 | 0x04 => seen.nests = true,
-                0x11 => seen.has_timestamp = true,
+                0x03 | 0x04 => summary.nests = true,
+                0x11 => summary.has_timestamp = true,
                 _ => {}
             }
             if element.key_bytes() == b"_id" {
-                match seen.id {
-                    None => seen.id = Some((position, element)),
-                    Some(_) => seen.has_second_id = true,
+                match summary.id {
+                    None => summary.id = Some((position, element)),
+                    Some(_) => summary.has_second_id = true,
                 }
             }
         }
-        seen
+        summary
     }
 
     /// Returns the `_id` field, if any. Fails if it is duplicated or invalid.

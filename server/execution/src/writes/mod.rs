@@ -7,11 +7,11 @@
 
 mod backlog;
 mod delete;
-mod editing;
 mod find_and_modify;
-mod found;
 mod insert;
-mod numbering;
+mod modify_result;
+mod retryable;
+mod row_edit;
 mod selection;
 mod submit;
 mod time_series;
@@ -21,9 +21,9 @@ mod upsert;
 pub use backlog::CommitBacklog;
 pub use delete::{DeleteStatement, delete};
 pub use find_and_modify::{find_and_modify, find_and_remove};
-pub use found::FoundAndModified;
 pub use insert::{InsertOptions, InsertOutcome, insert};
-pub use numbering::{Numbered, Show, StatementIds, StatementNumbering};
+pub use modify_result::FoundAndModified;
+pub use retryable::{RecordResult, RetryableCommand, RetryableStatement, StatementIds};
 pub use selection::Selection;
 pub use submit::ends_command;
 pub use time_series::with_sorted_meta;
@@ -51,7 +51,7 @@ pub struct WriteContext<'a> {
     pub namespace: &'a Namespace,
     /// If set, writes only to the existing collection with this UUID and never creates one
     /// implicitly.
-    pub only: Option<[u8; 16]>,
+    pub required_uuid: Option<[u8; 16]>,
     pub constants: &'a Arc<Constants>,
     /// Skips document validation (`bypassDocumentValidation`).
     pub bypass_validation: bool,
@@ -64,14 +64,14 @@ pub struct WriteContext<'a> {
     /// True if the command will write again before it reads the applied state.
     pub more_follows: bool,
     /// Set for retryable writes, whose results are recorded in the session.
-    pub numbering: Option<StatementNumbering<'a>>,
+    pub retryable: Option<RetryableStatement<'a>>,
 }
 
 impl WriteContext<'_> {
     /// Waits until all of this command's earlier writes are applied.
-    async fn settled(&self) -> Result<()> {
+    async fn wait_for_own_writes(&self) -> Result<()> {
         match self.backlog {
-            Some(backlog) => backlog.settle(self.sequencer).await,
+            Some(backlog) => backlog.drain(self.sequencer).await,
             None => Ok(()),
         }
     }
@@ -79,10 +79,10 @@ impl WriteContext<'_> {
     /// Waits until the write at `revision` commits, or defers that wait to the end of the command.
     /// Returns false if the write was lost. A reply may depend on an uncommitted write only if it
     /// reports a timeout.
-    async fn certain(&self, revision: Timestamp) -> bool {
+    async fn wait_committed(&self, revision: Timestamp) -> bool {
         match self.backlog {
             Some(backlog) => {
-                backlog.note(revision);
+                backlog.depend_on(revision);
                 true
             }
             None => self.deadline.wait(self.sequencer.reached(revision)).await.unwrap_or(true),
@@ -116,52 +116,57 @@ impl WriteContext<'_> {
     fn collection(&self) -> Result<Option<Arc<Collection>>> {
         let catalog = self.catalog();
         let Some(collection) = catalog.find(self.namespace) else { return Ok(None) };
-        refuse_view(collection)?;
+        reject_view(collection)?;
         Ok(Some(collection.clone()))
     }
 
     /// Returns the target collection, creating it implicitly if needed.
     async fn ensured_collection(&self) -> Result<Arc<Collection>> {
-        let there = self.collection()?;
-        if let Some(uuid) = self.only {
-            let there = there.filter(|there| there.uuid == uuid);
-            return there.ok_or_else(|| {
+        let existing = self.collection()?;
+        if let Some(uuid) = self.required_uuid {
+            let existing = existing.filter(|existing| existing.uuid == uuid);
+            return existing.ok_or_else(|| {
                 let namespace = self.namespace;
                 let message = format!("collection {namespace} was dropped during the operation");
                 CommandError::new(Code::NamespaceNotFound, message)
             });
         }
-        if let Some(collection) = there {
+        if let Some(collection) = existing {
             return Ok(collection);
         }
         if let Some(transaction) = self.transaction {
-            return Box::pin(self.made_collection(transaction)).await;
+            return Box::pin(self.create_in_transaction(transaction)).await;
         }
         let WriteContext { sequencer, identities, namespace, deadline, .. } = *self;
         // Boxed to keep the future small in the common case, where the collection exists.
         let ensured = Box::pin(crate::ensure_collection(sequencer, identities, namespace));
-        let collection = deadline.wait_first(ensured).await??;
-        refuse_view(&collection)?;
+        let collection = deadline.wait_prerequisite(ensured).await??;
+        reject_view(&collection)?;
         Ok(collection)
     }
 
     /// Creates the target collection within the transaction.
-    async fn made_collection(&self, transaction: &OpenTransaction) -> Result<Arc<Collection>> {
+    async fn create_in_transaction(
+        &self,
+        transaction: &OpenTransaction,
+    ) -> Result<Arc<Collection>> {
         let (namespace, options) = (self.namespace.clone(), DocBuf::new());
         let new = NewCollection { namespace, options, layout: Layout::ById };
         match transaction.create(self.deadline, self.identities, &new).await? {
-            Creation::Exists(there) => Ok(there),
+            Creation::Exists(existing) => Ok(existing),
             Creation::Created => {
-                let made = transaction.catalog().find(self.namespace).cloned();
-                made.ok_or_else(|| {
-                    CommandError::internal("a newly created collection is missing from the transaction's catalog")
+                let created = transaction.catalog().find(self.namespace).cloned();
+                created.ok_or_else(|| {
+                    CommandError::internal(
+                        "a newly created collection is missing from the transaction's catalog",
+                    )
                 })
             }
         }
     }
 }
 
-fn refuse_view(collection: &Collection) -> Result<()> {
+fn reject_view(collection: &Collection) -> Result<()> {
     if !collection.is_view() {
         return Ok(());
     }

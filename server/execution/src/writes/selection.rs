@@ -6,8 +6,7 @@
 
 use super::WriteContext;
 use crate::{
-    ChosenPlan, Hint, Hit, KeptHit, PlanRequest, Scan, TimeSlice, Watch, choose_as_asked,
-    filter_for,
+    ChosenPlan, Hint, Hit, OwnedHit, PlanRequest, Scan, TimeSlice, Watch, choose_with, filter_for,
 };
 use quire_bson::{RawDoc, RawValue, ScratchBuffer};
 use quire_documents::{Collection, Layout, ReadView, id_row_key};
@@ -57,7 +56,7 @@ impl Selection {
     }
 
     /// Returns true if a document of this collection matches the filter.
-    pub(super) fn means(&self, collection: &Collection, doc: RawDoc<'_>) -> Result<bool> {
+    pub(super) fn matches(&self, collection: &Collection, doc: RawDoc<'_>) -> Result<bool> {
         match self.filter.searches_text() {
             true => filter_for(collection, self.filter.clone())?.matches(doc),
             false => self.filter.matches(doc),
@@ -86,7 +85,7 @@ fn pinned_row(filter: RawDoc<'_>, order: &ValueOrder) -> Option<Vec<u8>> {
     };
     // A regular expression or an array can match values other than itself.
     let plain = !matches!(value, RawValue::Regex { .. } | RawValue::Array(_) | RawValue::Undefined);
-    let exact = order.around(value).collation().is_none();
+    let exact = order.for_operand(value).collation().is_none();
     (plain && exact).then(|| id_row_key(value))
 }
 
@@ -101,7 +100,7 @@ pub(super) struct Search {
     scan: Scan,
     slice: TimeSlice,
     /// Candidates found but not yet returned.
-    found: VecDeque<KeptHit>,
+    found: VecDeque<OwnedHit>,
     chunk: usize,
     ended: bool,
     /// True if candidates arrive in sort order.
@@ -116,12 +115,12 @@ impl Search {
         selection: &Selection,
         limited: bool,
     ) -> Result<Option<(Search, Arc<Collection>)>> {
-        writer.settled().await?;
+        writer.wait_for_own_writes().await?;
         let view = writer.view()?;
         let Some(collection) = view.catalog().find(writer.namespace).cloned() else {
             return Ok(None);
         };
-        super::refuse_view(&collection)?;
+        super::reject_view(&collection)?;
         let hint = selection.hint.as_ref();
         let plan_request = PlanRequest {
             hint,
@@ -132,7 +131,7 @@ impl Search {
         };
         let filter = filter_for(&collection, selection.filter.clone())?;
         let ChosenPlan { access, sorted, summary, account, .. } =
-            choose_as_asked(&collection, &filter, &selection.sort, plan_request)?;
+            choose_with(&collection, &filter, &selection.sort, plan_request)?;
         writer.watch.planned(summary.into());
         let scan = Scan::new(&collection, access, filter, &writer.constants.workspace.memory);
         let scan = scan.accounted(account);
@@ -150,7 +149,7 @@ impl Search {
     }
 
     /// Returns the next candidate.
-    pub(super) async fn next(&mut self, watch: &dyn Watch) -> Result<Option<KeptHit>> {
+    pub(super) async fn next(&mut self, watch: &dyn Watch) -> Result<Option<OwnedHit>> {
         loop {
             if let Some(found) = self.found.pop_front() {
                 return Ok(Some(found));
@@ -169,7 +168,7 @@ impl Search {
             let wanted = chunk as u64;
             match self.scan.run(&self.view, watch, &mut self.slice, wanted, &mut keep)? {
                 Stopped::Full => self.chunk = self.chunk.saturating_mul(2).min(CHUNK_MAX),
-                Stopped::Yield => self.give_way().await,
+                Stopped::Yield => self.yield_slice().await,
                 Stopped::End => self.ended = true,
             }
         }
@@ -180,15 +179,15 @@ impl Search {
         &mut self,
         sort: &SortPattern,
         watch: &dyn Watch,
-    ) -> Result<Option<KeptHit>> {
-        let mut best: Option<(Vec<u8>, KeptHit)> = None;
-        let (mut key, mut place) = (Vec::new(), ScratchBuffer::default());
+    ) -> Result<Option<OwnedHit>> {
+        let mut best: Option<(Vec<u8>, OwnedHit)> = None;
+        let (mut key, mut meta_buffer) = (Vec::new(), ScratchBuffer::default());
         let filter = self.scan.filter().clone();
         loop {
             let mut compare = |hit: Hit<'_>| {
                 key.clear();
                 let doc = hit.row.doc;
-                let meta = place.try_make(|meta| filter.append_metadata(doc, meta))?;
+                let meta = meta_buffer.try_make(|meta| filter.append_metadata(doc, meta))?;
                 sort.write_key(PipelineRow { doc, meta }, &mut key)?;
                 if best.as_ref().is_none_or(|(least, _)| key < *least) {
                     best = Some((std::mem::take(&mut key), hit.into()));
@@ -199,11 +198,11 @@ impl Search {
             if self.scan.run(&self.view, watch, slice, u64::MAX, &mut compare)? == Stopped::End {
                 return Ok(best.map(|(_, found)| found));
             }
-            self.give_way().await;
+            self.yield_slice().await;
         }
     }
 
-    async fn give_way(&mut self) {
+    async fn yield_slice(&mut self) {
         crate::wait::yield_now().await;
         self.slice = TimeSlice::begin();
     }

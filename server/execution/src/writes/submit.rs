@@ -1,13 +1,15 @@
 //! Submits a batch of changes to the sequencer and classifies its failures.
 
 use super::WriteContext;
-use crate::{BatchOptions, BatchRefusal, ChangeVerdict, Recording, RowChange, Sequenced};
+use crate::{
+    BatchOptions, BatchRejection, ChangeVerdict, RetryableWriteRecord, RowChange, Sequenced,
+};
 use quire_documents::Collection;
 use quire_errors::{Code, CommandError, Result};
 use std::pin::pin;
 
 /// The result of submitting a batch.
-pub(super) enum Put {
+pub(super) enum SubmitOutcome {
     Done(Vec<ChangeVerdict>),
     /// Nothing was written because the collection changed or pending writes were lost. The caller
     /// must look it up again and replan.
@@ -22,11 +24,11 @@ pub(super) async fn put(
     collection: &Collection,
     changes: Vec<RowChange>,
     ordered: bool,
-    recording: Option<Recording<'_>>,
-) -> Result<Put> {
+    recording: Option<RetryableWriteRecord<'_>>,
+) -> Result<SubmitOutcome> {
     if let Some(transaction) = writer.transaction {
         let written = Box::pin(transaction.write(writer.deadline, collection, changes));
-        return written.await.map(Put::Done);
+        return written.await.map(SubmitOutcome::Done);
     }
     let backlog = writer.backlog.filter(|_| writer.more_follows);
     let options = BatchOptions { ordered, more_follows: backlog.is_some() };
@@ -40,31 +42,31 @@ pub(super) async fn put(
                 None => committed(writer, sequenced).await,
                 Some(backlog) => {
                     let verdicts = backlog.add(writer.sequencer, writer.deadline, sequenced);
-                    Ok(Put::Done(verdicts.await?))
+                    Ok(SubmitOutcome::Done(verdicts.await?))
                 }
             }
         }
-        Err(BatchRefusal::CatalogChanged) => Ok(Put::Replan),
-        Err(BatchRefusal::CatalogBusy { generation }) => {
+        Err(BatchRejection::CatalogChanged) => Ok(SubmitOutcome::Replan),
+        Err(BatchRejection::CatalogBusy { generation }) => {
             let changed = writer.sequencer.applied_signal().changed_since(generation);
-            writer.deadline.wait_first(changed).await?;
-            Ok(Put::Replan)
+            writer.deadline.wait_prerequisite(changed).await?;
+            Ok(SubmitOutcome::Replan)
         }
-        Err(BatchRefusal::Claimed { by, .. }) => {
-            writer.sequencer.transaction_over(by).await;
-            Ok(Put::Replan)
+        Err(BatchRejection::Locked { by, .. }) => {
+            writer.sequencer.wait_for_transaction(by).await;
+            Ok(SubmitOutcome::Replan)
         }
-        Err(BatchRefusal::Error(error)) => Err(error),
+        Err(BatchRejection::Error(error)) => Err(error),
     }
 }
 
-async fn committed(writer: &WriteContext<'_>, mut sequenced: Sequenced) -> Result<Put> {
-    let certain = writer.deadline.wait(pin!(sequenced.is_certain(writer.sequencer))).await;
-    Ok(match (certain.transpose()?, writer.backlog) {
-        (Some(false), _) => Put::Replan,
+async fn committed(writer: &WriteContext<'_>, mut sequenced: Sequenced) -> Result<SubmitOutcome> {
+    let outcome = writer.deadline.wait(pin!(sequenced.wait_committed(writer.sequencer))).await;
+    Ok(match (outcome.transpose()?, writer.backlog) {
+        (Some(false), _) => SubmitOutcome::Replan,
         // Keep the batch in the backlog, because a later statement may need to wait for it.
-        (None, Some(backlog)) => Put::Done(backlog.keep(sequenced)),
-        (Some(true), _) | (None, None) => Put::Done(sequenced.verdicts),
+        (None, Some(backlog)) => SubmitOutcome::Done(backlog.keep(sequenced)),
+        (Some(true), _) | (None, None) => SubmitOutcome::Done(sequenced.verdicts),
     })
 }
 

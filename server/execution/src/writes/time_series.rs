@@ -69,7 +69,7 @@ fn append_sorted(out: &mut DocBuilder, element: RawElement<'_>) {
 /// Rejects an update that is not allowed on a time series collection.
 pub(super) fn check_update(collection: &Collection, statement: &UpdateStatement) -> Result<()> {
     let Some(series) = collection.time_series() else { return Ok(()) };
-    let refuse = |why: &str| {
+    let reject = |why: &str| {
         let text = format!("Cannot perform an update on a time-series collection {why}");
         Err(CommandError::new(Code::InvalidOptions, text))
     };
@@ -78,7 +78,7 @@ pub(super) fn check_update(collection: &Collection, statement: &UpdateStatement)
         Err(CommandError::new(Code::InvalidOptions, text))
     };
     let Some(meta_field) = series.meta_field else {
-        return refuse("that does not have a metaField");
+        return reject("that does not have a metaField");
     };
     if !statement.multi {
         return other("a non-multi update");
@@ -87,11 +87,11 @@ pub(super) fn check_update(collection: &Collection, statement: &UpdateStatement)
         return other("an upsert");
     }
     match statement.update.kind() {
-        UpdateKind::Pipeline => return refuse("using a pipeline update"),
-        UpdateKind::Replacement => return refuse("using a replacement document"),
+        UpdateKind::Pipeline => return reject("using a pipeline update"),
+        UpdateKind::Replacement => return reject("using a replacement document"),
         UpdateKind::Operators => {}
     }
-    if !statement.selection.filter.asks_only(meta_field) {
+    if !statement.selection.filter.reads_only(meta_field) {
         return Err(CommandError::new(
             Code::InvalidOptions,
             format!(
@@ -101,7 +101,7 @@ pub(super) fn check_update(collection: &Collection, statement: &UpdateStatement)
         ));
     }
     if !statement.update.changes_only(meta_field) {
-        return refuse(&format!("which updates a field that is not the metaField '{meta_field}'"));
+        return reject(&format!("which updates a field that is not the metaField '{meta_field}'"));
     }
     Ok(())
 }

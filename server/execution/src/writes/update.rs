@@ -1,7 +1,7 @@
 //! The update statement.
 
 use super::WriteContext;
-use super::editing::{Edit, Editor, WriteManner, edit_all, edit_one};
+use super::row_edit::{Edit, Editor, WriteKind, edit_all, edit_one};
 use super::selection::Selection;
 use super::time_series::check_update;
 use super::upsert::{Upserted, upsert};
@@ -31,12 +31,12 @@ pub struct Updated {
 }
 
 /// Applies an update to rows that still match.
-pub(super) struct Updating<'a> {
+pub(super) struct UpdateEditor<'a> {
     pub(super) writer: &'a WriteContext<'a>,
     pub(super) statement: &'a UpdateStatement,
 }
 
-impl Editor for Updating<'_> {
+impl Editor for UpdateEditor<'_> {
     fn check(&self, collection: &Collection) -> Result<()> {
         check_update(collection, self.statement)
     }
@@ -50,7 +50,7 @@ impl Editor for Updating<'_> {
     ) -> Result<Edit> {
         let UpdateStatement { selection, update, .. } = self.statement;
         let before = row.doc.as_raw();
-        if !(matched || selection.means(collection, before)?) {
+        if !(matched || selection.matches(collection, before)?) {
             return Ok(Edit::Unmatched);
         }
         let outcome = update.apply_to_match(before, &selection.filter)?;
@@ -60,29 +60,31 @@ impl Editor for Updating<'_> {
         if !self.writer.bypass_validation {
             rules.validate(collection, Some(before), doc.as_raw(), self.writer.constants)?;
         }
-        let manner = match update.kind() {
-            UpdateKind::Replacement => WriteManner::Replaced,
-            UpdateKind::Pipeline if is_told_whole(before, doc.as_raw()) => WriteManner::Replaced,
-            UpdateKind::Operators | UpdateKind::Pipeline => WriteManner::Updated { whole },
+        let kind = match update.kind() {
+            UpdateKind::Replacement => WriteKind::Replaced,
+            UpdateKind::Pipeline if is_logged_as_replacement(before, doc.as_raw()) => {
+                WriteKind::Replaced
+            }
+            UpdateKind::Operators | UpdateKind::Pipeline => WriteKind::Updated { whole },
         };
-        Ok(Edit::Write { doc, manner })
+        Ok(Edit::Write { doc, kind })
     }
 }
 
 /// Returns true if the oplog and change streams report a pipeline update as a replacement. MongoDB
 /// does so unless the diff plus its entry overhead is smaller than the document.
-fn is_told_whole(before: RawDoc<'_>, after: RawDoc<'_>) -> bool {
-    const AROUND_BYTES: usize = 15;
+fn is_logged_as_replacement(before: RawDoc<'_>, after: RawDoc<'_>) -> bool {
+    const OVERHEAD_BYTES: usize = 15;
     // Such a pipeline has only omitted or moved `_id`, which an empty difference would not express.
     before.as_bytes() == after.as_bytes()
-        || difference::between(before, after).as_bytes().len() + AROUND_BYTES
+        || difference::between(before, after).as_bytes().len() + OVERHEAD_BYTES
             >= after.as_bytes().len()
 }
 
 /// Runs an update statement.
 pub async fn update(writer: &WriteContext<'_>, statement: &UpdateStatement) -> Result<Updated> {
     let UpdateStatement { selection, update, multi, .. } = statement;
-    let editor = Updating { writer, statement };
+    let editor = UpdateEditor { writer, statement };
     let mut attempts = 0;
     loop {
         let updated = if *multi {
@@ -102,7 +104,7 @@ pub async fn update(writer: &WriteContext<'_>, statement: &UpdateStatement) -> R
             Upserted::Inserted { id, .. } => {
                 return Ok(Updated { upserted: Some(id), ..Updated::default() });
             }
-            Upserted::Overtaken => {}
+            Upserted::LostRace => {}
         }
     }
 }

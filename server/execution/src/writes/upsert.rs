@@ -2,7 +2,7 @@
 
 use super::insert::with_id;
 use super::selection::Selection;
-use super::submit::{Put, put};
+use super::submit::{SubmitOutcome, put};
 use super::{FoundAndModified, WriteContext};
 use crate::{ChangeVerdict, RowChange, rules_of};
 use quire_bson::{Bson, DocBuf, RawDoc, RawValue};
@@ -21,7 +21,7 @@ pub(super) enum Upserted {
         doc: Arc<DocBuf>,
     },
     /// Another writer inserted the document first, so the update must be retried.
-    Overtaken,
+    LostRace,
 }
 
 /// Inserts the document built from the update and the filter's equalities. `attempt` starts at one.
@@ -31,10 +31,10 @@ pub(super) async fn upsert(
     update: &Update,
     attempt: u32,
 ) -> Result<Upserted> {
-    let made = update.upsert(&selection.filter)?;
-    let doc = Arc::new(match made.as_raw().get("_id") {
-        Some(_) => made,
-        None => with_id(made.as_raw(), RawValue::ObjectId(writer.identities.object_id())),
+    let built = update.upsert(&selection.filter)?;
+    let doc = Arc::new(match built.as_raw().get("_id") {
+        Some(_) => built,
+        None => with_id(built.as_raw(), RawValue::ObjectId(writer.identities.object_id())),
     });
     loop {
         let collection = writer.ensured_collection().await?;
@@ -46,7 +46,7 @@ pub(super) async fn upsert(
         let partial = rules.partial_of(doc.as_raw())?;
         let change = RowChange::Insert { doc: doc.clone(), partial };
         let id = doc.as_raw().get("_id").map_or(Bson::Null, RawValue::to_bson);
-        let recording = match &writer.numbering {
+        let recording = match &writer.retryable {
             Some(numbering) => {
                 let (after, upserted) = (Some(doc.clone()), Some(id.clone()));
                 Some(numbering.change(&FoundAndModified {
@@ -59,7 +59,7 @@ pub(super) async fn upsert(
         };
         let put = put(writer, &collection, vec![change], true, recording).await?;
         writer.watch.check()?;
-        let Put::Done(verdicts) = put else { continue };
+        let SubmitOutcome::Done(verdicts) = put else { continue };
         match verdicts.into_iter().next() {
             Some(ChangeVerdict::Accepted) => {
                 return Ok(Upserted::Inserted { id, doc });
@@ -68,7 +68,7 @@ pub(super) async fn upsert(
                 if attempt < ATTEMPTS_MAX && is_pinned(&selection.filter, &error) =>
             {
                 writer.sequencer.caught_up().await;
-                return Ok(Upserted::Overtaken);
+                return Ok(Upserted::LostRace);
             }
             Some(ChangeVerdict::Duplicate(error) | ChangeVerdict::Unindexable(error)) => {
                 return Err(error);
@@ -84,12 +84,12 @@ pub(super) async fn upsert(
 fn is_pinned(filter: &Filter, duplicate: &CommandError) -> bool {
     let extra = RawDoc::from_validated(duplicate.extra());
     let Some(RawValue::Document(taken)) = extra.get("keyValue") else { return false };
-    let asked = filter.equalities();
-    asked.len() == taken.count()
+    let equalities = filter.equalities();
+    equalities.len() == taken.count()
         && taken.iter().all(|element| {
             let value = element.value().to_bson();
-            asked.iter().any(|(path, asked)| {
-                path == element.key() && filter.order().compare_bson(asked, &value).is_eq()
+            equalities.iter().any(|(path, equalities)| {
+                path == element.key() && filter.order().compare_bson(equalities, &value).is_eq()
             })
         })
 }

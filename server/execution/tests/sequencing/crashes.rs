@@ -5,8 +5,8 @@
 //! restarted node must be in a state consistent with the acknowledged writes. Set `CRASH_SEED` to
 //! replay one seed.
 
-use crate::history::{BatchHistory, BatchStep, CAPPED_MAX, DocumentsModel, Fate};
-use crate::natural::{equal_keys_come_in_natural_order, natural_order};
+use crate::history::{BatchHistory, BatchOutcome, BatchStep, CAPPED_MAX, DocumentsModel};
+use crate::natural_order::{equal_keys_come_in_natural_order, natural_order};
 use crate::node::{
     AwaitedBatch, CrashRemains, SequencingNode, block_on, block_on_unless, insert, poll, replace,
     row_key,
@@ -16,7 +16,7 @@ use quire_consensus::ReplicaOptions;
 use quire_documents::Direction;
 use quire_engine::{EngineCall, EngineError, EngineFault, FailedCallEffect};
 use quire_errors::{Code, CommandError};
-use quire_execution::{BatchRefusal, ChangeVerdict, RowChange};
+use quire_execution::{BatchRejection, ChangeVerdict, RowChange};
 use quire_log::{FileEffect, FileFault, LogStore, StateMachine};
 use std::io::ErrorKind;
 use std::sync::atomic::Ordering;
@@ -28,9 +28,9 @@ const ACTIONS: u64 = 40;
 const ACCOUNTS: i32 = 4;
 
 /// A seeded random number generator (SplitMix64).
-struct Dice(u64);
+struct SeededRng(u64);
 
-impl Dice {
+impl SeededRng {
     fn roll(&mut self, sides: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9E37_79B9_7F4A_7C15);
         let mut mixed = self.0;
@@ -56,9 +56,9 @@ impl Dice {
 }
 
 /// One run of a node, from start to crash.
-struct Life<'d> {
+struct NodeRun<'d> {
     node: SequencingNode,
-    dice: &'d mut Dice,
+    rng: &'d mut SeededRng,
     history: BatchHistory,
     /// Unacknowledged batches, with their positions in the history.
     waiting: Vec<(usize, AwaitedBatch)>,
@@ -78,39 +78,39 @@ fn power_cut_preserves_acknowledged_writes() {
             let mine = seeds.clone().filter(move |seed| seed % threads == n);
             scope.spawn(move || {
                 for seed in mine {
-                    let told = std::panic::catch_unwind(|| live_and_crash(seed));
-                    assert!(told.is_ok(), "replay with CRASH_SEED={seed}");
+                    let mismatch = std::panic::catch_unwind(|| run_and_crash(seed));
+                    assert!(mismatch.is_ok(), "replay with CRASH_SEED={seed}");
                 }
             });
         }
     });
 }
 
-fn live_and_crash(seed: u64) {
-    let mut dice = Dice(seed);
+fn run_and_crash(seed: u64) {
+    let mut rng = SeededRng(seed);
     let mut remains = CrashRemains::nothing();
     let mut possible = vec![DocumentsModel::default()];
     for life in 0..LIVES {
         let options = ReplicaOptions {
-            group_bytes_max: 1 + dice.roll(2000) as usize,
-            retention: quire_consensus::Retention::Entries(dice.roll(10)),
+            group_bytes_max: 1 + rng.roll(2000) as usize,
+            retention: quire_consensus::Retention::Entries(rng.roll(10)),
             ..ReplicaOptions::default()
         };
         let node = SequencingNode::start(remains, options);
-        let begun_with = check(&node, &possible);
+        let initial = check(&node, &possible);
         if life == 0 {
             set_up(&node);
         }
-        let history = BatchHistory { begun_with, batches: Vec::new() };
-        let mut life = Life {
+        let history = BatchHistory { initial, batches: Vec::new() };
+        let mut life = NodeRun {
             node,
-            dice: &mut dice,
+            rng: &mut rng,
             history,
             waiting: Vec::new(),
             log_faults: 0,
             data_ends: 0,
         };
-        if life.history.begun_with.rows.is_empty() {
+        if life.history.initial.rows.is_empty() {
             life.open_accounts();
         }
         life.plan_faults();
@@ -134,7 +134,7 @@ fn check(node: &SequencingNode, possible: &[DocumentsModel]) -> DocumentsModel {
     let rows = node.rows("c").into_iter().map(|doc| (doc.get_i32("_id").unwrap(), doc)).collect();
     let order = natural_order(node, "c", Direction::Forward);
     let found = DocumentsModel { rows, order, capped: node.rows("capped") };
-    assert!(possible.contains(&found), "{}", told(&found, possible));
+    assert!(possible.contains(&found), "{}", mismatch(&found, possible));
     let view = node.documents.view();
     for collection in view.catalog().collections() {
         let report = view.validate(collection, None).unwrap();
@@ -149,7 +149,7 @@ fn check(node: &SequencingNode, possible: &[DocumentsModel]) -> DocumentsModel {
 }
 
 /// Describes how the recovered state differs from each allowed state.
-fn told(found: &DocumentsModel, possible: &[DocumentsModel]) -> String {
+fn mismatch(found: &DocumentsModel, possible: &[DocumentsModel]) -> String {
     let mut text = String::from("the recovered state matches no allowed state:");
     for model in possible {
         text += "\n-";
@@ -171,38 +171,38 @@ fn told(found: &DocumentsModel, possible: &[DocumentsModel]) -> String {
     text
 }
 
-impl Life<'_> {
+impl NodeRun<'_> {
     fn open_accounts(&mut self) {
         let docs = (0..ACCOUNTS).map(|id| doc! {"_id": id, "u": id, "balance": 0});
         let steps: Vec<_> =
             (0..).zip(docs.clone()).map(|(id, doc)| BatchStep::Put(id, doc)).collect();
         self.node.write("c", docs.map(|doc| insert(&doc)).collect());
-        self.history.batches.push((steps, Fate::Acknowledged));
+        self.history.batches.push((steps, BatchOutcome::Acknowledged));
     }
 
     fn plan_faults(&mut self) {
-        let Life { node, dice, .. } = self;
+        let NodeRun { node, rng, .. } = self;
         self.data_ends = u64::MAX;
-        let nth = 1 + dice.roll(ACTIONS);
-        match dice.roll(5) {
+        let nth = 1 + rng.roll(ACTIONS);
+        match rng.roll(5) {
             0 => {}
             1 => {
                 let cut =
                     EngineFault::once(EngineCall::Write, nth, EngineError::Io("cut".to_owned()));
-                let effect = dice.effect();
-                node.data_faults.fail(EngineFault { lasting: true, effect, ..cut });
+                let effect = rng.effect();
+                node.data_faults.fail(EngineFault { persistent: true, effect, ..cut });
                 self.data_ends = node.data_faults.calls(EngineCall::Write) + nth;
             }
             _ => {
-                let cut = dice.file_fault(nth, ErrorKind::Other);
-                node.log_files.fail_too(FileFault { times: u64::MAX, ..cut });
+                let cut = rng.file_fault(nth, ErrorKind::Other);
+                node.log_files.add_fault(FileFault { times: u64::MAX, ..cut });
             }
         }
-        for _ in 0..dice.roll(3) {
-            let nth = 1 + dice.roll(ACTIONS);
-            node.log_files.fail_too(dice.file_fault(nth, ErrorKind::StorageFull));
+        for _ in 0..rng.roll(3) {
+            let nth = 1 + rng.roll(ACTIONS);
+            node.log_files.add_fault(rng.file_fault(nth, ErrorKind::StorageFull));
         }
-        self.log_faults = node.log_files.planned();
+        self.log_faults = node.log_files.pending_faults();
     }
 
     fn is_cut(&self) -> bool {
@@ -215,13 +215,13 @@ impl Life<'_> {
             if self.is_cut() {
                 return;
             }
-            match self.dice.roll(16) {
+            match self.rng.roll(16) {
                 0 => self.drain(),
                 1..=3 => self.poll_some(),
                 4 => self.checkpoint(),
                 5 => self.change_indexes(),
                 6 => {
-                    let jump = self.dice.roll(200_000) as i64 - 100_000;
+                    let jump = self.rng.roll(200_000) as i64 - 100_000;
                     self.node.clock.0.fetch_add(jump, Ordering::Relaxed);
                 }
                 7..=9 => self.transfer(),
@@ -234,15 +234,18 @@ impl Life<'_> {
     /// Waits for all batches, oldest first, because the oldest may be leading the group commit.
     fn drain(&mut self) {
         let begun = Instant::now();
-        while let Some((place, waiting)) = self.waiting.first_mut() {
-            let place = *place;
+        while let Some((position, waiting)) = self.waiting.first_mut() {
+            let position = *position;
             if let Some(outcome) = poll(waiting) {
                 drop(self.waiting.remove(0));
-                self.settle(place, outcome);
+                self.settle(position, outcome);
             } else if self.is_cut() {
                 return;
             } else {
-                assert!(begun.elapsed() < Duration::from_secs(20), "a commit ticket never resolved");
+                assert!(
+                    begun.elapsed() < Duration::from_secs(20),
+                    "a commit ticket never resolved"
+                );
                 std::thread::sleep(Duration::from_micros(20));
             }
         }
@@ -250,21 +253,25 @@ impl Life<'_> {
 
     fn poll_some(&mut self) {
         if let Some(count @ 1..) = Some(self.waiting.len()) {
-            let n = self.dice.roll(count as u64) as usize;
+            let n = self.rng.roll(count as u64) as usize;
             if let Some(outcome) = poll(&mut self.waiting[n].1) {
-                let (place, _) = self.waiting.remove(n);
-                self.settle(place, outcome);
+                let (position, _) = self.waiting.remove(n);
+                self.settle(position, outcome);
             }
         }
     }
 
-    fn settle(&mut self, place: usize, outcome: Result<Option<Vec<ChangeVerdict>>, CommandError>) {
+    fn settle(
+        &mut self,
+        position: usize,
+        outcome: Result<Option<Vec<ChangeVerdict>>, CommandError>,
+    ) {
         let fate = match outcome {
-            Ok(_) => Fate::Acknowledged,
-            Err(error) if error.code() == Code::OutOfDiskSpace => Fate::Lost,
-            Err(_) => Fate::Unknown,
+            Ok(_) => BatchOutcome::Acknowledged,
+            Err(error) if error.code() == Code::OutOfDiskSpace => BatchOutcome::Lost,
+            Err(_) => BatchOutcome::Unknown,
         };
-        self.history.batches[place].1 = fate;
+        self.history.batches[position].1 = fate;
     }
 
     fn checkpoint(&mut self) {
@@ -304,9 +311,9 @@ impl Life<'_> {
 
     /// Atomically transfers an amount between two accounts.
     fn transfer(&mut self) {
-        let from = self.dice.roll(ACCOUNTS as u64) as i32;
+        let from = self.rng.roll(ACCOUNTS as u64) as i32;
         let to = (from + 1) % ACCOUNTS;
-        let amount = self.dice.roll(100) as i32;
+        let amount = self.rng.roll(100) as i32;
         let mut changes = Vec::new();
         let mut steps = Vec::new();
         for (id, amount) in [(from, -amount), (to, amount)] {
@@ -320,19 +327,19 @@ impl Life<'_> {
     }
 
     fn push(&mut self) {
-        let docs: Vec<_> = (0..1 + self.dice.roll(6))
-            .map(|_| doc! {"_id": self.dice.roll(u64::MAX) as i64, "a": self.dice.roll(5) as i32})
+        let docs: Vec<_> = (0..1 + self.rng.roll(6))
+            .map(|_| doc! {"_id": self.rng.roll(u64::MAX) as i64, "a": self.rng.roll(5) as i32})
             .collect();
         let changes = docs.iter().map(insert).collect();
         self.submit("capped", changes, docs.into_iter().map(BatchStep::Push).collect(), true);
     }
 
     fn write_one(&mut self) {
-        let id = self.dice.id();
-        let unique = self.dice.roll(20) as i32;
-        let mut doc = doc! {"_id": id, "u": unique, "a": self.dice.roll(9) as i32, "b": id % 3};
-        if self.dice.roll(6) == 0 {
-            doc.insert("a", vec![1, self.dice.roll(9) as i32]);
+        let id = self.rng.id();
+        let unique = self.rng.roll(20) as i32;
+        let mut doc = doc! {"_id": id, "u": unique, "a": self.rng.roll(9) as i32, "b": id % 3};
+        if self.rng.roll(6) == 0 {
+            doc.insert("a", vec![1, self.rng.roll(9) as i32]);
         }
         let epoch = self.node.replica.epoch();
         let latest = self.history.latest();
@@ -346,11 +353,11 @@ impl Life<'_> {
         };
         let unique_holds = latest.rows.values().all(free);
         match seen {
-            Some(seen) if self.dice.roll(3) == 0 => {
+            Some(seen) if self.rng.roll(3) == 0 => {
                 let change = RowChange::Delete { row_key: row_key(id), seen };
                 self.submit("c", vec![change], vec![BatchStep::Delete(id)], true);
             }
-            Some(seen) if self.dice.roll(4) > 0 => {
+            Some(seen) if self.rng.roll(4) > 0 => {
                 let change = replace(id, seen, &doc);
                 self.submit("c", vec![change], vec![BatchStep::Put(id, doc)], unique_holds);
             }
@@ -363,7 +370,8 @@ impl Life<'_> {
 
     /// Returns true if no writes have been lost, so the history matches the node's state.
     fn all_are_known(&self) -> bool {
-        let lost = self.history.batches.iter().filter(|(_, fate)| *fate == Fate::Lost).count();
+        let lost =
+            self.history.batches.iter().filter(|(_, fate)| *fate == BatchOutcome::Lost).count();
         lost == 0 && self.node.replica.epoch() == 0
     }
 
@@ -377,12 +385,12 @@ impl Life<'_> {
         let sequenced = match self.node.sequence(name, changes) {
             Ok(sequenced) => sequenced,
             // A multikey write changed the catalog, so the plan is outdated.
-            Err(BatchRefusal::CatalogChanged) => return,
-            Err(BatchRefusal::CatalogBusy { .. }) => return self.drain(),
-            Err(BatchRefusal::Claimed { .. }) => unreachable!("there are no transactions"),
-            Err(BatchRefusal::Error(error)) => {
+            Err(BatchRejection::CatalogChanged) => return,
+            Err(BatchRejection::CatalogBusy { .. }) => return self.drain(),
+            Err(BatchRejection::Locked { .. }) => unreachable!("there are no transactions"),
+            Err(BatchRejection::Error(error)) => {
                 // Lost writes are not reported while the log cannot be reopened.
-                let has_failed = self.node.log_files.planned() < self.log_faults;
+                let has_failed = self.node.log_files.pending_faults() < self.log_faults;
                 let known_full = !self.all_are_known() || has_failed;
                 let is_full = error.code() == Code::OutOfDiskSpace;
                 assert!(known_full || !is_full, "rejected as disk full without a preceding fault");
@@ -400,35 +408,39 @@ impl Life<'_> {
         let waiting = self.node.wait_for(sequenced);
         if accepted < steps.len() && accepted > 0 {
             // One of the rows was read from a write that has since been lost.
-            assert_ne!(self.node.replica.epoch(), 0, "batch was partially accepted without a lost write");
+            assert_ne!(
+                self.node.replica.epoch(),
+                0,
+                "batch was partially accepted without a lost write"
+            );
             steps.truncate(accepted);
         }
         if accepted > 0 {
             self.waiting.push((self.history.batches.len(), waiting));
-            self.history.batches.push((steps, Fate::Waiting));
+            self.history.batches.push((steps, BatchOutcome::Waiting));
         }
     }
 
     /// Simulates a power cut. Returns the surviving data and the states that it may contain.
     fn end(mut self) -> (CrashRemains, Vec<DocumentsModel>) {
         let cut = EngineFault::once(EngineCall::Flush, 1, EngineError::Io("cut".to_owned()));
-        self.node.data_faults.fail(EngineFault { lasting: true, ..cut });
+        self.node.data_faults.fail(EngineFault { persistent: true, ..cut });
         // Poll each batch so that the group commit leader runs, then abandon the rest.
         for n in (0..self.waiting.len()).rev() {
             let first = poll(&mut self.waiting[n].1);
             if let Some(outcome) = first {
-                let (place, _) = self.waiting.remove(n);
-                self.settle(place, outcome);
+                let (position, _) = self.waiting.remove(n);
+                self.settle(position, outcome);
             }
         }
         let _ = self.node.replica.shut_down();
-        for (place, waiting) in std::mem::take(&mut self.waiting) {
+        for (position, waiting) in std::mem::take(&mut self.waiting) {
             let outcome = block_on(waiting);
-            self.settle(place, outcome);
+            self.settle(position, outcome);
         }
-        let log = self.node.log_files.after_crash(self.dice.roll(u64::MAX));
+        let log = self.node.log_files.after_crash(self.rng.roll(u64::MAX));
         let outcomes = self.node.data_memory.unsynced_batches() as u64 + 1;
-        let data = self.node.data_memory.after_crash(self.dice.roll(outcomes) as usize);
+        let data = self.node.data_memory.after_crash(self.rng.roll(outcomes) as usize);
         (CrashRemains { data, log }, self.history.possible())
     }
 }

@@ -25,7 +25,7 @@ pub enum BatchStep {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq)]
-pub enum Fate {
+pub enum BatchOutcome {
     Waiting,
     Acknowledged,
     /// The client received an error saying that the write definitely failed.
@@ -35,12 +35,12 @@ pub enum Fate {
 
 /// The batches written during one run, in log order.
 pub struct BatchHistory {
-    pub begun_with: DocumentsModel,
-    pub batches: Vec<(Vec<BatchStep>, Fate)>,
+    pub initial: DocumentsModel,
+    pub batches: Vec<(Vec<BatchStep>, BatchOutcome)>,
 }
 
 impl DocumentsModel {
-    fn take(&mut self, steps: &[BatchStep]) {
+    fn apply(&mut self, steps: &[BatchStep]) {
         for step in steps {
             match step {
                 BatchStep::Put(id, doc) => {
@@ -63,9 +63,10 @@ impl DocumentsModel {
 impl BatchHistory {
     /// Returns the state that the next writer must see.
     pub fn latest(&self) -> DocumentsModel {
-        let mut model = self.begun_with.clone();
-        for (steps, _) in self.batches.iter().filter(|(_, fate)| *fate != Fate::Lost) {
-            model.take(steps);
+        let mut model = self.initial.clone();
+        for (steps, _) in self.batches.iter().filter(|(_, outcome)| *outcome != BatchOutcome::Lost)
+        {
+            model.apply(steps);
         }
         model
     }
@@ -73,18 +74,19 @@ impl BatchHistory {
     /// Returns every state allowed after a power cut: all acknowledged batches, no failed ones, and
     /// any prefix of the rest.
     pub fn possible(&self) -> Vec<DocumentsModel> {
-        let acknowledged = self.batches.iter().rposition(|(_, fate)| *fate == Fate::Acknowledged);
+        let acknowledged =
+            self.batches.iter().rposition(|(_, outcome)| *outcome == BatchOutcome::Acknowledged);
         let certain = acknowledged.map_or(0, |last| last + 1);
-        let mut model = self.begun_with.clone();
+        let mut model = self.initial.clone();
         let mut possible = Vec::new();
-        for (n, (steps, fate)) in self.batches.iter().enumerate() {
+        for (n, (steps, outcome)) in self.batches.iter().enumerate() {
             if n >= certain {
                 possible.push(model.clone());
             }
-            match fate {
-                Fate::Lost => {}
+            match outcome {
+                BatchOutcome::Lost => {}
                 // A batch with an unknown outcome is durable if a later one was acknowledged.
-                _ => model.take(steps),
+                _ => model.apply(steps),
             }
         }
         possible.push(model);

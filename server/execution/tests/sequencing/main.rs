@@ -3,13 +3,13 @@
 
 #![allow(clippy::unwrap_used)]
 
-mod capping;
+mod capped;
 mod crashes;
 mod history;
-mod natural;
+mod natural_order;
 mod node;
-mod numbered;
 mod ordering;
+mod retryable;
 mod slices;
 mod statements;
 mod transactions;

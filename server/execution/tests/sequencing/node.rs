@@ -8,7 +8,8 @@ use quire_documents::{Collection, Direction, Documents, Effect, Layout, Namespac
 use quire_engine::{Engine, Faulty, FaultyEngine, MemoryEngine};
 use quire_execution::wait::Signal;
 use quire_execution::{
-    Announcing, BatchRefusal, ChangeVerdict, Clock, CurrentRow, RowChange, Sequenced, Sequencer,
+    BatchRejection, ChangeVerdict, Clock, CurrentRow, NotifyingStateMachine, RowChange, Sequenced,
+    Sequencer,
 };
 use quire_keys::KeySpace;
 use quire_log::{MemorySegments, SegmentLog};
@@ -21,7 +22,7 @@ use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
 /// Timeout for any wait in these tests.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Small enough that a test run spans several log segments.
 const SEGMENT_BYTES: u64 = 16 << 10;
@@ -44,9 +45,9 @@ impl CrashRemains {
 }
 
 #[derive(Default)]
-pub struct HandClock(pub AtomicI64);
+pub struct ManualTestClock(pub AtomicI64);
 
-impl Clock for HandClock {
+impl Clock for ManualTestClock {
     fn now_millis(&self) -> i64 {
         self.0.load(Ordering::Relaxed)
     }
@@ -57,7 +58,7 @@ pub struct SequencingNode {
     pub documents: Arc<Documents>,
     pub replica: Arc<Replica>,
     pub log: Arc<SegmentLog>,
-    pub clock: Arc<HandClock>,
+    pub clock: Arc<ManualTestClock>,
     pub log_files: Arc<MemorySegments>,
     pub data_faults: Arc<FaultyEngine>,
     pub data_memory: Arc<MemoryEngine>,
@@ -76,9 +77,9 @@ impl SequencingNode {
         let documents = Arc::new(Documents::open(data_faults.clone()).unwrap());
         let log = Arc::new(SegmentLog::open(log_files.clone(), SEGMENT_BYTES).unwrap());
         let applied = Arc::new(Signal::default());
-        let machine = Arc::new(Announcing::new(documents.clone(), applied.clone()));
+        let machine = Arc::new(NotifyingStateMachine::new(documents.clone(), applied.clone()));
         let replica = Arc::new(Replica::open(log.clone(), machine, options).unwrap());
-        let clock = Arc::new(HandClock(AtomicI64::new(1_000_000_000_000)));
+        let clock = Arc::new(ManualTestClock(AtomicI64::new(1_000_000_000_000)));
         let sequencer = Sequencer::new(documents.clone(), replica.clone(), clock.clone(), applied);
         let sequencer = Arc::new(sequencer);
         SequencingNode {
@@ -160,7 +161,11 @@ impl SequencingNode {
         self.sequencer.current(&self.collection(name), &row_key(id)).unwrap()
     }
 
-    pub fn sequence(&self, name: &str, changes: Vec<RowChange>) -> Result<Sequenced, BatchRefusal> {
+    pub fn sequence(
+        &self,
+        name: &str,
+        changes: Vec<RowChange>,
+    ) -> Result<Sequenced, BatchRejection> {
         self.sequencer.sequence(&self.collection(name), changes, true)
     }
 
@@ -214,13 +219,13 @@ pub fn block_on_unless<F: Future>(is_cut: impl Fn() -> bool, future: F) -> Optio
         if is_cut() {
             return None;
         }
-        assert!(begun.elapsed() < PATIENCE, "the future timed out");
+        assert!(begun.elapsed() < TIMEOUT, "the future timed out");
         std::thread::sleep(Duration::from_micros(50));
     }
 }
 
 /// Blocks on a future, polling it only when woken, to detect lost wakeups.
-pub fn wakes<F: Future>(future: F) -> F::Output {
+pub fn block_on_wakeup<F: Future>(future: F) -> F::Output {
     struct Unpark(std::thread::Thread, Mutex<bool>);
     impl std::task::Wake for Unpark {
         fn wake(self: Arc<Self>) {
@@ -238,7 +243,7 @@ pub fn wakes<F: Future>(future: F) -> F::Output {
         {
             return value;
         }
-        assert!(begun.elapsed() < PATIENCE, "the future was never woken");
+        assert!(begun.elapsed() < TIMEOUT, "the future was never woken");
         std::thread::park_timeout(Duration::from_millis(10));
     }
 }

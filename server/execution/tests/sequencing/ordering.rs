@@ -3,12 +3,12 @@
 //! The first batch on an idle node leads the group commit and makes no progress until polled. Later
 //! batches queue after it, which makes each interleaving deterministic.
 
-use crate::node::{AwaitedBatch, SequencingNode, block_on, insert, poll, replace, wakes};
+use crate::node::{AwaitedBatch, SequencingNode, block_on, block_on_wakeup, insert, poll, replace};
 use quire_bson::doc;
 use quire_documents::{Effect, Namespace};
 use quire_engine::{EngineCall, EngineError, EngineFault};
 use quire_errors::Code;
-use quire_execution::{BatchRefusal, ChangeVerdict, DiskRoom, RowChange};
+use quire_execution::{BatchRejection, ChangeVerdict, DiskSpaceLevel, RowChange};
 use quire_log::{FileFault, LogStore, Timestamp};
 use std::io::ErrorKind;
 use std::pin::pin;
@@ -110,10 +110,13 @@ fn conflict_with_lost_write_requires_replan() {
     let (_, mut first) = sequence(&node, vec![insert(&doc! {"_id": 1})]);
     let (verdicts, mut second) = sequence(&node, vec![insert(&doc! {"_id": 1})]);
     assert!(matches!(verdicts[..], [ChangeVerdict::Duplicate(_)]), "{verdicts:?}");
-    assert!(poll(&mut second).is_none(), "the verdict was returned before the conflicting write committed");
+    assert!(
+        poll(&mut second).is_none(),
+        "the verdict was returned before the conflicting write committed"
+    );
     fill_disk(&node);
     assert_eq!(block_on(&mut first).unwrap_err().code(), Code::OutOfDiskSpace);
-    assert!(wakes(second).unwrap().is_none());
+    assert!(block_on_wakeup(second).unwrap().is_none());
     node.write("c", vec![insert(&doc! {"_id": 1})]);
 }
 
@@ -123,7 +126,7 @@ fn conflict_with_committed_write_stands() {
     let (_, first) = sequence(&node, vec![insert(&doc! {"_id": 1})]);
     let (_, second) = sequence(&node, vec![insert(&doc! {"_id": 1})]);
     block_on(first).unwrap();
-    let verdicts = wakes(second).unwrap().unwrap();
+    let verdicts = block_on_wakeup(second).unwrap().unwrap();
     assert!(matches!(verdicts[..], [ChangeVerdict::Duplicate(_)]), "{verdicts:?}");
 }
 
@@ -137,7 +140,7 @@ fn lost_write_wakes_its_waiters() {
     assert!(poll(&mut reached).is_none());
     assert!(poll(&mut caught_up).is_none());
     std::thread::scope(|scope| {
-        let waiting = scope.spawn(|| wakes(node.sequencer.reached(revision)));
+        let waiting = scope.spawn(|| block_on_wakeup(node.sequencer.reached(revision)));
         fill_disk(&node);
         std::thread::sleep(std::time::Duration::from_millis(20));
         block_on(&mut first).unwrap_err();
@@ -185,10 +188,10 @@ fn lost_catalog_change_unblocks_next_change() {
     assert!(poll(&mut waiting).is_none());
     assert!(matches!(
         node.sequence("c", vec![insert(&doc! {"_id": 2})]),
-        Err(BatchRefusal::CatalogBusy { .. })
+        Err(BatchRejection::CatalogBusy { .. })
     ));
     std::thread::scope(|scope| {
-        let third = scope.spawn(|| wakes(create("third")));
+        let third = scope.spawn(|| block_on_wakeup(create("third")));
         std::thread::sleep(std::time::Duration::from_millis(20));
         fill_disk(&node);
         block_on(&mut first).unwrap_err();
@@ -249,17 +252,17 @@ fn timestamps_increase_despite_clock_jumps() {
 fn full_disk_rejects_writes_until_space_is_freed() {
     let node = node();
     node.write("c", vec![insert(&doc! {"_id": 0})]);
-    assert_eq!(node.sequencer.set_disk_room(DiskRoom::ForDeletions), DiskRoom::Plenty);
-    let refused = node.sequence("c", vec![insert(&doc! {"_id": 1})]).err().unwrap();
-    assert!(matches!(refused, BatchRefusal::Error(e) if e.code() == Code::OutOfDiskSpace));
+    assert_eq!(node.sequencer.set_disk_space(DiskSpaceLevel::ForDeletions), DiskSpaceLevel::Plenty);
+    let rejected = node.sequence("c", vec![insert(&doc! {"_id": 1})]).err().unwrap();
+    assert!(matches!(rejected, BatchRejection::Error(e) if e.code() == Code::OutOfDiskSpace));
     assert!(node.current("c", 1).is_none(), "a rejected write must not be pending");
     let seen = node.current("c", 0).unwrap();
     let delete = RowChange::Delete { row_key: crate::node::row_key(0), seen };
-    assert_eq!(node.sequencer.set_disk_room(DiskRoom::None), DiskRoom::ForDeletions);
+    assert_eq!(node.sequencer.set_disk_space(DiskSpaceLevel::None), DiskSpaceLevel::ForDeletions);
     assert!(node.sequence("c", vec![delete.clone()]).is_err());
-    node.sequencer.set_disk_room(DiskRoom::ForDeletions);
+    node.sequencer.set_disk_space(DiskSpaceLevel::ForDeletions);
     node.write("c", vec![delete]);
-    node.sequencer.set_disk_room(DiskRoom::Plenty);
+    node.sequencer.set_disk_space(DiskSpaceLevel::Plenty);
     node.write("c", vec![insert(&doc! {"_id": 1})]);
 }
 
@@ -270,9 +273,9 @@ fn rejected_proposal_leaves_no_pending_state() {
     node.create("c", doc! {});
     let (_, first) = sequence(&node, vec![insert(&doc! {"_id": 1})]);
     let (_, second) = sequence(&node, vec![insert(&doc! {"_id": 2})]);
-    let refused = node.sequence("c", vec![insert(&doc! {"_id": 3})]).err().unwrap();
+    let rejected = node.sequence("c", vec![insert(&doc! {"_id": 3})]).err().unwrap();
     let code = Code::IngressRequestRateLimitExceeded;
-    assert!(matches!(refused, BatchRefusal::Error(e) if e.code() == code));
+    assert!(matches!(rejected, BatchRejection::Error(e) if e.code() == code));
     assert!(node.current("c", 3).is_none());
     assert!(node.current("c", 2).is_some());
     block_on(first).unwrap();
@@ -291,8 +294,8 @@ fn retried_apply_takes_effect_exactly_once() {
         node.data_faults.fail(EngineFault { nth: 2, ..failed });
         let id = node.rows("c").len() as i32;
         let sequenced = node.sequence("c", vec![insert(&doc! {"_id": id})]).unwrap();
-        let told = block_on(node.wait_for(sequenced)).unwrap_err();
-        assert_eq!(told.code(), Code::InternalError);
+        let error = block_on(node.wait_for(sequenced)).unwrap_err();
+        assert_eq!(error.code(), Code::InternalError);
         node.data_faults.heal();
         block_on(node.sequencer.caught_up());
         assert_eq!(node.rows("c").len() as i32, id + 1);

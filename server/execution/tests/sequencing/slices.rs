@@ -1,13 +1,13 @@
 //! Tests of scans across time slice boundaries.
 
-use crate::natural::Unwatched;
+use crate::natural_order::Unwatched;
 use crate::node::{SequencingNode, block_on, insert, replace, row_key};
 use quire_bson::{DocBuf, doc};
 use quire_documents::{Direction, Range};
 use quire_errors::{CommandError, Result};
 use quire_execution::{
-    EntryUse, Hit, PlanRequest, RowChange, Scan, ScanAccess, TimeSlice, choose, choose_as_asked,
-    save_state,
+    EntryUse, Hit, PlanRequest, RowChange, Scan, ScanAccess, TimeSlice, choose, choose_with,
+    save_snapshot,
 };
 use quire_query::filter::Filter;
 use quire_query::interruption::{Supervisor, supervised};
@@ -60,9 +60,10 @@ fn covered_scan_returns_updated_document_once() {
     node.index("c", &doc! { "v": 2, "name": "a", "key": { "a": 1 } }).unwrap();
     let (filter, unsorted) = (Filter::everything(), SortPattern::default());
     let needed = NeededFields::of_path("a", &filter);
-    let asked = PlanRequest { needed: needed.as_ref(), any_order: true, ..PlanRequest::default() };
+    let request =
+        PlanRequest { needed: needed.as_ref(), any_order: true, ..PlanRequest::default() };
     let collection = node.collection("c");
-    let plan = choose_as_asked(&collection, &filter, &unsorted, asked).unwrap();
+    let plan = choose_with(&collection, &filter, &unsorted, request).unwrap();
     assert_eq!(plan.summary, "IXSCAN { a: 1 }");
     let mut scan = Scan::new(&collection, plan.access, Arc::new(filter), &Arc::default());
     let mut found = Vec::new();
@@ -88,18 +89,18 @@ fn covered_scan_returns_updated_document_once() {
 }
 
 /// A supervisor that interrupts every computation.
-struct Impatient;
+struct AlwaysInterrupt;
 
-impl Supervisor for Impatient {
-    fn begins(&self) -> Result<()> {
+impl Supervisor for AlwaysInterrupt {
+    fn on_start(&self) -> Result<()> {
         Err(CommandError::internal("stopped"))
     }
 
-    fn goes_on(&self) -> Result<()> {
-        self.begins()
+    fn on_tick(&self) -> Result<()> {
+        self.on_start()
     }
 
-    fn ends(&self) {}
+    fn on_end(&self) {}
 }
 
 /// A named snapshot keeps the deleted rows in storage, but scans never visit them.
@@ -112,7 +113,7 @@ fn scan_is_interruptible_among_deleted_rows() {
         let ids = first..first + 100;
         node.write("c", ids.map(|id| insert(&doc! { "_id": id, "a": id })).collect());
     }
-    block_on(save_state(&node.sequencer, "clean")).unwrap();
+    block_on(save_snapshot(&node.sequencer, "clean")).unwrap();
     for first in (0..2000).step_by(100) {
         let delete = |id| {
             let seen = node.current("c", id).unwrap();
@@ -129,13 +130,13 @@ fn scan_is_interruptible_among_deleted_rows() {
         direction: Direction::Backward,
         repeats: false,
         entry_use: EntryUse::Documents,
-        is_of_one_moment: false,
+        pins_snapshot: false,
     };
     let view = node.documents.view();
     for access in [ScanAccess::natural(&collection, Direction::Forward), by_index] {
         let filter = Arc::new(Filter::everything());
         let mut scan = Scan::new(&collection, access, filter, &Arc::default());
-        let mut supervisor: Option<Arc<dyn Supervisor>> = Some(Arc::new(Impatient));
+        let mut supervisor: Option<Arc<dyn Supervisor>> = Some(Arc::new(AlwaysInterrupt));
         let mut show = |_: Hit<'_>| Ok(Flow::More);
         let stopped = supervised(&mut supervisor, || {
             scan.run(&view, &Unwatched, &mut TimeSlice::begin(), 10, &mut show)

@@ -32,9 +32,9 @@ impl Watch for Attempts {
     fn examined(&self, _: u64, _: u64) {}
 }
 
-pub struct Nobody;
+pub struct TestIdentities;
 
-impl IdentitySource for Nobody {
+impl IdentitySource for TestIdentities {
     fn object_id(&self) -> ObjectId {
         ObjectId::new()
     }
@@ -45,7 +45,7 @@ impl IdentitySource for Nobody {
 }
 
 /// A statement's result: its match count and any document it returned.
-type Told = (u64, Option<Document>);
+type StatementOutput = (u64, Option<Document>);
 
 /// A statement that targets `{_id: 1, v: 1}` and has no effect if `v` differs.
 #[derive(Clone, Copy, Debug)]
@@ -72,23 +72,23 @@ impl Statement {
         node: &SequencingNode,
         filter: Document,
         backlog: Option<&CommitBacklog>,
-    ) -> Result<Told> {
+    ) -> Result<StatementOutput> {
         let constants = Arc::new(Constants::default());
         let namespace = Namespace::new("db", "c").unwrap();
-        let (watch, deadline) = (Attempts::default(), CommitDeadline::endless());
+        let (watch, deadline) = (Attempts::default(), CommitDeadline::unlimited());
         let writer = WriteContext {
             sequencer: &node.sequencer,
             transaction: None,
             watch: &watch,
-            identities: &Nobody,
+            identities: &TestIdentities,
             namespace: &namespace,
-            only: None,
+            required_uuid: None,
             constants: &constants,
             bypass_validation: false,
             deadline: &deadline,
             backlog,
             more_follows: false,
-            numbering: None,
+            retryable: None,
         };
         let filter = DocBuf::from(&filter);
         let selection = Selection::parse(filter.as_raw(), None, None, &constants)?;
@@ -99,7 +99,7 @@ impl Statement {
             let update = Update::parse(set, &constants, options)?;
             Ok::<_, CommandError>(UpdateStatement { selection, update, multi, upsert: false })
         };
-        let told = match self {
+        let output = match self {
             Statement::Update { multi } => {
                 (update(&writer, &changing(selection, multi)?).await?.matched, None)
             }
@@ -116,9 +116,9 @@ impl Statement {
             }
         };
         if let Some(backlog) = backlog {
-            backlog.settle_within(&node.sequencer, &deadline).await?;
+            backlog.drain_within(&node.sequencer, &deadline).await?;
         }
-        Ok(told)
+        Ok(output)
     }
 }
 
@@ -138,8 +138,8 @@ fn legacy_schema_validator_still_applies() {
     node.write("c", vec![insert(&doc! {"_id": 1, "a": "x"}), insert(&doc! {"_id": 2, "a": "z"})]);
     let (collection, constants) = (node.collection("c"), Constants::default());
     let rules = rules_of(&collection).unwrap();
-    let refused = rules.count_refused(&node.documents.view(), &collection, &constants);
-    assert_eq!(refused.unwrap(), 1);
+    let invalid = rules.count_invalid(&node.documents.view(), &collection, &constants);
+    assert_eq!(invalid.unwrap(), 1);
 }
 
 #[test]
@@ -157,10 +157,13 @@ fn no_match_waits_for_pending_write() {
                     let sequenced = node.sequence("c", vec![change]).unwrap();
                     let mut pending = node.wait_for(sequenced);
                     let case = format!("{statement:?} {filter} {deleted} {}", backlog.is_some());
-                    let mut told = pin!(statement.run(&node, filter.clone(), backlog.as_ref()));
-                    assert!(poll(&mut told).is_none(), "{case}: returned before the pending write committed");
+                    let mut output = pin!(statement.run(&node, filter.clone(), backlog.as_ref()));
+                    assert!(
+                        poll(&mut output).is_none(),
+                        "{case}: returned before the pending write committed"
+                    );
                     block_on(&mut pending).unwrap();
-                    assert_eq!(block_on(told).unwrap(), (0, None), "{case}");
+                    assert_eq!(block_on(output).unwrap(), (0, None), "{case}");
                 }
             }
         }
@@ -175,11 +178,11 @@ fn statement_is_reevaluated_after_lost_write() {
         let change = replace(1, seen, &doc! {"_id": 1, "v": 2});
         let sequenced = node.sequence("c", vec![change]).unwrap();
         let mut pending = node.wait_for(sequenced);
-        let mut told = pin!(statement.run(&node, doc! {"_id": 1, "v": 1}, None));
-        assert!(poll(&mut told).is_none());
+        let mut output = pin!(statement.run(&node, doc! {"_id": 1, "v": 1}, None));
+        assert!(poll(&mut output).is_none());
         node.log_files.fail(FileFault::once(1, ErrorKind::StorageFull));
         block_on(&mut pending).unwrap_err();
-        let (matched, before) = block_on(told).unwrap();
+        let (matched, before) = block_on(output).unwrap();
         assert!(matched == 1 || before.is_some(), "{statement:?}: the row matches again");
     }
 }
@@ -212,7 +215,7 @@ fn lost_row_restored_by_replication_is_writable() {
     };
     node.documents.apply(&[entry]).unwrap();
     for multi in [false, true] {
-        let told = Statement::Update { multi }.run(&node, doc.clone(), None);
-        assert_eq!(block_on(told).unwrap().0, 1);
+        let output = Statement::Update { multi }.run(&node, doc.clone(), None);
+        assert_eq!(block_on(output).unwrap().0, 1);
     }
 }

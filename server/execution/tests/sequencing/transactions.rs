@@ -1,12 +1,12 @@
 //! Integration tests of transactions on the write path.
 
 use crate::node::{SequencingNode, block_on, insert, poll};
-use crate::statements::Nobody;
+use crate::statements::TestIdentities;
 use quire_bson::{DocBuf, Document, doc};
 use quire_documents::{Namespace, SessionKey};
 use quire_errors::{Code, Result};
 use quire_execution::writes::{self, InsertOptions, InsertOutcome, WriteContext};
-use quire_execution::{BatchRefusal, CommitDeadline, OpenTransaction, Watch};
+use quire_execution::{BatchRejection, CommitDeadline, OpenTransaction, Watch};
 use quire_log::{FileFault, StateMachine};
 use quire_memory::{MemoryBudget, MemoryCharge, MemoryUser};
 use quire_query::Constants;
@@ -81,23 +81,23 @@ async fn insert_document_in(
 ) -> Result<InsertOutcome> {
     let (constants, namespace) =
         (Arc::new(Constants::default()), Namespace::new("db", "c").unwrap());
-    let (watch, deadline) = (Called::default(), CommitDeadline::endless());
+    let (watch, deadline) = (Called::default(), CommitDeadline::unlimited());
     let writer = WriteContext {
         sequencer: &node.sequencer,
         transaction: Some(transaction),
         watch: &watch,
-        identities: &Nobody,
+        identities: &TestIdentities,
         namespace: &namespace,
-        only: None,
+        required_uuid: None,
         constants: &constants,
         bypass_validation: false,
         deadline: &deadline,
         backlog: None,
         more_follows: false,
-        numbering: None,
+        retryable: None,
     };
     let doc = DocBuf::from(document);
-    let options = InsertOptions { ordered: true, keep_empty_timestamps: false, refuse: None };
+    let options = InsertOptions { ordered: true, keep_empty_timestamps: false, validate: None };
     let inserted = writes::insert(&writer, &[doc.as_raw()], options).await;
     assert!(!watch.was(), "nothing may be logged before the commit");
     inserted
@@ -112,12 +112,12 @@ fn inserted_in(node: &SequencingNode, transaction: &OpenTransaction, id: i32) {
 fn write_conflict_waits_for_conflicting_write() {
     let node = node();
     let transaction = begin(&node, epoch(&node));
-    let quicker = node.sequence("c", vec![insert(&doc! {"_id": 1})]).unwrap();
-    let mut quicker = node.wait_for(quicker);
-    let mut told = pin!(insert_in(&node, &transaction, 1));
-    assert!(poll(&mut told).is_none(), "the conflicting write is not applied yet");
-    block_on(&mut quicker).unwrap();
-    let errors = block_on(told).unwrap().errors;
+    let winner = node.sequence("c", vec![insert(&doc! {"_id": 1})]).unwrap();
+    let mut winner = node.wait_for(winner);
+    let mut result = pin!(insert_in(&node, &transaction, 1));
+    assert!(poll(&mut result).is_none(), "the conflicting write is not applied yet");
+    block_on(&mut winner).unwrap();
+    let errors = block_on(result).unwrap().errors;
     assert_eq!(errors[0].1.code(), Code::WriteConflict);
 }
 
@@ -130,9 +130,9 @@ fn unknown_commit_outcome_counts_as_write() {
     inserted_in(&node, &transaction, 1);
     node.log_files.fail(FileFault::once(1, ErrorKind::StorageFull));
     let watch = Called::default();
-    let told = block_on(transaction.commit(&watch, &CommitDeadline::endless())).unwrap_err();
+    let result = block_on(transaction.commit(&watch, &CommitDeadline::unlimited())).unwrap_err();
     assert!(watch.was());
-    assert_eq!(told.labels(), ["RetryableWriteError"], "the client must retry the commit");
+    assert_eq!(result.labels(), ["RetryableWriteError"], "the client must retry the commit");
 }
 
 #[test]
@@ -141,11 +141,11 @@ fn waiter_is_woken_only_by_its_transaction() {
     let (first, second) = (begin(&node, epoch(&node)), begin(&node, epoch(&node)));
     inserted_in(&node, &first, 1);
     inserted_in(&node, &second, 2);
-    let refused = node.sequence("c", vec![insert(&doc! {"_id": 1})]).err().unwrap();
-    let BatchRefusal::Claimed { by, .. } = refused else { panic!("{refused:?}") };
+    let rejected = node.sequence("c", vec![insert(&doc! {"_id": 1})]).err().unwrap();
+    let BatchRejection::Locked { by, .. } = rejected else { panic!("{rejected:?}") };
     let woken = Arc::new(Called::default());
     let waker = Waker::from(woken.clone());
-    let mut over = pin!(node.sequencer.transaction_over(by));
+    let mut over = pin!(node.sequencer.wait_for_transaction(by));
     assert!(over.as_mut().poll(&mut Context::from_waker(&waker)).is_pending());
     drop(second);
     assert!(!woken.was());
@@ -183,7 +183,7 @@ fn large_commits_are_queued_one_at_a_time() {
     let [(first, _), (second, _)] = &transactions;
     // This batch leads the group commit, so nothing leaves the queue before it does.
     let ahead = node.sequence("c", vec![insert(&doc! {"_id": 0})]).unwrap();
-    let (watches, endless) = ([(); 2].map(|()| Called::default()), CommitDeadline::endless());
+    let (watches, endless) = ([(); 2].map(|()| Called::default()), CommitDeadline::unlimited());
     let mut one = pin!(first.commit(&watches[0], &endless));
     let mut other = pin!(second.commit(&watches[1], &endless));
     assert!(poll(&mut one).is_none() && poll(&mut other).is_none());

@@ -1,4 +1,4 @@
-use super::{Data, FailPoint, Switch};
+use super::{FailPoint, FailPointControl, FailPointData};
 use crate::fields::PointFields;
 use crate::mode::FailPointMode;
 use quire_bson::{DocBuf, RawDoc, doc};
@@ -11,7 +11,7 @@ use std::task::{Context, Wake};
 #[derive(Debug)]
 struct Number(i64);
 
-impl Data for Number {
+impl FailPointData for Number {
     fn read(fields: &mut PointFields<'_>) -> Result<Number> {
         Ok(Number(fields.whole_number("n")?.unwrap_or(0)))
     }
@@ -67,9 +67,9 @@ fn invalid_data_leaves_fail_point_unchanged() {
         point.configure(FailPointMode::Times(1), unknown.as_raw()).unwrap_err().code().number(),
         2
     );
-    assert_eq!(point.shown(), doc! { "mode": 1, "data": { "n": 7_i64 } });
+    assert_eq!(point.report(), doc! { "mode": 1, "data": { "n": 7_i64 } });
     point.configure(FailPointMode::Off, unknown.as_raw()).unwrap();
-    assert_eq!(point.shown(), doc! { "mode": 0, "data": {} });
+    assert_eq!(point.report(), doc! { "mode": 0, "data": {} });
 }
 
 #[test]

@@ -12,8 +12,8 @@
 //! | `errorLabels` | replace the reply's error labels |
 
 use crate::fields::PointFields;
-use crate::point::Data;
-use crate::requests::{RequestFilter, SeenRequest};
+use crate::point::FailPointData;
+use crate::requests::{FailPointRequest, RequestFilter};
 use quire_bson::{DocBuf, RawDoc};
 use quire_errors::{Code, CommandError, Result};
 use std::time::Duration;
@@ -21,7 +21,7 @@ use std::time::Duration;
 pub const NAME: &str = "failCommand";
 
 /// `configureFailPoint` is exempt, so that the fail point can always be disabled.
-const IMMUNE: &str = "configureFailPoint";
+const EXEMPT_COMMAND: &str = "configureFailPoint";
 
 /// The data of the `failCommand` fail point.
 #[derive(Debug)]
@@ -49,7 +49,7 @@ pub enum CommandOutcome {
     WriteConcernError(DocBuf),
 }
 
-impl Data for FailCommand {
+impl FailPointData for FailCommand {
     fn read(fields: &mut PointFields<'_>) -> Result<FailCommand> {
         Ok(FailCommand {
             // The drivers' test suites rely on a missing `failCommands` being accepted and matching
@@ -85,11 +85,13 @@ fn read_outcome(fields: &mut PointFields<'_>) -> Result<CommandOutcome> {
     let closes = fields.flag("closeConnection")?;
     let code = super::error_code(fields)?;
     let extra = fields.document("errorExtraInfo")?;
-    let beside = fields.document("writeConcernError")?;
-    Ok(match (closes, code, beside) {
+    let concern_error = fields.document("writeConcernError")?;
+    Ok(match (closes, code, concern_error) {
         (true, _, _) => CommandOutcome::CloseConnection,
         (false, Some(code), _) => CommandOutcome::Fail(error(code, extra)),
-        (false, None, Some(beside)) => CommandOutcome::WriteConcernError(beside.into()),
+        (false, None, Some(concern_error)) => {
+            CommandOutcome::WriteConcernError(concern_error.into())
+        }
         (false, None, None) => CommandOutcome::Run,
     })
 }
@@ -122,14 +124,14 @@ impl FailCommand {
     }
 
     /// Returns whether the fail point matches this request and would affect it.
-    pub fn concerns(&self, request: &SeenRequest<'_>, takes_write_concern: bool) -> bool {
+    pub fn applies_to(&self, request: &FailPointRequest<'_>, takes_write_concern: bool) -> bool {
         let acts = match self.outcome {
             CommandOutcome::Run => self.block.is_some(),
             CommandOutcome::WriteConcernError(_) => takes_write_concern || self.block.is_some(),
             CommandOutcome::CloseConnection | CommandOutcome::Fail(_) => true,
         };
-        acts && !request.is_called(IMMUNE)
-            && (self.all_commands || self.commands.iter().any(|name| request.is_called(name)))
+        acts && !request.has_name(EXEMPT_COMMAND)
+            && (self.all_commands || self.commands.iter().any(|name| request.has_name(name)))
             && self.requests.include(request)
     }
 }

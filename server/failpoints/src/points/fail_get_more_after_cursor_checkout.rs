@@ -2,8 +2,8 @@
 //! cursor.
 
 use crate::fields::PointFields;
-use crate::point::Data;
-use crate::requests::{RequestFilter, SeenRequest};
+use crate::point::FailPointData;
+use crate::requests::{FailPointRequest, RequestFilter};
 use quire_errors::{Code, CommandError, Result};
 
 pub const NAME: &str = "failGetMoreAfterCursorCheckout";
@@ -17,7 +17,7 @@ pub struct FailGetMore {
     code: Code,
 }
 
-impl Data for FailGetMore {
+impl FailPointData for FailGetMore {
     fn read(fields: &mut PointFields<'_>) -> Result<FailGetMore> {
         let requests = RequestFilter::read(fields)?;
         let close_connection = fields.flag("closeConnection")?;
@@ -27,7 +27,7 @@ impl Data for FailGetMore {
 }
 
 impl FailGetMore {
-    pub fn concerns(&self, request: &SeenRequest<'_>) -> bool {
+    pub fn applies_to(&self, request: &FailPointRequest<'_>) -> bool {
         self.requests.include(request)
     }
 

@@ -11,7 +11,7 @@
 //! a log entry.
 
 use crate::fields::PointFields;
-use crate::point::Data;
+use crate::point::FailPointData;
 use crate::requests::AppNameFilter;
 use quire_errors::{Code, CommandError, Result};
 
@@ -26,7 +26,7 @@ pub struct OnTransactionalWrite {
     app_name: AppNameFilter,
 }
 
-impl Data for OnTransactionalWrite {
+impl FailPointData for OnTransactionalWrite {
     fn read(fields: &mut PointFields<'_>) -> Result<OnTransactionalWrite> {
         let close_connection = fields.optional_flag("closeConnection")?.unwrap_or(true);
         let before_commit = super::code(fields, "failBeforeCommitExceptionCode")?;
@@ -36,7 +36,7 @@ impl Data for OnTransactionalWrite {
 }
 
 impl OnTransactionalWrite {
-    pub fn concerns(&self, app_name: Option<&str>) -> bool {
+    pub fn applies_to(&self, app_name: Option<&str>) -> bool {
         self.app_name.includes(app_name)
     }
 
@@ -57,7 +57,7 @@ impl OnTransactionalWrite {
 mod tests {
     use super::OnTransactionalWrite;
     use crate::fields::PointFields;
-    use crate::point::Data;
+    use crate::point::FailPointData;
     use quire_bson::{DocBuf, Document, doc};
 
     fn read(data: Document) -> Option<(bool, Option<i32>)> {

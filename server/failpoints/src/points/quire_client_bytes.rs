@@ -12,7 +12,7 @@
 
 use crate::direction::{TrafficDirection, TrafficDirections};
 use crate::fields::PointFields;
-use crate::point::Data;
+use crate::point::FailPointData;
 use crate::requests::AppNameFilter;
 use quire_errors::{CommandError, Result};
 use std::time::Duration;
@@ -20,13 +20,13 @@ use std::time::Duration;
 pub const NAME: &str = "quireClientBytes";
 
 /// `configureFailPoint` is exempt, so that the fail point can always be disabled.
-const IMMUNE: &str = "configureFailPoint";
+const EXEMPT_COMMAND: &str = "configureFailPoint";
 
 /// The data of the `quireClientBytes` fail point.
 #[derive(Debug)]
 pub struct ClientBytes {
     pub delay: Option<Duration>,
-    keep: Option<usize>,
+    drop_after: Option<usize>,
     directions: TrafficDirections,
     app_name: AppNameFilter,
 }
@@ -41,37 +41,37 @@ pub struct ClientMessage<'a> {
     pub app_name: Option<&'a str>,
 }
 
-impl Data for ClientBytes {
+impl FailPointData for ClientBytes {
     fn read(fields: &mut PointFields<'_>) -> Result<ClientBytes> {
         let delay = fields.millis("delayMS")?;
-        let keep = match fields.whole_number("dropAfterBytes")?.map(usize::try_from) {
+        let drop_after = match fields.whole_number("dropAfterBytes")?.map(usize::try_from) {
             None => None,
             Some(Ok(bytes)) => Some(bytes),
             Some(Err(_)) => {
                 return Err(CommandError::bad_value("'dropAfterBytes' must not be negative"));
             }
         };
-        if delay.is_none() && keep.is_none() {
+        if delay.is_none() && drop_after.is_none() {
             return Err(CommandError::bad_value(
                 "quireClientBytes requires 'delayMS' or 'dropAfterBytes' in its 'data'",
             ));
         }
         let directions = TrafficDirections::read(fields)?;
-        Ok(ClientBytes { delay, keep, directions, app_name: AppNameFilter::read(fields)? })
+        Ok(ClientBytes { delay, drop_after, directions, app_name: AppNameFilter::read(fields)? })
     }
 }
 
 impl ClientBytes {
-    pub fn concerns(&self, message: &ClientMessage<'_>) -> bool {
+    pub fn applies_to(&self, message: &ClientMessage<'_>) -> bool {
         self.directions.include(message.direction)
-            && message.command != IMMUNE
+            && message.command != EXEMPT_COMMAND
             && self.app_name.includes(message.app_name)
-            && (self.delay.is_some() || self.kept_of(message.bytes).is_some())
+            && (self.delay.is_some() || self.truncated_length(message.bytes).is_some())
     }
 
     /// Returns the length to truncate a message of this size to, or `None` if it is not truncated.
-    pub fn kept_of(&self, bytes: usize) -> Option<usize> {
-        self.keep.filter(|keep| *keep < bytes)
+    pub fn truncated_length(&self, bytes: usize) -> Option<usize> {
+        self.drop_after.filter(|drop_after| *drop_after < bytes)
     }
 }
 
@@ -80,7 +80,7 @@ mod tests {
     use super::{ClientBytes, ClientMessage};
     use crate::direction::TrafficDirection;
     use crate::fields::PointFields;
-    use crate::point::Data;
+    use crate::point::FailPointData;
     use quire_bson::{DocBuf, Document, doc};
 
     fn read(data: Document) -> Option<ClientBytes> {
@@ -99,8 +99,8 @@ mod tests {
             command: "find",
             app_name,
         };
-        assert!(point.concerns(&reply));
-        assert_eq!(point.kept_of(21), Some(20));
+        assert!(point.applies_to(&reply));
+        assert_eq!(point.truncated_length(21), Some(20));
         for other in [
             ClientMessage { bytes: 20, ..reply },
             ClientMessage { direction: TrafficDirection::In, ..reply },
@@ -108,11 +108,11 @@ mod tests {
             ClientMessage { app_name: Some("b"), ..reply },
             ClientMessage { app_name: None, ..reply },
         ] {
-            assert!(!point.concerns(&other), "{other:?}");
+            assert!(!point.applies_to(&other), "{other:?}");
         }
         let slow = read(doc! { "delayMS": 1 }).unwrap();
-        assert!(slow.concerns(&ClientMessage { bytes: 1, app_name: None, ..reply }));
-        assert_eq!(slow.kept_of(1_000), None);
+        assert!(slow.applies_to(&ClientMessage { bytes: 1, app_name: None, ..reply }));
+        assert_eq!(slow.truncated_length(1_000), None);
     }
 
     #[test]

@@ -9,7 +9,7 @@
 //! Entered by each affected write and flush.
 
 use crate::fields::PointFields;
-use crate::point::Data;
+use crate::point::FailPointData;
 use quire_errors::{CommandError, Result};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -50,10 +50,10 @@ enum Action {
 const ACTIONS: &[(&str, Action)] =
     &[("delay", Action::Delay), ("fail", Action::Fail), ("full", Action::Full)];
 
-impl Data for Disk {
+impl FailPointData for Disk {
     fn read(fields: &mut PointFields<'_>) -> Result<Disk> {
         let delay = fields.millis("delayMS")?;
-        let fault = match (fields.required_word("action", ACTIONS)?, delay) {
+        let fault = match (fields.required_choice("action", ACTIONS)?, delay) {
             (Action::Fail, None) => DiskFault::Fail,
             (Action::Full, None) => DiskFault::Full,
             (Action::Delay, Some(delay)) => DiskFault::Delay(delay),
@@ -69,14 +69,14 @@ impl Data for Disk {
             Some(Ok(nth)) if nth > 0 => nth,
             Some(_) => return Err(CommandError::bad_value("'nth' must be positive")),
         };
-        let target = fields.required_word("target", TARGETS)?;
+        let target = fields.required_choice("target", TARGETS)?;
         Ok(Disk { fault, target, nth, writes: AtomicU64::new(0) })
     }
 }
 
 impl Disk {
     /// Counts a write and returns whether the fault applies to it.
-    pub fn strikes(&self, target: DiskTarget) -> bool {
+    pub fn affects_write(&self, target: DiskTarget) -> bool {
         if self.target != target {
             return false;
         }
@@ -89,7 +89,7 @@ impl Disk {
 mod tests {
     use super::{Disk, DiskTarget};
     use crate::fields::PointFields;
-    use crate::point::Data;
+    use crate::point::FailPointData;
     use quire_bson::{DocBuf, Document, doc};
 
     fn read(data: Document) -> Option<Disk> {
@@ -100,11 +100,11 @@ mod tests {
     #[test]
     fn fault_affects_every_nth_write_of_target() {
         let disk = read(doc! { "target": "data", "action": "full", "nth": 3 }).unwrap();
-        assert!(!disk.strikes(DiskTarget::Log));
-        let struck = [(); 7].map(|()| disk.strikes(DiskTarget::Data));
-        assert_eq!(struck, [false, false, true, false, false, true, false]);
+        assert!(!disk.affects_write(DiskTarget::Log));
+        let affected = [(); 7].map(|()| disk.affects_write(DiskTarget::Data));
+        assert_eq!(affected, [false, false, true, false, false, true, false]);
         let always = read(doc! { "target": "log", "action": "delay", "delayMS": 1 }).unwrap();
-        assert!([(); 3].iter().all(|()| always.strikes(DiskTarget::Log)));
+        assert!([(); 3].iter().all(|()| always.affects_write(DiskTarget::Log)));
     }
 
     #[test]

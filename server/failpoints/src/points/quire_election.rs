@@ -7,7 +7,7 @@
 //! | `force` | The node starts an election whenever it is a follower. Entered at each election |
 
 use crate::fields::PointFields;
-use crate::point::Data;
+use crate::point::FailPointData;
 use quire_errors::Result;
 
 pub const NAME: &str = "quireElection";
@@ -20,8 +20,8 @@ pub enum Election {
 
 const ACTIONS: &[(&str, Election)] = &[("forbid", Election::Forbid), ("force", Election::Force)];
 
-impl Data for Election {
+impl FailPointData for Election {
     fn read(fields: &mut PointFields<'_>) -> Result<Election> {
-        fields.required_word("action", ACTIONS)
+        fields.required_choice("action", ACTIONS)
     }
 }

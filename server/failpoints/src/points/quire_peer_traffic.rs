@@ -12,7 +12,7 @@
 
 use crate::direction::{TrafficDirection, TrafficDirections};
 use crate::fields::PointFields;
-use crate::point::Data;
+use crate::point::FailPointData;
 use quire_errors::{CommandError, Result};
 use std::time::Duration;
 
@@ -71,10 +71,10 @@ enum Action {
 const ACTIONS: &[(&str, Action)] =
     &[("drop", Action::Drop), ("delay", Action::Delay), ("cut", Action::Cut)];
 
-impl Data for PeerTraffic {
+impl FailPointData for PeerTraffic {
     fn read(fields: &mut PointFields<'_>) -> Result<PeerTraffic> {
         let delay = fields.millis("delayMS")?;
-        let fault = match (fields.required_word("action", ACTIONS)?, delay) {
+        let fault = match (fields.required_choice("action", ACTIONS)?, delay) {
             (Action::Drop, None) => PeerFault::Drop,
             (Action::Cut, None) => PeerFault::Cut,
             (Action::Delay, Some(delay)) => PeerFault::Delay(delay),
@@ -89,24 +89,24 @@ impl Data for PeerTraffic {
             fault,
             directions: TrafficDirections::read(fields)?,
             peers: fields.strings("peers")?,
-            kinds: fields.words("kinds", KINDS)?,
+            kinds: fields.choices("kinds", KINDS)?,
         })
     }
 }
 
 impl PeerTraffic {
     /// Returns whether the fail point applies to a message from or to the member at `host`.
-    pub fn concerns(&self, direction: TrafficDirection, host: &str, kind: PeerMessage) -> bool {
+    pub fn applies_to(&self, direction: TrafficDirection, host: &str, kind: PeerMessage) -> bool {
         let is_kind = self.kinds.as_ref().is_none_or(|kinds| kinds.contains(&kind));
-        is_kind && self.is_between(direction, host)
+        is_kind && self.matches_peer(direction, host)
     }
 
     /// Returns whether connections with the member at `host` are blocked.
     pub fn cuts(&self, direction: TrafficDirection, host: &str) -> bool {
-        self.fault == PeerFault::Cut && self.kinds.is_none() && self.is_between(direction, host)
+        self.fault == PeerFault::Cut && self.kinds.is_none() && self.matches_peer(direction, host)
     }
 
-    fn is_between(&self, direction: TrafficDirection, host: &str) -> bool {
+    fn matches_peer(&self, direction: TrafficDirection, host: &str) -> bool {
         let is_peer = self.peers.as_ref().is_none_or(|peers| peers.iter().any(|peer| peer == host));
         is_peer && self.directions.include(direction)
     }
@@ -117,7 +117,7 @@ mod tests {
     use super::{PeerFault, PeerMessage, PeerTraffic};
     use crate::direction::TrafficDirection;
     use crate::fields::PointFields;
-    use crate::point::Data;
+    use crate::point::FailPointData;
     use quire_bson::{DocBuf, Document, doc};
     use std::time::Duration;
 
@@ -154,12 +154,12 @@ mod tests {
             "action": "drop", "direction": "in", "peers": ["a:1"], "kinds": ["vote", "entries"],
         });
         let only = only.unwrap();
-        assert!(only.concerns(In, "a:1", PeerMessage::Vote));
-        assert!(!only.concerns(Out, "a:1", PeerMessage::Vote));
-        assert!(!only.concerns(In, "b:1", PeerMessage::Vote));
-        assert!(!only.concerns(In, "a:1", PeerMessage::Gossip));
+        assert!(only.applies_to(In, "a:1", PeerMessage::Vote));
+        assert!(!only.applies_to(Out, "a:1", PeerMessage::Vote));
+        assert!(!only.applies_to(In, "b:1", PeerMessage::Vote));
+        assert!(!only.applies_to(In, "a:1", PeerMessage::Gossip));
         assert!(!only.cuts(In, "a:1"));
         let all = read(doc! { "action": "cut" }).unwrap();
-        assert!(all.concerns(Out, "b:1", PeerMessage::Gossip) && all.cuts(In, "b:1"));
+        assert!(all.applies_to(Out, "b:1", PeerMessage::Gossip) && all.cuts(In, "b:1"));
     }
 }

@@ -141,8 +141,8 @@ fn wrapper_types_behave_as_in_mongodb() {
 #[test]
 fn special_field_names_are_ordinary_properties() {
     let document = doc! {"__proto__": {"x": 1}, "constructor": 2, "toString": 3, "": 4};
-    let given = Bson::Document(document);
-    let seen = call("x => [x.x === undefined, Object.keys(x).length, x.constructor]", &[given]);
+    let argument = Bson::Document(document);
+    let seen = call("x => [x.x === undefined, Object.keys(x).length, x.constructor]", &[argument]);
     assert_eq!(seen.unwrap(), bson!([true, 4.0, 2.0]));
 }
 

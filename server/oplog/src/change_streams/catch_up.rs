@@ -17,7 +17,7 @@ use super::change::{ChangeKind, LoggedChange, append_namespace};
 use super::options::{CATCH_UP, PreImage, StreamOptions};
 use super::resume_token::ResumeToken;
 use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, RawDoc, RawValue};
-use quire_documents::{Direction, Namespace, Range, ReadView, id_alone, id_row_key};
+use quire_documents::{Direction, Namespace, Range, ReadView, id_document, id_row_key};
 use quire_errors::Result;
 use quire_execution::local_failure;
 use quire_log::Timestamp;
@@ -29,17 +29,17 @@ const STEP_BYTES: usize = 256 << 10;
 
 /// Maximum bytes of events per catch-up step, unless a single event is larger. Each token contains
 /// `_id`s, which can be large.
-const TOLD_BYTES: usize = 1 << 20;
+const STEP_EVENT_BYTES: usize = 1 << 20;
 
 /// Progress of a catch-up scan. Document keys are stored as `{_id: ...}`.
 #[derive(Clone)]
-pub(super) struct CatchUpPlace {
+pub(super) struct CatchUpPosition {
     /// Changes since this timestamp are reported. It is rounded down to the second, because a
     /// transaction's rows and events have different timestamps within one second; some changes may
     /// be repeated.
     since: Timestamp,
     /// The last document that is up to date on the client. `None` before the first.
-    told: Option<DocBuf>,
+    reported: Option<DocBuf>,
     /// The end of the `_id` range already sent in a `remaining` event, if it is past the last
     /// reported document.
     listed: Option<DocBuf>,
@@ -55,7 +55,7 @@ pub(super) struct CatchUpStep<'a> {
 }
 
 /// A batch of consecutive documents from a catch-up scan.
-struct NextDocuments {
+struct CatchUpBatch {
     ids: DocBuf,
     /// The modified documents, with their modification timestamps.
     changed: Vec<(Timestamp, DocBuf)>,
@@ -63,23 +63,23 @@ struct NextDocuments {
     last: Option<DocBuf>,
 }
 
-impl CatchUpPlace {
+impl CatchUpPosition {
     /// Returns the position before the first document.
-    pub(super) fn since(since: Timestamp) -> CatchUpPlace {
-        CatchUpPlace { since, told: None, listed: None }
+    pub(super) fn since(since: Timestamp) -> CatchUpPosition {
+        CatchUpPosition { since, reported: None, listed: None }
     }
 
     /// Returns a position that restarts the scan with the same start time.
-    pub(super) fn begin_again(&self) -> CatchUpPlace {
-        CatchUpPlace::since(self.since)
+    pub(super) fn restart(&self) -> CatchUpPosition {
+        CatchUpPosition::since(self.since)
     }
 
     /// Parses the catch-up position in a resume token. Returns `None` if it has none.
-    pub(super) fn parse(place: RawDoc<'_>) -> Option<CatchUpPlace> {
-        let RawValue::Timestamp { time, increment } = place.get("since")? else { return None };
-        let id = |name| place.get(name).and_then(RawValue::as_document).map(DocBuf::from);
+    pub(super) fn parse(position: RawDoc<'_>) -> Option<CatchUpPosition> {
+        let RawValue::Timestamp { time, increment } = position.get("since")? else { return None };
+        let id = |name| position.get(name).and_then(RawValue::as_document).map(DocBuf::from);
         let since = Timestamp::new(time, increment);
-        Some(CatchUpPlace { since, told: id("told"), listed: id("listed") })
+        Some(CatchUpPosition { since, reported: id("told"), listed: id("listed") })
     }
 
     /// Encodes a resume token that includes this catch-up position.
@@ -87,7 +87,7 @@ impl CatchUpPlace {
         let (time, increment) = (self.since.seconds(), self.since.increment());
         let mut b = DocBuilder::new();
         b.append("since", RawValue::Timestamp { time, increment });
-        for (name, id) in [("told", &self.told), ("listed", &self.listed)] {
+        for (name, id) in [("told", &self.reported), ("listed", &self.listed)] {
             if let Some(id) = id {
                 b.append_doc(name, id.as_raw());
             }
@@ -111,45 +111,45 @@ impl CatchUpPlace {
         let key = row_key(&changed);
         let is_within = |end: Option<&DocBuf>| end.is_some_and(|end| key <= row_key(end));
         let is_deleted = matches!(change.kind, ChangeKind::Delete(_));
-        is_within(self.told.as_ref()) || is_deleted && is_within(self.listed.as_ref())
+        is_within(self.reported.as_ref()) || is_deleted && is_within(self.listed.as_ref())
     }
 }
 
 impl CatchUpStep<'_> {
     /// Appends events for the next documents after `from`. Returns the new position, or `None` when
     /// the scan is complete.
-    pub(super) fn tell(
+    pub(super) fn emit_events(
         &self,
-        from: &CatchUpPlace,
-        made: &mut Vec<DocBuf>,
-    ) -> Result<Option<CatchUpPlace>> {
-        let NextDocuments { ids, changed, last } = self.look(from)?;
-        let mut place = from.clone();
+        from: &CatchUpPosition,
+        events: &mut Vec<DocBuf>,
+    ) -> Result<Option<CatchUpPosition>> {
+        let CatchUpBatch { ids, changed, last } = self.scan_batch(from)?;
+        let mut position = from.clone();
         if from.listed.is_none() {
-            place.listed = Some(last.clone().unwrap_or_else(greatest));
-            made.push(self.remaining(&place, ids.as_raw()));
+            position.listed = Some(last.clone().unwrap_or_else(max_key));
+            events.push(self.remaining(&position, ids.as_raw()));
         }
         let mut bytes = 0_usize;
         for (revision, doc) in &changed {
-            if bytes > TOLD_BYTES {
+            if bytes > STEP_EVENT_BYTES {
                 // The next step scans the remaining documents again.
-                return Ok(Some(place));
+                return Ok(Some(position));
             }
-            place.told = Some(key_of(doc.as_raw()));
-            let event = self.changed(&place, *revision, doc.as_raw());
+            position.reported = Some(key_of(doc.as_raw()));
+            let event = self.changed(&position, *revision, doc.as_raw());
             bytes = bytes.saturating_add(event.as_bytes().len());
-            made.push(event);
+            events.push(event);
         }
-        place.told = last.or_else(|| place.listed.clone());
-        if place.told == place.listed {
-            place.listed = None;
+        position.reported = last.or_else(|| position.listed.clone());
+        if position.reported == position.listed {
+            position.listed = None;
         }
-        let is_end = matches!(place.told.as_ref().map(id_in), Some(RawValue::MaxKey));
-        Ok((!is_end).then_some(place))
+        let is_end = matches!(position.reported.as_ref().map(id_in), Some(RawValue::MaxKey));
+        Ok((!is_end).then_some(position))
     }
 
-    fn look(&self, from: &CatchUpPlace) -> Result<NextDocuments> {
-        let lower = from.told.as_ref().map(|id| Bound::Excluded(row_key(id)));
+    fn scan_batch(&self, from: &CatchUpPosition) -> Result<CatchUpBatch> {
+        let lower = from.reported.as_ref().map(|id| Bound::Excluded(row_key(id)));
         let upper = from.listed.as_ref().map(|id| Bound::Included(row_key(id)));
         let range = Range {
             lower: lower.unwrap_or(Bound::Unbounded),
@@ -159,7 +159,7 @@ impl CatchUpStep<'_> {
         let (mut rows, mut bytes) = (0_usize, 0_usize);
         let collection = self.view.catalog().find(self.watched);
         if let Some(collection) = collection.filter(|found| !found.is_view()) {
-            let looked =
+            let scanned =
                 self.view.scan_rows(collection.id, &range, Direction::Forward, &mut |_, row| {
                     ids.push(row.doc.get("_id").unwrap_or(RawValue::Null));
                     if row.revision.seconds() >= from.since.seconds() {
@@ -173,18 +173,18 @@ impl CatchUpStep<'_> {
                     last = Some(key_of(row.doc));
                     ControlFlow::Break(())
                 });
-            looked.map_err(local_failure)?;
+            scanned.map_err(local_failure)?;
         }
-        Ok(NextDocuments { ids: ids.finish(), changed, last })
+        Ok(CatchUpBatch { ids: ids.finish(), changed, last })
     }
 
     /// Builds the `remaining` event, which lists the `_id`s that still exist in a range.
-    fn remaining(&self, place: &CatchUpPlace, ids: RawDoc<'_>) -> DocBuf {
-        let mut b = self.begin("remaining", place, self.token.place().time);
+    fn remaining(&self, position: &CatchUpPosition, ids: RawDoc<'_>) -> DocBuf {
+        let mut b = self.begin("remaining", position, self.token.position().time);
         append_namespace(&mut b, "ns", self.watched);
         b.append_with("remaining", |b| {
-            b.append("after", place.told.as_ref().map_or(RawValue::MinKey, id_in));
-            b.append("through", place.listed.as_ref().map_or(RawValue::MaxKey, id_in));
+            b.append("after", position.reported.as_ref().map_or(RawValue::MinKey, id_in));
+            b.append("through", position.listed.as_ref().map_or(RawValue::MaxKey, id_in));
             b.append("ids", RawValue::Array(ids));
         });
         b.append_bool(CATCH_UP, true);
@@ -192,8 +192,8 @@ impl CatchUpStep<'_> {
     }
 
     /// Builds a `replace` event for a document that changed, however often and in whatever way.
-    fn changed(&self, place: &CatchUpPlace, revision: Timestamp, doc: RawDoc<'_>) -> DocBuf {
-        let mut b = self.begin("replace", place, revision);
+    fn changed(&self, position: &CatchUpPosition, revision: Timestamp, doc: RawDoc<'_>) -> DocBuf {
+        let mut b = self.begin("replace", position, revision);
         b.append_doc("fullDocument", doc);
         append_namespace(&mut b, "ns", self.watched);
         b.append_doc("documentKey", key_of(doc).as_raw());
@@ -204,10 +204,10 @@ impl CatchUpStep<'_> {
         b.finish()
     }
 
-    fn begin(&self, name: &str, place: &CatchUpPlace, at: Timestamp) -> DocBuilder {
+    fn begin(&self, name: &str, position: &CatchUpPosition, at: Timestamp) -> DocBuilder {
         let (time, increment) = (at.seconds(), at.increment());
         let mut b = DocBuilder::new();
-        b.append_doc("_id", place.mark(self.token).as_raw());
+        b.append_doc("_id", position.mark(self.token).as_raw());
         b.append_str("operationType", name);
         b.append("clusterTime", RawValue::Timestamp { time, increment });
         if let Some(bytes) = &self.token.uuid().filter(|_| self.options.expanded) {
@@ -219,7 +219,7 @@ impl CatchUpStep<'_> {
 
 /// Returns the document key, `{_id: ...}`.
 fn key_of(doc: RawDoc<'_>) -> DocBuf {
-    id_alone(doc).unwrap_or_default()
+    id_document(doc).unwrap_or_default()
 }
 
 fn id_in(key: &DocBuf) -> RawValue<'_> {
@@ -231,7 +231,7 @@ fn row_key(key: &DocBuf) -> Vec<u8> {
 }
 
 /// Returns the upper bound of all document keys, `{_id: MaxKey}`.
-fn greatest() -> DocBuf {
+fn max_key() -> DocBuf {
     let mut b = DocBuilder::new();
     b.append("_id", RawValue::MaxKey);
     b.finish()

@@ -6,7 +6,7 @@ mod tests;
 use super::ddl::{self, DdlEvent};
 use super::images::EventImages;
 use super::options::StreamOptions;
-use super::resume_token::{EventPlace, ResumeToken};
+use super::resume_token::{EventPosition, ResumeToken};
 use super::update_description;
 use crate::oplog_view::{identity_of, time_of};
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, difference};
@@ -18,7 +18,7 @@ const EVENT_BYTES: usize = 512;
 
 /// A change to a collection or database, read from the log.
 pub(super) struct LoggedChange<'a> {
-    pub(super) place: EventPlace,
+    pub(super) event_position: EventPosition,
     pub(super) kind: ChangeKind<'a>,
     /// The collection, with its UUID and the name that it had. A view has no UUID.
     collection: Option<(Option<&'a [u8; 16]>, &'a Namespace)>,
@@ -65,16 +65,16 @@ impl<'a> LoggedChange<'a> {
             None => None,
         };
         let part = content.part();
-        let transaction = part.map(|part| (&part.session, part.number)).or(content.commits());
-        let behind = content.effects.len() - 1 - position;
+        let transaction = part.map(|part| (&part.session, part.txn_number)).or(content.commits());
+        let effects_after = content.effects.len() - 1 - position;
         let (time, number) = match (part, transaction) {
             (Some(part), _) => (part.commit, part.effects_before.saturating_add(position as u64)),
             (None, Some(_)) => (entry_time, position as u64),
-            (None, None) => (time_of(effect, behind, entry_time), 0),
+            (None, None) => (time_of(effect, effects_after, entry_time), 0),
         };
-        let place = EventPlace { time, is_event: true, number, is_invalidation: false };
+        let event_position = EventPosition { time, is_event: true, number, is_invalidation: false };
         let wall_millis = content.wall_millis;
-        Some(LoggedChange { place, kind, collection, image, wall_millis, transaction })
+        Some(LoggedChange { event_position, kind, collection, image, wall_millis, transaction })
     }
 
     /// Returns the collection's namespace at the time of the change.
@@ -107,20 +107,20 @@ impl<'a> LoggedChange<'a> {
     }
 
     /// Returns the position of the `invalidate` event that follows this change.
-    pub(super) fn invalidation(&self) -> EventPlace {
-        EventPlace { is_invalidation: true, ..self.place }
+    pub(super) fn invalidation(&self) -> EventPosition {
+        EventPosition { is_invalidation: true, ..self.event_position }
     }
 
-    pub(super) fn token_at(&self, place: EventPlace) -> ResumeToken {
-        let mut what = DocBuilder::new();
-        what.append_str("operationType", self.kind.name());
+    pub(super) fn token_at(&self, event_position: EventPosition) -> ResumeToken {
+        let mut identifier = DocBuilder::new();
+        identifier.append_str("operationType", self.kind.name());
         if let Some(key) = self.kind.document_key() {
-            what.append_doc("documentKey", key.as_raw());
+            identifier.append_doc("documentKey", key.as_raw());
         }
         if let Some(description) = self.kind.description() {
-            what.append_doc("operationDescription", description.as_raw());
+            identifier.append_doc("operationDescription", description.as_raw());
         }
-        ResumeToken::of_event(place, self.uuid(), what.finish().as_raw())
+        ResumeToken::of_event(event_position, self.uuid(), identifier.finish().as_raw())
     }
 
     /// Builds the change event document. `showExpandedEvents` adds further fields.
@@ -134,7 +134,7 @@ impl<'a> LoggedChange<'a> {
         let bytes = Vec::with_capacity(EVENT_BYTES.saturating_add(bytes));
         let mut b = DocBuilder::in_buffer(bytes);
         let uuid = self.uuid().filter(|_| expanded);
-        self.append_head(&mut b, (self.place, self.kind.name()), uuid);
+        self.append_head(&mut b, (self.event_position, self.kind.name()), uuid);
         if let Some(after) = after {
             b.append("fullDocument", after);
         }
@@ -185,7 +185,8 @@ impl<'a> LoggedChange<'a> {
     /// Returns a short description of the event for error messages; the full event may exceed the
     /// reply size limit.
     pub(super) fn summary(&self) -> DocBuf {
-        let (time, increment) = (self.place.time.seconds(), self.place.time.increment());
+        let (time, increment) =
+            (self.event_position.time.seconds(), self.event_position.time.increment());
         let mut b = DocBuilder::new();
         b.append_str("operationType", self.kind.name());
         if let Some(namespace) = self.namespace() {
@@ -208,11 +209,11 @@ impl<'a> LoggedChange<'a> {
     fn append_head(
         &self,
         b: &mut DocBuilder,
-        (place, name): (EventPlace, &str),
+        (event_position, name): (EventPosition, &str),
         uuid: Option<&[u8; 16]>,
     ) {
-        let (time, increment) = (place.time.seconds(), place.time.increment());
-        b.append_doc("_id", self.token_at(place).to_doc().as_raw());
+        let (time, increment) = (event_position.time.seconds(), event_position.time.increment());
+        b.append_doc("_id", self.token_at(event_position).to_doc().as_raw());
         b.append_str("operationType", name);
         b.append("clusterTime", RawValue::Timestamp { time, increment });
         if let Some(bytes) = uuid {

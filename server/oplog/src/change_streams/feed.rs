@@ -15,7 +15,7 @@ use super::change::LoggedChange;
 use super::images::EventImages;
 use super::options::StreamOptions;
 use super::scope::StreamScope;
-use super::watchers::{Watchers, Watching};
+use super::watchers::{WatchRegistration, Watchers};
 use crate::oplog_view::effects_of;
 use parking_lot::Mutex;
 use quire_bson::DocBuf;
@@ -41,7 +41,7 @@ const RECENT_BYTES_MAX: usize = 16 << 20;
 const RECENT_EVENT_BYTES: usize = 2 << 10;
 
 /// Maximum number of cached entries returned by one read.
-const TAKEN_MAX: usize = 64;
+const CACHED_BATCH_MAX: usize = 64;
 
 /// Pause between batches of stream wake-ups.
 const PAUSE: Duration = Duration::from_millis(1);
@@ -102,19 +102,19 @@ impl WatchedEntry {
             Effect::RenameCollection { to, .. } => Some(to),
             _ => None,
         });
-        known.chain(new).flat_map(StreamScope::around)
+        known.chain(new).flat_map(StreamScope::containing)
     }
 
     /// Returns the event for the change at `position` with default options, using the cache.
     pub(super) fn plain_event(&self, position: usize, change: &LoggedChange<'_>) -> DocBuf {
-        let kept = self.plain.get(position);
-        if let Some(event) = kept.and_then(OnceLock::get) {
+        let cache = self.plain.get(position);
+        if let Some(event) = cache.and_then(OnceLock::get) {
             return event.clone();
         }
         let event = change.document(&StreamOptions::default(), &EventImages::default());
-        if let Some(kept) = kept.filter(|_| event.as_bytes().len() <= RECENT_EVENT_BYTES) {
+        if let Some(cache) = cache.filter(|_| event.as_bytes().len() <= RECENT_EVENT_BYTES) {
             // A concurrent caller may already have stored the same event.
-            let _ = kept.set(event.clone());
+            let _ = cache.set(event.clone());
         }
         event
     }
@@ -153,8 +153,8 @@ impl ChangeFeed {
         }
     }
 
-    pub(super) fn watch(&self, scope: &StreamScope) -> Watching {
-        Watching::begin(&self.watchers, scope)
+    pub(super) fn watch(&self, scope: &StreamScope) -> WatchRegistration {
+        WatchRegistration::begin(&self.watchers, scope)
     }
 
     /// Background task that scans newly applied entries and wakes the affected streams. Runs until
@@ -162,15 +162,15 @@ impl ChangeFeed {
     pub async fn follow(&self, group: &RaftGroup, host: &dyn Host) {
         let signal = group.sequencer.applied_signal();
         loop {
-            self.let_go();
+            self.release_if_idle();
             self.watchers.first().await;
             let generation = signal.generation();
             let applied = group.replica().applied().index.0;
             let next = self.watchers.begin(applied);
             if let Some(next) = next {
-                self.look_through(next, applied);
+                self.scan_entries(next, applied);
             }
-            if self.watchers.call(Instant::now()) {
+            if self.watchers.wake_due(Instant::now()) {
                 host.sleep(PAUSE).await;
             } else if next.is_some() {
                 yield_now().await;
@@ -181,16 +181,16 @@ impl ChangeFeed {
     }
 
     /// Clears the caches if no stream is open.
-    fn let_go(&self) {
-        if !self.watchers.are_there() {
-            for kept in [&self.recent, &self.parts] {
-                *kept.lock() = RecentEntries::default();
+    fn release_if_idle(&self) {
+        if !self.watchers.has_streams() {
+            for cache in [&self.recent, &self.parts] {
+                *cache.lock() = RecentEntries::default();
             }
         }
     }
 
     /// Reads one batch of entries from `next` and records which scopes they affect.
-    fn look_through(&self, next: u64, applied: u64) {
+    fn scan_entries(&self, next: u64, applied: u64) {
         let entries = self.read(next, applied).unwrap_or_default();
         let Some(last) = entries.back() else {
             // The log was truncated or replaced by a Raft snapshot. Streams that missed entries
@@ -227,28 +227,28 @@ impl ChangeFeed {
         through: u64,
     ) -> Result<VecDeque<Arc<WatchedEntry>>> {
         let mut recent = recent.lock();
-        let behind = recent.entries.back().map_or(next, |last| last.index + 1);
+        let end = recent.entries.back().map_or(next, |last| last.index + 1);
         let first = recent.entries.front().map_or(next, |first| first.index);
         if next < first {
             drop(recent);
             return self.read_log(next, through);
         }
-        if next >= behind {
+        if next >= end {
             // Read under the lock: any waiting stream needs these same entries.
             let read = self.read_log(next, through)?;
-            recent.extend(next == behind, &read);
+            recent.extend(next == end, &read);
             return Ok(read);
         }
         let known = recent.entries.iter().skip((next - first) as usize);
-        let known = known.take_while(|entry| entry.index <= through).take(TAKEN_MAX);
+        let known = known.take_while(|entry| entry.index <= through).take(CACHED_BATCH_MAX);
         Ok(known.cloned().collect())
     }
 
     fn read_log(&self, next: u64, through: u64) -> Result<VecDeque<Arc<WatchedEntry>>> {
         let entries = match self.log.read(next..=through, READ_BYTES) {
-            Err(LogError::Compacted(_)) => return Err(taken_away()),
+            Err(LogError::Compacted(_)) => return Err(log_truncated()),
             // A Raft snapshot was installed, but the log has not been reset to follow it yet.
-            Ok(entries) if entries.is_empty() && next <= through => return Err(taken_away()),
+            Ok(entries) if entries.is_empty() && next <= through => return Err(log_truncated()),
             entries => entries.map_err(unreadable)?,
         };
         entries.iter().map(|entry| WatchedEntry::read(entry).map(Arc::new)).collect()
@@ -259,15 +259,15 @@ impl ChangeFeed {
     pub(super) fn seek(&self, time: Timestamp, applied: AppliedPosition) -> Result<u64> {
         let found = self.log.first_since(time).map_err(unreadable)?;
         // Check after the lookup, so that a concurrent truncation is detected.
-        if time < self.kept_since(applied)? {
-            return Err(forgotten());
+        if time < self.retained_since(applied)? {
+            return Err(history_lost());
         }
         // Unapplied entries may still be overwritten.
         Ok(found.min(applied.index.next()).0)
     }
 
     /// Returns the earliest timestamp from which the log is complete.
-    fn kept_since(&self, applied: AppliedPosition) -> Result<Timestamp> {
+    fn retained_since(&self, applied: AppliedPosition) -> Result<Timestamp> {
         loop {
             let first = self.log.first_index().0;
             if first <= 1 {
@@ -279,7 +279,7 @@ impl ChangeFeed {
                 Err(error) => return Err(unreadable(error)),
                 Ok(oldest) => {
                     let oldest = oldest.iter().find(|entry| entry.timestamp.seconds() > 0);
-                    return oldest.map_or(Ok(applied.timestamp.next()), whole_since);
+                    return oldest.map_or(Ok(applied.timestamp.next()), complete_since);
                 }
             }
         }
@@ -312,7 +312,7 @@ impl RecentEntries {
 
 /// Returns the resumable error for a stream whose next entry was truncated. The driver can resume
 /// on a member that still has it.
-fn taken_away() -> CommandError {
+fn log_truncated() -> CommandError {
     CommandError::new(
         Code::RetryChangeStream,
         "the oplog was truncated or replaced by a snapshot while a change stream was reading it",
@@ -320,7 +320,7 @@ fn taken_away() -> CommandError {
 }
 
 /// Returns the earliest timestamp from which a log that starts with this entry is complete.
-fn whole_since(first: &Entry) -> Result<Timestamp> {
+fn complete_since(first: &Entry) -> Result<Timestamp> {
     let entry = WatchedEntry::read(first)?;
     Ok(match entry.content.part() {
         // Earlier parts of this transaction were truncated.
@@ -331,7 +331,7 @@ fn whole_since(first: &Entry) -> Result<Timestamp> {
 }
 
 /// Returns the error for a resume point that is no longer in the log.
-pub(super) fn forgotten() -> CommandError {
+pub(super) fn history_lost() -> CommandError {
     CommandError::new(
         Code::ChangeStreamHistoryLost,
         "Resume of change stream was not possible, as the resume point may no longer be in the oplog.",
@@ -340,7 +340,7 @@ pub(super) fn forgotten() -> CommandError {
 
 fn unreadable(error: LogError) -> CommandError {
     match error {
-        LogError::Compacted(_) => forgotten(),
+        LogError::Compacted(_) => history_lost(),
         LogError::Corruption(_) => {
             CommandError::new(Code::DataCorruptionDetected, error.to_string())
         }

@@ -15,7 +15,7 @@ use quire_log::Timestamp;
 #[derive(Default)]
 pub(super) enum EventImage {
     #[default]
-    Unwanted,
+    NotRequested,
     /// Reported as null.
     Missing,
     Found(DocBuf),
@@ -30,7 +30,7 @@ pub(super) struct EventImages {
 impl EventImage {
     pub(super) fn value(&self) -> Option<RawValue<'_>> {
         match self {
-            EventImage::Unwanted => None,
+            EventImage::NotRequested => None,
             EventImage::Missing => Some(RawValue::Null),
             EventImage::Found(doc) => Some(RawValue::Document(doc.as_raw())),
         }
@@ -48,23 +48,23 @@ impl EventImages {
         options: &StreamOptions,
         (view, now): (&ReadView, Timestamp),
     ) -> Result<EventImages> {
-        let age = now.seconds().saturating_sub(change.place.time.seconds());
-        let is_kept = options.image_lifetime.is_none_or(|lifetime| age <= lifetime);
-        let kept = |image: Option<DocBuf>| image.filter(|_| is_kept);
+        let age = now.seconds().saturating_sub(change.event_position.time.seconds());
+        let is_retained = options.image_lifetime.is_none_or(|lifetime| age <= lifetime);
+        let retained = |image: Option<DocBuf>| image.filter(|_| is_retained);
         let before = match options.pre_image {
             PreImage::WhenAvailable if change.kind.had_document() => {
-                EventImage::found(kept(change.before()))
+                EventImage::found(retained(change.before()))
             }
-            PreImage::Required if change.kind.had_document() => {
-                EventImage::Found(kept(change.before()).ok_or_else(|| not_kept(change, PRE))?)
-            }
-            _ => EventImage::Unwanted,
+            PreImage::Required if change.kind.had_document() => EventImage::Found(
+                retained(change.before()).ok_or_else(|| image_not_found(change, PRE))?,
+            ),
+            _ => EventImage::NotRequested,
         };
         let ChangeKind::Update { collection, row_key, .. } = change.kind else {
-            return Ok(EventImages { before, after: EventImage::Unwanted });
+            return Ok(EventImages { before, after: EventImage::NotRequested });
         };
         let after = match options.post_image {
-            PostImage::None => EventImage::Unwanted,
+            PostImage::None => EventImage::NotRequested,
             PostImage::Current => {
                 let mut found = EventImage::Missing;
                 let mut take = |row: quire_documents::Row<'_>| {
@@ -73,17 +73,17 @@ impl EventImages {
                 view.get_row(collection, row_key, &mut take).map_err(local_failure)?;
                 found
             }
-            PostImage::WhenAvailable => EventImage::found(kept(change.after())),
-            PostImage::Required => {
-                EventImage::Found(kept(change.after()).ok_or_else(|| not_kept(change, POST))?)
-            }
+            PostImage::WhenAvailable => EventImage::found(retained(change.after())),
+            PostImage::Required => EventImage::Found(
+                retained(change.after()).ok_or_else(|| image_not_found(change, POST))?,
+            ),
         };
         Ok(EventImages { before, after })
     }
 
     /// Returns whether neither image was requested.
-    pub(super) fn are_unwanted(&self) -> bool {
-        matches!((&self.before, &self.after), (EventImage::Unwanted, EventImage::Unwanted))
+    pub(super) fn none_requested(&self) -> bool {
+        matches!((&self.before, &self.after), (EventImage::NotRequested, EventImage::NotRequested))
     }
 }
 
@@ -91,7 +91,7 @@ const PRE: (&str, &str) = ("pre-image", "update, delete and replace");
 const POST: (&str, &str) = ("post-image", "update");
 
 /// Returns the error for a required image that is unavailable.
-fn not_kept(change: &LoggedChange<'_>, (image, events): (&str, &str)) -> CommandError {
+fn image_not_found(change: &LoggedChange<'_>, (image, events): (&str, &str)) -> CommandError {
     CommandError::new(
         Code::NoMatchingDocument,
         format!(

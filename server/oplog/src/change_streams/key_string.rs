@@ -184,7 +184,7 @@ fn append_integer(out: &mut Vec<u8>, n: i64) {
 fn append_whole(out: &mut Vec<u8>, magnitude: u64, is_negative: bool) {
     let shifted = magnitude << 1;
     let left_out = shifted.leading_zeros() as u8 / 8;
-    let bytes = of_sign(shifted, is_negative).to_be_bytes();
+    let bytes = apply_sign(shifted, is_negative).to_be_bytes();
     out.push(whole_tag(left_out, is_negative));
     out.extend_from_slice(bytes.get(usize::from(left_out)..).unwrap_or_default());
 }
@@ -198,7 +198,7 @@ fn whole_tag(left_out: u8, is_negative: bool) -> u8 {
 }
 
 /// Inverts the bits of a negative number, so that larger magnitudes sort first.
-fn of_sign(bits: u64, is_negative: bool) -> u64 {
+fn apply_sign(bits: u64, is_negative: bool) -> u64 {
     if is_negative { !bits } else { bits }
 }
 
@@ -225,7 +225,7 @@ fn append_small(out: &mut Vec<u8>, magnitude: f64, is_negative: bool) {
         false => ((magnitude * RAISED).to_bits() << 1).wrapping_add(1 << 62),
     };
     out.push(if is_negative { tag::NEGATIVE_FRACTION } else { tag::FRACTION });
-    out.extend_from_slice(&of_sign(bits, is_negative).to_be_bytes());
+    out.extend_from_slice(&apply_sign(bits, is_negative).to_be_bytes());
 }
 
 fn append_large(out: &mut Vec<u8>, magnitude: f64, is_negative: bool) {
@@ -234,7 +234,7 @@ fn append_large(out: &mut Vec<u8>, magnitude: f64, is_negative: bool) {
         false => u64::MAX,
     };
     out.push(if is_negative { tag::BELOW_INTEGERS } else { tag::ABOVE_INTEGERS });
-    out.extend_from_slice(&of_sign(bits, is_negative).to_be_bytes());
+    out.extend_from_slice(&apply_sign(bits, is_negative).to_be_bytes());
 }
 
 /// Appends a number with a fraction in eight bytes: the integer part, a set marker bit, then the
@@ -246,7 +246,7 @@ fn append_mixed(out: &mut Vec<u8>, magnitude: f64, is_negative: bool) {
     let marked = (whole + 1) << (u32::from(left) * 8);
     let bits = ((magnitude * scale) as u64).wrapping_add(marked);
     out.push(whole_tag(left, is_negative));
-    out.extend_from_slice(&of_sign(bits, is_negative).to_be_bytes());
+    out.extend_from_slice(&apply_sign(bits, is_negative).to_be_bytes());
 }
 
 /// Decodes the leading values of a `KeyString`. Each method returns `None` if the next value is
@@ -292,11 +292,11 @@ impl<'a> KeyStringReader<'a> {
     }
 
     /// Returns whether the next value is a document that starts with this `operationType`.
-    pub(super) fn tells_of(&self, name: &str) -> bool {
-        let mut begin = vec![tag::DOCUMENT, tag::STRING];
-        begin.extend_from_slice(b"operationType\0");
-        append(&mut begin, RawValue::String(name));
-        self.rest.starts_with(&begin)
+    pub(super) fn has_operation_type(&self, name: &str) -> bool {
+        let mut prefix = vec![tag::DOCUMENT, tag::STRING];
+        prefix.extend_from_slice(b"operationType\0");
+        append(&mut prefix, RawValue::String(name));
+        self.rest.starts_with(&prefix)
     }
 
     /// Reads a non-negative integer.

@@ -43,9 +43,11 @@ impl LargeEvents {
     }
 
     /// Returns how many fragments of this event the client received before resuming.
-    fn known_parts(&mut self, token: RawDoc<'_>, is_large: bool) -> Result<usize> {
+    fn delivered_fragments(&mut self, token: RawDoc<'_>, is_large: bool) -> Result<usize> {
         let Some(start) = self.start.take() else { return Ok(0) };
-        let Some(Some(last)) = start.is_of(&ResumeToken::parse(token)?) else { return Ok(0) };
+        let Some(Some(last)) = start.matches_event(&ResumeToken::parse(token)?) else {
+            return Ok(0);
+        };
         let lacks = match (self.are_split, is_large) {
             (true, true) => {
                 return Ok(usize::try_from(last).unwrap_or(usize::MAX).saturating_add(1));
@@ -65,9 +67,9 @@ impl LargeEvents {
 }
 
 impl Stage for LargeEvents {
-    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
+    fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let is_large = row.doc.as_bytes().len() > EVENT_BYTES_MAX;
-        let known = self.known_parts(row.meta, is_large)?;
+        let known = self.delivered_fragments(row.meta, is_large)?;
         if !is_large || !self.are_split {
             return Ok(StageStep::Row(row));
         }
@@ -85,12 +87,12 @@ impl Stage for LargeEvents {
         })
     }
 
-    fn rest(&mut self) -> usize {
+    fn on_idle(&mut self) -> usize {
         self.current = None;
         self.bytes()
     }
 
-    fn needs(&self, wanted: u64) -> u64 {
+    fn input_needed(&self, wanted: u64) -> u64 {
         wanted.min(1)
     }
 }
@@ -112,18 +114,18 @@ fn split(event: RawDoc<'_>, token: &ResumeToken, bytes_max: usize) -> Result<Vec
     let mut fields: Vec<_> = event.iter().filter(|field| field.key() != "_id").collect();
     fields.sort_by_key(|field| (bytes(field), field.key()));
     let mut parts: Vec<Vec<RawElement<'_>>> = Vec::new();
-    let mut room = 0_usize;
+    let mut capacity = 0_usize;
     for field in fields {
         let size = bytes(&field);
-        match parts.last_mut().filter(|_| size <= room) {
+        match parts.last_mut().filter(|_| size <= capacity) {
             Some(part) => part.push(field),
             None if size > bytes_max.saturating_sub(head) => return Err(too_large(size)),
             None => {
-                room = bytes_max.saturating_sub(head);
+                capacity = bytes_max.saturating_sub(head);
                 parts.push(vec![field]);
             }
         }
-        room = room.saturating_sub(size);
+        capacity = capacity.saturating_sub(size);
     }
     let of = parts.len();
     let part = |(n, fields): (usize, &Vec<RawElement<'_>>)| {
@@ -141,7 +143,7 @@ fn split(event: RawDoc<'_>, token: &ResumeToken, bytes_max: usize) -> Result<Vec
 #[cfg(test)]
 mod tests {
     use super::{EVENT_BYTES_MAX, LargeEvents, split};
-    use crate::change_streams::{EventPlace, ResumeToken, StreamStart};
+    use crate::change_streams::{EventPosition, ResumeToken, StreamStart};
     use quire_bson::{DocBuf, Document, RawValue, doc};
     use quire_errors::Result;
     use quire_log::Timestamp;
@@ -152,7 +154,7 @@ mod tests {
 
     fn token() -> ResumeToken {
         let (time, what) = (Timestamp::new(5, 1), DocBuf::from(&doc! {"operationType": "insert"}));
-        let place = EventPlace { time, is_event: true, number: 0, is_invalidation: false };
+        let place = EventPosition { time, is_event: true, number: 0, is_invalidation: false };
         ResumeToken::of_event(place, None, what.as_raw())
     }
 
@@ -185,7 +187,7 @@ mod tests {
     }
 
     /// Returns the stage's output for the first event of a stream.
-    fn told(stage: &mut LargeEvents, event: &DocBuf) -> Result<Vec<Document>> {
+    fn emitted(stage: &mut LargeEvents, event: &DocBuf) -> Result<Vec<Document>> {
         let mut found = Vec::new();
         let mut full = |row: PipelineRow<'_>| {
             let id = row.doc.get("_id").and_then(RawValue::as_document).unwrap().to_document();
@@ -195,7 +197,7 @@ mod tests {
         };
         let token = token().to_doc();
         let row = PipelineRow { doc: event.as_raw(), meta: token.as_raw() };
-        let mut flow = match stage.take(row)? {
+        let mut flow = match stage.push(row)? {
             StageStep::Row(row) | StageStep::RowThenResume(row) => full(row)?,
             StageStep::NoRow(flow) => flow,
         };
@@ -208,18 +210,18 @@ mod tests {
     #[test]
     fn resumes_after_fragment() {
         let (large, small) = (event(EVENT_BYTES_MAX / 2), event(1));
-        let all = told(&mut stage(true, &StreamStart::Now), &large).unwrap();
+        let all = emitted(&mut stage(true, &StreamStart::Now), &large).unwrap();
         let part = |n: i32| Some(doc! {"fragment": n, "of": 2});
         assert_eq!(all.len(), 2);
-        for (n, told) in (1..).zip(&all) {
-            assert_eq!(told.get_document("split").ok().cloned(), part(n));
+        for (n, emitted) in (1..).zip(&all) {
+            assert_eq!(emitted.get_document("split").ok().cloned(), part(n));
         }
         for (behind, left) in [(0, 1), (1, 0)] {
             let start = StreamStart::After(token().with_fragment(behind));
-            let rest = told(&mut stage(true, &start), &large).unwrap();
+            let rest = emitted(&mut stage(true, &start), &large).unwrap();
             assert_eq!(rest, all[2 - left..]);
             for (are_split, event) in [(false, &large), (true, &small), (false, &small)] {
-                let refused = told(&mut stage(are_split, &start), event).unwrap_err();
+                let refused = emitted(&mut stage(are_split, &start), event).unwrap_err();
                 assert_eq!(refused.code().number(), 280);
             }
         }
@@ -230,7 +232,7 @@ mod tests {
         let start = StreamStart::After(ResumeToken::of_time(Timestamp::new(1, 1)));
         let expected = [doc! {"_id": token().to_doc().as_raw().to_document(), "split": null}];
         for (are_split, bytes) in [(false, EVENT_BYTES_MAX / 2), (true, 1)] {
-            let whole = told(&mut stage(are_split, &start), &event(bytes)).unwrap();
+            let whole = emitted(&mut stage(are_split, &start), &event(bytes)).unwrap();
             assert_eq!(whole, expected);
         }
     }
@@ -243,10 +245,10 @@ mod tests {
         let mut full = |_: PipelineRow<'_>| Ok(Flow::Full);
         let budget = Arc::new(MemoryBudget::new(EVENT_BYTES_MAX));
         let mut stage = LargeEvents::new(true, &StreamStart::Now, &budget);
-        assert!(matches!(stage.take(row).unwrap(), StageStep::RowThenResume(_)));
+        assert!(matches!(stage.push(row).unwrap(), StageStep::RowThenResume(_)));
         assert!(budget.used() > EVENT_BYTES_MAX / 2);
         let mut other = LargeEvents::new(true, &StreamStart::Now, &budget);
-        assert_eq!(other.take(row).unwrap_err().code().number(), 462);
+        assert_eq!(other.push(row).unwrap_err().code().number(), 462);
         assert_eq!(stage.go_on(&mut full, &mut NoCollections).unwrap(), Flow::Full);
         assert_eq!(budget.used(), 0);
     }

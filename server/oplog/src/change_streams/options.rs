@@ -63,7 +63,7 @@ pub struct StreamOptions {
 
 impl StreamOptions {
     /// Returns whether events use the default format, which streams share through a cache.
-    pub(super) fn tell_plainly(&self) -> bool {
+    pub(super) fn uses_default_format(&self) -> bool {
         !self.expanded && !self.raw_differences
     }
 
@@ -121,11 +121,11 @@ fn choice<T: Copy + Default>(
 fn catch_up(arguments: &mut FieldReader<'_>) -> Result<Option<DocBuf>> {
     let token = |name| arguments.peek(name)?.as_document();
     let token = ["resumeAfter", "startAfter"].into_iter().find_map(token);
-    let is_asked = arguments.optional_bool(CATCH_UP)?.unwrap_or(false)
+    let is_requested = arguments.optional_bool(CATCH_UP)?.unwrap_or(false)
         || matches!(token.and_then(|token| token.get(CATCH_UP)), Some(RawValue::Boolean(true)));
     // A catch-up in progress continues even without the option; otherwise the client would miss
     // changes.
-    Ok(token.and_then(catch_up_of).or_else(|| is_asked.then(DocBuf::new)))
+    Ok(token.and_then(catch_up_of).or_else(|| is_requested.then(DocBuf::new)))
 }
 
 fn start(arguments: &mut FieldReader<'_>) -> Result<StreamStart> {
@@ -139,7 +139,7 @@ fn start(arguments: &mut FieldReader<'_>) -> Result<StreamStart> {
             return Err(arguments.wrong_type("startAtOperationTime", wrong, "timestamp"));
         }
     };
-    if resume_after.as_ref().is_some_and(|token| token.place().is_invalidation) {
+    if resume_after.as_ref().is_some_and(|token| token.position().is_invalidation) {
         return Err(CommandError::new(
             Code::InvalidResumeToken,
             "Attempting to resume a change stream using 'resumeAfter' is not allowed from an \
@@ -163,7 +163,7 @@ fn start(arguments: &mut FieldReader<'_>) -> Result<StreamStart> {
 
 #[cfg(test)]
 mod tests {
-    use super::super::resume_token::EventPlace;
+    use super::super::resume_token::EventPosition;
     use super::{PostImage, PreImage, ResumeToken, StreamOptions, StreamStart};
     use quire_bson::{Bson, DocBuf, Document, Timestamp as BsonTime, doc};
     use quire_errors::Result;
@@ -176,9 +176,9 @@ mod tests {
 
     fn token(is_invalidation: bool) -> Document {
         let time = Timestamp::new(5, 1);
-        let place = EventPlace { time, is_event: true, number: 0, is_invalidation };
+        let position = EventPosition { time, is_event: true, number: 0, is_invalidation };
         let what = DocBuf::from(&doc! {"operationType": "drop"});
-        ResumeToken::of_event(place, None, what.as_raw()).to_doc().as_raw().to_document()
+        ResumeToken::of_event(position, None, what.as_raw()).to_doc().as_raw().to_document()
     }
 
     #[test]
@@ -211,11 +211,15 @@ mod tests {
             };
             assert_eq!(catch_up(token(false)), None);
             assert_eq!(catch_up(asking(token(false))), Some(DocBuf::new()));
-            let place = DocBuf::from(&doc! {"since": 1});
+            let position = DocBuf::from(&doc! {"since": 1});
             let begun = ResumeToken::parse(DocBuf::from(&token(false)).as_raw()).unwrap();
-            let begun = begun.to_doc_catching_up(place.as_raw()).as_raw().to_document();
+            let begun = begun.to_doc_catching_up(position.as_raw()).as_raw().to_document();
             for token in [begun.clone(), asking(begun)] {
-                assert_eq!(catch_up(token), Some(place.clone()), "catch-up continues from its position");
+                assert_eq!(
+                    catch_up(token),
+                    Some(position.clone()),
+                    "catch-up continues from its position"
+                );
             }
         }
     }

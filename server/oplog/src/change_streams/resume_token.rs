@@ -21,8 +21,8 @@ use quire_errors::{Code, CommandError, Result};
 use quire_log::Timestamp;
 
 const VERSION: u64 = 2;
-const OF_TIME: u64 = 0;
-const OF_EVENT: u64 = 128;
+const HIGH_WATER_MARK_TYPE: u64 = 0;
+const EVENT_TYPE: u64 = 128;
 
 const DATA: &str = "_data";
 
@@ -35,7 +35,7 @@ const KEY_BYTES: usize = 128;
 /// The position of an event in stream order. A high-water mark sorts before the events with the
 /// same timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct EventPlace {
+pub struct EventPosition {
     pub time: Timestamp,
     pub is_event: bool,
     /// Index of the event within its transaction.
@@ -44,17 +44,17 @@ pub struct EventPlace {
     pub is_invalidation: bool,
 }
 
-impl EventPlace {
+impl EventPosition {
     /// Returns the position before all events at `time`.
-    pub fn before(time: Timestamp) -> EventPlace {
-        EventPlace { time, is_event: false, number: 0, is_invalidation: false }
+    pub fn before(time: Timestamp) -> EventPosition {
+        EventPosition { time, is_event: false, number: 0, is_invalidation: false }
     }
 }
 
 /// A change stream position: after an event, or before a timestamp (a high-water mark).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResumeToken {
-    place: EventPlace,
+    position: EventPosition,
     /// The encoded values, without the terminator.
     key: Vec<u8>,
 }
@@ -62,39 +62,43 @@ pub struct ResumeToken {
 impl ResumeToken {
     /// Returns a high-water mark token: all events before `time` have been seen.
     pub fn of_time(time: Timestamp) -> ResumeToken {
-        ResumeToken::at(EventPlace::before(time), None)
+        ResumeToken::at(EventPosition::before(time), None)
     }
 
     /// Returns the token of an event with the given event identifier.
-    pub fn of_event(place: EventPlace, uuid: Option<&[u8; 16]>, what: RawDoc<'_>) -> ResumeToken {
-        let mut token = ResumeToken::at(place, uuid);
-        key_string::append(&mut token.key, RawValue::Document(what));
+    pub fn of_event(
+        position: EventPosition,
+        uuid: Option<&[u8; 16]>,
+        identifier: RawDoc<'_>,
+    ) -> ResumeToken {
+        let mut token = ResumeToken::at(position, uuid);
+        key_string::append(&mut token.key, RawValue::Document(identifier));
         token
     }
 
-    fn at(place: EventPlace, uuid: Option<&[u8; 16]>) -> ResumeToken {
-        let (time, increment) = (place.time.seconds(), place.time.increment());
+    fn at(position: EventPosition, uuid: Option<&[u8; 16]>) -> ResumeToken {
+        let (time, increment) = (position.time.seconds(), position.time.increment());
         let uuid = uuid.map(|bytes| RawValue::Binary { subtype: 4, bytes });
         let mut key = Vec::with_capacity(KEY_BYTES);
         for value in [
             RawValue::Timestamp { time, increment },
             count(VERSION),
-            count(if place.is_event { OF_EVENT } else { OF_TIME }),
-            count(place.number),
-            RawValue::Boolean(place.is_invalidation),
+            count(if position.is_event { EVENT_TYPE } else { HIGH_WATER_MARK_TYPE }),
+            count(position.number),
+            RawValue::Boolean(position.is_invalidation),
             uuid.unwrap_or(RawValue::Null),
         ] {
             key_string::append(&mut key, value);
         }
-        ResumeToken { place, key }
+        ResumeToken { position, key }
     }
 
     /// Advances the high-water mark to `time`. A stream that may need to catch up also records its
     /// collection's UUID.
     pub(super) fn advance_to(&mut self, time: Timestamp, uuid: Option<&[u8; 16]>) {
-        let place = EventPlace::before(time);
-        if place > self.place || uuid.is_some() && !self.place.is_event {
-            *self = ResumeToken::at(place.max(self.place), uuid);
+        let position = EventPosition::before(time);
+        if position > self.position || uuid.is_some() && !self.position.is_event {
+            *self = ResumeToken::at(position.max(self.position), uuid);
         }
     }
 
@@ -106,8 +110,8 @@ impl ResumeToken {
         part
     }
 
-    pub fn place(&self) -> EventPlace {
-        self.place
+    pub fn position(&self) -> EventPosition {
+        self.position
     }
 
     /// Returns the UUID of the collection whose documents the client has seen. `None` if the token
@@ -121,12 +125,12 @@ impl ResumeToken {
         }
         let is_invalidation = values.flag()?;
         let uuid = values.uuid()?;
-        (!is_invalidation && !values.tells_of("rename")).then_some(uuid)
+        (!is_invalidation && !values.has_operation_type("rename")).then_some(uuid)
     }
 
     /// Returns `Some` if this token belongs to `event`, with the fragment number if it is a
     /// fragment's token.
-    pub fn is_of(&self, event: &ResumeToken) -> Option<Option<u64>> {
+    pub fn matches_event(&self, event: &ResumeToken) -> Option<Option<u64>> {
         let rest = self.key.strip_prefix(event.key.as_slice())?;
         if rest.is_empty() {
             return Some(None);
@@ -140,15 +144,15 @@ impl ResumeToken {
     }
 
     /// Encodes the token with the given catch-up progress appended.
-    pub(super) fn to_doc_catching_up(&self, place: RawDoc<'_>) -> DocBuf {
-        let place = place.as_bytes();
-        let length = u32::try_from(place.len()).unwrap_or(u32::MAX).to_be_bytes();
-        self.to_doc_with(&[place, &length, &[CATCH_UP_END]].concat())
+    pub(super) fn to_doc_catching_up(&self, position: RawDoc<'_>) -> DocBuf {
+        let position = position.as_bytes();
+        let length = u32::try_from(position.len()).unwrap_or(u32::MAX).to_be_bytes();
+        self.to_doc_with(&[position, &length, &[CATCH_UP_END]].concat())
     }
 
-    fn to_doc_with(&self, behind: &[u8]) -> DocBuf {
-        let bytes = self.key.iter().chain(&[key_string::END]).chain(behind);
-        let mut text = String::with_capacity(2 * (self.key.len() + 1 + behind.len()));
+    fn to_doc_with(&self, suffix: &[u8]) -> DocBuf {
+        let bytes = self.key.iter().chain(&[key_string::END]).chain(suffix);
+        let mut text = String::with_capacity(2 * (self.key.len() + 1 + suffix.len()));
         for byte in bytes {
             text.push(digit(byte >> 4));
             text.push(digit(byte & 15));
@@ -174,7 +178,7 @@ impl ResumeToken {
             let message = format!("Bad resume token: _typeBits of wrong type {token}");
             return Err(CommandError::location(40648, message));
         }
-        let mut key = bytes_of(text).ok_or_else(|| {
+        let mut key = decode_hex(text).ok_or_else(|| {
             CommandError::failed_to_parse("resume token string was not a valid hex string")
         })?;
         let end = catch_up_in(&key).map_or(key.len(), |(end, _)| end);
@@ -182,22 +186,22 @@ impl ResumeToken {
         if key.pop() != Some(key_string::END) {
             return Err(malformed());
         }
-        Ok(ResumeToken { place: place_of(&key)?, key })
+        Ok(ResumeToken { position: position_of(&key)?, key })
     }
 }
 
 /// Returns the catch-up progress stored in a token, if any.
 pub(super) fn catch_up_of(token: RawDoc<'_>) -> Option<DocBuf> {
     let Some(RawValue::String(text)) = token.get(DATA) else { return None };
-    catch_up_in(&bytes_of(text)?).map(|(_, place)| place)
+    catch_up_in(&decode_hex(text)?).map(|(_, position)| position)
 }
 
 /// Returns the offset and contents of the catch-up document in a token's bytes, if any.
 fn catch_up_in(bytes: &[u8]) -> Option<(usize, DocBuf)> {
     let (rest, length) = bytes.strip_suffix(&[CATCH_UP_END])?.split_last_chunk()?;
     let begin = rest.len().checked_sub(u32::from_be_bytes(*length) as usize)?;
-    let place = validate(rest.get(begin..)?, DocumentLimits::default()).ok()?;
-    Some((begin, place.into()))
+    let position = validate(rest.get(begin..)?, DocumentLimits::default()).ok()?;
+    Some((begin, position.into()))
 }
 
 fn count(n: u64) -> RawValue<'static> {
@@ -208,7 +212,7 @@ fn digit(half: u8) -> char {
     char::from(if half < 10 { b'0' + half } else { b'A' + half - 10 })
 }
 
-fn bytes_of(text: &str) -> Option<Vec<u8>> {
+fn decode_hex(text: &str) -> Option<Vec<u8>> {
     let digit = |digit: u8| char::from(digit).to_digit(16).map(|n| n as u8);
     let pairs = text.as_bytes().chunks(2).map(|pair| match pair {
         [high, low] => Some(digit(*high)? << 4 | digit(*low)?),
@@ -221,7 +225,7 @@ fn malformed() -> CommandError {
     CommandError::new(Code::InvalidResumeToken, "Invalid resume token: _data is malformed")
 }
 
-fn place_of(key: &[u8]) -> Result<EventPlace> {
+fn position_of(key: &[u8]) -> Result<EventPosition> {
     let mut values = KeyStringReader::new(key);
     let time = Timestamp(values.timestamp().ok_or_else(malformed)?);
     if values.count().ok_or_else(malformed)? != VERSION {
@@ -229,18 +233,18 @@ fn place_of(key: &[u8]) -> Result<EventPlace> {
         return Err(CommandError::location(50795, message));
     }
     let is_event = match values.count() {
-        Some(OF_TIME) => false,
-        Some(OF_EVENT) => true,
+        Some(HIGH_WATER_MARK_TYPE) => false,
+        Some(EVENT_TYPE) => true,
         _ => return Err(malformed()),
     };
     let number = values.count().ok_or_else(malformed)?;
     let is_invalidation = values.flag().ok_or_else(malformed)?;
-    Ok(EventPlace { time, is_event, number, is_invalidation })
+    Ok(EventPosition { time, is_event, number, is_invalidation })
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{EventPlace, ResumeToken, catch_up_of};
+    use super::{EventPosition, ResumeToken, catch_up_of};
     use quire_bson::{DocBuf, Document, doc};
     use quire_log::Timestamp;
 
@@ -249,10 +253,10 @@ mod tests {
         0x23,
     ];
 
-    fn event(increment: u32, number: u64, what: Document) -> ResumeToken {
+    fn event(increment: u32, number: u64, identifier: Document) -> ResumeToken {
         let time = Timestamp::new(1_795_200_746, increment);
-        let place = EventPlace { time, is_event: true, number, is_invalidation: false };
-        ResumeToken::of_event(place, Some(&UUID), DocBuf::from(&what).as_raw())
+        let position = EventPosition { time, is_event: true, number, is_invalidation: false };
+        ResumeToken::of_event(position, Some(&UUID), DocBuf::from(&identifier).as_raw())
     }
 
     fn text(token: &ResumeToken) -> String {
@@ -310,16 +314,16 @@ mod tests {
             ResumeToken::of_time(Timestamp::new(1_795_200_747, 1)),
         ];
         assert!(later.windows(2).all(|pair| text(&pair[0]) < text(&pair[1])));
-        assert!(later.windows(2).all(|pair| pair[0].place() < pair[1].place()));
+        assert!(later.windows(2).all(|pair| pair[0].position() < pair[1].position()));
     }
 
     #[test]
     fn token_identifies_event_and_fragment() {
         let (one, other) = (event(4, 0, insert(1)), event(4, 0, insert(10)));
-        assert_eq!(one.is_of(&one), Some(None));
-        assert_eq!(one.with_fragment(3).is_of(&one), Some(Some(3)));
-        assert_eq!(other.is_of(&one), None);
-        assert_eq!(one.is_of(&one.with_fragment(0)), None);
+        assert_eq!(one.matches_event(&one), Some(None));
+        assert_eq!(one.with_fragment(3).matches_event(&one), Some(Some(3)));
+        assert_eq!(other.matches_event(&one), None);
+        assert_eq!(one.matches_event(&one.with_fragment(0)), None);
     }
 
     #[test]
@@ -329,19 +333,19 @@ mod tests {
         let mut idle = ResumeToken::of_time(Timestamp::new(5, 1));
         assert_eq!(idle.uuid(), None);
         idle.advance_to(Timestamp::new(4, 1), Some(&UUID));
-        assert_eq!((idle.uuid(), idle.place().time), (Some(UUID), Timestamp::new(5, 1)));
-        let place = EventPlace { is_invalidation: true, ..event(4, 0, insert(1)).place() };
-        let what = DocBuf::from(&doc! {"operationType": "drop"});
-        assert_eq!(ResumeToken::of_event(place, Some(&UUID), what.as_raw()).uuid(), None);
+        assert_eq!((idle.uuid(), idle.position().time), (Some(UUID), Timestamp::new(5, 1)));
+        let position = EventPosition { is_invalidation: true, ..event(4, 0, insert(1)).position() };
+        let identifier = DocBuf::from(&doc! {"operationType": "drop"});
+        assert_eq!(ResumeToken::of_event(position, Some(&UUID), identifier.as_raw()).uuid(), None);
     }
 
     #[test]
     fn catch_up_progress_follows_terminator() {
-        let place = DocBuf::from(&doc! {"told": {"_id": 4}});
+        let position = DocBuf::from(&doc! {"told": {"_id": 4}});
         let token = event(4, 0, insert(1));
-        let marked = token.to_doc_catching_up(place.as_raw());
+        let marked = token.to_doc_catching_up(position.as_raw());
         assert_eq!(marked.as_raw().iter().count(), 1, "_data alone must be enough to resume");
-        assert_eq!(catch_up_of(marked.as_raw()), Some(place));
+        assert_eq!(catch_up_of(marked.as_raw()), Some(position));
         assert_eq!(ResumeToken::parse(marked.as_raw()).unwrap(), token);
         assert_eq!(catch_up_of(token.to_doc().as_raw()), None);
     }

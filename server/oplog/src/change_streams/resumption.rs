@@ -1,6 +1,6 @@
 //! Locates the resume point when a change stream is resumed.
 
-use super::resume_token::{EventPlace, ResumeToken};
+use super::resume_token::{EventPosition, ResumeToken};
 use quire_bson::shell_text;
 use quire_errors::{Code, CommandError, Result};
 use std::cmp::Ordering;
@@ -12,7 +12,7 @@ pub(super) struct Resumption {
 }
 
 impl Resumption {
-    pub(super) fn behind(token: ResumeToken) -> Resumption {
+    pub(super) fn after(token: ResumeToken) -> Resumption {
         Resumption { token, is_found: false }
     }
 
@@ -24,11 +24,12 @@ impl Resumption {
     /// found, which means that the token belongs to a different history.
     pub(super) fn is_passed(
         &mut self,
-        place: EventPlace,
+        position: EventPosition,
         token: impl FnOnce() -> ResumeToken,
     ) -> Result<bool> {
-        let order = place.cmp(&self.token.place());
-        let found = if order == Ordering::Equal { self.token.is_of(&token()) } else { None };
+        let order = position.cmp(&self.token.position());
+        let found =
+            if order == Ordering::Equal { self.token.matches_event(&token()) } else { None };
         if let Some(part) = found {
             self.is_found = true;
             // The remaining fragments of a split event must still be returned.
@@ -36,7 +37,7 @@ impl Resumption {
         }
         match order {
             Ordering::Less => Ok(false),
-            Ordering::Greater if self.is_found || !self.token.place().is_event => Ok(true),
+            Ordering::Greater if self.is_found || !self.token.position().is_event => Ok(true),
             Ordering::Equal | Ordering::Greater => Err(CommandError::new(
                 Code::ChangeStreamFatalError,
                 format!(

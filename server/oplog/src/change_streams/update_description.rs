@@ -7,7 +7,7 @@ use quire_bson::{ArrayBuilder, DocBuilder, RawDoc, RawElement, RawValue};
 
 /// Size at which a description is cut off, just above the reply limit. Paths repeat their prefixes,
 /// so a small diff could otherwise expand to gigabytes.
-const TOLD_BYTES_MAX: usize = 17 << 20;
+const DESCRIPTION_BYTES_MAX: usize = 17 << 20;
 
 /// One component of a field path.
 #[derive(Clone, Copy)]
@@ -18,7 +18,7 @@ enum PathPart<'a> {
 }
 
 /// The description built so far, and the current path in the diff.
-struct Found<'a> {
+struct DescriptionBuilder<'a> {
     path: Vec<PathPart<'a>>,
     updated: DocBuilder,
     removed: ArrayBuilder,
@@ -27,25 +27,25 @@ struct Found<'a> {
 }
 
 /// Appends the fields of an `updateDescription`.
-pub(super) fn append(b: &mut DocBuilder, difference: RawDoc<'_>, tells_parts: bool) {
-    let mut found = Found {
+pub(super) fn append(b: &mut DocBuilder, difference: RawDoc<'_>, disambiguate: bool) {
+    let mut found = DescriptionBuilder {
         path: Vec::new(),
         updated: DocBuilder::new(),
         removed: ArrayBuilder::detached(),
         truncated: ArrayBuilder::detached(),
         ambiguous: DocBuilder::new(),
     };
-    found.look_at_document(difference);
+    found.visit_document(difference);
     b.append_doc("updatedFields", found.updated.finish().as_raw());
     b.append("removedFields", RawValue::Array(found.removed.finish().as_raw()));
     b.append("truncatedArrays", RawValue::Array(found.truncated.finish().as_raw()));
-    if tells_parts {
+    if disambiguate {
         b.append_doc("disambiguatedPaths", found.ambiguous.finish().as_raw());
     }
 }
 
-impl<'a> Found<'a> {
-    fn look_at_document(&mut self, difference: RawDoc<'a>) {
+impl<'a> DescriptionBuilder<'a> {
+    fn visit_document(&mut self, difference: RawDoc<'a>) {
         for section in difference {
             let fields = section.value().as_document().unwrap_or(RawDoc::EMPTY);
             match section.key() {
@@ -55,37 +55,37 @@ impl<'a> Found<'a> {
                 }
                 name => {
                     let name = name.strip_prefix('s').unwrap_or_default();
-                    self.look_within(PathPart::Field(name), fields);
+                    self.visit_nested(PathPart::Field(name), fields);
                 }
             }
         }
     }
 
-    fn look_at_array(&mut self, difference: RawDoc<'a>) {
+    fn visit_array(&mut self, difference: RawDoc<'a>) {
         for change in difference {
             let name = change.key();
             if name == "l" {
                 self.truncate(change.value());
-            } else if let Some(place) = name.strip_prefix('u') {
-                self.update(PathPart::Item(place), change);
-            } else if let Some(place) = name.strip_prefix('s') {
+            } else if let Some(index) = name.strip_prefix('u') {
+                self.update(PathPart::Item(index), change);
+            } else if let Some(index) = name.strip_prefix('s') {
                 let fields = change.value().as_document().unwrap_or(RawDoc::EMPTY);
-                self.look_within(PathPart::Item(place), fields);
+                self.visit_nested(PathPart::Item(index), fields);
             }
         }
     }
 
-    fn look_within(&mut self, part: PathPart<'a>, difference: RawDoc<'a>) {
+    fn visit_nested(&mut self, part: PathPart<'a>, difference: RawDoc<'a>) {
         self.path.push(part);
         match difference.get("a").and_then(RawValue::as_bool) {
-            Some(true) => self.look_at_array(difference),
-            _ => self.look_at_document(difference),
+            Some(true) => self.visit_array(difference),
+            _ => self.visit_document(difference),
         }
         self.path.pop();
     }
 
     fn is_full(&self) -> bool {
-        self.updated.len() + self.removed.len() + self.truncated.len() > TOLD_BYTES_MAX
+        self.updated.len() + self.removed.len() + self.truncated.len() > DESCRIPTION_BYTES_MAX
     }
 
     fn update(&mut self, last: PathPart<'a>, new: RawElement<'a>) {
@@ -93,7 +93,7 @@ impl<'a> Found<'a> {
             return;
         }
         self.path.push(last);
-        let path = self.tell_path();
+        let path = self.record_path();
         self.updated.append_raw(path.as_bytes(), new.tag(), new.value_bytes());
         self.path.pop();
     }
@@ -103,7 +103,7 @@ impl<'a> Found<'a> {
             return;
         }
         self.path.push(PathPart::Field(last));
-        let path = self.tell_path();
+        let path = self.record_path();
         self.removed.push(RawValue::String(&path));
         self.path.pop();
     }
@@ -112,16 +112,16 @@ impl<'a> Found<'a> {
         if self.is_full() {
             return;
         }
-        let path = self.tell_path();
+        let path = self.record_path();
         self.truncated.push_with(|b| _ = b.append_str("field", &path).append("newSize", length));
     }
 
     /// Returns the current dotted path, and adds it to `disambiguatedPaths` if it is ambiguous.
-    fn tell_path(&mut self) -> String {
+    fn record_path(&mut self) -> String {
         let names: Vec<&str> = self.path.iter().map(|part| part.name()).collect();
         let path = names.join(".");
         let is_ambiguous = |(depth, part): (usize, &PathPart<'_>)| match part {
-            PathPart::Field(name) => name.contains('.') || depth > 0 && is_place(name),
+            PathPart::Field(name) => name.contains('.') || depth > 0 && is_array_index(name),
             PathPart::Item(_) => false,
         };
         if self.path.iter().enumerate().any(is_ambiguous) {
@@ -146,20 +146,20 @@ impl<'a> PathPart<'a> {
     fn value(self) -> RawValue<'a> {
         match self {
             PathPart::Field(name) => RawValue::String(name),
-            PathPart::Item(place) => RawValue::Int32(place.parse().unwrap_or(i32::MAX)),
+            PathPart::Item(index) => RawValue::Int32(index.parse().unwrap_or(i32::MAX)),
         }
     }
 }
 
 /// Returns whether a field name looks like an array index.
-fn is_place(name: &str) -> bool {
+fn is_array_index(name: &str) -> bool {
     let has_digits = !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_digit());
     has_digits && (name == "0" || !name.starts_with('0'))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{TOLD_BYTES_MAX, append};
+    use super::{DESCRIPTION_BYTES_MAX, append};
     use quire_bson::{Bson, DocBuf, DocBuilder, Document, difference, doc};
 
     fn described(before: Document, after: Document) -> Document {
@@ -197,7 +197,7 @@ mod tests {
             let mut description = DocBuilder::new();
             append(&mut description, difference.as_raw(), false);
             let bytes = description.finish().as_bytes().len();
-            assert!((TOLD_BYTES_MAX..20 << 20).contains(&bytes), "{bytes}");
+            assert!((DESCRIPTION_BYTES_MAX..20 << 20).contains(&bytes), "{bytes}");
         }
     }
 

@@ -4,8 +4,8 @@
 //! task, the follower ([`super::ChangeFeed::follow`]), scans each entry once, records it here and
 //! wakes the streams in paced rounds.
 
-use super::call_round::CallRound;
 use super::scope::StreamScope;
+use super::wake_round::WakeRound;
 use parking_lot::Mutex;
 use quire_execution::wait::Signal;
 use std::collections::{HashMap, VecDeque};
@@ -14,7 +14,7 @@ use std::task::Waker;
 use std::time::Instant;
 
 /// Maximum entries recorded per scope. A stream that lags further scans the log itself.
-const NOTED_MAX: usize = 64;
+const TRACKED_ENTRIES_MAX: usize = 64;
 
 pub(super) struct Watchers {
     state: Mutex<WatchersState>,
@@ -33,7 +33,7 @@ struct WatchersState {
     next: u64,
     scopes: HashMap<StreamScope, WatchedScope>,
     /// Scopes with pending wake-ups.
-    calling: Vec<StreamScope>,
+    waking: Vec<StreamScope>,
 }
 
 #[derive(Default)]
@@ -44,35 +44,35 @@ struct WatchedScope {
     /// The list of relevant entries is complete from this log index on.
     since: u64,
     /// Indexes of the log entries that affect this scope.
-    noted: VecDeque<u64>,
+    relevant: VecDeque<u64>,
     /// One past the last entry that affects this scope.
     touched: u64,
     /// Streams have been woken for all entries before this index.
-    called: u64,
-    round: Option<CallRound>,
+    woken: u64,
+    round: Option<WakeRound>,
 }
 
 impl WatchedScope {
     /// Restarts tracking at `next`. Streams must scan earlier entries themselves.
     fn begin_at(&mut self, next: u64) {
-        (self.since, self.touched, self.called) = (next, next, next);
-        self.noted = VecDeque::new();
+        (self.since, self.touched, self.woken) = (next, next, next);
+        self.relevant = VecDeque::new();
     }
 
-    fn is_calling(&self) -> bool {
-        self.called < self.touched || self.round.is_some()
+    fn is_waking(&self) -> bool {
+        self.woken < self.touched || self.round.is_some()
     }
 
     /// Adds the wakers that are due, starting a new round if needed. Returns whether a round is
     /// still in progress.
-    fn call(&mut self, (now, processors): (Instant, u32), due: &mut Vec<Waker>) -> bool {
+    fn wake_due(&mut self, (now, processors): (Instant, u32), due: &mut Vec<Waker>) -> bool {
         if let Some(round) = &mut self.round {
             due.extend(round.due(now));
         }
         self.round = self.round.take().filter(|round| !round.is_over(now));
-        if self.round.is_none() && self.called < self.touched {
-            self.called = self.touched;
-            let mut round = CallRound::begin(self.signal.happen(), processors, now);
+        if self.round.is_none() && self.woken < self.touched {
+            self.woken = self.touched;
+            let mut round = WakeRound::begin(self.signal.advance(), processors, now);
             due.extend(round.due(now));
             self.round = Some(round).filter(|round| !round.is_over(now));
         }
@@ -81,9 +81,9 @@ impl WatchedScope {
 
     fn note(&mut self, entry: u64) {
         self.touched = entry + 1;
-        self.noted.push_back(entry);
-        if self.noted.len() > NOTED_MAX
-            && let Some(oldest) = self.noted.pop_front()
+        self.relevant.push_back(entry);
+        if self.relevant.len() > TRACKED_ENTRIES_MAX
+            && let Some(oldest) = self.relevant.pop_front()
         {
             self.since = oldest + 1;
         }
@@ -99,7 +99,7 @@ impl Watchers {
     pub(super) async fn first(&self) {
         loop {
             let generation = self.opened.generation();
-            if self.are_there() {
+            if self.has_streams() {
                 return;
             }
             self.opened.changed_since(generation).await;
@@ -107,11 +107,11 @@ impl Watchers {
     }
 
     /// Returns whether any stream is open. If none is, marks the follower task as idle.
-    pub(super) fn are_there(&self) -> bool {
+    pub(super) fn has_streams(&self) -> bool {
         let mut state = self.state.lock();
-        let are_there = !state.scopes.is_empty();
-        state.is_followed &= are_there;
-        are_there
+        let has_streams = !state.scopes.is_empty();
+        state.is_followed &= has_streams;
+        has_streams
     }
 
     /// Returns the next entry to scan, if any. Skips past `applied` if no stream is open or the
@@ -128,15 +128,15 @@ impl Watchers {
     /// Records that the log was scanned up to `next`, and which scopes each entry affects.
     pub(super) fn note(&self, next: u64, touched: &[(u64, StreamScope)]) {
         let mut state = self.state.lock();
-        let WatchersState { scopes, calling, .. } = &mut *state;
+        let WatchersState { scopes, waking, .. } = &mut *state;
         for (entry, scope) in touched {
             let Some(watched) = scopes.get_mut(scope) else { continue };
             if watched.touched > *entry {
                 // An entry can list the same scope more than once.
                 continue;
             }
-            if !watched.is_calling() {
-                calling.push(scope.clone());
+            if !watched.is_waking() {
+                waking.push(scope.clone());
             }
             watched.note(*entry);
         }
@@ -148,23 +148,23 @@ impl Watchers {
     pub(super) fn skip(&self, next: u64) {
         let mut state = self.state.lock();
         state.next = next;
-        let WatchersState { scopes, calling, .. } = &mut *state;
-        *calling = scopes.keys().cloned().collect();
+        let WatchersState { scopes, waking, .. } = &mut *state;
+        *waking = scopes.keys().cloned().collect();
         for watched in scopes.values_mut() {
-            (watched.since, watched.touched, watched.noted) = (next, next, VecDeque::new());
+            (watched.since, watched.touched, watched.relevant) = (next, next, VecDeque::new());
         }
     }
 
     /// Wakes the streams that are due. Returns whether more wake-ups are pending.
-    pub(super) fn call(&self, now: Instant) -> bool {
+    pub(super) fn wake_due(&self, now: Instant) -> bool {
         let mut due = Vec::new();
         let mut state = self.state.lock();
-        let WatchersState { scopes, calling, .. } = &mut *state;
-        calling.retain(|scope| {
+        let WatchersState { scopes, waking, .. } = &mut *state;
+        waking.retain(|scope| {
             let watched = scopes.get_mut(scope);
-            watched.is_some_and(|watched| watched.call((now, self.processors), &mut due))
+            watched.is_some_and(|watched| watched.wake_due((now, self.processors), &mut due))
         });
-        let are_left = !calling.is_empty();
+        let are_left = !waking.is_empty();
         drop(state);
         due.into_iter().for_each(Waker::wake);
         are_left
@@ -172,13 +172,13 @@ impl Watchers {
 }
 
 /// Registers a change stream with its scope until dropped.
-pub(super) struct Watching {
+pub(super) struct WatchRegistration {
     watchers: Arc<Watchers>,
     scope: StreamScope,
 }
 
-impl Watching {
-    pub(super) fn begin(watchers: &Arc<Watchers>, scope: &StreamScope) -> Watching {
+impl WatchRegistration {
+    pub(super) fn begin(watchers: &Arc<Watchers>, scope: &StreamScope) -> WatchRegistration {
         let mut state = watchers.state.lock();
         let next = state.next;
         let watched = state.scopes.entry(scope.clone()).or_default();
@@ -188,7 +188,7 @@ impl Watching {
         watched.streams += 1;
         drop(state);
         watchers.opened.notify();
-        Watching { watchers: watchers.clone(), scope: scope.clone() }
+        WatchRegistration { watchers: watchers.clone(), scope: scope.clone() }
     }
 
     /// Returns the signal notified on new changes in this scope, or `None` if the follower task is
@@ -201,10 +201,10 @@ impl Watching {
 
     /// Returns whether streams were woken for an entry at or after `next`. Always true while the
     /// follower task is idle.
-    pub(super) fn is_called(&self, next: u64) -> bool {
+    pub(super) fn was_woken(&self, next: u64) -> bool {
         let state = self.watchers.state.lock();
         let watched = state.scopes.get(&self.scope).filter(|_| state.is_followed);
-        watched.is_none_or(|watched| next < watched.called)
+        watched.is_none_or(|watched| next < watched.woken)
     }
 
     /// Returns the first and last index of the next run of possibly relevant entries, at or after
@@ -215,13 +215,13 @@ impl Watching {
         let Some(watched) = watched.filter(|watched| watched.since <= next) else {
             return (next, u64::MAX);
         };
-        let mut noted = watched.noted.iter().copied().skip_while(|entry| *entry < next);
-        let Some(first) = noted.next() else { return (state.next.max(next), u64::MAX) };
-        (first, noted.fold(first, |last, entry| if entry == last + 1 { entry } else { last }))
+        let mut relevant = watched.relevant.iter().copied().skip_while(|entry| *entry < next);
+        let Some(first) = relevant.next() else { return (state.next.max(next), u64::MAX) };
+        (first, relevant.fold(first, |last, entry| if entry == last + 1 { entry } else { last }))
     }
 }
 
-impl Drop for Watching {
+impl Drop for WatchRegistration {
     fn drop(&mut self) {
         let mut state = self.watchers.state.lock();
         let Some(watched) = state.scopes.get_mut(&self.scope) else { return };
@@ -234,7 +234,7 @@ impl Drop for Watching {
 
 #[cfg(test)]
 mod tests {
-    use super::{NOTED_MAX, Watchers, Watching};
+    use super::{TRACKED_ENTRIES_MAX, WatchRegistration, Watchers};
     use crate::change_streams::StreamScope;
     use quire_documents::Namespace;
     use std::pin::pin;
@@ -254,28 +254,29 @@ mod tests {
     fn note(watchers: &Watchers, entries: &[(u64, &str)], next: u64) {
         let touched = entries.iter().map(|(entry, name)| (*entry, collection(name)));
         watchers.note(next, &touched.collect::<Vec<_>>());
-        assert!(!watchers.call(Instant::now()), "a few streams must be woken at once");
+        assert!(!watchers.wake_due(Instant::now()), "a few streams must be woken at once");
     }
 
     #[test]
     fn wakes_only_affected_streams() {
         let watchers = watchers();
-        let early = Watching::begin(&watchers, &collection("a"));
+        let early = WatchRegistration::begin(&watchers, &collection("a"));
         assert!(early.signal().is_none(), "the follower has not started");
         drop(early);
         assert_eq!(watchers.begin(9), None, "no stream is open");
         let (a, b) = (collection("a"), collection("b"));
-        let (a, b) = (Watching::begin(&watchers, &a), Watching::begin(&watchers, &b));
-        let rung = || [&a, &b].map(|watching| watching.signal().unwrap().generation());
+        let (a, b) =
+            (WatchRegistration::begin(&watchers, &a), WatchRegistration::begin(&watchers, &b));
+        let generations = || [&a, &b].map(|watching| watching.signal().unwrap().generation());
         assert_eq!(watchers.begin(9), None);
         assert_eq!(watchers.begin(20), Some(10));
         note(&watchers, &[(11, "a"), (11, "a"), (13, "a"), (14, "c")], 15);
-        assert_eq!(rung(), [1, 0], "one wake-up covers all entries");
+        assert_eq!(generations(), [1, 0], "one wake-up covers all entries");
         note(&watchers, &[(15, "a"), (16, "b")], 21);
-        assert_eq!(rung(), [2, 1]);
+        assert_eq!(generations(), [2, 1]);
         watchers.skip(30);
-        assert!(!watchers.call(Instant::now()));
-        assert_eq!(rung(), [3, 2], "a skip wakes every stream");
+        assert!(!watchers.wake_due(Instant::now()));
+        assert_eq!(generations(), [3, 2], "a skip wakes every stream");
         assert_eq!((a.first_from(25).0, a.first_from(30).0), (25, 30));
     }
 
@@ -283,7 +284,7 @@ mod tests {
     fn stream_skips_irrelevant_entries() {
         let watchers = watchers();
         assert_eq!(watchers.begin(9), None);
-        let a = Watching::begin(&watchers, &collection("a"));
+        let a = WatchRegistration::begin(&watchers, &collection("a"));
         let first = |next| a.first_from(next).0;
         assert_eq!((first(5), first(10)), (5, 10), "earlier entries are not tracked");
         note(&watchers, &[(12, "a"), (15, "b"), (17, "a")], 20);
@@ -292,7 +293,7 @@ mod tests {
         note(&watchers, &[(20, "a"), (21, "a"), (23, "a")], 24);
         assert_eq!(a.first_from(18), (20, 21), "consecutive entries form one run");
         assert_eq!(a.first_from(24), (24, u64::MAX), "not scanned yet");
-        let many: Vec<_> = (0..NOTED_MAX as u64).map(|n| (24 + n, "a")).collect();
+        let many: Vec<_> = (0..TRACKED_ENTRIES_MAX as u64).map(|n| (24 + n, "a")).collect();
         note(&watchers, &many, 200);
         assert_eq!([12, 17].map(first), [12, 17], "evicted entries cannot be skipped");
         assert_eq!([24, 80, 150].map(first), [24, 80, 200]);
@@ -301,24 +302,24 @@ mod tests {
     #[test]
     fn up_to_date_stream_needs_no_scan() {
         let watchers = watchers();
-        let a = Watching::begin(&watchers, &collection("a"));
-        assert!(a.is_called(10), "the follower has not started");
+        let a = WatchRegistration::begin(&watchers, &collection("a"));
+        assert!(a.was_woken(10), "the follower has not started");
         assert_eq!(watchers.begin(9), None);
-        assert_eq!([9, 10].map(|next| a.is_called(next)), [true, false]);
+        assert_eq!([9, 10].map(|next| a.was_woken(next)), [true, false]);
         note(&watchers, &[(12, "a"), (13, "b")], 15);
-        assert_eq!([12, 13, 15].map(|next| a.is_called(next)), [true, false, false]);
-        let late = Watching::begin(&watchers, &collection("b"));
-        assert!(late.is_called(13), "the entry predates the stream");
+        assert_eq!([12, 13, 15].map(|next| a.was_woken(next)), [true, false, false]);
+        let late = WatchRegistration::begin(&watchers, &collection("b"));
+        assert!(late.was_woken(13), "the entry predates the stream");
         watchers.skip(30);
-        assert!(!watchers.call(Instant::now()));
-        assert!(a.is_called(20) && late.is_called(20));
+        assert!(!watchers.wake_due(Instant::now()));
+        assert!(a.was_woken(20) && late.was_woken(20));
     }
 
     #[test]
     fn changes_during_round_wait_for_next_round() {
         const STREAMS: usize = 100;
         let watchers = watchers();
-        let a = Watching::begin(&watchers, &collection("a"));
+        let a = WatchRegistration::begin(&watchers, &collection("a"));
         assert_eq!(watchers.begin(9), None);
         let signal = a.signal().unwrap();
         let mut context = Context::from_waker(Waker::noop());
@@ -328,12 +329,12 @@ mod tests {
         }
         let now = Instant::now();
         watchers.note(13, &[(12, collection("a"))]);
-        assert!(watchers.call(now), "wake-ups must be paced");
+        assert!(watchers.wake_due(now), "wake-ups must be paced");
         watchers.note(15, &[(14, collection("a"))]);
-        assert!(watchers.call(now));
-        assert_eq!((a.is_called(12), a.is_called(14)), (true, false));
-        assert!(!watchers.call(now + Duration::from_secs(1)));
-        assert!(a.is_called(14));
+        assert!(watchers.wake_due(now));
+        assert_eq!((a.was_woken(12), a.was_woken(14)), (true, false));
+        assert!(!watchers.wake_due(now + Duration::from_secs(1)));
+        assert!(a.was_woken(14));
         assert_eq!(signal.generation(), 2);
     }
 
@@ -343,7 +344,7 @@ mod tests {
         let mut context = Context::from_waker(Waker::noop());
         let mut first = pin!(watchers.first());
         assert!(first.as_mut().poll(&mut context).is_pending());
-        let watching = Watching::begin(&watchers, &collection("a"));
+        let watching = WatchRegistration::begin(&watchers, &collection("a"));
         assert!(first.as_mut().poll(&mut context).is_ready());
         assert_eq!(watchers.begin(50), None, "the follower starts with new entries");
         assert!(watching.signal().is_some());
@@ -353,7 +354,7 @@ mod tests {
     #[test]
     fn closed_streams_are_unregistered() {
         let watchers = watchers();
-        let both = [(); 2].map(|()| Watching::begin(&watchers, &collection("a")));
+        let both = [(); 2].map(|()| WatchRegistration::begin(&watchers, &collection("a")));
         assert_eq!(watchers.begin(1), None, "existing streams scan earlier entries themselves");
         let [one, other] = both;
         drop(one);

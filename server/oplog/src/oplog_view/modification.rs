@@ -1,7 +1,7 @@
 //! The record of a `collMod` in the log.
 //!
 //! The effects of a `collMod` hold complete new options, but the oplog and change streams report the request. So the
-//! command stores it in a [`quire_documents::Effect::KeepImage`] before its last effect.
+//! command stores it in a [`quire_documents::Effect::PreImage`] before its last effect.
 
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
 

@@ -17,7 +17,7 @@ use quire_documents::{
 use quire_errors::{Code, CommandError, Result};
 use quire_log::{Entry, EntryKind, Term, Timestamp};
 use quire_replset::{BoundConfig, OpTime};
-use transaction::ToldTransaction;
+use transaction::OplogTransaction;
 
 /// One oplog document with its timestamp.
 pub struct OplogOperation {
@@ -26,7 +26,7 @@ pub struct OplogOperation {
 }
 
 /// The oplog form of a log entry.
-pub enum ToldEntry {
+pub enum OplogEntryContent {
     /// The entry's operations, in order.
     Operations(Vec<OplogOperation>),
     /// The entry commits this many preceding transaction parts; convert them with [`of_part`].
@@ -64,37 +64,37 @@ enum Operation<'a> {
     Group(Vec<DocBuf>),
     DropDatabase(&'a str),
     /// Removal of a session record, shown as a delete from `config.transactions`.
-    Forgotten(&'a SessionKey),
+    SessionRemoved(&'a SessionKey),
     Note(DocBuf),
 }
 
 /// Converts a log entry to its oplog form.
-pub fn told(entry: &Entry) -> Result<ToldEntry> {
+pub fn convert_entry(entry: &Entry) -> Result<OplogEntryContent> {
     let operations = match entry.kind {
         EntryKind::TermStart => Vec::new(),
         EntryKind::Configuration => {
             let time = entry.timestamp;
             let wall = i64::from(time.seconds()).saturating_mul(1000);
             let note = Operation::Note(reconfiguration(&entry.payload));
-            let document = Stamp { time, term: entry.term, wall }.document(&note, None);
+            let document = OperationTime { time, term: entry.term, wall }.document(&note, None);
             vec![OplogOperation { time, document }]
         }
         EntryKind::Effects => {
             let content = effects_of(entry)?;
             if let Some(parts) = content.published_parts() {
-                return Ok(ToldEntry::Parts(parts));
+                return Ok(OplogEntryContent::Parts(parts));
             }
             of_effects(entry, &content)?
         }
     };
-    Ok(ToldEntry::Operations(operations))
+    Ok(OplogEntryContent::Operations(operations))
 }
 
 /// Converts one part of a committed large transaction to oplog operations.
 pub fn of_part(entry: &Entry, is_last: bool) -> Result<Vec<OplogOperation>> {
     let content = effects_of(entry)?;
     Ok(content.part().map_or_else(Vec::new, |part| {
-        ToldTransaction::part(part, is_last).operations(entry, &content)
+        OplogTransaction::part(part, is_last).operations(entry, &content)
     }))
 }
 
@@ -111,15 +111,15 @@ pub(crate) fn effects_of(entry: &Entry) -> Result<Effects> {
 
 fn of_effects(entry: &Entry, content: &Effects) -> Result<Vec<OplogOperation>> {
     if let Some(name) = content.commits() {
-        return Ok(ToldTransaction::whole(entry, name).operations(entry, content));
+        return Ok(OplogTransaction::whole(entry, name).operations(entry, content));
     }
     if content.part().is_some() {
         // A staged part stays hidden until its transaction commits.
         return Ok(Vec::new());
     }
     let effects = &content.effects;
-    let mut numbered = effects.iter().find_map(Numbered::of);
-    let mut shown = Vec::with_capacity(effects.len());
+    let mut retryable = effects.iter().find_map(RetryableStatements::of);
+    let mut converted = Vec::with_capacity(effects.len());
     for (position, effect) in effects.iter().enumerate() {
         let image = content.image_before(position);
         let of_series = time_series::operation(content, effect, image)?;
@@ -127,26 +127,26 @@ fn of_effects(entry: &Entry, content: &Effects) -> Result<Vec<OplogOperation>> {
             continue;
         };
         let time = time_of(effect, effects.len() - 1 - position, entry.timestamp);
-        let stamp = Stamp { time, term: entry.term, wall: content.wall_millis };
-        let numbering = match operation {
+        let when = OperationTime { time, term: entry.term, wall: content.wall_millis };
+        let statement_info = match operation {
             Operation::Row { .. } | Operation::Update { .. } | Operation::Bucket(_) => {
-                numbered.as_mut().and_then(Numbered::next)
+                retryable.as_mut().and_then(RetryableStatements::next)
             }
             _ => None,
         };
-        let document = stamp.document(&operation, numbering.as_ref());
-        if let (Some(numbered), Some(_)) = (&mut numbered, &numbering) {
-            numbered.previous = stamp.op_time();
+        let document = when.document(&operation, statement_info.as_ref());
+        if let (Some(retryable), Some(_)) = (&mut retryable, &statement_info) {
+            retryable.previous = when.op_time();
         }
-        shown.push(OplogOperation { time, document });
+        converted.push(OplogOperation { time, document });
     }
-    Ok(shown)
+    Ok(converted)
 }
 
 /// Returns an effect's timestamp. An effect without a row revision counts back from the entry's
 /// timestamp by the number of effects after it.
-pub(crate) fn time_of(effect: &Effect, behind: usize, entry_time: Timestamp) -> Timestamp {
-    effect.row_revision().unwrap_or(Timestamp(entry_time.0.saturating_sub(behind as u64)))
+pub(crate) fn time_of(effect: &Effect, effects_after: usize, entry_time: Timestamp) -> Timestamp {
+    effect.row_revision().unwrap_or(Timestamp(entry_time.0.saturating_sub(effects_after as u64)))
 }
 
 /// Converts an effect to an operation. Returns `None` for internal effects that the oplog does not
@@ -185,13 +185,13 @@ fn operation<'a>(
         Effect::RecordStatements { .. }
         | Effect::StagePart(_)
         | Effect::PublishParts { .. }
-        | Effect::NoteArrivals { .. }
-        | Effect::SaveState { .. }
-        | Effect::ForgetState { .. }
-        | Effect::KeepImage { .. } => return None,
+        | Effect::IndexInsertionOrder { .. }
+        | Effect::CreateSnapshot { .. }
+        | Effect::DropSnapshot { .. }
+        | Effect::PreImage { .. } => return None,
         Effect::ForkCollection(_) => note("collection forked from a snapshot"),
         Effect::DropDatabase { name } => Operation::DropDatabase(name),
-        Effect::ForgetSession { session, .. } => Operation::Forgotten(session),
+        Effect::RemoveSession { session, .. } => Operation::SessionRemoved(session),
         Effect::Noop { note } => Operation::Note(note.clone()),
         Effect::IndexRows { .. } => note("index build in progress"),
         Effect::IndexReady { .. } => note("index build complete"),
@@ -226,7 +226,7 @@ fn target(content: &Effects, id: CollectionId) -> Option<Target<'_>> {
         _ => None,
     };
     match content.names.collection(id) {
-        Some(known) => Some(Target { uuid: known.shown_uuid(), namespace: &known.namespace }),
+        Some(known) => Some(Target { uuid: known.visible_uuid(), namespace: &known.namespace }),
         None => content.effects.iter().find_map(created),
     }
 }
@@ -248,77 +248,87 @@ pub(crate) fn command_of(content: &Effects, effect: &Effect) -> Option<DocBuf> {
 }
 
 /// Assigns the statement ids of a retryable write to its operations.
-struct Numbered<'a> {
+struct RetryableStatements<'a> {
     session: &'a SessionKey,
     number: i64,
     statements: &'a [Statements],
     /// Number of ids already assigned from the first statement range.
-    given: u32,
+    assigned: u32,
     /// Optime of the previous write in the same entry (`prevOpTime`).
     previous: OpTime,
 }
 
-struct Numbering<'a> {
+struct StatementInfo<'a> {
     session: &'a SessionKey,
     number: i64,
     statement: i32,
     previous: OpTime,
 }
 
-impl<'a> Numbered<'a> {
-    fn of(effect: &'a Effect) -> Option<Numbered<'a>> {
-        let Effect::RecordStatements { session, number, statements, .. } = effect else {
+impl<'a> RetryableStatements<'a> {
+    fn of(effect: &'a Effect) -> Option<RetryableStatements<'a>> {
+        let Effect::RecordStatements { session, txn_number, statements, .. } = effect else {
             return None;
         };
         let previous = OpTime::NULL;
-        Some(Numbered { session, number: *number, statements, given: 0, previous })
+        Some(RetryableStatements {
+            session,
+            number: *txn_number,
+            statements,
+            assigned: 0,
+            previous,
+        })
     }
 
-    fn next(&mut self) -> Option<Numbering<'a>> {
+    fn next(&mut self) -> Option<StatementInfo<'a>> {
         let first = loop {
             let first = self.statements.first()?;
-            if self.given < first.count {
+            if self.assigned < first.count {
                 break first;
             }
             self.statements = self.statements.get(1..)?;
-            self.given = 0;
+            self.assigned = 0;
         };
-        let statement = first.first.checked_add_unsigned(self.given)?;
-        self.given += 1;
-        let Numbered { session, number, previous, .. } = *self;
-        Some(Numbering { session, number, statement, previous })
+        let statement = first.first.checked_add_unsigned(self.assigned)?;
+        self.assigned += 1;
+        let RetryableStatements { session, number, previous, .. } = *self;
+        Some(StatementInfo { session, number, statement, previous })
     }
 }
 
 /// The timestamp, term and wall-clock time of an operation.
-struct Stamp {
+struct OperationTime {
     time: Timestamp,
     term: Term,
     wall: i64,
 }
 
-impl Stamp {
+impl OperationTime {
     fn op_time(&self) -> OpTime {
         let term = i64::try_from(self.term.0).unwrap_or(i64::MAX);
         OpTime::new(self.time.seconds(), self.time.increment(), term)
     }
 
-    fn document(&self, operation: &Operation<'_>, numbering: Option<&Numbering<'_>>) -> DocBuf {
+    fn document(
+        &self,
+        operation: &Operation<'_>,
+        statement_info: Option<&StatementInfo<'_>>,
+    ) -> DocBuf {
         let mut b = DocBuilder::new();
-        if let Some(numbering) = numbering {
-            b.append_with("lsid", |lsid| append_session(lsid, numbering.session));
-            b.append_i64("txnNumber", numbering.number);
+        if let Some(statement_info) = statement_info {
+            b.append_with("lsid", |lsid| append_session(lsid, statement_info.session));
+            b.append_i64("txnNumber", statement_info.number);
         }
         append_operation(&mut b, operation);
-        if let Some(numbering) = numbering {
-            b.append_i32("stmtId", numbering.statement);
+        if let Some(statement_info) = statement_info {
+            b.append_i32("stmtId", statement_info.statement);
         }
         let at = self.op_time();
         append_time(&mut b, at);
         b.append_i64("v", 2);
         b.append("wall", RawValue::DateTime(self.wall));
-        if let Some(numbering) = numbering {
-            b.append_with("prevOpTime", |b| append_time(b, numbering.previous));
+        if let Some(statement_info) = statement_info {
+            b.append_with("prevOpTime", |b| append_time(b, statement_info.previous));
         }
         b.finish()
     }
@@ -356,7 +366,7 @@ fn append_operation(b: &mut DocBuilder, operation: &Operation<'_>) {
             b.append_str("op", "c").append_str("ns", &format!("{name}.$cmd"));
             b.append_with("o", |o| _ = o.append_i32("dropDatabase", 1));
         }
-        Operation::Forgotten(session) => {
+        Operation::SessionRemoved(session) => {
             b.append_str("op", "d").append_str("ns", "config.transactions");
             b.append_with("o", |o| {
                 o.append_with("_id", |id| append_session(id, session));

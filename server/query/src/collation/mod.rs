@@ -15,7 +15,7 @@ const VERSION: &str = "57.1";
 
 /// The collation fields that the client specified.
 #[derive(Default)]
-struct Given<'a> {
+struct CollationFields<'a> {
     locale: Option<&'a str>,
     case_level: Option<bool>,
     case_first: Option<CaseFirst>,
@@ -29,43 +29,43 @@ struct Given<'a> {
 
 /// Parses a collation. Returns `None` for the `simple` (binary) collation.
 pub fn collation(spec: RawDoc<'_>) -> Result<Option<Arc<Collation>>> {
-    let mut given = Given::default();
+    let mut fields = CollationFields::default();
     for element in spec {
         let is_absent = matches!(element.value(), RawValue::Null | RawValue::Undefined);
         // MongoDB treats null as absent for every field except `backwards`.
         if !is_absent || element.key() == "backwards" {
-            read(element, &mut given)?;
+            read(element, &mut fields)?;
         }
     }
-    let Some(name) = given.locale else {
+    let Some(name) = fields.locale else {
         return Err(fields::missing("collation.locale"));
     };
     if name == "simple" {
         // The other fields have no effect on binary comparison.
         return Ok(None);
     }
-    let settings = complete(&given, name, spec)?;
+    let settings = complete(&fields, name, spec)?;
     check(&settings, spec)?;
     match Collation::new(settings) {
         Ok(collation) => Ok(Some(Arc::new(collation))),
         Err(missing @ (CollationError::Variant(_) | CollationError::Backwards(_))) => {
             Err(CommandError::new(Code::CommandNotSupported, missing.to_string()))
         }
-        Err(CollationError::Locale(_) | CollationError::Form) => Err(invalid_locale(spec)),
+        Err(CollationError::Locale(_) | CollationError::Incomplete) => Err(invalid_locale(spec)),
     }
 }
 
-fn read<'a>(element: RawElement<'a>, given: &mut Given<'a>) -> Result<()> {
+fn read<'a>(element: RawElement<'a>, fields: &mut CollationFields<'a>) -> Result<()> {
     match element.key() {
-        "locale" => given.locale = Some(text(element)?),
-        "caseLevel" => given.case_level = Some(flag(element)?),
-        "caseFirst" => given.case_first = Some(named(element, CaseFirst::named)?),
-        "strength" => given.strength = Some(strength(element)?),
-        "numericOrdering" => given.numeric_ordering = Some(flag(element)?),
-        "alternate" => given.alternate = Some(named(element, Alternate::named)?),
-        "maxVariable" => given.max_variable = Some(named(element, MaxVariable::named)?),
-        "normalization" => given.normalization = Some(flag(element)?),
-        "backwards" => given.backwards = Some(flag(element)?),
+        "locale" => fields.locale = Some(text(element)?),
+        "caseLevel" => fields.case_level = Some(flag(element)?),
+        "caseFirst" => fields.case_first = Some(named(element, CaseFirst::named)?),
+        "strength" => fields.strength = Some(strength(element)?),
+        "numericOrdering" => fields.numeric_ordering = Some(flag(element)?),
+        "alternate" => fields.alternate = Some(named(element, Alternate::named)?),
+        "maxVariable" => fields.max_variable = Some(named(element, MaxVariable::named)?),
+        "normalization" => fields.normalization = Some(flag(element)?),
+        "backwards" => fields.backwards = Some(flag(element)?),
         "version" => check_version(text(element)?)?,
         unknown => {
             return Err(fields::unknown(&format!("collation.{unknown}")));
@@ -131,41 +131,45 @@ fn invalid_locale(spec: RawDoc<'_>) -> CommandError {
 }
 
 /// Fills in unspecified fields with the locale's defaults.
-fn complete(given: &Given<'_>, name: &str, spec: RawDoc<'_>) -> Result<CollationSettings> {
+fn complete(
+    fields: &CollationFields<'_>,
+    name: &str,
+    spec: RawDoc<'_>,
+) -> Result<CollationSettings> {
     let parts = match locale::parse(name) {
         Ok(parts) => parts,
         Err(locale::LocaleError::Unknown) => return Err(invalid_locale(spec)),
-        Err(locale::LocaleError::Missing) => {
+        Err(locale::LocaleError::Unsupported) => {
             let missing = CollationError::Variant(name.to_owned());
             return Err(CommandError::new(Code::CommandNotSupported, missing.to_string()));
         }
     };
     Ok(CollationSettings {
         locale: name.to_owned(),
-        case_level: given.case_level.unwrap_or(false),
-        case_first: given.case_first.unwrap_or(parts.case_first()),
-        strength: given.strength.unwrap_or(3),
-        numeric_ordering: given.numeric_ordering.unwrap_or(false),
-        alternate: given.alternate.unwrap_or(parts.alternate()),
-        max_variable: given.max_variable.unwrap_or(MaxVariable::Punct),
-        normalization: given.normalization.unwrap_or(parts.normalization()),
-        backwards: given.backwards.unwrap_or(parts.backwards()),
+        case_level: fields.case_level.unwrap_or(false),
+        case_first: fields.case_first.unwrap_or(parts.case_first()),
+        strength: fields.strength.unwrap_or(3),
+        numeric_ordering: fields.numeric_ordering.unwrap_or(false),
+        alternate: fields.alternate.unwrap_or(parts.alternate()),
+        max_variable: fields.max_variable.unwrap_or(MaxVariable::Punct),
+        normalization: fields.normalization.unwrap_or(parts.normalization()),
+        backwards: fields.backwards.unwrap_or(parts.backwards()),
     })
 }
 
 /// Rejects incompatible combinations of settings.
 fn check(settings: &CollationSettings, spec: RawDoc<'_>) -> Result<()> {
-    let refused = |why: &str| {
+    let reject = |why: &str| {
         Err(CommandError::bad_value(format!(
             "{why} in: {}",
             crate::document::render::document(spec)
         )))
     };
     if settings.backwards && settings.strength == 1 {
-        return refused("'backwards' is invalid with 'strength' of 1");
+        return reject("'backwards' is invalid with 'strength' of 1");
     }
     if settings.case_first != CaseFirst::Off && !settings.case_level && settings.strength < 3 {
-        return refused(
+        return reject(
             "'caseFirst' is invalid unless 'caseLevel' is on or 'strength' is greater than 2",
         );
     }

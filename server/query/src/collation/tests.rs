@@ -6,7 +6,7 @@ fn full(spec: Document) -> Document {
     collation.to_document().as_raw().to_document()
 }
 
-fn refused(spec: Document) -> (i32, String) {
+fn rejection(spec: Document) -> (i32, String) {
     let error = collation(DocBuf::from(&spec).as_raw()).unwrap_err();
     (error.code().number(), error.message().to_owned())
 }
@@ -30,8 +30,8 @@ fn unspecified_fields_use_locale_defaults() {
         let full: Document = full(doc! {"locale": locale});
         assert_eq!(full.get(field), Some(&value), "{locale}");
     }
-    let given = doc! {"locale": "da", "caseFirst": "off", "strength": 2.9, "caseLevel": true};
-    let full = full(given);
+    let spec = doc! {"locale": "da", "caseFirst": "off", "strength": 2.9, "caseLevel": true};
+    let full = full(spec);
     assert_eq!(full.get_str("caseFirst").unwrap(), "off");
     assert_eq!(full.get_i32("strength").unwrap(), 2);
     assert!(full.get_bool("caseLevel").unwrap());
@@ -46,12 +46,12 @@ fn simple_collation_parses_to_none() {
     ] {
         assert!(collation(DocBuf::from(&simple).as_raw()).unwrap().is_none(), "{simple}");
     }
-    assert_eq!(refused(doc! {"locale": "simple", "strength": "1"}).0, 14);
+    assert_eq!(rejection(doc! {"locale": "simple", "strength": "1"}).0, 14);
 }
 
 #[test]
 fn errors_name_invalid_field() {
-    for (spec, code, words) in [
+    for (spec, code, fragment) in [
         (doc! {"strength": 1}, 40414, "collation.locale"),
         (doc! {"locale": 1}, 14, "wrong type 'int', expected type 'string'"),
         (doc! {"locale": "xx"}, 2, "Field 'locale' is invalid in: { locale: \"xx\" }"),
@@ -73,8 +73,8 @@ fn errors_name_invalid_field() {
         (doc! {"locale": "de@collation=search"}, 115, "not supported"),
         (doc! {"locale": "sv", "backwards": true}, 115, "'backwards'"),
     ] {
-        let (found, message) = refused(spec.clone());
+        let (found, message) = rejection(spec.clone());
         assert_eq!(found, code, "{spec}: {message}");
-        assert!(message.contains(words), "{spec}: {message}");
+        assert!(message.contains(fragment), "{spec}: {message}");
     }
 }

@@ -1,7 +1,7 @@
 //! Values that stay constant for the duration of one command.
 
 use crate::context::clock::TickingClock;
-use crate::context::details::AskedDetails;
+use crate::context::metadata::RequestedMetadata;
 use crate::context::random::RandomStream;
 use crate::context::scripts::Scripting;
 use crate::context::variable_scope::VariableScope;
@@ -48,7 +48,7 @@ pub struct Constants {
     /// fixed.
     pub clock: Option<TickingClock>,
     /// The document metadata (`$meta`) that the query needs.
-    pub details: AskedDetails,
+    pub metadata: RequestedMetadata,
     /// Whether JavaScript is allowed, and the engine that runs it.
     pub scripting: Scripting,
     /// The memory and disk resources available to the query's stages.

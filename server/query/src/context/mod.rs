@@ -4,7 +4,7 @@
 
 pub(crate) mod clock;
 pub(crate) mod constants;
-pub(crate) mod details;
+pub(crate) mod metadata;
 pub(crate) mod random;
 pub mod scripts;
 pub(crate) mod variable_scope;

@@ -29,7 +29,7 @@ pub trait Scripts: fmt::Debug + Send + Sync {
 
     /// Releases all memory and detaches from the operation. Functions stay valid and are recompiled
     /// on their next call.
-    fn rest(&self);
+    fn suspend(&self);
 
     /// Attaches the context to another operation.
     fn resume(&self, check: Check);

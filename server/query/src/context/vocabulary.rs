@@ -6,10 +6,10 @@
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Vocabulary {
     #[default]
-    Of8_0,
-    Of8_1,
-    Of8_2,
-    Of8_3,
+    V8_0,
+    V8_1,
+    V8_2,
+    V8_3,
     /// From 9.0, a dotted path also matches null if it ends in an array that contains only scalars.
-    Of9_0,
+    V9_0,
 }

@@ -32,7 +32,7 @@ impl FieldSet {
         match self {
             FieldSet::Of(names) if names.contains(name) => {}
             FieldSet::Of(names) => _ = names.insert(name.into()),
-            FieldSet::AllBut(spared) => _ = spared.remove(name),
+            FieldSet::AllBut(excluded) => _ = excluded.remove(name),
         }
     }
 
@@ -40,11 +40,11 @@ impl FieldSet {
     pub(crate) fn extend(&mut self, other: &FieldSet) {
         match (&mut *self, other) {
             (_, FieldSet::Of(names)) => names.iter().for_each(|name| self.add(name)),
-            (FieldSet::Of(names), FieldSet::AllBut(spared)) => {
-                *self = FieldSet::AllBut(spared - &*names);
+            (FieldSet::Of(names), FieldSet::AllBut(excluded)) => {
+                *self = FieldSet::AllBut(excluded - &*names);
             }
-            (FieldSet::AllBut(spared), FieldSet::AllBut(others)) => {
-                spared.retain(|name| others.contains(name));
+            (FieldSet::AllBut(excluded), FieldSet::AllBut(others)) => {
+                excluded.retain(|name| others.contains(name));
             }
         }
     }
@@ -54,25 +54,29 @@ impl FieldSet {
     pub(crate) fn without(&self, other: &FieldSet) -> FieldSet {
         match (self, other) {
             (FieldSet::Of(names), FieldSet::Of(others)) => FieldSet::Of(names - others),
-            (FieldSet::Of(names), FieldSet::AllBut(spared)) => FieldSet::Of(names & spared),
-            (FieldSet::AllBut(spared), FieldSet::Of(others)) => FieldSet::AllBut(spared | others),
-            (FieldSet::AllBut(spared), FieldSet::AllBut(others)) => FieldSet::Of(others - spared),
+            (FieldSet::Of(names), FieldSet::AllBut(excluded)) => FieldSet::Of(names & excluded),
+            (FieldSet::AllBut(excluded), FieldSet::Of(others)) => {
+                FieldSet::AllBut(excluded | others)
+            }
+            (FieldSet::AllBut(excluded), FieldSet::AllBut(others)) => {
+                FieldSet::Of(others - excluded)
+            }
         }
     }
 
     pub(crate) fn has(&self, name: &str) -> bool {
         match self {
             FieldSet::Of(names) => names.contains(name),
-            FieldSet::AllBut(spared) => !spared.contains(name),
+            FieldSet::AllBut(excluded) => !excluded.contains(name),
         }
     }
 
     /// Returns true if the sets have a field in common.
-    pub(crate) fn meets(&self, other: &FieldSet) -> bool {
+    pub(crate) fn intersects(&self, other: &FieldSet) -> bool {
         match (self, other) {
             (FieldSet::Of(a), FieldSet::Of(b)) => !a.is_disjoint(b),
-            (FieldSet::Of(few), FieldSet::AllBut(spared))
-            | (FieldSet::AllBut(spared), FieldSet::Of(few)) => !few.is_subset(spared),
+            (FieldSet::Of(few), FieldSet::AllBut(excluded))
+            | (FieldSet::AllBut(excluded), FieldSet::Of(few)) => !few.is_subset(excluded),
             // Two exclusion sets always overlap, since there are infinitely many names.
             (FieldSet::AllBut(_), FieldSet::AllBut(_)) => true,
         }
@@ -89,7 +93,7 @@ pub(crate) struct FieldPicker {
     /// sorted.
     names: Box<[PickedName]>,
     /// True if `names` lists the fields to exclude.
-    spares: bool,
+    excludes: bool,
     picked: ScratchBuffer,
 }
 
@@ -98,30 +102,30 @@ impl FieldPicker {
         let (FieldSet::Of(names) | FieldSet::AllBut(names)) = fields;
         FieldPicker {
             names: names.iter().map(|name| PickedName::new(name)).collect(),
-            spares: matches!(fields, FieldSet::AllBut(_)),
+            excludes: matches!(fields, FieldSet::AllBut(_)),
             picked: ScratchBuffer::default(),
         }
     }
 
     /// Returns true if all fields are kept.
     pub(crate) fn picks_all(&self) -> bool {
-        self.spares && self.names.is_empty()
+        self.excludes && self.names.is_empty()
     }
 
     /// Returns the document with only the selected fields, in their original order.
     pub(crate) fn pick<'d>(&'d mut self, doc: RawDoc<'d>) -> RawDoc<'d> {
         if self.names.is_empty() {
-            return if self.spares { doc } else { RawDoc::EMPTY };
+            return if self.excludes { doc } else { RawDoc::EMPTY };
         }
-        let FieldPicker { names, spares, picked } = self;
-        picked.make(|picked| append_picked(names, *spares, doc, picked))
+        let FieldPicker { names, excludes, picked } = self;
+        picked.make(|picked| append_picked(names, *excludes, doc, picked))
     }
 
     /// Appends the [parts](PipelineRow::parts) of a row with only the selected fields, for
     /// buffering.
     #[inline]
     pub(crate) fn keep(&mut self, row: PipelineRow<'_>, parts: &mut Vec<u8>) {
-        match (&*self.names, row.meta.is_empty() && !self.spares) {
+        match (&*self.names, row.meta.is_empty() && !self.excludes) {
             ([only], true) => append_document_of(only.find_in(row.doc), parts),
             _ => row.with(self.pick(row.doc)).append_parts(parts),
         }
@@ -129,7 +133,7 @@ impl FieldPicker {
 
     /// Appends the selected fields to another document.
     pub(crate) fn append(&mut self, doc: RawDoc<'_>, out: &mut DocBuilder) {
-        append_picked(&mut self.names, self.spares, doc, out);
+        append_picked(&mut self.names, self.excludes, doc, out);
     }
 }
 
@@ -144,21 +148,21 @@ fn append_document_of(elements: &[u8], out: &mut Vec<u8>) {
 
 /// Copies the named fields, or all others. Stops examining fields once every name is found, and
 /// copies adjacent fields together.
-fn append_picked(names: &mut [PickedName], spares: bool, doc: RawDoc<'_>, out: &mut DocBuilder) {
+fn append_picked(names: &mut [PickedName], excludes: bool, doc: RawDoc<'_>, out: &mut DocBuilder) {
     if names.len() > LINEAR_MAX {
-        return append_picked_of_many(names, spares, doc, out);
+        return append_picked_of_many(names, excludes, doc, out);
     }
     let (mut left, mut elements) = (names.len(), doc.iter());
     let mut first = elements.clone();
     while left > 0 {
         let here = elements.clone();
         let Some(element) = elements.next() else { return out.append_between(&first, &here) };
-        if is_found(names, &mut left, element) == spares {
+        if is_found(names, &mut left, element) == excludes {
             out.append_between(&first, &here);
             first = elements.clone();
         }
     }
-    match spares {
+    match excludes {
         true => out.append_rest(&first),
         false => out.append_between(&first, &elements),
     }
@@ -168,14 +172,14 @@ fn append_picked(names: &mut [PickedName], spares: bool, doc: RawDoc<'_>, out: &
 #[cold]
 fn append_picked_of_many(
     names: &[PickedName],
-    spares: bool,
+    excludes: bool,
     doc: RawDoc<'_>,
     out: &mut DocBuilder,
 ) {
     let mut found = BTreeSet::new();
     for element in doc {
         let at = names.binary_search_by(|known| known.name.as_bytes().cmp(element.key_bytes()));
-        if at.is_ok_and(|at| found.insert(at)) != spares {
+        if at.is_ok_and(|at| found.insert(at)) != excludes {
             out.append_element(element);
         }
     }
@@ -304,7 +308,7 @@ mod tests {
             for (a, b) in [(&a, &b), (&b, &a)] {
                 let mut both = a.clone();
                 both.extend(b);
-                assert_eq!((both, a.meets(b)), (joined.clone(), meet), "{a:?} {b:?}");
+                assert_eq!((both, a.intersects(b)), (joined.clone(), meet), "{a:?} {b:?}");
                 let without = a.without(b);
                 for name in ["a", "b", "c", "d"] {
                     assert_eq!(without.has(name), a.has(name) && !b.has(name), "{a:?} {b:?}");

@@ -27,20 +27,20 @@ impl<'a> PipelineRow<'a> {
 
     /// Returns a row whose metadata fields `names` are replaced by those that `append` writes. The
     /// new metadata is built in `scratch`.
-    pub(crate) fn telling<'s>(
+    pub(crate) fn with_metadata<'s>(
         self,
         names: &[&str],
-        known: &'s mut ScratchBuffer,
+        scratch: &'s mut ScratchBuffer,
         append: impl FnOnce(&mut DocBuilder),
     ) -> PipelineRow<'s>
     where
         'a: 's,
     {
-        let meta = known.make(|known| {
+        let meta = scratch.make(|scratch| {
             for other in self.meta.iter().filter(|other| !names.contains(&other.key())) {
-                known.append_element(other);
+                scratch.append_element(other);
             }
-            append(known);
+            append(scratch);
         });
         PipelineRow { doc: self.doc, meta }
     }
@@ -100,24 +100,24 @@ const SHORT_BYTES: usize = 24;
 
 /// An owned row, for stages that retain rows between calls. Very small rows need no allocation.
 #[derive(Debug, Default)]
-pub(crate) struct KeptRow {
+pub(crate) struct OwnedPipelineRow {
     bytes: SmallVec<[u8; SHORT_BYTES]>,
 }
 
-impl From<PipelineRow<'_>> for KeptRow {
-    fn from(row: PipelineRow<'_>) -> KeptRow {
+impl From<PipelineRow<'_>> for OwnedPipelineRow {
+    fn from(row: PipelineRow<'_>) -> OwnedPipelineRow {
         let [doc, meta] = row.parts();
         if meta.is_empty() {
-            return KeptRow { bytes: SmallVec::from_slice(doc) };
+            return OwnedPipelineRow { bytes: SmallVec::from_slice(doc) };
         }
         let mut bytes = SmallVec::with_capacity(doc.len().saturating_add(meta.len()));
         bytes.extend_from_slice(doc);
         bytes.extend_from_slice(meta);
-        KeptRow { bytes }
+        OwnedPipelineRow { bytes }
     }
 }
 
-impl KeptRow {
+impl OwnedPipelineRow {
     pub(crate) fn as_row(&self) -> PipelineRow<'_> {
         PipelineRow::of_parts(&self.bytes)
     }
@@ -135,13 +135,13 @@ impl KeptRow {
 
 #[cfg(test)]
 mod tests {
-    use super::{KeptRow, PipelineRow};
+    use super::{OwnedPipelineRow, PipelineRow};
     use quire_bson::{DocBuf, RawDoc, doc};
 
     #[test]
     fn owned_row_round_trips_metadata() {
         let (doc, meta) = (DocBuf::from(&doc! { "a": 1 }), DocBuf::from(&doc! { "score": 0.5 }));
-        let mut kept = KeptRow::from(PipelineRow::from(RawDoc::EMPTY));
+        let mut kept = OwnedPipelineRow::from(PipelineRow::from(RawDoc::EMPTY));
         for meta in [RawDoc::EMPTY, meta.as_raw(), RawDoc::EMPTY] {
             kept.replace(PipelineRow { doc: doc.as_raw(), meta });
             let row = kept.as_row();

@@ -6,8 +6,8 @@ use super::value::{Value, boolean, is_true};
 use quire_errors::Result;
 
 pub(super) const TABLE: Family = &[
-    ("$and", Syntax::Own(|parser, _, operands| Ok(Junction::of(parser.list(operands)?, false)))),
-    ("$or", Syntax::Own(|parser, _, operands| Ok(Junction::of(parser.list(operands)?, true)))),
+    ("$and", Syntax::Custom(|parser, _, operands| Ok(Junction::of(parser.list(operands)?, false)))),
+    ("$or", Syntax::Custom(|parser, _, operands| Ok(Junction::of(parser.list(operands)?, true)))),
     ("$not", Syntax::Unary(|value| Ok(boolean(!is_true(value.as_ref()))))),
 ];
 

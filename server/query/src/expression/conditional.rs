@@ -9,9 +9,9 @@ use quire_bson::{RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 
 pub(super) const TABLE: Family = &[
-    ("$cond", Syntax::Own(parse_cond)),
-    ("$ifNull", Syntax::Own(parse_if_null)),
-    ("$switch", Syntax::Own(parse_switch)),
+    ("$cond", Syntax::Custom(parse_cond)),
+    ("$ifNull", Syntax::Custom(parse_if_null)),
+    ("$switch", Syntax::Custom(parse_switch)),
 ];
 
 #[derive(Debug)]

@@ -33,9 +33,9 @@ impl Variables {
 
     /// Sets the variable in a slot, copying the values first if they are shared.
     pub(crate) fn set(&mut self, slot: usize, value: Value) {
-        if let Some(place) = self.0.as_mut().and_then(|values| Arc::make_mut(values).get_mut(slot))
+        if let Some(entry) = self.0.as_mut().and_then(|values| Arc::make_mut(values).get_mut(slot))
         {
-            *place = value;
+            *entry = value;
         }
     }
 
@@ -50,7 +50,7 @@ impl Variables {
 
 /// A document that expressions see as a field of the root document, without it being copied there.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct FieldBeside<'a> {
+pub(crate) struct FieldOverlay<'a> {
     pub(crate) name: &'a str,
     pub(crate) document: RawDoc<'a>,
 }
@@ -60,7 +60,7 @@ pub(crate) struct FieldBeside<'a> {
 pub struct Env<'a> {
     pub(crate) root: RawDoc<'a>,
     /// Overrides one field of the root document.
-    pub(super) beside: Option<&'a FieldBeside<'a>>,
+    pub(super) overlay: Option<&'a FieldOverlay<'a>>,
     meta: RawDoc<'a>,
     pub(crate) variables: &'a Variables,
 }
@@ -73,13 +73,13 @@ impl<'a> Env<'a> {
 
     pub fn new(row: impl Into<PipelineRow<'a>>, variables: &'a Variables) -> Env<'a> {
         let PipelineRow { doc, meta } = row.into();
-        Env { root: doc, beside: None, meta, variables }
+        Env { root: doc, overlay: None, meta, variables }
     }
 
     /// Overrides one field with another document. Only valid for expressions that do not read the
     /// whole root document.
-    pub(crate) fn with_beside(self, beside: &'a FieldBeside<'a>) -> Env<'a> {
-        Env { beside: Some(beside), ..self }
+    pub(crate) fn with_overlay(self, overlay: &'a FieldOverlay<'a>) -> Env<'a> {
+        Env { overlay: Some(overlay), ..self }
     }
 
     /// Returns the document's metadata with this `$meta` name.

@@ -8,8 +8,8 @@ use quire_bson::{Bson, DocBuf, Number, RawValue};
 pub enum Evaluated<'d> {
     Missing,
     /// Borrowed from the document or from a constant in the expression.
-    Stored(RawValue<'d>),
-    Made(Bson),
+    Borrowed(RawValue<'d>),
+    Owned(Bson),
 }
 
 impl Evaluated<'_> {
@@ -17,8 +17,8 @@ impl Evaluated<'_> {
     pub fn into_value(self) -> Value {
         match self {
             Evaluated::Missing => None,
-            Evaluated::Stored(value) => Some(value.to_bson()),
-            Evaluated::Made(value) => Some(value),
+            Evaluated::Borrowed(value) => Some(value.to_bson()),
+            Evaluated::Owned(value) => Some(value),
         }
     }
 
@@ -26,21 +26,23 @@ impl Evaluated<'_> {
     pub fn number(&self) -> Option<Number> {
         match self {
             Evaluated::Missing => None,
-            Evaluated::Stored(value) => Number::from_raw(*value),
-            Evaluated::Made(value) => Number::from_bson(value),
+            Evaluated::Borrowed(value) => Number::from_raw(*value),
+            Evaluated::Owned(value) => Number::from_bson(value),
         }
     }
 
     /// Calls a closure with the raw value. A missing value is passed as null.
-    pub fn look<R>(&self, look: impl FnOnce(RawValue<'_>) -> R) -> R {
+    pub fn with_raw<R>(&self, with_raw: impl FnOnce(RawValue<'_>) -> R) -> R {
         match self {
-            Evaluated::Missing => look(RawValue::Null),
-            Evaluated::Stored(value) => look(*value),
-            Evaluated::Made(value) => match RawValue::of_scalar(value) {
-                Some(value) => look(value),
+            Evaluated::Missing => with_raw(RawValue::Null),
+            Evaluated::Borrowed(value) => with_raw(*value),
+            Evaluated::Owned(value) => match RawValue::from_scalar(value) {
+                Some(value) => with_raw(value),
                 None => {
                     let holder = DocBuf::of_value(value);
-                    look(holder.as_raw().nth(0).map_or(RawValue::Null, |element| element.value()))
+                    with_raw(
+                        holder.as_raw().nth(0).map_or(RawValue::Null, |element| element.value()),
+                    )
                 }
             },
         }
@@ -49,6 +51,6 @@ impl Evaluated<'_> {
 
 impl From<Value> for Evaluated<'_> {
     fn from(value: Value) -> Self {
-        value.map_or(Evaluated::Missing, Evaluated::Made)
+        value.map_or(Evaluated::Missing, Evaluated::Owned)
     }
 }

@@ -42,7 +42,7 @@ impl ExpressionPath {
     /// Returns the document in which traversal starts, and the remaining components.
     #[inline]
     fn begin<'d>(&self, env: Env<'d>) -> (RawDoc<'d>, &[Box<str>]) {
-        match (env.beside, self.parts.split_first()) {
+        match (env.overlay, self.parts.split_first()) {
             (Some(beside), Some((first, rest))) if **first == *beside.name => {
                 (beside.document, rest)
             }

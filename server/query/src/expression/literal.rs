@@ -10,9 +10,9 @@ use quire_bson::RawValue;
 use quire_errors::{CommandError, Result};
 
 pub(super) const TABLE: Family = &[
-    ("$const", Syntax::Own(parse_literal)),
-    ("$let", Syntax::Own(parse_let)),
-    ("$literal", Syntax::Own(parse_literal)),
+    ("$const", Syntax::Custom(parse_literal)),
+    ("$let", Syntax::Custom(parse_let)),
+    ("$literal", Syntax::Custom(parse_literal)),
 ];
 
 fn parse_literal(

@@ -67,7 +67,7 @@ use std::sync::Arc;
 pub(crate) use arithmetic::subtract;
 pub(crate) use array::{count_of, n_and_input};
 pub(crate) use date::TimeUnit;
-pub(crate) use environment::FieldBeside;
+pub(crate) use environment::FieldOverlay;
 pub use environment::{Env, Variables};
 pub use evaluated::Evaluated;
 pub use hashed::hashed_index_key;
@@ -128,7 +128,7 @@ impl Expression {
     }
 
     fn parsed_by(parser: Parser<'_>, value: RawValue<'_>) -> Result<Expression> {
-        let (node, reads, memory) = parser.whole(value)?;
+        let (node, reads, memory) = parser.parse_root(value)?;
         Ok(Expression { node, reads, _memory: memory })
     }
 
@@ -156,12 +156,12 @@ impl Expression {
         if let ExpressionNode::Field(path) = &self.node
             && let Some(value) = path.stored_in(env)
         {
-            return Ok(Evaluated::Stored(value));
+            return Ok(Evaluated::Borrowed(value));
         }
         if let ExpressionNode::Constant(Some(value)) = &self.node
-            && let Some(value) = RawValue::of_scalar(value)
+            && let Some(value) = RawValue::from_scalar(value)
         {
-            return Ok(Evaluated::Stored(value));
+            return Ok(Evaluated::Borrowed(value));
         }
         self.evaluate(env).map(Evaluated::from)
     }
@@ -178,7 +178,7 @@ impl Expression {
     #[inline]
     pub(crate) fn number_in(&self, env: Env<'_>) -> Option<Number> {
         match &self.node {
-            ExpressionNode::Field(path) => path.field_in(env).and_then(Number::in_element),
+            ExpressionNode::Field(path) => path.field_in(env).and_then(Number::from_element),
             ExpressionNode::Constant(Some(value)) => Number::from_bson(value),
             _ => None,
         }

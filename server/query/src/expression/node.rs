@@ -98,7 +98,7 @@ pub(crate) enum ExpressionNode {
     /// A path in a local variable, identified by its slot.
     Variable(usize, ExpressionPath),
     /// A path in a late-bound variable of the environment, identified by its slot.
-    Given(usize, ExpressionPath),
+    EnvVariable(usize, ExpressionPath),
     Object(Vec<(String, ExpressionNode)>),
     Array(Vec<ExpressionNode>),
     Unary(Unary, Box<ExpressionNode>),
@@ -139,7 +139,7 @@ impl ExpressionNode {
                 let value = scope.slots.get(*slot).and_then(Option::as_ref);
                 Ok(value.and_then(|value| path.in_value(value)))
             }
-            ExpressionNode::Given(slot, path) => {
+            ExpressionNode::EnvVariable(slot, path) => {
                 Ok(scope.env.variable(*slot).and_then(|value| path.in_value(value)))
             }
             ExpressionNode::Object(fields) => evaluate_object(fields, scope),

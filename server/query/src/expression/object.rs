@@ -9,10 +9,10 @@ use quire_bson::{Bson, Document, RawValue};
 use quire_errors::{CommandError, Result};
 
 pub(super) const TABLE: Family = &[
-    ("$getField", Syntax::Own(parse_get_field)),
+    ("$getField", Syntax::Custom(parse_get_field)),
     ("$mergeObjects", Syntax::Variadic(merge)),
-    ("$setField", Syntax::Own(parse_set_field)),
-    ("$unsetField", Syntax::Own(parse_unset_field)),
+    ("$setField", Syntax::Custom(parse_set_field)),
+    ("$unsetField", Syntax::Custom(parse_unset_field)),
 ];
 
 fn merge(operands: Vec<Value>) -> Result<Value> {

@@ -9,7 +9,7 @@ use quire_errors::{CommandError, Result};
 
 pub(super) const TABLE: Family = &[(
     "$createObjectId",
-    Syntax::Own(|parser, name, operands| {
+    Syntax::Custom(|parser, name, operands| {
         if !operands.as_document().is_some_and(RawDoc::is_empty) {
             return Err(CommandError::failed_to_parse(format!("{name} takes an empty object")));
         }

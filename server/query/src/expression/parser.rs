@@ -48,7 +48,7 @@ pub(crate) struct Parser<'c> {
     failures: Vec<CommandError>,
     /// Errors in the constant options of the operator being parsed. They are reported unless the
     /// whole operator is constant, in which case its evaluation decides.
-    refused_settings: Vec<CommandError>,
+    setting_errors: Vec<CommandError>,
 }
 
 impl<'c> Parser<'c> {
@@ -67,7 +67,7 @@ impl<'c> Parser<'c> {
             reads: ExpressionReads::NONE,
             fold_context: None,
             failures: Vec::new(),
-            refused_settings: Vec::new(),
+            setting_errors: Vec::new(),
         }
     }
 
@@ -185,7 +185,7 @@ impl<'c> Parser<'c> {
             Syntax::BinaryBy(_) | Syntax::BetweenBy(..) | Syntax::VariadicBy(_) => {
                 self.by_order(name, syntax, operands)?
             }
-            Syntax::Own(parse) => return self.own(parse, name, operands),
+            Syntax::Custom(parse) => return self.parse_custom(parse, name, operands),
         };
         Ok(self.fold(node))
     }

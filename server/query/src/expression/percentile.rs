@@ -1,7 +1,7 @@
 //! The `$median` and `$percentile` expressions, and the argument syntax shared with their
 //! accumulators.
 
-use super::accumulator::{Accumulator, Percentiles, Shares};
+use super::accumulator::{Accumulator, PercentileRanks, Percentiles};
 use super::arguments::named;
 use super::node::{EvaluationScope, ExpressionNode, LazyOperator};
 use super::parser::Parser;
@@ -12,22 +12,25 @@ use quire_bson::{Bson, Number, RawValue, fields};
 use quire_errors::{CommandError, Result};
 
 pub(super) const TABLE: Family = &[
-    ("$median", Syntax::Own(|parser, name, operand| parse(parser, name, operand, 7_436_201))),
-    ("$percentile", Syntax::Own(|parser, name, operand| parse(parser, name, operand, 7_436_200))),
+    ("$median", Syntax::Custom(|parser, name, operand| parse(parser, name, operand, 7_436_201))),
+    (
+        "$percentile",
+        Syntax::Custom(|parser, name, operand| parse(parser, name, operand, 7_436_200)),
+    ),
 ];
 
 #[derive(Debug)]
 struct Percentile {
     input: ExpressionNode,
-    shares: Shares,
+    ranks: PercentileRanks,
 }
 
 impl LazyOperator for Percentile {
     fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Value> {
-        let (shares, input) = (self.shares.clone(), self.input.evaluate(scope)?);
+        let (ranks, input) = (self.ranks.clone(), self.input.evaluate(scope)?);
         match input.as_ref().and_then(Number::from_bson) {
-            Some(number) => Ok(Percentiles::of_one(shares, number.to_f64()).finish()),
-            None => gather(Percentiles::of(shares), vec![input]),
+            Some(number) => Ok(Percentiles::of_one(ranks, number.to_f64()).finish()),
+            None => gather(Percentiles::of(ranks), vec![input]),
         }
     }
 }
@@ -38,21 +41,21 @@ fn parse(
     operand: RawValue<'_>,
     not_an_object: i32,
 ) -> Result<ExpressionNode> {
-    let PercentileOperands { input, shares } =
+    let PercentileOperands { input, ranks } =
         PercentileOperands::read(name, operand, not_an_object)?;
     let input = parser.operand(input)?;
-    let shares = match shares {
-        None => Shares::Median,
-        Some(shares) => Shares::read(parser.operand(shares)?.as_constant())?,
+    let ranks = match ranks {
+        None => PercentileRanks::Median,
+        Some(ranks) => PercentileRanks::read(parser.operand(ranks)?.as_constant())?,
     };
     let constant = input.is_constant();
-    Ok(parser.fold_operator(ExpressionNode::operator(Percentile { input, shares }), constant))
+    Ok(parser.fold_operator(ExpressionNode::operator(Percentile { input, ranks }), constant))
 }
 
 /// The arguments `{input: …, p: […], method: "approximate"}`. `$median` has no `p`.
 pub(crate) struct PercentileOperands<'v> {
     pub(crate) input: RawValue<'v>,
-    pub(crate) shares: Option<RawValue<'v>>,
+    pub(crate) ranks: Option<RawValue<'v>>,
 }
 
 impl<'v> PercentileOperands<'v> {
@@ -63,7 +66,7 @@ impl<'v> PercentileOperands<'v> {
         not_an_object: i32,
     ) -> Result<PercentileOperands<'v>> {
         let unknown = |field: &str| fields::unknown(&format!("{name}.{field}"));
-        let [input, method, shares] = named(
+        let [input, method, ranks] = named(
             operand,
             ["input", "method", "p"],
             |found| {
@@ -75,14 +78,14 @@ impl<'v> PercentileOperands<'v> {
         let required = |value: Option<RawValue<'v>>, field: &str| {
             value.ok_or_else(|| fields::missing(&format!("{name}.{field}")))
         };
-        let shares = match (name, shares) {
+        let ranks = match (name, ranks) {
             ("$median", Some(_)) => return Err(unknown("p")),
             ("$median", None) => None,
-            (_, shares) => Some(required(shares, "p")?),
+            (_, ranks) => Some(required(ranks, "p")?),
         };
         let input = required(input, "input")?;
         check_method(name, required(method, "method")?)?;
-        Ok(PercentileOperands { input, shares })
+        Ok(PercentileOperands { input, ranks })
     }
 }
 
@@ -96,10 +99,10 @@ fn check_method(name: &str, method: RawValue<'_>) -> Result<()> {
     }
 }
 
-impl Shares {
+impl PercentileRanks {
     /// Parses `p`, which must be a constant.
-    pub(crate) fn read(value: Option<&Value>) -> Result<Shares> {
-        let refusal = |number, found: Option<&Bson>| {
+    pub(crate) fn read(value: Option<&Value>) -> Result<PercentileRanks> {
+        let invalid = |number, found: Option<&Bson>| {
             let text = format!(
                 "The $percentile 'p' field must be an array of numbers from [0.0, 1.0], but found: \
                  {}",
@@ -111,15 +114,15 @@ impl Shares {
             let text = "The $percentile 'p' field must be an array of constant values.";
             CommandError::location(7_750_300, text)
         })?;
-        let shares = match value {
-            Some(Bson::Array(shares)) if !shares.is_empty() => shares,
-            other => return Err(refusal(7_750_301, other.as_ref())),
+        let ranks = match value {
+            Some(Bson::Array(ranks)) if !ranks.is_empty() => ranks,
+            other => return Err(invalid(7_750_301, other.as_ref())),
         };
-        let share = |value: &Bson| match Number::from_bson(value).map(Number::to_f64) {
-            None => Err(refusal(7_750_302, Some(value))),
-            Some(share) if (0.0..=1.0).contains(&share) => Ok(share),
-            Some(_) => Err(refusal(7_750_303, Some(value))),
+        let rank = |value: &Bson| match Number::from_bson(value).map(Number::to_f64) {
+            None => Err(invalid(7_750_302, Some(value))),
+            Some(rank) if (0.0..=1.0).contains(&rank) => Ok(rank),
+            Some(_) => Err(invalid(7_750_303, Some(value))),
         };
-        shares.iter().map(share).collect::<Result<_>>().map(Shares::Each)
+        ranks.iter().map(rank).collect::<Result<_>>().map(PercentileRanks::Each)
     }
 }

@@ -29,7 +29,7 @@ pub(super) const TABLE: Family = &[
     ("$sqrt", Syntax::Unary(|value| real(value, "$sqrt", not_negative, f64::sqrt, Decimal::sqrt))),
 ];
 
-pub(super) const SINCE_8_1: Family = &[("$sigmoid", Syntax::Own(parse_sigmoid))];
+pub(super) const SINCE_8_1: Family = &[("$sigmoid", Syntax::Custom(parse_sigmoid))];
 
 /// Applies a unary real function after checking its domain.
 fn real(
@@ -55,12 +55,12 @@ fn any(_: Number) -> Result<()> {
 const ZERO: Number = Number::Int32(0);
 const ONE: Number = Number::Int32(1);
 
-fn positive(x: Number, what: &str, refusal: i32) -> Result<()> {
+fn positive(x: Number, what: &str, code: i32) -> Result<()> {
     if x.is_nan() || x.compare(ZERO).is_gt() {
         return Ok(());
     }
     Err(CommandError::location(
-        refusal,
+        code,
         format!("{what} must be a positive number, but is {}", double_text(x.to_f64())),
     ))
 }
@@ -74,10 +74,10 @@ fn not_negative(x: Number) -> Result<()> {
 
 /// Converts two operands to numbers, with a separate error code for each.
 fn pair(left: &Value, right: &Value, name: &str, whats: [(&str, i32); 2]) -> Result<[Number; 2]> {
-    let read = |value: &Value, (what, refusal): (&str, i32)| {
+    let read = |value: &Value, (what, code): (&str, i32)| {
         value.as_ref().and_then(Number::from_bson).ok_or_else(|| {
             CommandError::location(
-                refusal,
+                code,
                 format!("{name}'s {what} must be numeric, not {}", type_name(value.as_ref())),
             )
         })

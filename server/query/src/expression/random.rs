@@ -8,7 +8,7 @@ use crate::RandomStream;
 use quire_bson::{Bson, RawValue};
 use quire_errors::{CommandError, Result};
 
-pub(super) const TABLE: Family = &[("$rand", Syntax::Own(parse))];
+pub(super) const TABLE: Family = &[("$rand", Syntax::Custom(parse))];
 
 #[derive(Debug)]
 struct Rand(RandomStream);

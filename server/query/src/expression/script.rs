@@ -10,7 +10,7 @@ use quire_bson::{Bson, RawValue};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
-pub(super) const TABLE: Family = &[("$function", Syntax::Own(parse))];
+pub(super) const TABLE: Family = &[("$function", Syntax::Custom(parse))];
 
 #[derive(Debug)]
 struct Call {

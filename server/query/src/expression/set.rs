@@ -27,7 +27,7 @@ pub(super) const TABLE: Family = &[
         }),
     ),
     ("$setDifference", Syntax::BinaryBy(difference)),
-    ("$setEquals", Syntax::Own(parse_equals)),
+    ("$setEquals", Syntax::Custom(parse_equals)),
     ("$setIntersection", Syntax::VariadicBy(intersection)),
     ("$setIsSubset", Syntax::BinaryBy(is_subset)),
     ("$setUnion", Syntax::VariadicBy(union)),
@@ -51,7 +51,7 @@ fn distinct(order: &ValueOrder, items: Vec<Bson>) -> Result<Vec<Bson>> {
 }
 
 /// Returns the distinct elements, in order of first occurrence.
-fn distinct_in_place(order: &ValueOrder, items: Vec<Bson>) -> Result<Vec<Bson>> {
+fn distinct_stable(order: &ValueOrder, items: Vec<Bson>) -> Result<Vec<Bson>> {
     let numbered: Vec<(usize, Bson)> = items.into_iter().enumerate().collect();
     let mut numbered = sorted(numbered, |(_, a), (_, b)| order.compare_bson(a, b))?;
     numbered.dedup_by(|(_, a), (_, b)| order.compare_bson(a, b).is_eq());
@@ -59,7 +59,7 @@ fn distinct_in_place(order: &ValueOrder, items: Vec<Bson>) -> Result<Vec<Bson>> 
     Ok(numbered.into_iter().map(|(_, item)| item).collect())
 }
 
-fn holds(order: &ValueOrder, sorted: &[Bson], item: &Bson) -> bool {
+fn contains(order: &ValueOrder, sorted: &[Bson], item: &Bson) -> bool {
     sorted.binary_search_by(|other| order.compare_bson(other, item)).is_ok()
 }
 
@@ -72,11 +72,11 @@ fn difference(order: &ValueOrder, left: Value, right: Value) -> Result<Value> {
     let mut kept = Vec::new();
     for item in left {
         checkpoint()?;
-        if !holds(order, &right, &item) {
+        if !contains(order, &right, &item) {
             kept.push(item);
         }
     }
-    Ok(Some(Bson::Array(distinct_in_place(order, kept)?)))
+    Ok(Some(Bson::Array(distinct_stable(order, kept)?)))
 }
 
 fn is_subset(order: &ValueOrder, left: Value, right: Value) -> Result<Value> {
@@ -84,7 +84,7 @@ fn is_subset(order: &ValueOrder, left: Value, right: Value) -> Result<Value> {
     let right = distinct(order, operand(right, 17042, "$setIsSubset", "Second")?)?;
     for item in &left {
         checkpoint()?;
-        if !holds(order, &right, item) {
+        if !contains(order, &right, item) {
             return Ok(boolean(false));
         }
     }
@@ -143,7 +143,7 @@ fn intersection(order: &ValueOrder, operands: Vec<Value>) -> Result<Value> {
         let (fewer, more) = if before.len() > set.len() { (set, before) } else { (before, set) };
         for item in fewer {
             checkpoint()?;
-            if holds(order, &more, &item) {
+            if contains(order, &more, &item) {
                 common.get_or_insert_default().push(item);
             }
         }

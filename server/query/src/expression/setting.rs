@@ -22,7 +22,7 @@ pub(crate) struct OperandSetting<T> {
 enum Source<T> {
     /// A constant option. `None` is null.
     Fixed(Option<T>),
-    Refused(CommandError),
+    Invalid(CommandError),
     Computed(ExpressionNode),
 }
 
@@ -42,8 +42,8 @@ impl<T: Clone> OperandSetting<T> {
             None => Source::Computed(node),
             Some(Ok(fixed)) => Source::Fixed(fixed),
             Some(Err(error)) => {
-                parser.refuse_setting(error.clone());
-                Source::Refused(error)
+                parser.reject_setting(error.clone());
+                Source::Invalid(error)
             }
         };
         Ok(OperandSetting { operator, read, source })
@@ -51,7 +51,8 @@ impl<T: Clone> OperandSetting<T> {
 
     /// Creates an option with a fixed value, such as a default.
     pub(crate) fn fixed(operator: &'static str, value: T) -> OperandSetting<T> {
-        let read = |_: &Bson, _: &str| Err(CommandError::internal("a fixed option must not be parsed"));
+        let read =
+            |_: &Bson, _: &str| Err(CommandError::internal("a fixed option must not be parsed"));
         OperandSetting { operator, read, source: Source::Fixed(Some(value)) }
     }
 
@@ -77,7 +78,7 @@ impl<T: Clone> OperandSetting<T> {
     pub(crate) fn evaluate(&self, scope: &mut EvaluationScope<'_>) -> Result<Option<T>> {
         match &self.source {
             Source::Fixed(fixed) => Ok(fixed.clone()),
-            Source::Refused(error) => Err(error.clone()),
+            Source::Invalid(error) => Err(error.clone()),
             Source::Computed(node) => {
                 let value = present(node.evaluate(scope)?);
                 value.map(|value| (self.read)(&value, self.operator)).transpose()

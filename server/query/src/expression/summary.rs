@@ -22,7 +22,7 @@ pub(super) fn gather(mut accumulator: impl Accumulator, operands: Vec<Value>) ->
     match <[Value; 1]>::try_from(operands) {
         Ok([Some(Bson::Array(items))]) => {
             for item in items {
-                accumulator.add(Evaluated::Made(item))?;
+                accumulator.add(Evaluated::Owned(item))?;
             }
         }
         Ok([single]) => accumulator.add(single.into())?,

@@ -23,7 +23,7 @@ pub(crate) enum Syntax {
     /// A minimum and maximum number of operands, compared using the query's collation.
     BetweenBy(usize, usize, VariadicBy),
     VariadicBy(VariadicBy),
-    Own(ParseOperands),
+    Custom(ParseOperands),
 }
 
 /// An operator's name and signature.

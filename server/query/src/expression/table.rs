@@ -46,17 +46,17 @@ const FAMILIES: &[Family] = &[
 
 /// Operators added after MongoDB 8.0, with the release that introduced them.
 const LATER: &[(Vocabulary, Family)] = &[
-    (Vocabulary::Of8_1, super::power::SINCE_8_1),
-    (Vocabulary::Of8_2, super::current_date::TABLE),
-    (Vocabulary::Of8_3, super::convert::SINCE_8_3),
-    (Vocabulary::Of8_3, super::extended_json::TABLE),
-    (Vocabulary::Of8_3, super::hash::TABLE),
-    (Vocabulary::Of8_3, super::object_id::TABLE),
+    (Vocabulary::V8_1, super::power::SINCE_8_1),
+    (Vocabulary::V8_2, super::current_date::TABLE),
+    (Vocabulary::V8_3, super::convert::SINCE_8_3),
+    (Vocabulary::V8_3, super::extended_json::TABLE),
+    (Vocabulary::V8_3, super::hash::TABLE),
+    (Vocabulary::V8_3, super::object_id::TABLE),
 ];
 
 /// Returns every operator with the release that introduced it.
 fn all() -> impl Iterator<Item = (Vocabulary, &'static OperatorEntry)> {
-    let first = FAMILIES.iter().copied().flatten().map(|entry| (Vocabulary::Of8_0, entry));
+    let first = FAMILIES.iter().copied().flatten().map(|entry| (Vocabulary::V8_0, entry));
     let later = LATER.iter().flat_map(|(since, family)| family.iter().map(|entry| (*since, entry)));
     first.chain(later)
 }
@@ -87,15 +87,18 @@ mod tests {
     #[test]
     fn operators_exist_from_their_release() {
         for (name, since) in [
-            ("$abs", Vocabulary::Of8_0),
-            ("$sigmoid", Vocabulary::Of8_1),
-            ("$currentDate", Vocabulary::Of8_2),
-            ("$toArray", Vocabulary::Of8_3),
+            ("$abs", Vocabulary::V8_0),
+            ("$sigmoid", Vocabulary::V8_1),
+            ("$currentDate", Vocabulary::V8_2),
+            ("$toArray", Vocabulary::V8_3),
         ] {
-            for spoken in
-                [Vocabulary::Of8_0, Vocabulary::Of8_1, Vocabulary::Of8_2, Vocabulary::Of8_3]
+            for emulated in [Vocabulary::V8_0, Vocabulary::V8_1, Vocabulary::V8_2, Vocabulary::V8_3]
             {
-                assert_eq!(find(name, spoken).is_some(), spoken >= since, "{name}: {spoken:?}");
+                assert_eq!(
+                    find(name, emulated).is_some(),
+                    emulated >= since,
+                    "{name}: {emulated:?}"
+                );
             }
         }
     }

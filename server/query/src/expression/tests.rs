@@ -5,9 +5,9 @@ mod array;
 mod conversion;
 mod core;
 mod dates;
-mod later;
 mod numbers;
 mod objects;
+mod post_8_0;
 mod strings;
 mod variables;
 
@@ -18,7 +18,7 @@ use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
 pub(super) fn constants() -> Arc<Constants> {
-    constants_of(Vocabulary::Of8_2)
+    constants_of(Vocabulary::V8_2)
 }
 
 fn constants_of(vocabulary: Vocabulary) -> Arc<Constants> {
@@ -38,7 +38,7 @@ fn constants_of(vocabulary: Vocabulary) -> Arc<Constants> {
 }
 
 pub(super) fn evaluate(expression: impl Into<Bson>, document: Document) -> Result<Value> {
-    evaluate_as(Vocabulary::Of8_2, expression, document)
+    evaluate_as(Vocabulary::V8_2, expression, document)
 }
 
 fn evaluate_as(
@@ -55,7 +55,7 @@ fn evaluate_as(
 /// Asserts that each expression evaluates to its expected value on `document`. `Bson::MaxKey`
 /// stands for a missing value.
 #[track_caller]
-pub(super) fn gives(document: Document, cases: impl IntoIterator<Item = (Bson, Bson)>) {
+pub(super) fn assert_values(document: Document, cases: impl IntoIterator<Item = (Bson, Bson)>) {
     for (expression, expected) in cases {
         let expected = Some(expected).filter(|value| *value != Bson::MaxKey);
         let value = evaluate(expression.clone(), document.clone());
@@ -70,7 +70,7 @@ pub(super) const MISSING: Bson = Bson::MaxKey;
 
 /// Asserts that each expression fails on `document` with the expected error code and message.
 #[track_caller]
-pub(super) fn fails(
+pub(super) fn assert_errors(
     document: Document,
     cases: impl IntoIterator<Item = (Bson, i32, &'static str)>,
 ) {

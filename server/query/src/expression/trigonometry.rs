@@ -59,17 +59,17 @@ fn apply(x: Number, of_double: OfDouble, of_decimal: OfDecimal) -> Bson {
 fn bounded(
     value: Value,
     name: &str,
-    Bounds(least, most): Bounds,
+    Bounds(min, max): Bounds,
     of_double: OfDouble,
     of_decimal: OfDecimal,
 ) -> Result<Value> {
     of_number(value, name, |x| {
         let is_within =
-            x.compare(Number::Double(least)).is_ge() && x.compare(Number::Double(most)).is_le();
+            x.compare(Number::Double(min)).is_ge() && x.compare(Number::Double(max)).is_le();
         if x.is_nan() || is_within {
             return Ok(apply(x, of_double, of_decimal));
         }
-        let bounds = format!("[{},{}]", double_text(least), double_text(most));
+        let bounds = format!("[{},{}]", double_text(min), double_text(max));
         Err(out_of_bounds(name, x, &bounds))
     })
 }
@@ -94,10 +94,10 @@ fn atan2(y: Value, x: Value) -> Result<Value> {
     if is_nullish(&y) {
         return Ok(NULL);
     }
-    let number = |side: &Value, refusal| {
+    let number = |side: &Value, code| {
         side.as_ref().and_then(Number::from_bson).ok_or_else(|| {
             CommandError::location(
-                refusal,
+                code,
                 format!("$atan2 only supports numeric types, not {}", type_name(side.as_ref())),
             )
         })

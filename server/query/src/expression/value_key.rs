@@ -11,5 +11,5 @@ pub(crate) fn append_key(key: &mut Vec<u8>, value: RawValue<'_>, order: &ValueOr
 
 /// Appends the key of an expression result.
 pub(crate) fn append_evaluated_key(key: &mut Vec<u8>, value: &Evaluated<'_>, order: &ValueOrder) {
-    value.look(|value| append_key(key, value, order));
+    value.with_raw(|value| append_key(key, value, order));
 }

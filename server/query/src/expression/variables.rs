@@ -99,7 +99,7 @@ pub(crate) fn constant(name: &str, constants: &Constants) -> Result<Value> {
             Some((time, increment)) => Bson::Timestamp(Timestamp { time, increment }),
             None => {
                 let number =
-                    if constants.vocabulary >= Vocabulary::Of8_1 { 10_071_200 } else { 51144 };
+                    if constants.vocabulary >= Vocabulary::V8_1 { 10_071_200 } else { 51144 };
                 return Err(CommandError::location(
                     number,
                     "Builtin variable '$$CLUSTER_TIME' is not available",

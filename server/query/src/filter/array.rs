@@ -3,10 +3,10 @@
 use super::comparison::{Compare, Op, operand};
 use super::context::{FieldOperator, FilterContext};
 use super::db_ref::{is_operators, names_db_ref};
+use super::integer::non_negative;
 use super::node::FilterNode;
 use super::parse::{self, Parsed};
 use super::predicate::Predicate;
-use super::whole::non_negative;
 use crate::expression::Env;
 use crate::limits::interruption::checkpoint;
 use crate::regex_pattern::RegexPattern;

@@ -3,7 +3,7 @@
 //! Numbers are sign-extended two's complement. Binary data is little-endian and zero-extended.
 
 use super::context::FieldOperator;
-use super::whole::{exact, non_negative};
+use super::integer::{exact, non_negative};
 use crate::document::render;
 use quire_bson::{ArrayBuilder, RawElement, RawValue};
 use quire_errors::{CommandError, Result};

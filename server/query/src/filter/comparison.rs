@@ -62,7 +62,7 @@ impl Compare {
     pub(crate) fn new(op: Op, operand: Operand, order: &ValueOrder) -> Compare {
         let class = canonical_type_of_tag(operand.tag());
         let nan = is_nan(operand.value());
-        let order = order.around(operand.value());
+        let order = order.for_operand(operand.value());
         Compare { op, operand, class, nan, order }
     }
 
@@ -183,7 +183,7 @@ impl In {
         patterns: Vec<RegexPattern>,
         order: &ValueOrder,
     ) -> Result<In> {
-        let concerned = values.iter().find(|value| Collation::concerns(value.value()));
+        let concerned = values.iter().find(|value| Collation::affects(value.value()));
         let order = concerned.map_or(ValueOrder::BYTES, |_| order.clone());
         let mut values = sorted(values, |a, b| order.compare(a.value(), b.value()))?;
         values.dedup_by(|a, b| order.compare(a.value(), b.value()).is_eq());

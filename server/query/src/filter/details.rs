@@ -6,7 +6,7 @@
 use super::array::ElemMatch;
 use super::detail_budget::DetailBudget;
 use super::node::{Conjunction, FieldPredicate, FilterNode};
-use super::predicate::{Predicate, PredicatePlace};
+use super::predicate::{Predicate, PredicateTarget};
 use super::show;
 use crate::document::path::LeafArrays;
 use crate::expression::Env;
@@ -76,7 +76,7 @@ fn of_conjunction(
     }
     let mut clauses = Vec::new();
     for (n, field) in conjunction.fields().iter().enumerate() {
-        if !field.predicate.matches(PredicatePlace::Document(doc, &field.path))? {
+        if !field.predicate.matches(PredicateTarget::Document(doc, &field.path))? {
             clauses.push(budget.spend(clause(n, of_field(field, doc)?))?);
         }
     }
@@ -187,7 +187,7 @@ fn reason(predicate: &Predicate) -> (&'static str, &'static str) {
         Predicate::ElemMatch(ElemMatch::Document(_) | ElemMatch::Value(_)) => {
             ("$elemMatch", "array did not satisfy the child predicate")
         }
-        Predicate::Not(inner) => match inner.tested() {
+        Predicate::Not(inner) => match inner.unwrapped() {
             Predicate::Compare(compare) if compare.op().name() == "$eq" => {
                 ("$ne", "comparison succeeded")
             }
@@ -196,7 +196,7 @@ fn reason(predicate: &Predicate) -> (&'static str, &'static str) {
             _ => ("$not", "child expression matched"),
         },
         Predicate::All(_) => ("$all", "array did not contain all specified values"),
-        Predicate::OrNothing(inner) => reason(inner),
+        Predicate::OrNoValues(inner) => reason(inner),
         Predicate::Never => ("$alwaysFalse", "expression always evaluates to false"),
     }
 }

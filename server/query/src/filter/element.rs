@@ -132,7 +132,7 @@ fn one_type(element: RawElement<'_>) -> Result<TypeSet> {
         RawValue::String(name) => TypeSet::of_name(name)
             .ok_or_else(|| CommandError::bad_value(format!("Unknown type name alias: {name}"))),
         value if value.is_number() => {
-            let code = super::whole::exact(value).and_then(|code| i32::try_from(code).ok());
+            let code = super::integer::exact(value).and_then(|code| i32::try_from(code).ok());
             if code == Some(0) {
                 return Err(CommandError::bad_value(
                     "Invalid numerical type code: 0. Instead use {$exists:false}.",

@@ -1,10 +1,10 @@
 //! `$expr`, `$jsonSchema`, `$sampleRate`, `$comment`, `$alwaysTrue` and `$alwaysFalse`.
 
 use super::context::FilterContext;
+use super::integer;
 use super::node::{ExprNode, FilterNode, SampleRate};
 use super::operand::Operand;
 use super::schema::Schema;
-use super::whole;
 use crate::expression::Expression;
 use quire_bson::{Number, RawElement, RawValue};
 use quire_errors::{CommandError, Result};
@@ -75,7 +75,7 @@ pub(super) fn always_false(
 }
 
 fn constant(element: RawElement<'_>, flag: bool) -> Result<Option<FilterNode>> {
-    if whole::exact(element.value()) != Some(1) {
+    if integer::exact(element.value()) != Some(1) {
         return Err(CommandError::failed_to_parse(format!(
             "{} must be an integer value of 1",
             element.key()

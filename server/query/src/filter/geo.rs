@@ -5,36 +5,36 @@ use super::operand::Operand;
 use crate::limits::interruption::checkpoint;
 use quire_bson::{RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
-use quire_geometry::{GeoQuestion, GeoRelation, GeometryError};
+use quire_geometry::{GeoPredicate, GeoRelation, GeometryError};
 use std::sync::Arc;
 
 /// A parsed geospatial predicate, with its original operand.
 #[derive(Clone, Debug)]
 pub(crate) struct GeoCondition {
-    question: Arc<GeoQuestion>,
+    query: Arc<GeoPredicate>,
     relation: GeoRelation,
     operand: Operand,
 }
 
 impl GeoCondition {
-    pub(crate) fn question(&self) -> &GeoQuestion {
-        &self.question
+    pub(crate) fn query(&self) -> &GeoPredicate {
+        &self.query
     }
 
     pub(crate) fn matches(&self, value: Option<RawValue<'_>>) -> Result<bool> {
         let Some(value) = value else { return Ok(false) };
-        let mut goes_on = Ok(());
-        let matches = self.question.holds(value, &mut || {
-            goes_on = checkpoint();
-            goes_on.is_err()
+        let mut status = Ok(());
+        let matches = self.query.matches(value, &mut || {
+            status = checkpoint();
+            status.is_err()
         });
-        goes_on.map(|()| matches)
+        status.map(|()| matches)
     }
 
     pub(crate) fn name(&self) -> &'static str {
         match self.relation {
             GeoRelation::Within => "$geoWithin",
-            GeoRelation::Meeting => "$geoIntersects",
+            GeoRelation::Intersects => "$geoIntersects",
         }
     }
 
@@ -48,7 +48,7 @@ impl GeoCondition {
             GeoRelation::Within => {
                 "none of the considered geometries was contained within the expression's geometry"
             }
-            GeoRelation::Meeting => {
+            GeoRelation::Intersects => {
                 "none of the considered geometries intersected the expression's geometry"
             }
         }
@@ -60,7 +60,7 @@ pub(super) fn within(operator: &FieldOperator<'_>) -> Result<GeoCondition> {
 }
 
 pub(super) fn intersects(operator: &FieldOperator<'_>) -> Result<GeoCondition> {
-    condition(operator, GeoRelation::Meeting)
+    condition(operator, GeoRelation::Intersects)
 }
 
 fn condition(operator: &FieldOperator<'_>, relation: GeoRelation) -> Result<GeoCondition> {
@@ -70,8 +70,8 @@ fn condition(operator: &FieldOperator<'_>, relation: GeoRelation) -> Result<GeoC
             "{name} must be the only operator on its field; use $and to add other conditions"
         )));
     }
-    let asked: RawDoc<'_> = match operator.element.value() {
-        RawValue::Document(asked) => asked,
+    let spec: RawDoc<'_> = match operator.element.value() {
+        RawValue::Document(spec) => spec,
         other => {
             return Err(CommandError::bad_value(format!(
                 "{name} requires an object with a geometry, found: {}",
@@ -81,15 +81,15 @@ fn condition(operator: &FieldOperator<'_>, relation: GeoRelation) -> Result<GeoC
     };
     // The legacy name `$within` accepts several shapes and uses the last.
     let takes_one = name == "$geoWithin" && !operator.context.is_stored;
-    if takes_one && asked.iter().skip_while(|it| it.key() == "$uniqueDocs").count() > 1 {
+    if takes_one && spec.iter().skip_while(|it| it.key() == "$uniqueDocs").count() > 1 {
         return Err(CommandError::bad_value("$geoWithin doesn't accept multiple shapes"));
     }
-    let question = GeoQuestion::parse(relation, asked).map_err(|error| refusal(&error))?;
+    let query = GeoPredicate::parse(relation, spec).map_err(|error| geometry_error(&error))?;
     let operand = Operand::from(operator.element);
-    Ok(GeoCondition { question: Arc::new(question), relation, operand })
+    Ok(GeoCondition { query: Arc::new(query), relation, operand })
 }
 
 /// Converts an invalid query geometry into a `BadValue` error.
-pub(crate) fn refusal(error: &GeometryError) -> CommandError {
+pub(crate) fn geometry_error(error: &GeometryError) -> CommandError {
     CommandError::bad_value(error.to_string())
 }

@@ -14,6 +14,7 @@ mod details;
 mod element;
 mod evaluation;
 mod geo;
+mod integer;
 mod logical;
 mod modulo;
 mod near;
@@ -27,30 +28,29 @@ mod reads;
 mod rewrite;
 mod schema;
 mod script;
-mod searches;
 mod shape;
 mod show;
 mod text;
+mod text_and_near;
 mod unordered;
-mod whole;
 
 pub(crate) use array::ElemMatch;
 pub(crate) use comparison::{In, Op, is_nan};
 pub(crate) use element::TypeSet;
-pub(crate) use near::{NearCondition, PointInVariables, question_about};
+pub(crate) use near::{NearCondition, PointInVariables, near_query};
 pub(crate) use node::{Conjunction, FieldPredicate, FilterNode};
 pub(crate) use operand::Operand;
 pub use parse::{field_operator_names, tree_operator_names};
 pub(crate) use predicate::Predicate;
-pub use searches::NearRings;
-pub(crate) use searches::text_in;
 pub(crate) use text::TextCondition;
+pub use text_and_near::NearRings;
+pub(crate) use text_and_near::text_in;
 
 use crate::Constants;
 use crate::expression::Env;
 use crate::limits::working_memory::WorkingMemory;
 use context::FilterContext;
-use predicate::PredicatePlace;
+use predicate::PredicateTarget;
 use quire_bson::{Bson, DocBuf, DocBuilder, RawDoc, RawValue, doc};
 use quire_collation::ValueOrder;
 use quire_errors::Result;
@@ -97,7 +97,7 @@ impl Filter {
 
     fn parse_search(filter: RawDoc<'_>, context: &FilterContext<'_>) -> Result<Filter> {
         let root = parse_root(filter, context)?;
-        searches::check(&root)?;
+        text_and_near::check(&root)?;
         Ok(Filter { root, order: context.constants.order.clone() })
     }
 
@@ -219,7 +219,7 @@ fn collect_equalities(node: &FilterNode, found: &mut Vec<(String, Bson)>) {
 }
 
 fn field_equality(field: &FieldPredicate, found: &mut Vec<(String, Bson)>) {
-    let operand = match field.predicate.tested() {
+    let operand = match field.predicate.unwrapped() {
         Predicate::Compare(compare) if compare.op() == Op::Eq => compare.operand(),
         Predicate::In(list) => match (list.values(), list.patterns()) {
             ([one], []) => one,
@@ -248,7 +248,7 @@ impl ValueFilter {
     /// elements.
     pub fn matches(&self, value: RawValue<'_>) -> Result<bool> {
         for predicate in &self.predicates {
-            if !predicate.matches(PredicatePlace::Value(value))? {
+            if !predicate.matches(PredicateTarget::Value(value))? {
                 return Ok(false);
             }
         }

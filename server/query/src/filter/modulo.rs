@@ -1,7 +1,7 @@
 //! `$mod`.
 
 use super::context::FieldOperator;
-use super::whole::{NotWhole, truncated};
+use super::integer::{IntegerConversionError, truncated};
 use quire_bson::RawValue;
 use quire_errors::{CommandError, Result};
 
@@ -52,11 +52,11 @@ pub(super) fn modulo(operator: &FieldOperator<'_>) -> Result<Modulo> {
     Ok(Modulo { divisor, remainder })
 }
 
-fn whole(role: &str, number: Result<i64, NotWhole>) -> Result<i64> {
+fn whole(role: &str, number: Result<i64, IntegerConversionError>) -> Result<i64> {
     number.map_err(|why| {
         let why = match why {
-            NotWhole::NanOrInfinity => "Unable to coerce NaN/Inf to integral type",
-            NotWhole::OutOfRange => "Out of bounds coercing to integral value",
+            IntegerConversionError::NanOrInfinity => "Unable to coerce NaN/Inf to integral type",
+            IntegerConversionError::OutOfRange => "Out of bounds coercing to integral value",
         };
         CommandError::bad_value(why).context(&format!("malformed mod, {role} value is invalid"))
     })

@@ -4,14 +4,14 @@
 //! sort results by distance, and MongoDB requires a geospatial index for them.
 
 use super::context::{FieldOperator, FilterContext};
-use super::geo::refusal;
-use crate::RowDetail;
+use super::geo::geometry_error;
+use crate::MetadataKind;
 use crate::document::path::{FieldPath, LeafArrays};
 use crate::document::render;
 use crate::expression::{Env, Expression, Variables};
 use quire_bson::{Bson, DocBuf, DocBuilder, Number, RawDoc, RawElement, RawValue};
 use quire_errors::{Code, CommandError, Result};
-use quire_geometry::NearQuestion;
+use quire_geometry::NearQuery;
 use std::sync::Arc;
 
 /// A geospatial proximity predicate.
@@ -19,9 +19,9 @@ use std::sync::Arc;
 pub(crate) struct NearCondition {
     /// The geospatial field. `$geoNear` may omit it and use the index's field.
     path: Option<FieldPath>,
-    question: NearQuestion,
+    query: NearQuery,
     /// A centre point that depends on variables. Until they are bound, `query` is a placeholder.
-    later: Option<Arc<PointInVariables>>,
+    deferred_point: Option<Arc<PointInVariables>>,
     /// The operators as the client wrote them.
     shown: DocBuf,
 }
@@ -31,87 +31,85 @@ pub(crate) struct NearCondition {
 pub(crate) struct PointInVariables {
     pub(crate) point: Expression,
     pub(crate) on_sphere: bool,
-    pub(crate) least: f64,
-    pub(crate) most: f64,
+    pub(crate) min: f64,
+    pub(crate) max: f64,
 }
 
 impl PointInVariables {
-    fn question(&self, variables: &Variables) -> Result<NearQuestion> {
+    fn query(&self, variables: &Variables) -> Result<NearQuery> {
         let point = self.point.evaluate(Env::new(RawDoc::EMPTY, variables))?;
-        question_about(point.as_ref(), self.on_sphere, (self.least, self.most))
+        near_query(point.as_ref(), self.on_sphere, (self.min, self.max))
     }
 }
 
 /// Builds a proximity query from a point (GeoJSON or a coordinate pair) and minimum and maximum
 /// distances.
-pub(crate) fn question_about(
+pub(crate) fn near_query(
     point: Option<&Bson>,
     on_sphere: bool,
-    (least, most): (f64, f64),
-) -> Result<NearQuestion> {
+    (min, max): (f64, f64),
+) -> Result<NearQuery> {
     let holder = point.map(DocBuf::of_value).unwrap_or_default();
     let point = holder.as_raw().nth(0).map(|element| around(element.value(), on_sphere));
-    let Some(question) = point.transpose()?.flatten() else {
+    let Some(query) = point.transpose()?.flatten() else {
         return Err(CommandError::location(5_860_401, "$geoNear requires near to be a point"));
     };
-    question.between(least, most).map_err(|error| refusal(&error))
+    query.between(min, max).map_err(|error| geometry_error(&error))
 }
 
 /// Builds a proximity query around a GeoJSON point or a coordinate pair, whose field names are
 /// ignored.
-fn around(point: RawValue<'_>, on_sphere: bool) -> Result<Option<NearQuestion>> {
+fn around(point: RawValue<'_>, on_sphere: bool) -> Result<Option<NearQuery>> {
     let is_pair = |point: RawDoc<'_>| point.nth(0).is_none_or(|first| first.value().is_number());
-    let question = match point {
-        RawValue::Document(point) if !is_pair(point) => NearQuestion::around_geojson(point),
-        RawValue::Array(pair) | RawValue::Document(pair) => {
-            NearQuestion::around_pair(pair, on_sphere)
-        }
+    let query = match point {
+        RawValue::Document(point) if !is_pair(point) => NearQuery::around_geojson(point),
+        RawValue::Array(pair) | RawValue::Document(pair) => NearQuery::around_pair(pair, on_sphere),
         _ => return Ok(None),
     };
-    question.map(Some).map_err(|error| refusal(&error))
+    query.map(Some).map_err(|error| geometry_error(&error))
 }
 
 const OPERATORS: [&str; 3] = ["$geoNear", "$near", "$nearSphere"];
 
 impl NearCondition {
-    pub(crate) fn new(path: Option<&str>, question: NearQuestion, shown: RawDoc<'_>) -> Self {
+    pub(crate) fn new(path: Option<&str>, query: NearQuery, shown: RawDoc<'_>) -> Self {
         let path = path.map(FieldPath::new);
-        NearCondition { path, question, later: None, shown: shown.into() }
+        NearCondition { path, query, deferred_point: None, shown: shown.into() }
     }
 
     /// Sets a centre point that is computed once variables are bound.
-    pub(crate) fn about(self, point: PointInVariables) -> Self {
-        NearCondition { later: Some(Arc::new(point)), ..self }
+    pub(crate) fn with_deferred_point(self, point: PointInVariables) -> Self {
+        NearCondition { deferred_point: Some(Arc::new(point)), ..self }
     }
 
     /// Resolves a centre point that depends on variables.
-    pub(super) fn tell(&mut self, variables: &Variables) -> Result<()> {
-        if let Some(point) = self.later.take() {
-            self.question = point.question(variables)?;
+    pub(super) fn bind_variables(&mut self, variables: &Variables) -> Result<()> {
+        if let Some(point) = self.deferred_point.take() {
+            self.query = point.query(variables)?;
         }
         Ok(())
     }
 
-    pub(super) fn waits(&self) -> bool {
-        self.later.is_some()
+    pub(super) fn needs_variables(&self) -> bool {
+        self.deferred_point.is_some()
     }
 
     pub(crate) fn path(&self) -> Option<&FieldPath> {
         self.path.as_ref()
     }
 
-    pub(crate) fn question(&self) -> &NearQuestion {
-        &self.question
+    pub(crate) fn query(&self) -> &NearQuery {
+        &self.query
     }
 
     /// Sets the geospatial field to search.
-    pub(super) fn look_in(&mut self, path: &str) {
+    pub(super) fn set_path(&mut self, path: &str) {
         self.path = Some(FieldPath::new(path));
     }
 
     /// Replaces the proximity query, for example with one ring of the search.
-    pub(super) fn ask(&mut self, question: NearQuestion) {
-        self.question = question;
+    pub(super) fn set_query(&mut self, query: NearQuery) {
+        self.query = query;
     }
 
     /// Returns the distance to a document's nearest geometry and that geometry, or `None` if there
@@ -126,15 +124,15 @@ impl NearCondition {
         };
         let mut nearest: Option<(f64, RawValue<'a>)> = None;
         path.any(doc, LeafArrays::Items, &mut |value: Option<RawValue<'a>>, _| {
-            let found = value.and_then(|value| Some((self.question.distance(value)?, value)));
-            if let Some((distance, place)) = found
-                && nearest.is_none_or(|(least, _)| distance < least)
+            let found = value.and_then(|value| Some((self.query.distance(value)?, value)));
+            if let Some((distance, location)) = found
+                && nearest.is_none_or(|(min, _)| distance < min)
             {
-                nearest = Some((distance, place));
+                nearest = Some((distance, location));
             }
             Ok::<bool, CommandError>(false)
         })?;
-        Ok(nearest.filter(|(distance, _)| self.question.has(*distance)))
+        Ok(nearest.filter(|(distance, _)| self.query.is_in_range(*distance)))
     }
 
     pub(super) fn show(&self, out: &mut DocBuilder) {
@@ -148,14 +146,16 @@ pub(super) fn misplaced() -> CommandError {
 }
 
 /// Returns the error for a proximity operator in a position where it is not allowed.
-pub(super) fn refused(operator: &FieldOperator<'_>) -> CommandError {
+pub(super) fn not_allowed(operator: &FieldOperator<'_>) -> CommandError {
     if operator.context.near_allowed { misplaced() } else { not_here() }
 }
 
 /// Returns the error for `$minDistance` or `$maxDistance` without a proximity operator.
-pub(super) fn refused_distance(operator: &FieldOperator<'_>) -> CommandError {
+pub(super) fn distance_without_near(operator: &FieldOperator<'_>) -> CommandError {
     let name = operator.element.key();
-    CommandError::bad_value(format!("{name} requires a $near or $nearSphere operator on the same field"))
+    CommandError::bad_value(format!(
+        "{name} requires a $near or $nearSphere operator on the same field"
+    ))
 }
 
 fn not_first(operators: RawDoc<'_>) -> CommandError {
@@ -191,8 +191,8 @@ pub(super) fn parse(
         RawValue::Array(options) | RawValue::Document(options) if is_first => options,
         _ => return Err(not_first(operators)),
     };
-    let question = match beside_distances(operators)? {
-        Some(question) => question,
+    let query = match parse_legacy(operators)? {
+        Some(query) => query,
         None if operators.count() > 1 => {
             return Err(CommandError::bad_value(
                 "geo near accepts just one argument when querying for a GeoJSON point",
@@ -200,54 +200,55 @@ pub(super) fn parse(
         }
         None => around_geojson(options)?,
     };
-    context.constants.details.add(RowDetail::Distance);
-    Ok(Some(NearCondition::new(Some(path), question, operators)))
+    context.constants.metadata.add(MetadataKind::Distance);
+    Ok(Some(NearCondition::new(Some(path), query, operators)))
 }
 
 /// Parses `{$geometry: …, $minDistance: …, $maxDistance: …}`.
-fn around_geojson(options: RawDoc<'_>) -> Result<NearQuestion> {
-    let (mut point, mut least, mut most) = (None, 0.0, f64::INFINITY);
+fn around_geojson(options: RawDoc<'_>) -> Result<NearQuery> {
+    let (mut point, mut min, mut max) = (None, 0.0, f64::INFINITY);
     for option in options {
         match (option.key(), option.value()) {
             ("$geometry", RawValue::Document(geometry)) => {
-                point = Some(NearQuestion::around_geojson(geometry).map_err(|e| refusal(&e))?);
+                point = Some(NearQuery::around_geojson(geometry).map_err(|e| geometry_error(&e))?);
             }
             ("$geometry", _) => {
                 return Err(CommandError::bad_value("$geometry must be an object"));
             }
-            ("$minDistance", _) => least = distance(option)?,
-            ("$maxDistance", _) => most = distance(option)?,
+            ("$minDistance", _) => min = distance(option)?,
+            ("$maxDistance", _) => max = distance(option)?,
             (name, _) => return Err(invalid_argument(name)),
         }
     }
     let point =
         point.ok_or_else(|| CommandError::bad_value("$geometry is required for geo near query"))?;
-    point.between(least, most).map_err(|error| refusal(&error))
+    point.between(min, max).map_err(|error| geometry_error(&error))
 }
 
 fn distance(option: RawElement<'_>) -> Result<f64> {
     let name = option.key();
-    let given = Number::from_raw(option.value()).map(Number::to_f64);
-    let given = given.ok_or_else(|| CommandError::bad_value(format!("{name} must be a number")))?;
+    let distance_value = Number::from_raw(option.value()).map(Number::to_f64);
+    let distance_value = distance_value
+        .ok_or_else(|| CommandError::bad_value(format!("{name} must be a number")))?;
     // This also rejects NaN.
-    match given >= 0.0 && given.is_finite() {
-        true => Ok(given),
+    match distance_value >= 0.0 && distance_value.is_finite() {
+        true => Ok(distance_value),
         false => Err(CommandError::bad_value(format!("{name} must be non-negative"))),
     }
 }
 
 /// Parses the legacy form `{$near: [x, y], $minDistance: …, $maxDistance: …}`. Returns `None` for
 /// other forms.
-fn beside_distances(operators: RawDoc<'_>) -> Result<Option<NearQuestion>> {
-    let (mut place, mut least, mut most) = (None, 0.0, f64::INFINITY);
+fn parse_legacy(operators: RawDoc<'_>) -> Result<Option<NearQuery>> {
+    let (mut location, mut min, mut max) = (None, 0.0, f64::INFINITY);
     for option in operators {
         match option.key() {
-            "$minDistance" => least = old_distance(option, 16893)?,
-            "$maxDistance" => most = old_distance(option, 16895)?,
+            "$minDistance" => min = legacy_distance(option, 16893)?,
+            "$maxDistance" => max = legacy_distance(option, 16895)?,
             "$uniqueDocs" => {}
             name if OPERATORS.contains(&name) => {
-                let Some((found, limit)) = old_place(option)? else { continue };
-                (place, most) = (Some(found), limit);
+                let Some((found, limit)) = legacy_point(option)? else { continue };
+                (location, max) = (Some(found), limit);
             }
             name => {
                 let message = invalid_argument(name).message().to_owned();
@@ -255,40 +256,40 @@ fn beside_distances(operators: RawDoc<'_>) -> Result<Option<NearQuestion>> {
             }
         }
     }
-    let question = place.map(|place: NearQuestion| place.between(least, most));
-    question.transpose().map_err(|error| refusal(&error))
+    let query = location.map(|location: NearQuery| location.between(min, max));
+    query.transpose().map_err(|error| geometry_error(&error))
 }
 
 /// Parses a legacy point: a coordinate pair with an optional maximum distance, or bare GeoJSON.
-fn old_place(operator: RawElement<'_>) -> Result<Option<(NearQuestion, f64)>> {
+fn legacy_point(operator: RawElement<'_>) -> Result<Option<(NearQuery, f64)>> {
     let (RawValue::Array(parts) | RawValue::Document(parts)) = operator.value() else {
         return Ok(None);
     };
     let number = |part: RawElement<'_>| Number::from_raw(part.value()).map(Number::to_f64);
-    let most = match parts.iter().map(number).collect::<Option<Vec<f64>>>().as_deref() {
+    let max = match parts.iter().map(number).collect::<Option<Vec<f64>>>().as_deref() {
         Some([_, _]) => f64::INFINITY,
         // This also rejects NaN.
-        Some([_, _, most]) if *most >= 0.0 => *most,
+        Some([_, _, max]) if *max >= 0.0 => *max,
         Some([_, _, _]) => {
             return Err(CommandError::location(18522, "max distance must be non-negative"));
         }
         Some(_) => return Ok(None),
         None => {
-            let geojson = operator.value().as_document().map(NearQuestion::around_geojson);
+            let geojson = operator.value().as_document().map(NearQuery::around_geojson);
             return Ok(geojson.and_then(std::result::Result::ok).map(|it| (it, f64::INFINITY)));
         }
     };
-    let around = NearQuestion::around_pair(parts, operator.key() == "$nearSphere");
-    around.map(|around| Some((around, most))).map_err(|error| refusal(&error))
+    let around = NearQuery::around_pair(parts, operator.key() == "$nearSphere");
+    around.map(|around| Some((around, max))).map_err(|error| geometry_error(&error))
 }
 
 /// Parses a legacy distance. Fails with `code` for a non-number and `code + 1` for a negative
 /// number.
-fn old_distance(option: RawElement<'_>, code: i32) -> Result<f64> {
+fn legacy_distance(option: RawElement<'_>, code: i32) -> Result<f64> {
     let name = option.key();
     match Number::from_raw(option.value()).map(Number::to_f64) {
         None => Err(CommandError::location(code, format!("{name} must be a number"))),
-        Some(given) if given >= 0.0 => Ok(given),
+        Some(distance_value) if distance_value >= 0.0 => Ok(distance_value),
         Some(_) => Err(CommandError::location(code + 1, format!("{name} must be non-negative"))),
     }
 }

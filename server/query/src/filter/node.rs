@@ -5,7 +5,7 @@
 
 use super::near::NearCondition;
 use super::operand::Operand;
-use super::predicate::{Predicate, PredicatePlace};
+use super::predicate::{Predicate, PredicateTarget};
 use super::schema::Schema;
 use super::script::WhereClause;
 use super::text::TextCondition;
@@ -77,7 +77,7 @@ impl FilterNode {
                 Ok(true)
             }
             FilterNode::Field(field) => {
-                field.predicate.matches(PredicatePlace::Document(env.root, &field.path))
+                field.predicate.matches(PredicateTarget::Document(env.root, &field.path))
             }
             FilterNode::Expr(node) => Ok(is_true(node.expression.evaluate(*env)?.as_ref())),
             FilterNode::Schema(schema) => schema.matches(env.root),

@@ -37,19 +37,19 @@ const FIELD_OPERATORS: &[(&str, FieldParser)] = &[
     ("$eq", |operator| test(comparison::eq(operator), Predicate::Compare)),
     ("$exists", |operator| element::exists(operator).map(existence)),
     ("$geoIntersects", |operator| test(geo::intersects(operator), Predicate::Geo)),
-    ("$geoNear", |operator| Err(near::refused(operator))),
+    ("$geoNear", |operator| Err(near::not_allowed(operator))),
     ("$geoWithin", |operator| test(geo::within(operator), Predicate::Geo)),
     ("$gt", |operator| test(comparison::gt(operator), Predicate::Compare)),
     ("$gte", |operator| test(comparison::gte(operator), Predicate::Compare)),
     ("$in", |operator| test(comparison::is_in(operator), Predicate::In)),
     ("$lt", |operator| test(comparison::lt(operator), Predicate::Compare)),
     ("$lte", |operator| test(comparison::lte(operator), Predicate::Compare)),
-    ("$maxDistance", |operator| Err(near::refused_distance(operator))),
-    ("$minDistance", |operator| Err(near::refused_distance(operator))),
+    ("$maxDistance", |operator| Err(near::distance_without_near(operator))),
+    ("$minDistance", |operator| Err(near::distance_without_near(operator))),
     ("$mod", |operator| test(modulo::modulo(operator), Predicate::Modulo)),
     ("$ne", |operator| negated(comparison::ne(operator), Predicate::Compare)),
-    ("$near", |operator| Err(near::refused(operator))),
-    ("$nearSphere", |operator| Err(near::refused(operator))),
+    ("$near", |operator| Err(near::not_allowed(operator))),
+    ("$nearSphere", |operator| Err(near::not_allowed(operator))),
     ("$nin", |operator| negated(comparison::is_in(operator), Predicate::In)),
     ("$not", logical::not),
     ("$options", |operator| pattern::options(operator).map(|()| None)),
@@ -148,7 +148,7 @@ fn field(
         return Err(CommandError::location(5_729_100, "FieldPath is too long"));
     }
     let path = FieldPath::new(element.key());
-    let nothing_is_null = path.is_dotted() && context.constants.vocabulary >= Vocabulary::Of9_0;
+    let missing_is_null = path.is_dotted() && context.constants.vocabulary >= Vocabulary::V9_0;
     let predicates = match element.value() {
         RawValue::Document(inner) if is_operators(inner) => {
             if let Some(near) = near::parse(path.as_str(), inner, context)? {
@@ -165,8 +165,8 @@ fn field(
         _ => vec![equal(element, context)?],
     };
     nodes.extend(predicates.into_iter().map(|predicate| {
-        let predicate = match nothing_is_null {
-            true => predicate.taking_nothing_for_null(),
+        let predicate = match missing_is_null {
+            true => predicate.with_no_values_as_null(),
             false => predicate,
         };
         FilterNode::Field(FieldPredicate { path: path.clone(), predicate })

@@ -14,7 +14,7 @@
 use super::array::ElemMatch;
 use super::comparison::Op;
 use super::node::{FieldPredicate, FilterNode};
-use super::predicate::{Predicate, PredicatePlace};
+use super::predicate::{Predicate, PredicateTarget};
 use quire_bson::RawDoc;
 use quire_errors::Result;
 
@@ -63,7 +63,7 @@ fn equal_to_any(branches: &[FilterNode], doc: RawDoc<'_>) -> Result<Option<usize
     let fields: Option<Vec<&FieldPredicate>> =
         branches.iter().map(FilterNode::only_field).collect();
     let fields = fields.unwrap_or_default();
-    let is_value = |field: &FieldPredicate| match field.predicate.tested() {
+    let is_value = |field: &FieldPredicate| match field.predicate.unwrapped() {
         Predicate::Compare(compare) => compare.op() == Op::Eq,
         predicate => matches!(predicate, Predicate::In(_)),
     };
@@ -81,25 +81,25 @@ fn equal_to_any(branches: &[FilterNode], doc: RawDoc<'_>) -> Result<Option<usize
 
 impl FieldPredicate {
     fn position(&self, doc: RawDoc<'_>) -> Result<Option<usize>> {
-        self.predicate.position(PredicatePlace::Document(doc, &self.path))
+        self.predicate.position(PredicateTarget::Document(doc, &self.path))
     }
 }
 
 impl Predicate {
-    fn position(&self, place: PredicatePlace<'_, '_>) -> Result<Option<usize>> {
+    fn position(&self, target: PredicateTarget<'_, '_>) -> Result<Option<usize>> {
         match self {
             Predicate::Not(_) => Ok(None),
-            Predicate::OrNothing(inner) => inner.position(place),
+            Predicate::OrNoValues(inner) => inner.position(target),
             Predicate::All(all) => {
                 let mut last = None;
                 for predicate in all {
-                    last = predicate.position(place)?.or(last);
+                    last = predicate.position(target)?.or(last);
                 }
                 Ok(last)
             }
             _ => {
                 let mut found = None;
-                place.any(self.leaf_arrays(), &mut |value, position| {
+                target.any(self.leaf_arrays(), &mut |value, position| {
                     let inner = match self {
                         Predicate::ElemMatch(test) => {
                             let inner = test.position(value)?;
@@ -142,7 +142,7 @@ fn rank(predicate: &Predicate) -> u8 {
         Predicate::Not(_) => 13,
         Predicate::Type(_) => 14,
         Predicate::Geo(_) => 15,
-        Predicate::OrNothing(inner) => rank(inner),
+        Predicate::OrNoValues(inner) => rank(inner),
         Predicate::All(_) | Predicate::Never => 16,
     }
 }

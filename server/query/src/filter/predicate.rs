@@ -30,13 +30,13 @@ pub(crate) enum Predicate {
     Not(Box<Predicate>),
     All(Vec<Predicate>),
     /// A predicate that matches null, and also matches if the path yields no values at all.
-    OrNothing(Box<Predicate>),
+    OrNoValues(Box<Predicate>),
     Never,
 }
 
 /// The location that a predicate is evaluated against.
 #[derive(Clone, Copy)]
-pub(crate) enum PredicatePlace<'a, 'p> {
+pub(crate) enum PredicateTarget<'a, 'p> {
     /// A path into a document.
     Document(RawDoc<'a>, &'p FieldPath),
     /// A path whose top-level field has already been found.
@@ -45,16 +45,16 @@ pub(crate) enum PredicatePlace<'a, 'p> {
     Value(RawValue<'a>),
 }
 
-impl<'a> PredicatePlace<'a, '_> {
+impl<'a> PredicateTarget<'a, '_> {
     pub(super) fn any(
         self,
         leaf: LeafArrays,
         visit: &mut impl FnMut(Option<RawValue<'a>>, Option<usize>) -> Result<bool>,
     ) -> Result<bool> {
         match self {
-            PredicatePlace::Document(doc, path) => path.any(doc, leaf, visit),
-            PredicatePlace::Field(field, path) => path.any_from(field, leaf, visit),
-            PredicatePlace::Value(value) => any_of_value(value, leaf, visit),
+            PredicateTarget::Document(doc, path) => path.any(doc, leaf, visit),
+            PredicateTarget::Field(field, path) => path.any_from(field, leaf, visit),
+            PredicateTarget::Value(value) => any_of_value(value, leaf, visit),
         }
     }
 }
@@ -68,46 +68,46 @@ impl Predicate {
 
     /// Makes null comparisons also match a path that yields no values, such as one through an empty
     /// array or an array of scalars.
-    pub(super) fn taking_nothing_for_null(self) -> Predicate {
+    pub(super) fn with_no_values_as_null(self) -> Predicate {
         match self {
-            Predicate::Not(inner) => inner.taking_nothing_for_null().negated(),
+            Predicate::Not(inner) => inner.with_no_values_as_null().negated(),
             Predicate::All(all) => {
-                Predicate::All(all.into_iter().map(Predicate::taking_nothing_for_null).collect())
+                Predicate::All(all.into_iter().map(Predicate::with_no_values_as_null).collect())
             }
             Predicate::Compare(_) | Predicate::In(_) if self.matches_missing() => {
-                Predicate::OrNothing(Box::new(self))
+                Predicate::OrNoValues(Box::new(self))
             }
             _ => self,
         }
     }
 
     /// Returns the predicate without its `OrNoValues` wrapper.
-    pub(super) fn tested(&self) -> &Predicate {
-        if let Predicate::OrNothing(inner) = self { inner } else { self }
+    pub(super) fn unwrapped(&self) -> &Predicate {
+        if let Predicate::OrNoValues(inner) = self { inner } else { self }
     }
 
     /// Returns true if the predicate matches at `target`.
-    pub(crate) fn matches(&self, place: PredicatePlace<'_, '_>) -> Result<bool> {
+    pub(crate) fn matches(&self, target: PredicateTarget<'_, '_>) -> Result<bool> {
         match self {
-            Predicate::Not(inner) => Ok(!inner.matches(place)?),
+            Predicate::Not(inner) => Ok(!inner.matches(target)?),
             Predicate::All(all) => {
                 for predicate in all {
-                    if !predicate.matches(place)? {
+                    if !predicate.matches(target)? {
                         return Ok(false);
                     }
                 }
                 Ok(true)
             }
-            Predicate::OrNothing(inner) => {
-                let mut leads_to_nothing = true;
-                let matches = place.any(inner.leaf_arrays(), &mut |value, _| {
+            Predicate::OrNoValues(inner) => {
+                let mut has_no_values = true;
+                let matches = target.any(inner.leaf_arrays(), &mut |value, _| {
                     checkpoint()?;
-                    leads_to_nothing = false;
+                    has_no_values = false;
                     inner.matches_single(value)
                 })?;
-                Ok(matches || leads_to_nothing)
+                Ok(matches || has_no_values)
             }
-            _ => place.any(self.leaf_arrays(), &mut |value, _| {
+            _ => target.any(self.leaf_arrays(), &mut |value, _| {
                 checkpoint()?;
                 self.matches_single(value)
             }),
@@ -118,7 +118,7 @@ impl Predicate {
     #[inline]
     pub(crate) fn matches_field(&self, field: RawElement<'_>, path: &FieldPath) -> Result<bool> {
         if field.tag() == ARRAY || path.is_dotted() {
-            return self.matches(PredicatePlace::Field(field, path));
+            return self.matches(PredicateTarget::Field(field, path));
         }
         match self {
             Predicate::Compare(compare) => Ok(compare.matches_element(field)),
@@ -145,7 +145,7 @@ impl Predicate {
             }
             Predicate::ElemMatch(test) => test.position(value)?.is_some(),
             Predicate::Not(inner) => !inner.matches_single(value)?,
-            Predicate::OrNothing(inner) => inner.matches_single(value)?,
+            Predicate::OrNoValues(inner) => inner.matches_single(value)?,
             Predicate::All(all) => {
                 for predicate in all {
                     checkpoint()?;

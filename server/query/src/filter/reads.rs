@@ -2,7 +2,7 @@
 
 use super::Filter;
 use super::node::FilterNode;
-use crate::context::details::{AskedDetails, RowDetail};
+use crate::context::metadata::{MetadataKind, RequestedMetadata};
 use crate::document::field_set::FieldSet;
 
 impl Filter {
@@ -21,13 +21,14 @@ impl Filter {
 
     /// Returns true if the filter may use the record id or index key metadata. The parser marks any
     /// `$meta` as reading all fields.
-    pub fn may_ask_for_place(&self, asked: &AskedDetails) -> bool {
-        let is_told = asked.has(RowDetail::RecordId) || asked.has(RowDetail::IndexKey);
-        is_told && self.reads() == FieldSet::ALL
+    pub fn may_read_scan_metadata(&self, requested: &RequestedMetadata) -> bool {
+        let is_requested =
+            requested.has(MetadataKind::RecordId) || requested.has(MetadataKind::IndexKey);
+        is_requested && self.reads() == FieldSet::ALL
     }
 
     /// Returns true if the filter reads only this field and its subfields.
-    pub fn asks_only(&self, field: &str) -> bool {
+    pub fn reads_only(&self, field: &str) -> bool {
         self.reads().without(&FieldSet::of([field])) == FieldSet::NONE
     }
 }

@@ -43,7 +43,7 @@ pub(super) fn node(node: &FilterNode, out: &mut DocBuilder) {
         FilterNode::Sample(sample) => {
             out.append_f64("$sampleRate", sample.rate);
         }
-        FilterNode::Text(text) => text.show(out),
+        FilterNode::Text(text) => text.serialise(out),
         FilterNode::Near(near) => near.show(out),
         FilterNode::Where(script) => {
             out.append("$where", RawValue::Code(script.source()));
@@ -119,7 +119,7 @@ fn operator(predicate: &Predicate, out: &mut DocBuilder) {
             out.append_with("$not", |b| operator(inner, b));
         }
         Predicate::All(all) => all.iter().for_each(|one| operator(one, out)),
-        Predicate::OrNothing(inner) => operator(inner, out),
+        Predicate::OrNoValues(inner) => operator(inner, out),
         Predicate::Never => {
             out.append_array("$in", |_| {});
         }

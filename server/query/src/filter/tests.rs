@@ -20,7 +20,7 @@ fn matches(filter: &Document, doc: &Document) -> bool {
     parsed.matches(DocBuf::from(doc).as_raw()).unwrap()
 }
 
-fn refusal(filter: &Document) -> CommandError {
+fn parse_error(filter: &Document) -> CommandError {
     match parse(filter) {
         Ok(_) => panic!("{filter} is accepted"),
         Err(error) => error,
@@ -109,9 +109,9 @@ fn path_through_scalars_matches_null_since_9_0() {
             doc! {"a": {"b": Bson::Null}},
             doc! {"a": {"b": []}},
         ];
-        let places = (0..).zip(&documents);
+        let indexed = (0..).zip(&documents);
         let matches = |doc: &Document| filter.matches(DocBuf::from(doc).as_raw()).unwrap();
-        places.filter(|(_, doc)| matches(doc)).map(|(place, _)| place).collect()
+        indexed.filter(|(_, doc)| matches(doc)).map(|(index, _)| index).collect()
     };
     for (filter, before, since) in [
         (doc! {"a.b": null}, vec![4, 5], vec![0, 1, 2, 4, 5]),
@@ -122,12 +122,16 @@ fn path_through_scalars_matches_null_since_9_0() {
         (doc! {"a.b": 2}, vec![3, 4], vec![3, 4]),
         (doc! {"a": null}, vec![], vec![]),
     ] {
-        assert_eq!(matching(&filter, Vocabulary::Of8_3), before, "{filter}");
-        assert_eq!(matching(&filter, Vocabulary::Of9_0), since, "{filter}");
+        assert_eq!(matching(&filter, Vocabulary::V8_3), before, "{filter}");
+        assert_eq!(matching(&filter, Vocabulary::V9_0), since, "{filter}");
     }
     let filter = DocBuf::from(&doc! {"a.b": null});
-    let filter = Filter::parse(filter.as_raw(), &constants(Vocabulary::Of9_0)).unwrap();
-    assert_eq!(filter.equalities(), [("a.b".to_owned(), Bson::Null)], "an upsert is seeded with this equality");
+    let filter = Filter::parse(filter.as_raw(), &constants(Vocabulary::V9_0)).unwrap();
+    assert_eq!(
+        filter.equalities(),
+        [("a.b".to_owned(), Bson::Null)],
+        "an upsert is seeded with this equality"
+    );
     assert_eq!(filter.to_bson().as_raw().to_document(), doc! {"a.b": {"$eq": null}});
 }
 
@@ -516,10 +520,10 @@ fn malformed_filters_return_mongodb_errors() {
         (doc! {"$sampleRate": 2}, 2, "numeric argument to $sampleRate must be in [0, 1]"),
     ];
     for (filter, code, message) in cases {
-        let error = refusal(&filter);
+        let error = parse_error(&filter);
         assert_eq!((error.code().number(), error.message()), (code, message), "{filter}");
     }
-    let error = refusal(&doc! {"a": {"$regex": "("}});
+    let error = parse_error(&doc! {"a": {"$regex": "("}});
     assert_eq!(error.code().number(), 51091);
     assert!(error.message().starts_with("Regular expression is invalid: "), "{error}");
 }
@@ -534,7 +538,7 @@ fn nesting_is_bounded() {
     for _ in 0..20 {
         filter = doc! {"$or": [filter, {"b": 1}]};
     }
-    assert_eq!(refusal(&filter).code().number(), 2);
+    assert_eq!(parse_error(&filter).code().number(), 2);
 }
 
 #[test]
@@ -583,8 +587,8 @@ fn value_filter_treats_value_as_field() {
 #[test]
 fn failure_details_match_validation_error_format() {
     let details = |filter: Document, doc: Document| {
-        let told = parse(&filter).unwrap().failed_details(DocBuf::from(&doc).as_raw()).unwrap();
-        told.as_raw().to_document()
+        let failure = parse(&filter).unwrap().failed_details(DocBuf::from(&doc).as_raw()).unwrap();
+        failure.as_raw().to_document()
     };
     assert_eq!(
         details(doc! {"a": {"$gt": 5}}, doc! {"_id": 1, "a": 3}),

@@ -5,33 +5,33 @@
 //! later.
 
 use super::context::FilterContext;
-use crate::RowDetail;
+use crate::MetadataKind;
 use crate::limits::interruption::checkpoint;
 use quire_bson::{DocBuilder, RawDoc, RawElement, RawValue};
 use quire_errors::{Code, CommandError, Result};
-use quire_text::{TextLanguage, TextQuestion, TextRules, TextSearch, WordForm};
+use quire_text::{TextLanguage, TextQuery, TextRules, TextSearch, TextSensitivity};
 use std::sync::Arc;
 
 /// A `$text` predicate and, once bound to a text index, its compiled search.
 #[derive(Clone, Debug)]
 pub(crate) struct TextCondition {
-    question: TextQuestion,
+    query: TextQuery,
     search: Option<Arc<TextSearch>>,
     /// True if the index scan alone satisfies the predicate, so documents need no recheck.
-    is_met: bool,
+    satisfied_by_index: bool,
 }
 
 impl TextCondition {
     pub(crate) fn matches(&self, doc: RawDoc<'_>) -> Result<bool> {
-        if self.is_met {
+        if self.satisfied_by_index {
             return Ok(true);
         }
-        let mut goes_on = Ok(());
+        let mut interrupt_status = Ok(());
         let matches = self.search()?.matches(doc, &mut || {
-            goes_on = checkpoint();
-            goes_on.is_err()
+            interrupt_status = checkpoint();
+            interrupt_status.is_err()
         });
-        goes_on.map(|()| matches)
+        interrupt_status.map(|()| matches)
     }
 
     pub(crate) fn search(&self) -> Result<&TextSearch> {
@@ -41,23 +41,24 @@ impl TextCondition {
     }
 
     /// Compiles the search with the tokenisation rules of a text index.
-    pub(super) fn search_by(&mut self, rules: &Arc<TextRules>) {
-        self.search = Some(Arc::new(TextSearch::new(&self.question, rules)));
+    pub(super) fn bind_index_rules(&mut self, rules: &Arc<TextRules>) {
+        self.search = Some(Arc::new(TextSearch::new(&self.query, rules)));
     }
 
     /// Skips rechecking documents if the indexed terms alone decide the search.
     pub(super) fn trust_index(&mut self) {
-        self.is_met = self.search.as_ref().is_some_and(|search| search.is_told_by_terms());
+        self.satisfied_by_index =
+            self.search.as_ref().is_some_and(|search| search.is_covered_by_terms());
     }
 
     /// Returns the compiled search, or `None` before an index is bound.
-    pub(super) fn found_search(&self) -> Option<&TextSearch> {
+    pub(super) fn compiled_search(&self) -> Option<&TextSearch> {
         self.search.as_deref()
     }
 
     /// Serialises the operand with all defaults filled in.
-    pub(super) fn show(&self, out: &mut DocBuilder) {
-        let TextQuestion { search, language, form } = &self.question;
+    pub(super) fn serialise(&self, out: &mut DocBuilder) {
+        let TextQuery { search, language, form } = &self.query;
         let of_index = self.search.as_ref().map(|search| search.language());
         out.append_with("$text", |text| {
             text.append_str("$search", search);
@@ -78,26 +79,26 @@ pub(super) fn parse(element: RawElement<'_>, context: &FilterContext<'_>) -> Res
     let RawValue::Document(operand) = element.value() else {
         return Err(CommandError::bad_value("$text expects an object"));
     };
-    let mut question =
-        TextQuestion { search: String::new(), language: None, form: WordForm::default() };
-    let mut is_asked = false;
+    let mut query =
+        TextQuery { search: String::new(), language: None, form: TextSensitivity::default() };
+    let mut has_search = false;
     for option in operand {
         match option.key() {
             "$search" => {
-                question.search = string(option)?.to_owned();
-                is_asked = true;
+                query.search = string(option)?.to_owned();
+                has_search = true;
             }
-            "$language" => question.language = Some(language(string(option)?)?),
-            "$caseSensitive" => question.form.case_sensitive = flag(option)?,
-            "$diacriticSensitive" => question.form.diacritic_sensitive = flag(option)?,
+            "$language" => query.language = Some(language(string(option)?)?),
+            "$caseSensitive" => query.form.case_sensitive = flag(option)?,
+            "$diacriticSensitive" => query.form.diacritic_sensitive = flag(option)?,
             _ => return Err(CommandError::bad_value("extra fields in $text")),
         }
     }
-    if !is_asked {
+    if !has_search {
         return Err(CommandError::new(Code::NoSuchKey, "Missing expected field \"$search\""));
     }
-    context.constants.details.add(RowDetail::TextScore);
-    Ok(TextCondition { question, search: None, is_met: false })
+    context.constants.metadata.add(MetadataKind::TextScore);
+    Ok(TextCondition { query, search: None, satisfied_by_index: false })
 }
 
 fn language(name: &str) -> Result<TextLanguage> {

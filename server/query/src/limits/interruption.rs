@@ -18,17 +18,17 @@ use std::sync::atomic::{AtomicU32, Ordering};
 pub trait Supervisor: Send + Sync {
     /// Called at the first checkpoint of a computation. The epoch must keep advancing until the
     /// computation ends.
-    fn begins(&self) -> Result<()>;
+    fn on_start(&self) -> Result<()>;
 
     /// Called at the first checkpoint of each later epoch. Fails if the computation must stop, and
     /// may block until it is allowed to continue.
-    fn goes_on(&self) -> Result<()>;
+    fn on_tick(&self) -> Result<()>;
 
     /// Called when the computation finishes or is suspended and releases the thread.
-    fn ends(&self);
+    fn on_end(&self);
 
     /// Called when the computation spills to disk.
-    fn uses_disk(&self) {}
+    fn on_spill(&self) {}
 
     /// The thread is waiting for another process, and uses no CPU until its next checkpoint.
     fn blocked(&self) {}
@@ -43,16 +43,16 @@ pub trait Supervisor: Send + Sync {
 static EPOCH: AtomicU32 = AtomicU32::new(1);
 
 /// The thread-local epoch before a computation reaches its first checkpoint.
-const NOTHING_ASKED: u32 = 0;
+const NOT_STARTED: u32 = 0;
 
 thread_local! {
     /// The epoch in which this thread last consulted its supervisor.
-    static ASKED: Cell<u32> = const { Cell::new(NOTHING_ASKED) };
+    static LAST_EPOCH: Cell<u32> = const { Cell::new(NOT_STARTED) };
     static SUPERVISOR: RefCell<Option<Arc<dyn Supervisor>>> = const { RefCell::new(None) };
 }
 
 /// Advances the epoch, so the next checkpoint on each thread consults its supervisor.
-pub fn time_passes() {
+pub fn advance_epoch() {
     EPOCH.fetch_add(2, Ordering::Relaxed);
 }
 
@@ -61,7 +61,7 @@ pub fn time_passes() {
 #[inline]
 pub fn checkpoint() -> Result<()> {
     let epoch = EPOCH.load(Ordering::Relaxed);
-    if ASKED.get() == epoch { Ok(()) } else { ask(epoch) }
+    if LAST_EPOCH.get() == epoch { Ok(()) } else { poll_supervisor(epoch) }
 }
 
 /// A [`checkpoint`] for a loop that cannot fail: it only lets other clients run. If the computation has to
@@ -72,24 +72,24 @@ pub(crate) fn yield_point() {
 }
 
 #[cold]
-fn ask(epoch: u32) -> Result<()> {
+fn poll_supervisor(epoch: u32) -> Result<()> {
     let Some(supervisor) = SUPERVISOR.with_borrow(Option::clone) else {
-        ASKED.set(epoch);
+        LAST_EPOCH.set(epoch);
         return Ok(());
     };
-    let answer = match ASKED.get() {
-        NOTHING_ASKED => supervisor.begins(),
-        _ => supervisor.goes_on(),
+    let answer = match LAST_EPOCH.get() {
+        NOT_STARTED => supervisor.on_start(),
+        _ => supervisor.on_tick(),
     };
     // After a failure, record a stale epoch so the next checkpoint fails too, in case a caller
     // swallowed the error.
-    ASKED.set(if answer.is_ok() { epoch } else { epoch ^ 1 << 31 });
+    LAST_EPOCH.set(if answer.is_ok() { epoch } else { epoch ^ 1 << 31 });
     answer
 }
 
 /// Reports a spill to disk to the current supervisor.
 pub(crate) fn note_disk_use() {
-    SUPERVISOR.with_borrow(|supervisor| supervisor.iter().for_each(|it| it.uses_disk()));
+    SUPERVISOR.with_borrow(|supervisor| supervisor.iter().for_each(|it| it.on_spill()));
 }
 
 /// Reports that this thread is waiting for another process, so that it delays neither connections nor other
@@ -120,71 +120,71 @@ pub fn supervised<T>(
 /// Guard that restores the thread's previous supervisor, even on panic.
 struct Supervision<'s> {
     /// Holds the previous supervisor while the new one is installed.
-    before: &'s mut Option<Arc<dyn Supervisor>>,
-    asked_before: u32,
+    previous: &'s mut Option<Arc<dyn Supervisor>>,
+    previous_epoch: u32,
 }
 
 impl Supervision<'_> {
     fn begin(supervisor: &mut Option<Arc<dyn Supervisor>>) -> Supervision<'_> {
         SUPERVISOR.with_borrow_mut(|current| mem::swap(current, supervisor));
-        Supervision { before: supervisor, asked_before: ASKED.replace(NOTHING_ASKED) }
+        Supervision { previous: supervisor, previous_epoch: LAST_EPOCH.replace(NOT_STARTED) }
     }
 }
 
 impl Drop for Supervision<'_> {
     fn drop(&mut self) {
-        let asked = ASKED.replace(self.asked_before);
-        SUPERVISOR.with_borrow_mut(|current| mem::swap(current, self.before));
-        if asked != NOTHING_ASKED
-            && let Some(supervisor) = self.before
+        let last_epoch = LAST_EPOCH.replace(self.previous_epoch);
+        SUPERVISOR.with_borrow_mut(|current| mem::swap(current, self.previous));
+        if last_epoch != NOT_STARTED
+            && let Some(supervisor) = self.previous
         {
-            supervisor.ends();
+            supervisor.on_end();
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Supervisor, checkpoint, supervised, time_passes};
+    use super::{Supervisor, advance_epoch, checkpoint, supervised};
     use quire_errors::{CommandError, Result};
     use std::sync::Arc;
     use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
     /// A supervisor that counts its callbacks and interrupts on demand.
     #[derive(Default)]
-    struct Counting {
+    struct CountingSupervisor {
         begun: AtomicU32,
-        gone_on: AtomicU32,
+        ticks: AtomicU32,
         ended: AtomicU32,
-        refuses: AtomicBool,
+        interrupts: AtomicBool,
     }
 
-    impl Supervisor for Counting {
-        fn begins(&self) -> Result<()> {
+    impl Supervisor for CountingSupervisor {
+        fn on_start(&self) -> Result<()> {
             self.begun.fetch_add(1, Ordering::Relaxed);
             Ok(())
         }
 
-        fn goes_on(&self) -> Result<()> {
-            self.gone_on.fetch_add(1, Ordering::Relaxed);
-            match self.refuses.load(Ordering::Relaxed) {
+        fn on_tick(&self) -> Result<()> {
+            self.ticks.fetch_add(1, Ordering::Relaxed);
+            match self.interrupts.load(Ordering::Relaxed) {
                 true => Err(CommandError::internal("stopped")),
                 false => Ok(()),
             }
         }
 
-        fn ends(&self) {
+        fn on_end(&self) {
             self.ended.fetch_add(1, Ordering::Relaxed);
         }
     }
 
-    fn counts(counting: &Counting) -> (u32, u32) {
+    fn counts(counting: &CountingSupervisor) -> (u32, u32) {
         (counting.begun.load(Ordering::Relaxed), counting.ended.load(Ordering::Relaxed))
     }
 
     #[test]
     fn supervisor_is_notified_only_after_checkpoint() {
-        let counting = Arc::new(Counting::default());
+        let counting = Arc::new(CountingSupervisor::default());
         let mut supervisor: Option<Arc<dyn Supervisor>> = Some(counting.clone());
         supervised(&mut supervisor, || {});
         assert_eq!(counts(&counting), (0, 0));
@@ -197,22 +197,23 @@ mod tests {
 
     #[test]
     fn interruption_persists_across_checkpoints() {
-        let counting = Arc::new(Counting::default());
+        let counting = Arc::new(CountingSupervisor::default());
         let mut supervisor: Option<Arc<dyn Supervisor>> = Some(counting.clone());
         supervised(&mut supervisor, || {
             checkpoint().unwrap();
-            time_passes();
+            advance_epoch();
             checkpoint().unwrap();
-            assert!(counting.gone_on.load(Ordering::Relaxed) >= 1);
-            counting.refuses.store(true, Ordering::Relaxed);
-            time_passes();
+            assert!(counting.ticks.load(Ordering::Relaxed) >= 1);
+            counting.interrupts.store(true, Ordering::Relaxed);
+            advance_epoch();
             assert!((0..3).all(|_| checkpoint().is_err()));
         });
     }
 
     #[test]
     fn nested_supervision_restores_outer_supervisor() {
-        let (outer, inner) = (Arc::new(Counting::default()), Arc::new(Counting::default()));
+        let (outer, inner) =
+            (Arc::new(CountingSupervisor::default()), Arc::new(CountingSupervisor::default()));
         let mut of_outer: Option<Arc<dyn Supervisor>> = Some(outer.clone());
         let mut of_inner: Option<Arc<dyn Supervisor>> = Some(inner.clone());
         supervised(&mut of_outer, || {

@@ -2,7 +2,7 @@
 //! through arrays.
 
 use super::flow::{Stage, StageStep};
-use super::stage::{Definition, RenamedField, Rows, StageKind, StageSpec};
+use super::stage::{RenamedField, RowMapping, StageDefinition, StageKind, StageSpec};
 use crate::Constants;
 use crate::document::field_path;
 use crate::document::field_set::FieldSet;
@@ -42,16 +42,16 @@ impl Node {
 struct AddFields {
     fields: Arc<AssignedFields>,
     variables: Variables,
-    shown: ScratchBuffer,
+    scratch: ScratchBuffer,
 }
 
-impl Definition for AddFields {
+impl StageDefinition for AddFields {
     fn start(&self, variables: &Variables) -> Box<dyn Stage> {
         Box::new(AddFields { variables: variables.clone(), ..self.clone() })
     }
 
-    fn rows(&self) -> Rows {
-        Rows::OneToOne
+    fn rows(&self) -> RowMapping {
+        RowMapping::OneToOne
     }
 
     fn writes(&self) -> FieldSet {
@@ -72,13 +72,13 @@ impl Definition for AddFields {
 }
 
 impl Stage for AddFields {
-    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
+    fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let (fields, env) = (&self.fields, Env::new(row, &self.variables));
-        let shown = self.shown.try_make(|shown| fields.write(&env, row.doc, shown))?;
-        Ok(StageStep::Row(row.with(shown)))
+        let scratch = self.scratch.try_make(|scratch| fields.write(&env, row.doc, scratch))?;
+        Ok(StageStep::Row(row.with(scratch)))
     }
 
-    fn needs(&self, wanted: u64) -> u64 {
+    fn input_needed(&self, wanted: u64) -> u64 {
         wanted
     }
 }
@@ -252,9 +252,9 @@ pub(super) fn parse(
             format!("{name} specification stage must be an object, got {}", spec.type_name()),
         ));
     };
-    let refuse = |error: CommandError| invalid_stage(name, error);
-    let fields = Arc::new(AssignedFields::parse(fields, constants).map_err(refuse)?);
+    let reject = |error: CommandError| invalid_stage(name, error);
+    let fields = Arc::new(AssignedFields::parse(fields, constants).map_err(reject)?);
     let stage =
-        AddFields { fields, variables: Variables::default(), shown: ScratchBuffer::default() };
+        AddFields { fields, variables: Variables::default(), scratch: ScratchBuffer::default() };
     Ok(vec![StageSpec::new(name, spec, StageKind::other(stage))])
 }

@@ -1,9 +1,9 @@
 //! The `$count` stage.
 
-use super::flow::{EVERYTHING, Output, Stage, StageStep};
+use super::flow::{ALL_ROWS, Output, Stage, StageStep};
 use super::foreign::ForeignCollections;
 use super::joined_row::JoinedRow;
-use super::stage::{Definition, Rows, StageKind, StageSpec};
+use super::stage::{RowMapping, StageDefinition, StageKind, StageSpec};
 use crate::Constants;
 use crate::document::field_set::FieldSet;
 use crate::document::row::{Flow, PipelineRow};
@@ -19,32 +19,32 @@ struct Count {
     done: bool,
 }
 
-impl Definition for Count {
+impl StageDefinition for Count {
     fn start(&self, _: &Variables) -> Box<dyn Stage> {
         Box::new(self.clone())
     }
 
-    fn rows(&self) -> Rows {
-        Rows::OfSeveral
+    fn rows(&self) -> RowMapping {
+        RowMapping::Blocking
     }
 
     fn reads(&self) -> FieldSet {
         FieldSet::NONE
     }
 
-    fn only_looks_up(&self) -> bool {
+    fn ignores_field_order(&self) -> bool {
         true
     }
 }
 
 impl Stage for Count {
-    fn take<'a>(&'a mut self, _: PipelineRow<'a>) -> Result<StageStep<'a>> {
+    fn push<'a>(&'a mut self, _: PipelineRow<'a>) -> Result<StageStep<'a>> {
         self.seen = self.seen.saturating_add(1);
         Ok(StageStep::NoRow(Flow::More))
     }
 
-    fn take_joined<'a>(&'a mut self, joined: JoinedRow<'a>) -> Result<StageStep<'a>> {
-        self.take(joined.row)
+    fn push_joined<'a>(&'a mut self, joined: JoinedRow<'a>) -> Result<StageStep<'a>> {
+        self.push(joined.row)
     }
 
     fn finish(&mut self, output: &mut dyn Output, _: &mut dyn ForeignCollections) -> Result<Flow> {
@@ -53,11 +53,11 @@ impl Stage for Count {
             return Ok(Flow::More);
         }
         self.done = true;
-        output.take(self.result().as_raw().into())
+        output.push(self.result().as_raw().into())
     }
 
-    fn needs(&self, _: u64) -> u64 {
-        EVERYTHING
+    fn input_needed(&self, _: u64) -> u64 {
+        ALL_ROWS
     }
 }
 
@@ -77,25 +77,25 @@ pub(super) fn parse(
     spec: RawValue<'_>,
     _: &Arc<Constants>,
 ) -> Result<Vec<StageSpec>> {
-    let refuse = |number, message: &str| Err(CommandError::location(number, message));
+    let reject = |number, message: &str| Err(CommandError::location(number, message));
     let field = match spec {
         RawValue::String(field) => field,
-        _ => return refuse(40156, "the count field must be a non-empty string"),
+        _ => return reject(40156, "the count field must be a non-empty string"),
     };
     if field == "_id" {
-        return refuse(9_039_800, "the count field cannot be '_id'");
+        return reject(9_039_800, "the count field cannot be '_id'");
     }
     if field.is_empty() {
-        return refuse(40157, "the count field must be a non-empty string");
+        return reject(40157, "the count field must be a non-empty string");
     }
     if field.starts_with('$') {
-        return refuse(40158, "the count field cannot be a $-prefixed path");
+        return reject(40158, "the count field cannot be a $-prefixed path");
     }
     if field.contains('\0') {
-        return refuse(40159, "the count field cannot contain a null byte");
+        return reject(40159, "the count field cannot contain a null byte");
     }
     if field.contains('.') {
-        return refuse(40160, "the count field cannot contain '.'");
+        return reject(40160, "the count field cannot contain '.'");
     }
     let count = Count { field: field.to_owned(), seen: 0, done: false };
     Ok(vec![StageSpec::new(name, spec, StageKind::other(count))])

@@ -10,14 +10,14 @@
 //!              └─► $lookup (Pause) ─► $project ─► […] ──────┘
 //! ```
 
-use super::flow::{EVERYTHING, NoMoreRows, Output, Stage, StageStep, Stopped};
+use super::flow::{ALL_ROWS, NoMoreRows, Output, Stage, StageStep, Stopped};
 use super::foreign::ForeignCollections;
-use super::inner::{inner_pipelines, not_on_collection, within};
-use super::memory::{Full, STAGE_BYTES_MAX, StageMemory};
+use super::memory::{MemoryLimitHit, STAGE_BYTES_MAX, StageMemory};
 use super::optimise::needed;
 use super::parsed::Pipeline;
-use super::run::Chain;
-use super::stage::{Definition, Rows, StageKind, StageSpec};
+use super::run::StageChain;
+use super::stage::{RowMapping, StageDefinition, StageKind, StageSpec};
+use super::sub_pipeline::{nested_constants, not_on_collection, sub_pipelines};
 use super::table::{self, StagePosition};
 use crate::Constants;
 use crate::context::vocabulary::Vocabulary;
@@ -40,12 +40,12 @@ struct Facet {
     workspace: Workspace,
 }
 
-impl Definition for Facet {
+impl StageDefinition for Facet {
     fn start(&self, variables: &Variables) -> Box<dyn Stage> {
         let branches = self.pipelines.iter().map(|(name, pipeline)| Branch {
             name: name.clone(),
             chain: pipeline.start_with(variables),
-            found: ArrayBuilder::detached(),
+            results: ArrayBuilder::detached(),
         });
         Box::new(Running {
             branches: branches.collect(),
@@ -54,8 +54,8 @@ impl Definition for Facet {
         })
     }
 
-    fn rows(&self) -> Rows {
-        Rows::OfSeveral
+    fn rows(&self) -> RowMapping {
+        RowMapping::Blocking
     }
 
     fn reads(&self) -> FieldSet {
@@ -76,15 +76,15 @@ struct Running {
 /// One sub-pipeline and its results so far.
 struct Branch {
     name: String,
-    chain: Chain,
-    found: ArrayBuilder,
+    chain: StageChain,
+    results: ArrayBuilder,
 }
 
 impl Stage for Running {
-    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
+    fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let mut flow = Flow::End;
-        for branch in self.branches.iter_mut().filter(|branch| !branch.chain.has_all()) {
-            let taken = branch.run(&mut self.memory, |chain, keep| chain.take(row, keep))?;
+        for branch in self.branches.iter_mut().filter(|branch| !branch.chain.is_input_ended()) {
+            let taken = branch.run(&mut self.memory, |chain, keep| chain.push(row, keep))?;
             flow = match (flow, taken) {
                 (Flow::Pause, _) | (_, Flow::Pause) => Flow::Pause,
                 // The other branches may still need input.
@@ -97,7 +97,7 @@ impl Stage for Running {
 
     fn go_on(&mut self, _: &mut dyn Output, foreign: &mut dyn ForeignCollections) -> Result<Flow> {
         for branch in &mut self.branches {
-            let flow = branch.run(&mut self.memory, |chain, keep| chain.go_on(keep, foreign))?;
+            let flow = branch.run(&mut self.memory, |chain, keep| chain.resume(keep, foreign))?;
             if flow == Flow::Pause {
                 return Ok(flow);
             }
@@ -123,20 +123,20 @@ impl Stage for Running {
         }
         let mut whole = DocBuilder::new();
         for branch in self.branches.drain(..) {
-            whole.append_raw(branch.name.as_bytes(), ARRAY, branch.found.finish().as_bytes());
+            whole.append_raw(branch.name.as_bytes(), ARRAY, branch.results.finish().as_bytes());
         }
-        let flow = output.take(whole.finish().as_raw().into());
-        self.memory.settle(0);
+        let flow = output.push(whole.finish().as_raw().into());
+        self.memory.set_used(0);
         flow
     }
 
-    fn rest(&mut self) -> usize {
-        let stages = self.branches.iter_mut().map(|branch| branch.chain.rest());
+    fn on_idle(&mut self) -> usize {
+        let stages = self.branches.iter_mut().map(|branch| branch.chain.on_idle());
         stages.fold(self.memory.used(), usize::saturating_add)
     }
 
-    fn needs(&self, _: u64) -> u64 {
-        EVERYTHING
+    fn input_needed(&self, _: u64) -> u64 {
+        ALL_ROWS
     }
 }
 
@@ -145,23 +145,23 @@ impl Branch {
     fn run<T>(
         &mut self,
         memory: &mut StageMemory,
-        run: impl FnOnce(&mut Chain, &mut dyn Output) -> Result<T>,
+        run: impl FnOnce(&mut StageChain, &mut dyn Output) -> Result<T>,
     ) -> Result<T> {
-        let found = &mut self.found;
+        let results = &mut self.results;
         let mut keep = |row: PipelineRow<'_>| {
-            let before = found.len();
-            found.push_doc(row.doc);
-            let taken = memory.take(found.len().saturating_sub(before));
-            taken.map(|()| Flow::More).map_err(|full| refusal(memory, full))
+            let before = results.len();
+            results.push_doc(row.doc);
+            let taken = memory.take(results.len().saturating_sub(before));
+            taken.map(|()| Flow::More).map_err(|full| memory_error(memory, full))
         };
         run(&mut self.chain, &mut keep)
     }
 }
 
-fn refusal(memory: &StageMemory, full: Full) -> CommandError {
+fn memory_error(memory: &StageMemory, full: MemoryLimitHit) -> CommandError {
     match full {
-        Full::Server => memory.refused_by_server(),
-        Full::Stage => CommandError::location(
+        MemoryLimitHit::Server => memory.server_limit_error(),
+        MemoryLimitHit::Stage => CommandError::location(
             4_031_700,
             format!(
                 "document constructed by $facet is {} bytes, which exceeds the limit of \
@@ -180,7 +180,7 @@ pub(super) fn parse(
     let pipelines = match spec {
         RawValue::Document(pipelines) if !pipelines.is_empty() => pipelines,
         _ => {
-            return refuse(
+            return reject(
                 40169,
                 format!(
                     "the $facet specification must be a non-empty object, but found: {}",
@@ -195,19 +195,19 @@ pub(super) fn parse(
     let written: Vec<(&str, RawDoc<'_>)> = written.collect::<Result<_>>()?;
     // An empty sub-pipeline counts as one stage towards the limit.
     let stages = written.iter().map(|(_, stages)| stages.count().max(1)).sum();
-    let inner = Arc::new(within(constants, stages)?);
+    let inner = Arc::new(nested_constants(constants, stages)?);
     let parsed = written.into_iter().map(|(name, stages)| {
         checkpoint()?;
         check_stages(stages, constants.vocabulary, None)?;
         Ok((name.to_owned(), Pipeline::parse(stages, &inner)?.optimised()?))
     });
     let pipelines = parsed.collect::<Result<_>>()?;
-    constants.details.add_all(&inner.details);
+    constants.metadata.add_all(&inner.metadata);
     let facet = Facet { pipelines, workspace: constants.workspace.clone() };
     Ok(vec![StageSpec::new(name, spec, StageKind::other(facet))])
 }
 
-fn refuse<T>(number: i32, message: String) -> Result<T> {
+fn reject<T>(number: i32, message: String) -> Result<T> {
     Err(CommandError::location(number, message))
 }
 
@@ -219,16 +219,16 @@ fn stages_of(pipeline: RawElement<'_>) -> Result<RawDoc<'_>> {
         )
     })?;
     let RawValue::Array(stages) = pipeline.value() else {
-        let found = pipeline.value().type_name();
-        return refuse(
+        let results = pipeline.value().type_name();
+        return reject(
             40170,
-            format!("arguments to $facet must be arrays, {name} is type {found}"),
+            format!("arguments to $facet must be arrays, {name} is type {results}"),
         );
     };
     let is_object = |stage: &RawElement<'_>| matches!(stage.value(), RawValue::Document(_));
     match stages.iter().find(|stage| !is_object(stage)) {
         None => Ok(stages),
-        Some(other) => refuse(
+        Some(other) => reject(
             40171,
             format!(
                 "elements of arrays in $facet spec must be non-empty objects, {name} argument \
@@ -248,15 +248,15 @@ fn check_stages(stages: RawDoc<'_>, vocabulary: Vocabulary, outer: Option<&str>)
         if matches!(name, "$currentOp" | "$listLocalSessions") {
             return Err(not_on_collection(name));
         }
-        let has_place = |entry: &table::StageEntry| entry.position != StagePosition::Any;
-        if name == "$facet" || table::find_in(vocabulary, name).is_some_and(has_place) {
-            let place = outer.map(|outer| format!(" inside of {outer}")).unwrap_or_default();
-            return refuse(
+        let has_fixed_position = |entry: &table::StageEntry| entry.position != StagePosition::Any;
+        if name == "$facet" || table::find_in(vocabulary, name).is_some_and(has_fixed_position) {
+            let location = outer.map(|outer| format!(" inside of {outer}")).unwrap_or_default();
+            return reject(
                 40600,
-                format!("{name}{place} is not allowed to be used within a $facet stage"),
+                format!("{name}{location} is not allowed to be used within a $facet stage"),
             );
         }
-        for inner in inner_pipelines(stage) {
+        for inner in sub_pipelines(stage) {
             check_stages(inner, vocabulary, Some(name))?;
         }
     }

@@ -80,7 +80,7 @@ fn read_output(name: &'static str, output: RawDoc<'_>) -> Result<(DocBuilder, Do
     let (mut functions, mut values) = (DocBuilder::new(), DocBuilder::new());
     for field in output {
         let (path, reference) = (field.key(), format!("${}", field.key()));
-        let (method, value) = read_filling(name, field)?;
+        let (method, value) = read_fill_spec(name, field)?;
         let function = match (method, value) {
             (Some(_), Some(_)) => {
                 return Err(CommandError::location(
@@ -114,7 +114,7 @@ fn read_output(name: &'static str, output: RawDoc<'_>) -> Result<(DocBuilder, Do
 }
 
 /// Parses `{method: …}` or `{value: …}`. A null `value` counts as present.
-fn read_filling<'a>(
+fn read_fill_spec<'a>(
     name: &'static str,
     field: RawElement<'a>,
 ) -> Result<(Option<&'a str>, Option<RawValue<'a>>)> {

@@ -19,16 +19,16 @@ pub enum Stopped {
 
 /// A consumer of rows. Each row is borrowed only for the duration of the call.
 pub trait Output {
-    fn take(&mut self, row: PipelineRow<'_>) -> Result<Flow>;
+    fn push(&mut self, row: PipelineRow<'_>) -> Result<Flow>;
 
     /// Consumes a joined row whose foreign document has not been materialised into it yet.
-    fn take_joined(&mut self, joined: JoinedRow<'_>) -> Result<Flow> {
-        self.take(joined.made())
+    fn push_joined(&mut self, joined: JoinedRow<'_>) -> Result<Flow> {
+        self.push(joined.materialise())
     }
 }
 
 impl<F: FnMut(PipelineRow<'_>) -> Result<Flow>> Output for F {
-    fn take(&mut self, row: PipelineRow<'_>) -> Result<Flow> {
+    fn push(&mut self, row: PipelineRow<'_>) -> Result<Flow> {
         self(row)
     }
 }
@@ -36,7 +36,7 @@ impl<F: FnMut(PipelineRow<'_>) -> Result<Flow>> Output for F {
 /// A producer of rows.
 pub trait Input {
     /// Pushes the next rows into `output` until it has a reason to stop.
-    fn give(&mut self, output: &mut dyn Output) -> Result<Stopped>;
+    fn produce(&mut self, output: &mut dyn Output) -> Result<Stopped>;
 }
 
 /// The result of one call to a stage.
@@ -50,15 +50,15 @@ pub enum StageStep<'a> {
     NoRow(Flow),
 }
 
-/// One running stage. It returns rows to the loop in [`Chain`](super::Chain) and never calls the next stage, so the
+/// One running stage. It returns rows to the loop in [`StageChain`](super::Chain) and never calls the next stage, so the
 /// depth of the stack does not depend on the length of the pipeline.
 pub trait Stage: Send {
     /// Processes one row. A row that is returned borrows from the input or from a buffer of the stage.
-    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>>;
+    fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>>;
 
     /// Processes a joined row whose foreign document has not been materialised into it yet.
-    fn take_joined<'a>(&'a mut self, joined: JoinedRow<'a>) -> Result<StageStep<'a>> {
-        self.take(joined.made())
+    fn push_joined<'a>(&'a mut self, joined: JoinedRow<'a>) -> Result<StageStep<'a>> {
+        self.push(joined.materialise())
     }
 
     /// Returns the next row that the input so far yields. It may also be called when none is pending.
@@ -75,7 +75,7 @@ pub trait Stage: Send {
     ) -> Result<Flow> {
         loop {
             let flow = match self.resume()? {
-                StageStep::Row(row) | StageStep::RowThenResume(row) => output.take(row)?,
+                StageStep::Row(row) | StageStep::RowThenResume(row) => output.push(row)?,
                 StageStep::NoRow(flow) => return Ok(flow),
             };
             if flow != Flow::More {
@@ -96,7 +96,7 @@ pub trait Stage: Send {
 
     /// Called when the cursor goes idle. Releases reclaimable memory and returns the number of
     /// bytes still held.
-    fn rest(&mut self) -> usize {
+    fn on_idle(&mut self) -> usize {
         0
     }
 
@@ -106,17 +106,17 @@ pub trait Stage: Send {
     }
 
     /// Returns the minimum number of input rows needed to produce `wanted` output rows.
-    fn needs(&self, wanted: u64) -> u64;
+    fn input_needed(&self, wanted: u64) -> u64;
 }
 
 /// The input row count that a blocking stage requires.
-pub(super) const EVERYTHING: u64 = u64::MAX;
+pub(super) const ALL_ROWS: u64 = u64::MAX;
 
 /// An empty input.
 pub(super) struct NoMoreRows;
 
 impl Input for NoMoreRows {
-    fn give(&mut self, _: &mut dyn Output) -> Result<Stopped> {
+    fn produce(&mut self, _: &mut dyn Output) -> Result<Stopped> {
         Ok(Stopped::End)
     }
 }

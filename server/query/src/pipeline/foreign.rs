@@ -17,7 +17,7 @@ pub enum ForeignSource<'a> {
     /// The pipeline starts with its own source stage, such as `$documents`.
     Pipeline,
     /// Documents that the stage has already fetched.
-    Given(Vec<DocBuf>),
+    Documents(Vec<DocBuf>),
 }
 
 /// A pipeline to run on a foreign collection.
@@ -33,9 +33,9 @@ pub struct ForeignQuery<'a> {
 pub struct ForeignCursor {
     pub id: usize,
     /// True if the query uses a collection scan because no index applies.
-    pub scans_everything: bool,
+    pub is_collection_scan: bool,
     /// True if the cursor returns unmodified documents in `_id` order.
-    pub is_by_id: bool,
+    pub is_in_id_order: bool,
 }
 
 /// The document count and data size of a foreign collection.

@@ -6,21 +6,21 @@
 use super::flow::{Stage, StageStep};
 use super::nested_field::set;
 use super::sort::SortSpec;
-use super::stage::{Definition, Rows, StageKind, StageSpec};
-use crate::context::details::{DISTANCE, NEAREST_PLACE};
+use super::stage::{RowMapping, StageDefinition, StageKind, StageSpec};
+use crate::context::metadata::{DISTANCE, NEAREST_POINT};
 use crate::document::field_path;
 use crate::document::field_set::FieldSet;
 use crate::document::row::PipelineRow;
 use crate::expression::{Expression, Variables, is_true};
-use crate::filter::{Filter, NearCondition, PointInVariables, question_about};
+use crate::filter::{Filter, NearCondition, PointInVariables, near_query};
 use crate::sort::SortPattern;
-use crate::{Constants, RowDetail};
+use crate::{Constants, MetadataKind};
 use quire_bson::{Bson, DocBuf, DocBuilder, Number, RawDoc, RawValue, ScratchBuffer, bson};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
 /// Options of the removed `geoNear` command, with the error codes that reject them.
-const FORMER: &[(&str, i32, &str)] = &[
+const LEGACY_OPTIONS: &[(&str, i32, &str)] = &[
     ("collation", 40227, "$geoNear takes the collation of the whole aggregation"),
     ("limit", 50858, "$geoNear no longer supports the 'limit' parameter. Use a $limit stage"),
     ("num", 50857, "$geoNear no longer supports the 'num' parameter. Use a $limit stage"),
@@ -34,43 +34,43 @@ const PATH_DEPTH_MAX: usize = 180;
 struct GeoNearOptions<'a> {
     near: RawValue<'a>,
     spherical: bool,
-    least: f64,
-    most: f64,
+    min_distance: f64,
+    max_distance: f64,
     query: RawDoc<'a>,
     key: Option<&'a str>,
-    shown: ShownDistance,
+    output_fields: GeoNearOutputFields,
 }
 
 /// The output fields that `$geoNear` adds to each document.
 #[derive(Clone, Debug)]
-struct ShownDistance {
+struct GeoNearOutputFields {
     distance: Option<Vec<String>>,
     multiplier: f64,
     /// The `includeLocs` path, which receives the nearest geometry.
-    place: Option<Vec<String>>,
+    location: Option<Vec<String>>,
 }
 
 struct Running {
-    shown: ShownDistance,
+    output_fields: GeoNearOutputFields,
     with_distance: ScratchBuffer,
-    with_place: ScratchBuffer,
+    with_location: ScratchBuffer,
 }
 
-impl Definition for ShownDistance {
+impl StageDefinition for GeoNearOutputFields {
     fn start(&self, _: &Variables) -> Box<dyn Stage> {
         Box::new(Running {
-            shown: self.clone(),
+            output_fields: self.clone(),
             with_distance: ScratchBuffer::default(),
-            with_place: ScratchBuffer::default(),
+            with_location: ScratchBuffer::default(),
         })
     }
 
-    fn rows(&self) -> Rows {
-        Rows::OneToOne
+    fn rows(&self) -> RowMapping {
+        RowMapping::OneToOne
     }
 
     fn writes(&self) -> FieldSet {
-        let paths = self.distance.iter().chain(&self.place);
+        let paths = self.distance.iter().chain(&self.location);
         FieldSet::of(paths.filter_map(|path| path.first()).map(String::as_str))
     }
 
@@ -81,24 +81,24 @@ impl Definition for ShownDistance {
 }
 
 impl Stage for Running {
-    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
-        let Running { shown, with_distance, with_place } = self;
+    fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
+        let Running { output_fields, with_distance, with_location } = self;
         let mut doc = row.doc;
-        if let Some(path) = &shown.distance
+        if let Some(path) = &output_fields.distance
             && let Some(RawValue::Double(distance)) = row.meta.get(DISTANCE)
         {
-            let bytes = (distance * shown.multiplier).to_le_bytes();
+            let bytes = (distance * output_fields.multiplier).to_le_bytes();
             doc = set(with_distance, doc, path, Some((0x01, &bytes[..])));
         }
-        if let Some(path) = &shown.place
-            && let Some(place) = row.meta.find(NEAREST_PLACE)
+        if let Some(path) = &output_fields.location
+            && let Some(location) = row.meta.find(NEAREST_POINT)
         {
-            doc = set(with_place, doc, path, Some((place.tag(), place.value_bytes())));
+            doc = set(with_location, doc, path, Some((location.tag(), location.value_bytes())));
         }
         Ok(StageStep::Row(row.with(doc)))
     }
 
-    fn needs(&self, wanted: u64) -> u64 {
+    fn input_needed(&self, wanted: u64) -> u64 {
         wanted
     }
 }
@@ -114,8 +114,8 @@ pub(super) fn parse(
     let options = GeoNearOptions::read(options, constants)?;
     let near = options.condition(wrapped(name, spec).as_raw(), constants)?;
     let filter = Filter::nearest(options.query, near, constants)?;
-    constants.details.add(RowDetail::Distance);
-    constants.details.add(RowDetail::FilterKnows);
+    constants.metadata.add(MetadataKind::Distance);
+    constants.metadata.add(MetadataKind::FilterMetadata);
     Ok(vec![
         StageSpec::new(
             "$match",
@@ -123,7 +123,7 @@ pub(super) fn parse(
             StageKind::Match(filter.into()),
         ),
         by_distance(None, constants),
-        StageSpec::new(name, spec, StageKind::other(options.shown)),
+        StageSpec::new(name, spec, StageKind::other(options.output_fields)),
     ])
 }
 
@@ -143,32 +143,38 @@ fn wrapped(name: &str, spec: RawValue<'_>) -> DocBuf {
 
 impl<'a> GeoNearOptions<'a> {
     fn read(options: RawDoc<'a>, constants: &Arc<Constants>) -> Result<GeoNearOptions<'a>> {
-        if let Some((_, code, message)) = FORMER.iter().find(|it| options.get(it.0).is_some()) {
+        if let Some((_, code, message)) =
+            LEGACY_OPTIONS.iter().find(|it| options.get(it.0).is_some())
+        {
             return Err(CommandError::location(*code, *message));
         }
         let near = options.get("near").ok_or_else(|| {
             CommandError::location(5_860_400, "$geoNear requires a 'near' argument")
         })?;
-        let shown = ShownDistance { distance: None, multiplier: 1.0, place: None };
+        let output_fields = GeoNearOutputFields { distance: None, multiplier: 1.0, location: None };
         let mut read = GeoNearOptions {
             near,
             spherical: false,
-            least: 0.0,
-            most: f64::INFINITY,
+            min_distance: 0.0,
+            max_distance: f64::INFINITY,
             query: RawDoc::EMPTY,
             key: None,
-            shown,
+            output_fields,
         };
         for option in options {
             let (name, value) = (option.key(), option.value());
             match name {
                 "near" | "uniqueDocs" => {}
                 "spherical" => read.spherical = is_true(Some(&value.to_bson())),
-                "minDistance" => read.least = distance(name, value, 7_555_701, constants)?,
-                "maxDistance" => read.most = distance(name, value, 7_555_702, constants)?,
-                "distanceMultiplier" => read.shown.multiplier = multiplier(value)?,
-                "distanceField" => read.shown.distance = Some(shown_path(name, value, 16606)?),
-                "includeLocs" => read.shown.place = Some(shown_path(name, value, 16607)?),
+                "minDistance" => read.min_distance = distance(name, value, 7_555_701, constants)?,
+                "maxDistance" => read.max_distance = distance(name, value, 7_555_702, constants)?,
+                "distanceMultiplier" => read.output_fields.multiplier = multiplier(value)?,
+                "distanceField" => {
+                    read.output_fields.distance = Some(output_path(name, value, 16606)?)
+                }
+                "includeLocs" => {
+                    read.output_fields.location = Some(output_path(name, value, 16607)?)
+                }
                 "key" => read.key = Some(key(value)?),
                 "query" => {
                     read.query = value.as_document().ok_or_else(|| {
@@ -187,11 +193,15 @@ impl<'a> GeoNearOptions<'a> {
 
     /// Builds the proximity predicate. `near` may be an expression over variables, but cannot
     /// depend on the input document.
-    fn condition(&self, shown: RawDoc<'_>, constants: &Arc<Constants>) -> Result<NearCondition> {
-        let (on_sphere, distances) = (self.spherical, (self.least, self.most));
+    fn condition(
+        &self,
+        output_fields: RawDoc<'_>,
+        constants: &Arc<Constants>,
+    ) -> Result<NearCondition> {
+        let (on_sphere, distances) = (self.spherical, (self.min_distance, self.max_distance));
         let about = |point: Option<&Bson>| {
-            let question = question_about(point, on_sphere, distances)?;
-            Ok(NearCondition::new(self.key, question, shown))
+            let query = near_query(point, on_sphere, distances)?;
+            Ok(NearCondition::new(self.key, query, output_fields))
         };
         let point = Expression::parse_in_pipeline(self.near, constants)?;
         if let Some(known) = point.as_constant() {
@@ -201,9 +211,14 @@ impl<'a> GeoNearOptions<'a> {
             let message = "$geoNear requires a constant near argument";
             return Err(CommandError::location(5_860_402, message));
         }
-        let (least, most) = distances;
+        let (min_distance, max_distance) = distances;
         let anywhere = about(Some(&bson!([0, 0])))?;
-        Ok(anywhere.about(PointInVariables { point, on_sphere, least, most }))
+        Ok(anywhere.with_deferred_point(PointInVariables {
+            point,
+            on_sphere,
+            min: min_distance,
+            max: max_distance,
+        }))
     }
 }
 
@@ -237,7 +252,7 @@ fn multiplier(value: RawValue<'_>) -> Result<f64> {
 }
 
 /// Parses the path of an output field. `code` is the error code for a non-string value.
-fn shown_path(name: &str, value: RawValue<'_>, code: i32) -> Result<Vec<String>> {
+fn output_path(name: &str, value: RawValue<'_>, code: i32) -> Result<Vec<String>> {
     let path = value.as_str().ok_or_else(|| {
         CommandError::location(code, format!("$geoNear requires '{name}' to be a string"))
     })?;

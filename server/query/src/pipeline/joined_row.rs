@@ -7,7 +7,7 @@
 use super::nested_field::set_with;
 use crate::document::field_set::FieldPicker;
 use crate::document::row::PipelineRow;
-use crate::expression::FieldBeside;
+use crate::expression::FieldOverlay;
 use quire_bson::{DocBuilder, RawDoc, ScratchBuffer};
 
 /// An input row paired with a foreign document, borrowed for one call.
@@ -17,25 +17,25 @@ pub struct JoinedRow<'a> {
     pub(super) path: &'a [String],
     pub(super) document: RawDoc<'a>,
     /// Selects the needed fields of the foreign document. `None` keeps all fields.
-    pub(super) kept: Option<&'a mut FieldPicker>,
+    pub(super) picker: Option<&'a mut FieldPicker>,
     /// Scratch buffer for the combined document.
-    pub(super) shown: &'a mut ScratchBuffer,
+    pub(super) scratch: &'a mut ScratchBuffer,
 }
 
 impl<'a> JoinedRow<'a> {
     /// Builds the combined document.
-    pub(super) fn made(self) -> PipelineRow<'a> {
-        let JoinedRow { row, path, document, mut kept, shown } = self;
-        let mut put = |name: &str, out: &mut DocBuilder| match &mut kept {
-            Some(kept) => _ = out.append_with(name, |out| kept.append(document, out)),
+    pub(super) fn materialise(self) -> PipelineRow<'a> {
+        let JoinedRow { row, path, document, mut picker, scratch } = self;
+        let mut put = |name: &str, out: &mut DocBuilder| match &mut picker {
+            Some(picker) => _ = out.append_with(name, |out| picker.append(document, out)),
             None => _ = out.append_doc(name, document),
         };
-        row.with(set_with(shown, row.doc, path, &mut put))
+        row.with(set_with(scratch, row.doc, path, &mut put))
     }
 
     /// Exposes the foreign document to expressions, if the `as` path is a top-level field.
-    pub(super) fn beside(&self) -> Option<FieldBeside<'a>> {
+    pub(super) fn virtual_field(&self) -> Option<FieldOverlay<'a>> {
         let [name] = self.path else { return None };
-        Some(FieldBeside { name, document: self.document })
+        Some(FieldOverlay { name, document: self.document })
     }
 }

@@ -19,7 +19,7 @@ impl Limit {
 }
 
 impl Stage for Limit {
-    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
+    fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         if self.left == 0 {
             return Ok(StageStep::NoRow(Flow::End));
         }
@@ -32,7 +32,7 @@ impl Stage for Limit {
         Ok(StageStep::NoRow(if self.left == 0 { Flow::End } else { Flow::More }))
     }
 
-    fn needs(&self, wanted: u64) -> u64 {
+    fn input_needed(&self, wanted: u64) -> u64 {
         wanted.min(self.left)
     }
 }
@@ -48,7 +48,7 @@ impl Skip {
 }
 
 impl Stage for Skip {
-    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
+    fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         if self.left == 0 {
             return Ok(StageStep::Row(row));
         }
@@ -56,7 +56,7 @@ impl Stage for Skip {
         Ok(StageStep::NoRow(Flow::More))
     }
 
-    fn needs(&self, wanted: u64) -> u64 {
+    fn input_needed(&self, wanted: u64) -> u64 {
         wanted.saturating_add(self.left)
     }
 }
@@ -83,7 +83,7 @@ pub(super) fn parse_skip(
 }
 
 fn non_negative(name: &str, number: i32, spec: RawValue<'_>) -> Result<u64> {
-    let refuse = |what: &str| {
+    let reject = |what: &str| {
         CommandError::location(
             number,
             format!(
@@ -93,8 +93,8 @@ fn non_negative(name: &str, number: i32, spec: RawValue<'_>) -> Result<u64> {
         )
     };
     if Number::from_raw(spec).is_none() {
-        return Err(refuse("the value should be a number"));
+        return Err(reject("the value should be a number"));
     }
-    let exact = crate::expression::exact_integer(spec).ok_or_else(|| refuse("an integer"))?;
-    u64::try_from(exact).map_err(|_| refuse("a non-negative number"))
+    let exact = crate::expression::exact_integer(spec).ok_or_else(|| reject("an integer"))?;
+    u64::try_from(exact).map_err(|_| reject("a non-negative number"))
 }

@@ -22,7 +22,7 @@ impl Match {
 }
 
 impl Stage for Match {
-    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
+    fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let env = Env::new(row, &self.variables);
         if self.filter.matches_in(&env)? {
             Ok(StageStep::Row(row))
@@ -31,7 +31,7 @@ impl Stage for Match {
         }
     }
 
-    fn needs(&self, wanted: u64) -> u64 {
+    fn input_needed(&self, wanted: u64) -> u64 {
         wanted
     }
 }

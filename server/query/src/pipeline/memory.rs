@@ -28,7 +28,7 @@ pub(super) struct StageMemory {
 
 /// The memory limit that was exceeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Full {
+pub(super) enum MemoryLimitHit {
     Stage,
     Server,
 }
@@ -40,15 +40,15 @@ impl StageMemory {
 
     /// Charges `bytes`. They are counted even on failure, because they are already allocated.
     #[inline]
-    pub(super) fn take(&mut self, bytes: usize) -> Result<(), Full> {
+    pub(super) fn take(&mut self, bytes: usize) -> Result<(), MemoryLimitHit> {
         self.used = self.used.saturating_add(bytes);
         if self.used <= self.charge.bytes() { Ok(()) } else { self.grow() }
     }
 
     #[cold]
-    fn grow(&mut self) -> Result<(), Full> {
+    fn grow(&mut self) -> Result<(), MemoryLimitHit> {
         if self.used > STAGE_BYTES_MAX {
-            return Err(Full::Stage);
+            return Err(MemoryLimitHit::Stage);
         }
         if self.used <= SMALL_BYTES {
             self.charge.hold_anyway(SMALL_BYTES);
@@ -57,11 +57,11 @@ impl StageMemory {
         let ahead = self.used.saturating_add(self.used / AHEAD_PARTS).min(STAGE_BYTES_MAX);
         match self.charge.try_hold(ahead) || self.charge.try_hold(self.used) {
             true => Ok(()),
-            false => Err(Full::Server),
+            false => Err(MemoryLimitHit::Server),
         }
     }
 
-    pub(super) fn give_back(&mut self, bytes: usize) {
+    pub(super) fn release(&mut self, bytes: usize) {
         self.used = self.used.saturating_sub(bytes);
     }
 
@@ -71,7 +71,7 @@ impl StageMemory {
 
     /// Sets the usage to exactly `bytes`, which are already allocated, and drops any extra
     /// reservation.
-    pub(super) fn settle(&mut self, bytes: usize) {
+    pub(super) fn set_used(&mut self, bytes: usize) {
         self.used = bytes;
         self.charge.hold_anyway(bytes);
     }
@@ -83,21 +83,21 @@ impl StageMemory {
     }
 
     /// Returns the error for an exhausted server-wide memory budget.
-    pub(super) fn refused_by_server(&self) -> CommandError {
-        self.charge.refuse().into()
+    pub(super) fn server_limit_error(&self) -> CommandError {
+        self.charge.reject().into()
     }
 
     /// Returns the error for a stage that is out of memory. `not_allowed` builds MongoDB's message
     /// for a query without `allowDiskUse`.
-    pub(super) fn refusal(
+    pub(super) fn limit_error(
         &self,
-        full: Full,
+        full: MemoryLimitHit,
         stage: &str,
         disk: &DiskUse,
         not_allowed: impl FnOnce() -> String,
     ) -> CommandError {
-        if full == Full::Server {
-            return self.refused_by_server();
+        if full == MemoryLimitHit::Server {
+            return self.server_limit_error();
         }
         let why = match disk {
             DiskUse::NotAllowed => {
@@ -120,19 +120,20 @@ impl StageMemory {
 
 #[cfg(test)]
 mod tests {
-    use super::{Full, StageMemory};
+    use super::{MemoryLimitHit, StageMemory};
     use crate::context::workspace::{DiskUse, Workspace};
 
     #[test]
     fn no_disk_and_disallowed_disk_errors_differ() {
         let memory = StageMemory::new(&Workspace::default());
-        for (disk, code, words) in [
+        for (disk, code, message) in [
             (DiskUse::NotAllowed, 292, "Pass allowDiskUse"),
             (DiskUse::NoDisk, 146, "$group used too much memory and cannot spill to disk"),
         ] {
-            let refusal = memory.refusal(Full::Stage, "$group", &disk, || words.to_owned());
-            assert_eq!(refusal.code().number(), code);
-            assert!(refusal.message().starts_with(words), "{}", refusal.message());
+            let limit_error =
+                memory.limit_error(MemoryLimitHit::Stage, "$group", &disk, || message.to_owned());
+            assert_eq!(limit_error.code().number(), code);
+            assert!(limit_error.message().starts_with(message), "{}", limit_error.message());
         }
     }
 }

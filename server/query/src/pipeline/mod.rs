@@ -15,7 +15,8 @@
 //! ```
 
 mod add_fields;
-mod change_events;
+mod axis_point;
+mod change_stream;
 mod count;
 mod densify;
 mod documents;
@@ -24,13 +25,10 @@ mod facet;
 mod fill;
 mod flow;
 mod foreign;
-mod front;
 mod fusion;
-mod gathered_rows;
 mod geo_near;
 mod graph_lookup;
 mod group;
-mod inner;
 mod joined_row;
 mod limit;
 mod lookup;
@@ -38,14 +36,15 @@ mod match_filter;
 mod memory;
 mod nested_field;
 mod optimise;
-mod order;
+mod order_sensitivity;
 mod parse;
 mod parsed;
 mod partition_sorter;
-mod place;
 mod project;
+mod pushdown;
 mod redact;
 mod replace_root;
+mod row_batch;
 mod row_limits;
 mod row_queue;
 mod run;
@@ -56,6 +55,7 @@ mod sort;
 mod sort_key;
 mod sorter;
 mod stage;
+mod sub_pipeline;
 mod table;
 mod unavailable;
 mod union_with;
@@ -72,21 +72,21 @@ pub use flow::{Input, Output, Stage, StageStep, Stopped};
 pub use foreign::{
     ForeignCollections, ForeignCursor, ForeignQuery, ForeignSize, ForeignSource, NoCollections,
 };
-pub use front::{Front, Provided};
 pub use group::accumulator_names;
-pub use inner::{foreign_collections, inner_pipelines, within};
 pub use parse::check_stage_names;
 pub use parsed::Pipeline;
-pub use run::Chain;
+pub use pushdown::{PushdownPrefix, PushedDown};
+pub use run::StageChain;
 pub use set_window_fields::window_function_names;
 pub use stage::StageSpec;
-pub use table::{fills_sink, is_in_stable_api, movable_stage_names, stage_names};
+pub use sub_pipeline::{foreign_collections, nested_constants, sub_pipelines};
+pub use table::{ends_in_sink, is_in_stable_api, movable_stage_names, stage_names};
 pub use unavailable::no_search_service;
 
 use crate::document::field_set::FieldSet;
 use crate::expression::Variables;
 use crate::filter::Filter;
-use crate::{Constants, RowDetail};
+use crate::{Constants, MetadataKind};
 use quire_bson::{DocBuf, RawDoc, RawValue};
 use quire_errors::Result;
 use std::sync::Arc;
@@ -101,7 +101,7 @@ impl Pipeline {
     /// client's stages run after a security barrier and cannot read index keys or the view's sort
     /// keys, which may contain fields that the view removes. The same applies between stacked
     /// views, which start at the positions `starts` in `definition`.
-    pub fn parse_behind_view(
+    pub fn parse_on_view(
         definition: RawDoc<'_>,
         starts: &[usize],
         hides_source: bool,
@@ -110,16 +110,16 @@ impl Pipeline {
     ) -> Result<Pipeline> {
         let view = Arc::new(constants.for_view_definition());
         if hides_source {
-            view.details.remove(RowDetail::IndexKey);
-            view.details.remove(RowDetail::SortKey);
+            view.metadata.remove(MetadataKind::IndexKey);
+            view.metadata.remove(MetadataKind::SortKey);
         }
         let prefix =
             parse::ViewPrefix { stages: definition, starts, constants: &view, hides_source };
-        parse::behind_view(Some(prefix), stages, constants)
+        parse::pipeline_on_view(Some(prefix), stages, constants)
     }
 
     /// Parses a pipeline preceded by a query filter, which unlike `$match` may contain `$where`.
-    pub fn behind_query(
+    pub fn parse_after_query(
         filter: RawDoc<'_>,
         stages: RawDoc<'_>,
         constants: &Arc<Constants>,
@@ -146,17 +146,17 @@ impl Pipeline {
     }
 
     /// Instantiates the stages as a runnable chain.
-    pub fn start(&self) -> Chain {
+    pub fn start(&self) -> StageChain {
         self.start_with(&self.variables)
     }
 
     /// Instantiates the stages with the given variable bindings.
-    pub fn start_with(&self, variables: &Variables) -> Chain {
-        Chain::new(self.stages.iter().map(|stage| stage.start(variables)).collect())
+    pub fn start_with(&self, variables: &Variables) -> StageChain {
+        StageChain::new(self.stages.iter().map(|stage| stage.start(variables)).collect())
     }
 
     /// Runs the pipeline on one document, as an update does. Returns `None` if there is no output.
     pub fn apply(&self, doc: RawDoc<'_>, variables: &Variables) -> Result<Option<DocBuf>> {
-        run::one(self, doc, variables)
+        run::run_single(self, doc, variables)
     }
 }

@@ -3,16 +3,16 @@
 //! Enforces the pipeline-level rules: the maximum length, stages that must come first or last, and
 //! interactions between adjacent stages.
 
-use super::change_events;
+use super::change_stream;
 use super::endpoint::Endpoint;
 use super::optimise::bound_sorts;
 use super::parsed::Pipeline;
-use super::sort_key::tell_sort_keys;
+use super::sort_key::attach_sort_keys;
 use super::stage::{StageKind, StageSpec};
 use super::table::{self, StagePosition};
 use crate::context::vocabulary::Vocabulary;
 use crate::limits::working_memory::WorkingMemory;
-use crate::{Constants, RowDetail};
+use crate::{Constants, MetadataKind};
 use quire_bson::{FieldReader, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use std::sync::Arc;
@@ -31,10 +31,10 @@ pub(super) struct ViewPrefix<'a> {
 }
 
 pub(super) fn pipeline(stages: RawDoc<'_>, constants: &Arc<Constants>) -> Result<Pipeline> {
-    behind_view(None, stages, constants)
+    pipeline_on_view(None, stages, constants)
 }
 
-pub(super) fn behind_view(
+pub(super) fn pipeline_on_view(
     view: Option<ViewPrefix<'_>>,
     stages: RawDoc<'_>,
     constants: &Arc<Constants>,
@@ -65,8 +65,8 @@ pub(super) fn behind_view(
             && view.starts.contains(&at)
         {
             layers.push((view_end, Constants::clone(view.constants)));
-            view.constants.details.remove(RowDetail::IndexKey);
-            view.constants.details.remove(RowDetail::SortKey);
+            view.constants.metadata.remove(MetadataKind::IndexKey);
+            view.constants.metadata.remove(MetadataKind::SortKey);
         }
         let (name, spec) = single_field(element.value())?;
         let entry = table::find_in(constants.vocabulary, name).ok_or_else(|| unrecognized(name))?;
@@ -74,12 +74,12 @@ pub(super) fn behind_view(
         if follows_no_op {
             pipeline.stages.clear();
         }
-        let refusal = match entry.position {
+        let position_error = match entry.position {
             StagePosition::First if at > 0 && !follows_no_op => Some(not_first(entry.name)),
             StagePosition::Last if at + 1 < count => Some(not_last(entry.name)),
             StagePosition::First | StagePosition::Last | StagePosition::Any => None,
         };
-        misplaced = misplaced.or(refusal);
+        misplaced = misplaced.or(position_error);
         match entry.parse {
             table::StageParser::Stages(parse) => {
                 // `$sample` has no expressions, and checks at run time which metadata the whole
@@ -87,7 +87,7 @@ pub(super) fn behind_view(
                 let own = view.filter(|_| at < view_count && entry.name != "$sample");
                 let parsed = parse(entry.name, spec, own.map_or(constants, |view| view.constants))?;
                 if let Some(view) = own {
-                    constants.details.add_all(&view.constants.details);
+                    constants.metadata.add_all(&view.constants.metadata);
                 }
                 if at > 0 && parsed.iter().any(StageSpec::searches_text) {
                     misplaced = misplaced.or_else(|| Some(late_text()));
@@ -100,7 +100,7 @@ pub(super) fn behind_view(
             table::StageParser::Source => pipeline.source = Some(Endpoint::new(entry.name, spec)),
             table::StageParser::Sink => pipeline.sink = Some(Endpoint::new(entry.name, spec)),
             table::StageParser::EventSplitter => {
-                change_events::check_splitter(&pipeline, spec, at + 1 == count)?;
+                change_stream::validate_split_large_event(&pipeline, spec, at + 1 == count)?;
                 pipeline.splits_events = true;
             }
         }
@@ -110,12 +110,12 @@ pub(super) fn behind_view(
     }
     bound_sorts(&mut pipeline.stages);
     let Some(view) = view.filter(|view| view.hides_source) else {
-        tell_sort_keys(&mut pipeline.stages, constants);
+        attach_sort_keys(&mut pipeline.stages, constants);
         return Ok(pipeline);
     };
     layers.push((view_end, Constants::clone(view.constants)));
-    if !layers.first().is_some_and(|(_, lowest)| lowest.details.has(RowDetail::IndexKey)) {
-        constants.details.remove(RowDetail::IndexKey);
+    if !layers.first().is_some_and(|(_, lowest)| lowest.metadata.has(MetadataKind::IndexKey)) {
+        constants.metadata.remove(MetadataKind::IndexKey);
     }
     layers.push((pipeline.stages.len(), Constants::clone(constants)));
     pipeline.stages = isolate(std::mem::take(&mut pipeline.stages), &layers)?;
@@ -133,9 +133,9 @@ fn isolate(stages: Vec<StageSpec>, layers: &[(usize, Constants)]) -> Result<Vec<
         let mut stages: Vec<StageSpec> =
             remaining.by_ref().take(end.saturating_sub(start)).collect();
         start = start.max(*end);
-        tell_sort_keys(&mut stages, constants);
+        attach_sort_keys(&mut stages, constants);
         let layer = Pipeline { stages, ..Pipeline::default() };
-        let layer = if at == 0 { layer } else { layer.behind_security_barrier()? };
+        let layer = if at == 0 { layer } else { layer.with_security_barrier()? };
         isolated.extend(layer.stages);
     }
     Ok(isolated)

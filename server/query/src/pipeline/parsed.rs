@@ -50,7 +50,7 @@ impl Pipeline {
 
     /// Returns whether the pipeline starts with a proximity or `$text` query, which must run on the
     /// indexed collection.
-    pub(super) fn asks_index(&self) -> bool {
+    pub(super) fn requires_indexed_source(&self) -> bool {
         self.needs_index() || self.stages.first().is_some_and(StageSpec::searches_text)
     }
 
@@ -62,13 +62,13 @@ impl Pipeline {
 
     /// Prepares the pipeline for planning by resolving a leading proximity query whose point is a
     /// variable.
-    pub fn told(mut self) -> Result<Pipeline> {
+    pub fn resolve_near_point(mut self) -> Result<Pipeline> {
         for stage in &mut self.stages {
             // Check all leading filters, since a `$lookup` join filter may precede the proximity
             // query.
             let StageKind::Match(filter) = &mut stage.kind else { break };
-            if let Some(told) = filter.told(&self.variables)? {
-                *filter = Arc::new(told);
+            if let Some(resolve_near_point) = filter.resolved(&self.variables)? {
+                *filter = Arc::new(resolve_near_point);
             }
         }
         Ok(self)
@@ -80,7 +80,7 @@ impl Pipeline {
 
     /// Prepends a filter stage.
     #[must_use]
-    pub fn behind(mut self, filter: &Arc<Filter>) -> Pipeline {
+    pub fn with_leading_filter(mut self, filter: &Arc<Filter>) -> Pipeline {
         self.stages.insert(0, StageSpec::filter(filter.clone()));
         self
     }

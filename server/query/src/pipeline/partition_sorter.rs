@@ -58,8 +58,8 @@ impl PartitionSorter {
     }
 
     /// Releases reclaimable memory while the cursor is idle. Returns the bytes still held.
-    pub(super) fn rest(&mut self) -> usize {
-        self.sorter.rest()
+    pub(super) fn on_idle(&mut self) -> usize {
+        self.sorter.on_idle()
     }
 }
 

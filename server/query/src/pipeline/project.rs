@@ -1,7 +1,7 @@
 //! The `$project` and `$unset` stages.
 
 use super::flow::{Stage, StageStep};
-use super::stage::{Definition, RenamedField, Rows, StageKind, StageSpec};
+use super::stage::{RenamedField, RowMapping, StageDefinition, StageKind, StageSpec};
 use crate::Constants;
 use crate::document::field_set::FieldSet;
 use crate::document::row::PipelineRow;
@@ -15,16 +15,16 @@ use std::sync::Arc;
 struct Project {
     projection: Arc<Projection>,
     variables: Variables,
-    shown: ScratchBuffer,
+    scratch: ScratchBuffer,
 }
 
-impl Definition for Project {
+impl StageDefinition for Project {
     fn start(&self, variables: &Variables) -> Box<dyn Stage> {
         Box::new(Project { variables: variables.clone(), ..self.clone() })
     }
 
-    fn rows(&self) -> Rows {
-        Rows::OneToOne
+    fn rows(&self) -> RowMapping {
+        RowMapping::OneToOne
     }
 
     fn writes(&self) -> FieldSet {
@@ -46,13 +46,13 @@ impl Definition for Project {
 }
 
 impl Stage for Project {
-    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
+    fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let (projection, env) = (&self.projection, Env::new(row, &self.variables));
-        let shown = self.shown.try_make(|shown| projection.apply_into(env, None, shown))?;
-        Ok(StageStep::Row(row.with(shown)))
+        let scratch = self.scratch.try_make(|scratch| projection.apply_into(env, None, scratch))?;
+        Ok(StageStep::Row(row.with(scratch)))
     }
 
-    fn needs(&self, wanted: u64) -> u64 {
+    fn input_needed(&self, wanted: u64) -> u64 {
         wanted
     }
 }
@@ -66,7 +66,7 @@ fn stage(
     let projection = Projection::parse(fields, None, constants, ProjectionMode::Aggregate)
         .map_err(|error| invalid_stage(name, error))?;
     let (projection, variables) = (Arc::new(projection), Variables::default());
-    let project = Project { projection, variables, shown: ScratchBuffer::default() };
+    let project = Project { projection, variables, scratch: ScratchBuffer::default() };
     Ok(vec![StageSpec::new(name, spec, StageKind::other(project))])
 }
 
@@ -86,13 +86,13 @@ pub(super) fn parse_unset(
     spec: RawValue<'_>,
     constants: &Arc<Constants>,
 ) -> Result<Vec<StageSpec>> {
-    let refusal = |number, message: &str| CommandError::location(number, message);
+    let invalid = |number, message: &str| CommandError::location(number, message);
     let mut exclusion = DocBuilder::new();
     let mut exclude = |field: &str| {
         // A null byte would truncate the name and remove the wrong field.
         if field.contains('\0') {
             let message = "$unset field names cannot contain an embedded null byte";
-            return Err(refusal(9_527_900, message));
+            return Err(invalid(9_527_900, message));
         }
         exclusion.append_bool(field, false);
         Ok(())
@@ -103,14 +103,14 @@ pub(super) fn parse_unset(
             for field in fields {
                 let message = "$unset specification must be a string or an array containing only \
                                string values";
-                exclude(field.value().as_str().ok_or_else(|| refusal(31120, message))?)?;
+                exclude(field.value().as_str().ok_or_else(|| invalid(31120, message))?)?;
             }
         }
-        _ => return Err(refusal(31002, "$unset specification must be a string or an array")),
+        _ => return Err(invalid(31002, "$unset specification must be a string or an array")),
     }
     if exclusion.is_empty() {
         let message = "$unset specification must be a string or an array with at least one field";
-        return Err(refusal(31119, message));
+        return Err(invalid(31119, message));
     }
     stage(name, spec, exclusion.finish().as_raw(), constants)
 }

@@ -1,7 +1,7 @@
 //! The `$redact` stage, which keeps, prunes or descends into each level of a document.
 
 use super::flow::{Stage, StageStep};
-use super::stage::{Definition, Rows, StageKind, StageSpec};
+use super::stage::{RowMapping, StageDefinition, StageKind, StageSpec};
 use crate::Constants;
 use crate::document::row::{Flow, PipelineRow};
 use crate::expression::{Env, Expression, Variables, show};
@@ -18,18 +18,18 @@ struct Redact {
     output: Option<DocBuf>,
 }
 
-impl Definition for Redact {
+impl StageDefinition for Redact {
     fn start(&self, variables: &Variables) -> Box<dyn Stage> {
         Box::new(Redact { variables: variables.clone(), ..self.clone() })
     }
 
-    fn rows(&self) -> Rows {
-        Rows::OfEach
+    fn rows(&self) -> RowMapping {
+        RowMapping::OneToMany
     }
 }
 
 impl Stage for Redact {
-    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
+    fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let _memory = WorkingMemory::for_decoding(row.doc)?;
         let kept = self.level(Env::new(row, &self.variables), row.doc.to_document())?;
         // The decoded document is much larger, and is dropped before later stages run.
@@ -39,7 +39,7 @@ impl Stage for Redact {
         }
     }
 
-    fn needs(&self, wanted: u64) -> u64 {
+    fn input_needed(&self, wanted: u64) -> u64 {
         wanted
     }
 }

@@ -1,7 +1,7 @@
 //! The `$replaceRoot` and `$replaceWith` stages.
 
 use super::flow::{Stage, StageStep};
-use super::stage::{Definition, Rows, StageKind, StageSpec};
+use super::stage::{RowMapping, StageDefinition, StageKind, StageSpec};
 use crate::Constants;
 use crate::document::field_set::FieldSet;
 use crate::document::row::PipelineRow;
@@ -13,20 +13,20 @@ use std::sync::Arc;
 #[derive(Clone, Debug)]
 struct Replace {
     /// The name of the expression in the error for a non-object result.
-    called: &'static str,
+    label: &'static str,
     root: Arc<Expression>,
     variables: Variables,
     /// The row that was returned last.
     output: Option<DocBuf>,
 }
 
-impl Definition for Replace {
+impl StageDefinition for Replace {
     fn start(&self, variables: &Variables) -> Box<dyn Stage> {
         Box::new(Replace { variables: variables.clone(), ..self.clone() })
     }
 
-    fn rows(&self) -> Rows {
-        Rows::OneToOne
+    fn rows(&self) -> RowMapping {
+        RowMapping::OneToOne
     }
 
     fn reads(&self) -> FieldSet {
@@ -35,33 +35,33 @@ impl Definition for Replace {
 }
 
 impl Stage for Replace {
-    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
+    fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         // The decoded document is much larger, and is dropped before later stages run.
         let root = match self.root.evaluate(Env::new(row, &self.variables))? {
             Some(Bson::Document(root)) => DocBuf::from(&root),
-            other => return Err(self.refuse(other.as_ref(), row.doc)),
+            other => return Err(self.not_an_object_error(other.as_ref(), row.doc)),
         };
         Ok(StageStep::Row(row.with(self.output.insert(root).as_raw())))
     }
 
-    fn needs(&self, wanted: u64) -> u64 {
+    fn input_needed(&self, wanted: u64) -> u64 {
         wanted
     }
 }
 
 impl Replace {
-    fn by(called: &'static str, root: RawValue<'_>, constants: &Arc<Constants>) -> Result<Replace> {
+    fn by(label: &'static str, root: RawValue<'_>, constants: &Arc<Constants>) -> Result<Replace> {
         let root = Arc::new(Expression::parse_in_pipeline(root, constants)?);
-        Ok(Replace { called, root, variables: Variables::default(), output: None })
+        Ok(Replace { label, root, variables: Variables::default(), output: None })
     }
 
-    fn refuse(&self, value: Option<&Bson>, input: RawDoc<'_>) -> CommandError {
+    fn not_an_object_error(&self, value: Option<&Bson>, input: RawDoc<'_>) -> CommandError {
         CommandError::location(
             40228,
             format!(
                 "{} must evaluate to an object, but resulting value was: {}. Type of resulting \
                  value: '{}'. Input document: {}",
-                self.called,
+                self.label,
                 show(value),
                 type_name(value),
                 show(Some(&Bson::Document(input.to_document())))

@@ -53,12 +53,12 @@ impl LimitedStage {
 }
 
 impl Stage for LimitedStage {
-    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
-        self.step(|stage| stage.take(row))
+    fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
+        self.step(|stage| stage.push(row))
     }
 
-    fn take_joined<'a>(&'a mut self, joined: JoinedRow<'a>) -> Result<StageStep<'a>> {
-        self.step(|stage| stage.take_joined(joined))
+    fn push_joined<'a>(&'a mut self, joined: JoinedRow<'a>) -> Result<StageStep<'a>> {
+        self.step(|stage| stage.push_joined(joined))
     }
 
     fn resume(&mut self) -> Result<StageStep<'_>> {
@@ -85,12 +85,12 @@ impl Stage for LimitedStage {
         Ok(flow)
     }
 
-    fn rest(&mut self) -> usize {
-        self.stage.as_mut().map_or(0, |stage| stage.rest())
+    fn on_idle(&mut self) -> usize {
+        self.stage.as_mut().map_or(0, |stage| stage.on_idle())
     }
 
-    fn needs(&self, wanted: u64) -> u64 {
-        self.stage.as_ref().map_or(u64::MAX, |stage| stage.needs(wanted))
+    fn input_needed(&self, wanted: u64) -> u64 {
+        self.stage.as_ref().map_or(u64::MAX, |stage| stage.input_needed(wanted))
     }
 }
 
@@ -115,12 +115,12 @@ fn check_row(buffer: &mut WorkingMemory, row: PipelineRow<'_>) -> Result<()> {
 }
 
 impl Output for CheckedOutput<'_> {
-    fn take(&mut self, row: PipelineRow<'_>) -> Result<Flow> {
+    fn push(&mut self, row: PipelineRow<'_>) -> Result<Flow> {
         check_row(self.buffer, row)?;
-        self.output.take(row)
+        self.output.push(row)
     }
 
-    fn take_joined(&mut self, joined: JoinedRow<'_>) -> Result<Flow> {
+    fn push_joined(&mut self, joined: JoinedRow<'_>) -> Result<Flow> {
         check_size(
             self.buffer,
             joined.row.doc.as_bytes().len() + joined.document.as_bytes().len(),
@@ -129,7 +129,7 @@ impl Output for CheckedOutput<'_> {
         if is_nested_deeper_than(joined.document, levels_left) {
             return Err(too_deep());
         }
-        self.output.take_joined(joined)
+        self.output.push_joined(joined)
     }
 }
 

@@ -1,13 +1,13 @@
 //! A FIFO queue of rows that can spill to disk.
 
-use crate::document::row::{KeptRow, PipelineRow};
+use crate::document::row::{OwnedPipelineRow, PipelineRow};
 use crate::spill::{SpillStore, SpilledQueue};
 use quire_errors::Result;
 use std::collections::VecDeque;
 
 #[derive(Default)]
 pub(super) struct RowQueue {
-    rows: VecDeque<KeptRow>,
+    rows: VecDeque<OwnedPipelineRow>,
     bytes: usize,
     /// Holds all rows once the queue has spilled.
     spilled: Option<SpilledQueue>,
@@ -20,13 +20,13 @@ impl RowQueue {
         if let Some(spilled) = &mut self.spilled {
             return spilled.put(row);
         }
-        let row = KeptRow::from(row);
+        let row = OwnedPipelineRow::from(row);
         self.bytes = self.bytes.saturating_add(bytes_of(&row));
         self.rows.push_back(row);
         Ok(())
     }
 
-    pub(super) fn pop(&mut self) -> Result<Option<KeptRow>> {
+    pub(super) fn pop(&mut self) -> Result<Option<OwnedPipelineRow>> {
         self.len = self.len.saturating_sub(1);
         if let Some(spilled) = &mut self.spilled {
             return spilled.take();
@@ -60,15 +60,15 @@ impl RowQueue {
     }
 
     /// Releases the spill file's buffers while the cursor is idle.
-    pub(super) fn rest(&mut self) {
+    pub(super) fn on_idle(&mut self) {
         if let Some(spilled) = &mut self.spilled {
-            spilled.rest();
+            spilled.on_idle();
         }
     }
 }
 
-fn bytes_of(row: &KeptRow) -> usize {
-    size_of::<KeptRow>().saturating_add(row.len())
+fn bytes_of(row: &OwnedPipelineRow) -> usize {
+    size_of::<OwnedPipelineRow>().saturating_add(row.len())
 }
 
 #[cfg(test)]
@@ -86,19 +86,19 @@ mod tests {
             let row = queue.pop().unwrap().expect("a row");
             assert_eq!(row.as_row().doc.get("n").unwrap().to_bson(), Bson::Int32(expected));
         };
-        for turn in 0..300 {
+        for round in 0..300 {
             for _ in 0..3 {
                 let doc = DocBuf::from(&doc! { "n": pushed, "text": "x".repeat(1000) });
                 queue.push(doc.as_raw().into()).unwrap();
                 pushed += 1;
             }
-            if turn == 100 {
+            if round == 100 {
                 assert!(queue.bytes() > 100_000);
                 queue.spill(&store).unwrap();
                 assert_eq!(queue.bytes(), 0);
             }
-            if turn % 50 == 0 {
-                queue.rest();
+            if round % 50 == 0 {
+                queue.on_idle();
             }
             pop(&mut queue, popped);
             popped += 1;

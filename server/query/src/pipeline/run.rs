@@ -15,7 +15,7 @@ use quire_bson::{DocBuf, RawDoc};
 use quire_errors::Result;
 
 /// A running pipeline. It owns all its state, so it can be suspended between batches.
-pub struct Chain {
+pub struct StageChain {
     stages: Vec<Box<dyn Stage>>,
     /// True once the input has ended.
     ended: bool,
@@ -23,14 +23,14 @@ pub struct Chain {
     finished: usize,
 }
 
-impl Chain {
-    pub fn new(stages: Vec<Box<dyn Stage>>) -> Chain {
-        Chain { stages, ended: false, finished: 0 }
+impl StageChain {
+    pub fn new(stages: Vec<Box<dyn Stage>>) -> StageChain {
+        StageChain { stages, ended: false, finished: 0 }
     }
 
     /// Returns an exhausted pipeline.
-    pub fn ended() -> Chain {
-        Chain { stages: Vec::new(), ended: true, finished: 0 }
+    pub fn ended() -> StageChain {
+        StageChain { stages: Vec::new(), ended: true, finished: 0 }
     }
 
     /// Returns whether the chain has no stages.
@@ -45,14 +45,14 @@ impl Chain {
         output: &mut dyn Output,
         foreign: &mut dyn ForeignCollections,
     ) -> Result<Stopped> {
-        match self.go_on(output, foreign)? {
+        match self.resume(output, foreign)? {
             Flow::More | Flow::End => {}
             Flow::Full => return Ok(Stopped::Full),
             Flow::Pause => return Ok(Stopped::Yield),
         }
         if !self.ended {
-            let mut through = Behind { stages: &mut self.stages, output };
-            match input.give(&mut through)? {
+            let mut through = Downstream { stages: &mut self.stages, output };
+            match input.produce(&mut through)? {
                 Stopped::End => self.ended = true,
                 stopped => return Ok(stopped),
             }
@@ -62,21 +62,21 @@ impl Chain {
 
     /// Pushes one row through the stages. After a `Pause`, the caller must resume the chain before
     /// pushing another.
-    pub(super) fn take(&mut self, row: PipelineRow<'_>, output: &mut dyn Output) -> Result<Flow> {
-        let flow = Behind { stages: &mut self.stages, output }.take(row)?;
+    pub(super) fn push(&mut self, row: PipelineRow<'_>, output: &mut dyn Output) -> Result<Flow> {
+        let flow = Downstream { stages: &mut self.stages, output }.push(row)?;
         self.ended = flow == Flow::End;
         Ok(flow)
     }
 
     /// Reopens the input after it has ended. Only valid if no stage is blocking.
-    pub fn look_again(&mut self) {
+    pub fn reopen_input(&mut self) {
         self.ended = false;
         self.finished = 0;
     }
 
     /// Returns the minimum number of input rows needed to produce `wanted` output rows.
-    pub fn needs(&self, wanted: u64) -> u64 {
-        self.stages.iter().rev().fold(wanted, |wanted, stage| stage.needs(wanted))
+    pub fn input_needed(&self, wanted: u64) -> u64 {
+        self.stages.iter().rev().fold(wanted, |wanted, stage| stage.input_needed(wanted))
     }
 
     /// Returns whether any stage is a blocking sort.
@@ -86,18 +86,18 @@ impl Chain {
 
     /// Releases reclaimable memory while the cursor is idle. Returns the bytes that the stages
     /// still hold.
-    pub fn rest(&mut self) -> usize {
-        self.stages.iter_mut().map(|stage| stage.rest()).fold(0, usize::saturating_add)
+    pub fn on_idle(&mut self) -> usize {
+        self.stages.iter_mut().map(|stage| stage.on_idle()).fold(0, usize::saturating_add)
     }
 
     /// Returns whether the input has ended, so any remaining output is buffered in the stages.
-    pub fn has_all(&self) -> bool {
+    pub fn is_input_ended(&self) -> bool {
         self.ended
     }
 
     /// Resumes the stages from last to first, so that each has drained its pending rows before it
     /// receives more.
-    pub(super) fn go_on(
+    pub(super) fn resume(
         &mut self,
         output: &mut dyn Output,
         foreign: &mut dyn ForeignCollections,
@@ -142,37 +142,37 @@ impl Chain {
         call: impl FnOnce(&mut dyn Stage, &mut dyn Output) -> Result<Flow>,
     ) -> Result<Flow> {
         match self.stages.get_mut(at..).and_then(<[_]>::split_first_mut) {
-            Some((stage, stages)) => call(stage.as_mut(), &mut Behind { stages, output }),
+            Some((stage, stages)) => call(stage.as_mut(), &mut Downstream { stages, output }),
             None => Ok(Flow::More),
         }
     }
 }
 
 /// Presents the stages after a given stage as its output.
-struct Behind<'a> {
+struct Downstream<'a> {
     stages: &'a mut [Box<dyn Stage>],
     output: &'a mut dyn Output,
 }
 
-impl Output for Behind<'_> {
-    fn take(&mut self, row: PipelineRow<'_>) -> Result<Flow> {
+impl Output for Downstream<'_> {
+    fn push(&mut self, row: PipelineRow<'_>) -> Result<Flow> {
         self.drive(|stages, output, pending| {
             forward(StageStep::Row(row), stages, 0, output, pending)
         })
     }
 
-    fn take_joined(&mut self, joined: JoinedRow<'_>) -> Result<Flow> {
+    fn push_joined(&mut self, joined: JoinedRow<'_>) -> Result<Flow> {
         checkpoint()?;
         self.drive(|stages, output, pending| match stages.split_first_mut() {
-            None => output.take_joined(joined),
-            Some((first, later)) => forward(first.take_joined(joined)?, later, 1, output, pending),
+            None => output.push_joined(joined),
+            Some((first, later)) => forward(first.push_joined(joined)?, later, 1, output, pending),
         })
     }
 }
 
-impl Behind<'_> {
+impl Downstream<'_> {
     /// Sends one row with `send`, then backtracks: resumes the stages that have more rows, the last one first.
-    /// If the flow stops earlier, [`Chain::go_on`] resumes them in the same order.
+    /// If the flow stops earlier, [`StageChain::go_on`] resumes them in the same order.
     #[inline]
     fn drive(
         &mut self,
@@ -213,8 +213,8 @@ fn forward<'a>(
             StageStep::NoRow(flow) => return Ok(flow),
         };
         checkpoint()?;
-        let Some(stage) = stages.next() else { return output.take(row) };
-        step = stage.take(row)?;
+        let Some(stage) = stages.next() else { return output.push(row) };
+        step = stage.push(row)?;
         passed += 1;
     }
 }
@@ -223,12 +223,12 @@ fn forward<'a>(
 struct Single<'a>(RawDoc<'a>);
 
 impl Input for Single<'_> {
-    fn give(&mut self, output: &mut dyn Output) -> Result<Stopped> {
-        output.take(self.0.into()).map(|_| Stopped::End)
+    fn produce(&mut self, output: &mut dyn Output) -> Result<Stopped> {
+        output.push(self.0.into()).map(|_| Stopped::End)
     }
 }
 
-pub(super) fn one(
+pub(super) fn run_single(
     pipeline: &Pipeline,
     doc: RawDoc<'_>,
     variables: &Variables,

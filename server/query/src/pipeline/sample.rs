@@ -1,12 +1,12 @@
 //! The `$sample` stage, which selects random documents in random order, using the command's seed.
 
-use super::flow::{EVERYTHING, Output, Stage, StageStep};
+use super::flow::{ALL_ROWS, Output, Stage, StageStep};
 use super::foreign::ForeignCollections;
 use super::sorter::Sorter;
-use super::stage::{Definition, Rows, StageKind, StageSpec};
+use super::stage::{RowMapping, StageDefinition, StageKind, StageSpec};
 use crate::Constants;
 use crate::RandomStream;
-use crate::context::details::{RANDOM_VALUE, RowDetail};
+use crate::context::metadata::{MetadataKind, RANDOM_VALUE};
 use crate::context::vocabulary::Vocabulary;
 use crate::document::field_set::FieldSet;
 use crate::document::row::{Flow, PipelineRow};
@@ -23,17 +23,17 @@ struct Sample {
     constants: Arc<Constants>,
 }
 
-impl Definition for Sample {
+impl StageDefinition for Sample {
     fn start(&self, _: &Variables) -> Box<dyn Stage> {
         Box::new(Running {
             random: self.random.clone(),
             sorter: Sorter::new("$sample", Some(self.size), &self.constants.workspace),
-            tells_keys: self.constants.details.has(RowDetail::RandomValue),
+            exposes_keys: self.constants.metadata.has(MetadataKind::RandomValue),
         })
     }
 
-    fn rows(&self) -> Rows {
-        Rows::OfSeveral
+    fn rows(&self) -> RowMapping {
+        RowMapping::Blocking
     }
 
     fn writes(&self) -> FieldSet {
@@ -50,34 +50,34 @@ struct Running {
     random: RandomStream,
     sorter: Sorter,
     /// True if an expression reads the random key as metadata.
-    tells_keys: bool,
+    exposes_keys: bool,
 }
 
 impl Stage for Running {
-    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
+    fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let key = self.random.next_u64().to_be_bytes();
         self.sorter.add(&key, row).map(|()| StageStep::NoRow(Flow::More))
     }
 
     fn finish(&mut self, output: &mut dyn Output, _: &mut dyn ForeignCollections) -> Result<Flow> {
-        if !self.tells_keys {
+        if !self.exposes_keys {
             return self.sorter.finish(output);
         }
-        let mut known = ScratchBuffer::default();
+        let mut metadata = ScratchBuffer::default();
         self.sorter.finish_keyed(&mut |key: &[u8], row: PipelineRow<'_>| {
             let key = key.first_chunk().map_or(0, |key| u64::from_be_bytes(*key));
-            output.take(row.telling(&[RANDOM_VALUE], &mut known, |known| {
-                known.append_f64(RANDOM_VALUE, RandomStream::fraction(key));
+            output.push(row.with_metadata(&[RANDOM_VALUE], &mut metadata, |metadata| {
+                metadata.append_f64(RANDOM_VALUE, RandomStream::fraction(key));
             }))
         })
     }
 
-    fn rest(&mut self) -> usize {
-        self.sorter.rest()
+    fn on_idle(&mut self) -> usize {
+        self.sorter.on_idle()
     }
 
-    fn needs(&self, _: u64) -> u64 {
-        EVERYTHING
+    fn input_needed(&self, _: u64) -> u64 {
+        ALL_ROWS
     }
 }
 
@@ -86,29 +86,29 @@ pub(super) fn parse(
     spec: RawValue<'_>,
     constants: &Arc<Constants>,
 ) -> Result<Vec<StageSpec>> {
-    let refuse = |number, message: String| Err(CommandError::location(number, message));
+    let reject = |number, message: String| Err(CommandError::location(number, message));
     let RawValue::Document(fields) = spec else {
-        return refuse(28745, "the $sample stage specification must be an object".to_owned());
+        return reject(28745, "the $sample stage specification must be an object".to_owned());
     };
     let mut size = None;
     for field in fields {
         if field.key() != "size" {
-            return refuse(28748, format!("unrecognized option to $sample: {}", field.key()));
+            return reject(28748, format!("unrecognized option to $sample: {}", field.key()));
         }
         size = Number::from_raw(field.value());
         if size.is_none() {
-            return refuse(28746, "size argument to $sample must be a number".to_owned());
+            return reject(28746, "size argument to $sample must be a number".to_owned());
         }
     }
     let Some(size) = size else {
-        return refuse(28749, "$sample stage must specify a size".to_owned());
+        return reject(28749, "$sample stage must specify a size".to_owned());
     };
     let (least, rule) = match constants.vocabulary {
-        Vocabulary::Of8_0 => (0, "must not be negative"),
+        Vocabulary::V8_0 => (0, "must not be negative"),
         _ => (1, "must be a positive integer"),
     };
     let Some(size) = u64::try_from(size.to_i64_clamped()).ok().filter(|size| *size >= least) else {
-        return refuse(28747, format!("size argument to $sample {rule}"));
+        return reject(28747, format!("size argument to $sample {rule}"));
     };
     let sample = Sample { size, random: constants.random_stream(), constants: constants.clone() };
     Ok(vec![StageSpec::new(name, spec, StageKind::other(sample))])

@@ -8,7 +8,7 @@
 
 use super::flow::{Stage, StageStep};
 use super::parsed::Pipeline;
-use super::stage::{Definition, Rows, StageKind, StageSpec};
+use super::stage::{RowMapping, StageDefinition, StageKind, StageSpec};
 use crate::document::row::PipelineRow;
 use crate::expression::Variables;
 use crate::filter::Filter;
@@ -21,22 +21,22 @@ use std::sync::Arc;
 #[derive(Debug)]
 struct SecurityBarrier;
 
-impl Definition for SecurityBarrier {
+impl StageDefinition for SecurityBarrier {
     fn start(&self, _: &Variables) -> Box<dyn Stage> {
         Box::new(SecurityBarrier)
     }
 
-    fn rows(&self) -> Rows {
-        Rows::OneToOne
+    fn rows(&self) -> RowMapping {
+        RowMapping::OneToOne
     }
 }
 
 impl Stage for SecurityBarrier {
-    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
+    fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         Ok(StageStep::Row(row))
     }
 
-    fn needs(&self, wanted: u64) -> u64 {
+    fn input_needed(&self, wanted: u64) -> u64 {
         wanted
     }
 }
@@ -49,7 +49,7 @@ fn may_leak(filter: &DocBuf) -> bool {
 impl Pipeline {
     /// Inserts a barrier before the first filter that has an `$expr`. That filter's other
     /// predicates stay before the barrier.
-    pub fn behind_security_barrier(mut self) -> Result<Pipeline> {
+    pub fn with_security_barrier(mut self) -> Result<Pipeline> {
         let first = self.stages.iter().enumerate().find_map(|(at, stage)| match &stage.kind {
             StageKind::Match(filter) if may_leak(stage.to_bson()) => {
                 Some((at, filter.conditions()))

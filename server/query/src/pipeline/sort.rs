@@ -1,6 +1,6 @@
 //! The `$sort` stage: a stable blocking sort, or a top-k sort when a `$limit` follows.
 
-use super::flow::{EVERYTHING, Output, Stage, StageStep};
+use super::flow::{ALL_ROWS, Output, Stage, StageStep};
 use super::foreign::ForeignCollections;
 use super::sorter::Sorter;
 use super::stage::{StageKind, StageSpec};
@@ -21,7 +21,7 @@ pub(super) struct SortSpec {
     /// The top-k limit, if any.
     pub(super) limit: Option<u64>,
     /// The fields that later stages need.
-    pub(super) kept: FieldSet,
+    pub(super) retained: FieldSet,
     workspace: Workspace,
 }
 
@@ -33,23 +33,23 @@ impl SortSpec {
         constants: &Constants,
     ) -> Box<SortSpec> {
         let workspace = constants.workspace.clone();
-        Box::new(SortSpec { pattern, limit, kept: FieldSet::ALL, workspace })
+        Box::new(SortSpec { pattern, limit, retained: FieldSet::ALL, workspace })
     }
 
     /// Returns the operand in MongoDB's `explain` format.
     pub(super) fn explain(&self, pattern: RawValue<'_>) -> DocBuf {
-        let mut shown = DocBuilder::new();
-        shown.append("sortKey", pattern);
+        let mut out = DocBuilder::new();
+        out.append("sortKey", pattern);
         if let Some(limit) = self.limit {
-            shown.append_i64("limit", i64::try_from(limit).unwrap_or(i64::MAX));
+            out.append_i64("limit", i64::try_from(limit).unwrap_or(i64::MAX));
         }
-        shown.finish()
+        out.finish()
     }
 }
 
 pub(super) struct Sort {
     pattern: SortPattern,
-    kept: FieldPicker,
+    retained: FieldPicker,
     sorter: Sorter,
     /// The top-k cutoff, set once `limit` documents are held.
     bound: Option<SortBound>,
@@ -61,7 +61,7 @@ impl Sort {
     pub(super) fn new(spec: &SortSpec) -> Sort {
         Sort {
             pattern: spec.pattern.clone(),
-            kept: FieldPicker::new(&spec.kept),
+            retained: FieldPicker::new(&spec.retained),
             sorter: Sorter::new("Sort", spec.limit, &spec.workspace),
             bound: None,
             key: Vec::new(),
@@ -74,15 +74,15 @@ impl Stage for Sort {
         true
     }
 
-    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
-        if self.bound.is_some_and(|bound| self.pattern.is_behind(row.doc, bound)) {
+    fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
+        if self.bound.is_some_and(|bound| self.pattern.is_past_cutoff(row.doc, bound)) {
             return Ok(StageStep::NoRow(Flow::More));
         }
         self.key.clear();
         self.pattern.write_key(row, &mut self.key)?;
         if self.sorter.wants(&self.key) {
-            self.sorter.add(&self.key, row.with(self.kept.pick(row.doc)))?;
-            self.bound = self.sorter.last_wanted().and_then(|last| self.pattern.bound(last));
+            self.sorter.add(&self.key, row.with(self.retained.pick(row.doc)))?;
+            self.bound = self.sorter.cutoff_key().and_then(|last| self.pattern.bound(last));
         }
         Ok(StageStep::NoRow(Flow::More))
     }
@@ -91,12 +91,12 @@ impl Stage for Sort {
         self.sorter.finish(output)
     }
 
-    fn rest(&mut self) -> usize {
-        self.sorter.rest()
+    fn on_idle(&mut self) -> usize {
+        self.sorter.on_idle()
     }
 
-    fn needs(&self, _: u64) -> u64 {
-        EVERYTHING
+    fn input_needed(&self, _: u64) -> u64 {
+        ALL_ROWS
     }
 }
 

@@ -2,9 +2,9 @@
 
 use super::flow::{Stage, StageStep};
 use super::parsed::Pipeline;
-use super::stage::{Definition, Rows, StageKind, StageSpec};
+use super::stage::{RowMapping, StageDefinition, StageKind, StageSpec};
 use crate::Constants;
-use crate::context::details::RowDetail;
+use crate::context::metadata::MetadataKind;
 use crate::document::row::PipelineRow;
 use crate::expression::Variables;
 use crate::sort::SortPattern;
@@ -12,58 +12,58 @@ use quire_bson::{DocBuilder, RawValue, ScratchBuffer};
 use quire_errors::Result;
 
 /// A stage that nobody writes: it tells of each document by what it was sorted. It keeps the default
-/// [`Definition::writes`], so that no filter that reads the key moves in front of it.
+/// [`StageDefinition::writes`], so that no filter that reads the key moves in front of it.
 #[derive(Debug)]
-struct TellSortKey(SortPattern);
+struct AttachSortKey(SortPattern);
 
-impl Definition for TellSortKey {
+impl StageDefinition for AttachSortKey {
     fn start(&self, _: &Variables) -> Box<dyn Stage> {
-        Box::new(Running { pattern: self.0.clone(), known: ScratchBuffer::default() })
+        Box::new(Running { pattern: self.0.clone(), metadata: ScratchBuffer::default() })
     }
 
-    fn rows(&self) -> Rows {
-        Rows::OneToOne
+    fn rows(&self) -> RowMapping {
+        RowMapping::OneToOne
     }
 }
 
 struct Running {
     pattern: SortPattern,
-    known: ScratchBuffer,
+    metadata: ScratchBuffer,
 }
 
 impl Stage for Running {
-    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
+    fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let values = self.pattern.values(row)?;
-        Ok(StageStep::Row(row.telling(&["sortKey"], &mut self.known, |known| {
-            known.append_array("sortKey", |key| {
+        Ok(StageStep::Row(row.with_metadata(&["sortKey"], &mut self.metadata, |metadata| {
+            metadata.append_array("sortKey", |key| {
                 values.iter().for_each(|value| _ = key.push(*value));
             });
         })))
     }
 
-    fn needs(&self, wanted: u64) -> u64 {
+    fn input_needed(&self, wanted: u64) -> u64 {
         wanted
     }
 }
 
-fn teller(pattern: &SortPattern) -> StageSpec {
-    let mut shown = DocBuilder::new();
+fn sort_key_stage(pattern: &SortPattern) -> StageSpec {
+    let mut spec = DocBuilder::new();
     for (path, direction) in pattern.fields() {
-        shown.append_i32(path, *direction);
+        spec.append_i32(path, *direction);
     }
-    let shown = shown.finish();
-    let kind = StageKind::other(TellSortKey(pattern.clone()));
-    StageSpec::new("$_internalSortKey", RawValue::Document(shown.as_raw()), kind)
+    let spec = spec.finish();
+    let kind = StageKind::other(AttachSortKey(pattern.clone()));
+    StageSpec::new("$_internalSortKey", RawValue::Document(spec.as_raw()), kind)
 }
 
 /// Inserts a sort key stage after every `$sort`, if any expression reads the sort key.
-pub(super) fn tell_sort_keys(stages: &mut Vec<StageSpec>, constants: &Constants) {
-    if !constants.details.has(RowDetail::SortKey) {
+pub(super) fn attach_sort_keys(stages: &mut Vec<StageSpec>, constants: &Constants) {
+    if !constants.metadata.has(MetadataKind::SortKey) {
         return;
     }
     let with_keys = std::mem::take(stages).into_iter().flat_map(|stage| {
         let key = match &stage.kind {
-            StageKind::Sort(sort) => Some(teller(&sort.pattern)),
+            StageKind::Sort(sort) => Some(sort_key_stage(&sort.pattern)),
             _ => None,
         };
         std::iter::once(stage).chain(key)
@@ -75,8 +75,8 @@ impl Pipeline {
     /// Adapts the pipeline to presorted input by prepending a sort key stage, if one is needed.
     #[must_use]
     pub fn over_sorted(mut self, pattern: &SortPattern, constants: &Constants) -> Pipeline {
-        if constants.details.has(RowDetail::SortKey) && !pattern.is_empty() {
-            self.stages.insert(0, teller(pattern));
+        if constants.metadata.has(MetadataKind::SortKey) && !pattern.is_empty() {
+            self.stages.insert(0, sort_key_stage(pattern));
         }
         self
     }

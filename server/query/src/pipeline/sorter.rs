@@ -6,9 +6,9 @@
 mod tests;
 
 use super::flow::Output;
-use super::memory::{Full, STAGE_BYTES_MAX, StageMemory};
+use super::memory::{MemoryLimitHit, STAGE_BYTES_MAX, StageMemory};
 use crate::context::workspace::{DiskUse, Workspace};
-use crate::document::row::{Flow, KeptRow, PipelineRow};
+use crate::document::row::{Flow, OwnedPipelineRow, PipelineRow};
 use crate::limits::interruption::checkpoint;
 use crate::limits::merge_sort::sorted;
 use crate::spill::{Merge, RunWriter, TakeKeyed};
@@ -24,8 +24,8 @@ const RUN_BYTES_MIN: usize = 1 << 20;
 #[derive(Debug)]
 struct Keyed {
     key: Vec<u8>,
-    arrival: u64,
-    row: KeptRow,
+    sequence: u64,
+    row: OwnedPipelineRow,
 }
 
 impl Keyed {
@@ -34,10 +34,10 @@ impl Keyed {
     }
 
     /// Overwrites the entry, reusing its allocations.
-    fn replace(&mut self, key: &[u8], arrival: u64, row: PipelineRow<'_>) {
+    fn replace(&mut self, key: &[u8], sequence: u64, row: PipelineRow<'_>) {
         self.key.clear();
         self.key.extend_from_slice(key);
-        self.arrival = arrival;
+        self.sequence = sequence;
         self.row.replace(row);
     }
 }
@@ -58,7 +58,7 @@ impl PartialOrd for Keyed {
 
 impl Ord for Keyed {
     fn cmp(&self, other: &Keyed) -> std::cmp::Ordering {
-        self.key.cmp(&other.key).then(self.arrival.cmp(&other.arrival))
+        self.key.cmp(&other.key).then(self.sequence.cmp(&other.sequence))
     }
 }
 
@@ -70,7 +70,7 @@ pub(super) struct Sorter {
     heap: BinaryHeap<Keyed>,
     /// The top-k limit; while merging runs, the number of rows still to emit.
     limit: Option<u64>,
-    arrivals: u64,
+    next_sequence: u64,
     memory: StageMemory,
     disk: DiskUse,
     /// The spilled runs, if any.
@@ -90,7 +90,7 @@ impl Sorter {
             stage,
             heap: BinaryHeap::new(),
             limit,
-            arrivals: 0,
+            next_sequence: 0,
             memory: StageMemory::new(workspace),
             disk: workspace.disk.clone(),
             runs: None,
@@ -109,38 +109,39 @@ impl Sorter {
     }
 
     /// Returns the largest retained key, once the heap is full.
-    pub(super) fn last_wanted(&self) -> Option<&[u8]> {
+    pub(super) fn cutoff_key(&self) -> Option<&[u8]> {
         self.heap.peek().filter(|_| self.is_full()).map(|last| last.key.as_slice())
     }
 
     /// Adds a row. In a top-k sort, a row that does not qualify is not copied.
     pub(super) fn add(&mut self, key: &[u8], row: PipelineRow<'_>) -> Result<()> {
-        let arrival = self.arrivals;
-        self.arrivals = self.arrivals.saturating_add(1);
+        let sequence = self.next_sequence;
+        self.next_sequence = self.next_sequence.saturating_add(1);
         let bytes = if self.is_full() {
             // On equal keys the earlier row wins, which keeps the sort stable.
             let last = self.heap.peek_mut().filter(|last| key < last.key.as_slice());
             let Some(mut last) = last else { return Ok(()) };
-            self.memory.give_back(last.bytes());
-            last.replace(key, arrival, row);
+            self.memory.release(last.bytes());
+            last.replace(key, sequence, row);
             last.bytes()
         } else {
-            let keyed = Keyed { key: key.to_vec(), arrival, row: KeptRow::from(row) };
+            let keyed = Keyed { key: key.to_vec(), sequence, row: OwnedPipelineRow::from(row) };
             let bytes = keyed.bytes();
             self.heap.push(keyed);
             bytes
         };
-        self.memory.take(bytes).or_else(|full| self.make_room(full))
+        self.memory.take(bytes).or_else(|full| self.spill_or_fail(full))
     }
 
-    fn make_room(&mut self, full: Full) -> Result<()> {
-        let is_worth_a_run = full == Full::Stage || self.memory.used() >= RUN_BYTES_MIN;
+    fn spill_or_fail(&mut self, full: MemoryLimitHit) -> Result<()> {
+        let is_worth_spilling =
+            full == MemoryLimitHit::Stage || self.memory.used() >= RUN_BYTES_MIN;
         let uses_disk = matches!(self.disk, DiskUse::Allowed(_));
-        if uses_disk && is_worth_a_run { self.spill() } else { Err(self.refusal(full)) }
+        if uses_disk && is_worth_spilling { self.spill() } else { Err(self.memory_error(full)) }
     }
 
-    fn refusal(&self, full: Full) -> CommandError {
-        self.memory.refusal(full, self.stage, &self.disk, || {
+    fn memory_error(&self, full: MemoryLimitHit) -> CommandError {
+        self.memory.limit_error(full, self.stage, &self.disk, || {
             format!(
                 "{} exceeded memory limit of {STAGE_BYTES_MAX} bytes, but did not opt in to \
                  external sorting.",
@@ -154,7 +155,7 @@ impl Sorter {
         let runs = match (&mut self.runs, &self.disk) {
             (Some(runs), _) => runs,
             (none, DiskUse::Allowed(store)) => none.insert(RunWriter::new(store.as_ref())?),
-            (None, _) => return Err(self.refusal(Full::Stage)),
+            (None, _) => return Err(self.memory_error(MemoryLimitHit::Stage)),
         };
         runs.begin()?;
         let rows = self.heap.len();
@@ -163,13 +164,13 @@ impl Sorter {
             runs.put(&keyed.key, keyed.row.as_row())?;
         }
         self.memory.note_spill(SpillingStage::Sort, rows, runs.end()?);
-        self.memory.settle(0);
+        self.memory.set_used(0);
         Ok(())
     }
 
     /// Ends the input and emits rows in order until the output is full.
     pub(super) fn finish(&mut self, output: &mut dyn Output) -> Result<Flow> {
-        self.finish_keyed(&mut |_: &[u8], row: PipelineRow<'_>| output.take(row))
+        self.finish_keyed(&mut |_: &[u8], row: PipelineRow<'_>| output.push(row))
     }
 
     /// Like [`Sorter::finish`], but also passes each row's key.
@@ -181,7 +182,7 @@ impl Sorter {
             Some(Sorted::InMemory(documents)) => {
                 for keyed in documents {
                     checkpoint()?;
-                    self.memory.give_back(keyed.bytes());
+                    self.memory.release(keyed.bytes());
                     let flow = take(&keyed.key, keyed.row.as_row())?;
                     if flow != Flow::More {
                         return Ok(flow);
@@ -190,15 +191,15 @@ impl Sorter {
                 Flow::More
             }
             Some(Sorted::OnDisk(merge)) => {
-                self.memory.settle(merge.bytes());
-                merge.give(&mut self.limit, take)?
+                self.memory.set_used(merge.bytes());
+                merge.produce(&mut self.limit, take)?
             }
             None => Flow::More,
         };
         if flow == Flow::More {
             // Everything was emitted: later stages can use the memory and the disk space.
             self.sorted = Some(Sorted::InMemory(Vec::new().into_iter()));
-            self.memory.settle(0);
+            self.memory.set_used(0);
         }
         Ok(flow)
     }
@@ -217,15 +218,15 @@ impl Sorter {
     }
 
     /// Releases reclaimable memory while the cursor is idle. Returns the bytes still held.
-    pub(super) fn rest(&mut self) -> usize {
+    pub(super) fn on_idle(&mut self) -> usize {
         let held = match &mut self.sorted {
             Some(Sorted::OnDisk(merge)) => {
-                merge.rest();
+                merge.on_idle();
                 0
             }
             Some(Sorted::InMemory(_)) | None => self.memory.used(),
         };
-        self.memory.settle(held);
+        self.memory.set_used(held);
         held
     }
 }

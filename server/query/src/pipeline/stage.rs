@@ -15,12 +15,12 @@ use std::sync::Arc;
 
 /// The definition of a stage that cannot be pushed into a scan: how to instantiate it, and its
 /// properties for the optimiser.
-pub(super) trait Definition: std::fmt::Debug + Send + Sync {
+pub(super) trait StageDefinition: std::fmt::Debug + Send + Sync {
     /// Instantiates the stage with the given variable bindings.
     fn start(&self, variables: &Variables) -> Box<dyn Stage>;
 
     /// Returns how the stage's output rows relate to its input rows.
-    fn rows(&self) -> Rows;
+    fn rows(&self) -> RowMapping;
 
     /// The fields that may come out other than they came in. By default all, so that no filter moves past the stage.
     fn writes(&self) -> FieldSet {
@@ -46,39 +46,39 @@ pub(super) trait Definition: std::fmt::Debug + Send + Sync {
 
     /// Tries to absorb predicates from a following `$match`. Returns the rewritten stage, if any,
     /// and the remaining predicates.
-    fn with_conditions(&self, conditions: Vec<Filter>) -> Result<AskingStage> {
+    fn absorb_predicates(&self, conditions: Vec<Filter>) -> Result<AbsorbedPredicates> {
         Ok((None, conditions))
     }
 
     /// Returns this stage coalesced with the next one, if possible.
-    fn joined(&self, _next: &StageSpec) -> Option<Arc<dyn Definition>> {
+    fn coalesce(&self, _next: &StageSpec) -> Option<Arc<dyn StageDefinition>> {
         None
     }
 
     /// Returns whether the stage buffers documents, and so benefits from field pruning.
-    fn holds_documents(&self) -> bool {
+    fn buffers_documents(&self) -> bool {
         false
     }
 
     /// Returns whether the output contains only values looked up by field name, so the input's
     /// field order is unobservable.
-    fn only_looks_up(&self) -> bool {
+    fn ignores_field_order(&self) -> bool {
         false
     }
 
     /// Returns a variant of the stage that buffers only the fields needed by itself and the
     /// downstream stages.
-    fn keeping(
+    fn with_needed_fields(
         &self,
         _wanted: &WantedFields,
-        _behind: &[StageSpec],
-    ) -> Option<Arc<dyn Definition>> {
+        _downstream: &[StageSpec],
+    ) -> Option<Arc<dyn StageDefinition>> {
         None
     }
 
     /// If the stage sorts its input internally, returns that order and a variant for presorted
     /// input.
-    fn for_sorted(&self) -> Option<(&SortPattern, Arc<dyn Definition>)> {
+    fn for_sorted_input(&self) -> Option<(&SortPattern, Arc<dyn StageDefinition>)> {
         None
     }
 
@@ -89,7 +89,7 @@ pub(super) trait Definition: std::fmt::Debug + Send + Sync {
 }
 
 /// The result of absorbing predicates: the rewritten stage, if any, and the remaining predicates.
-pub(super) type AskingStage = (Option<Arc<dyn Definition>>, Vec<Filter>);
+pub(super) type AbsorbedPredicates = (Option<Arc<dyn StageDefinition>>, Vec<Filter>);
 
 /// Longer names are not tracked, because the optimiser copies the name into every renamed condition.
 const RENAMED_BYTES_MAX: usize = 256;
@@ -111,7 +111,7 @@ impl RenamedField {
     }
 
     /// Maps a path in the stage's output to the equivalent path in its input.
-    pub(super) fn before(&self, path: &str) -> Option<String> {
+    pub(super) fn input_path(&self, path: &str) -> Option<String> {
         let below = path.strip_prefix(&self.to)?;
         (below.is_empty() || below.starts_with('.')).then(|| format!("{}{below}", self.from))
     }
@@ -122,30 +122,30 @@ impl RenamedField {
 pub(super) struct WantedFields {
     pub(super) fields: FieldSet,
     /// True if the order of the fields is observable.
-    pub(super) shows_order: bool,
+    pub(super) exposes_field_order: bool,
 }
 
 impl WantedFields {
     /// Returns the input fields to retain for a stage that modifies `writes` and fully overwrites
     /// `replaces`. Overwritten fields are retained only if field order is observable.
-    pub(super) fn kept_beside(&self, writes: &FieldSet, replaces: &FieldSet) -> FieldSet {
+    pub(super) fn fields_to_retain(&self, writes: &FieldSet, replaces: &FieldSet) -> FieldSet {
         let mut kept = self.fields.clone();
         kept.extend(writes);
-        if self.shows_order { kept } else { kept.without(replaces) }
+        if self.exposes_field_order { kept } else { kept.without(replaces) }
     }
 }
 
 /// How a stage's output rows relate to its input rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Rows {
+pub(super) enum RowMapping {
     /// One output row per input row, in order.
     OneToOne,
     /// Any number of output rows per input row, in order and independent of other rows.
-    OfEach,
+    OneToMany,
     /// All input rows unchanged, followed by rows from another source.
-    AndOthers,
+    Union,
     /// The output depends on several input rows or on their count (a blocking stage).
-    OfSeveral,
+    Blocking,
 }
 
 /// The kind of a stage. Stages that can be pushed into a scan or merged with their neighbours have
@@ -156,11 +156,11 @@ pub(super) enum StageKind {
     Sort(Box<SortSpec>),
     Limit(u64),
     Skip(u64),
-    Other(Arc<dyn Definition>),
+    Other(Arc<dyn StageDefinition>),
 }
 
 impl StageKind {
-    pub(super) fn other(definition: impl Definition + 'static) -> StageKind {
+    pub(super) fn other(definition: impl StageDefinition + 'static) -> StageKind {
         StageKind::Other(Arc::new(definition))
     }
 }
@@ -206,15 +206,15 @@ impl StageSpec {
             StageKind::Match(_) | StageKind::Limit(_) | StageKind::Skip(_) => None,
         };
         let Some(operand) = operand else { return self.spec.clone() };
-        let mut shown = DocBuilder::new();
-        shown.append_doc(self.name, operand.as_raw());
-        shown.finish()
+        let mut out = DocBuilder::new();
+        out.append_doc(self.name, operand.as_raw());
+        out.finish()
     }
 
     /// Returns this stage coalesced with the next one, if possible.
-    pub(super) fn joined(&self, next: &StageSpec) -> Option<StageKind> {
+    pub(super) fn coalesce(&self, next: &StageSpec) -> Option<StageKind> {
         match &self.kind {
-            StageKind::Other(stage) => stage.joined(next).map(StageKind::Other),
+            StageKind::Other(stage) => stage.coalesce(next).map(StageKind::Other),
             _ => None,
         }
     }
@@ -239,7 +239,7 @@ impl StageSpec {
             StageKind::Limit(limit) => Box::new(Limit::new(*limit)),
             StageKind::Skip(skip) => Box::new(Skip::new(*skip)),
             StageKind::Other(definition) => {
-                let is_blocking = definition.rows() == Rows::OfSeveral;
+                let is_blocking = definition.rows() == RowMapping::Blocking;
                 Box::new(LimitedStage::new(definition.start(variables), is_blocking))
             }
         }

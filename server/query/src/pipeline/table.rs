@@ -49,7 +49,7 @@ const fn stage(name: &'static str, parse: ParseStages) -> StageEntry {
         position: StagePosition::Any,
         parse: StageParser::Stages(parse),
         stable: true,
-        since: Vocabulary::Of8_0,
+        since: Vocabulary::V8_0,
     }
 }
 
@@ -74,7 +74,7 @@ const fn absent(name: &'static str, position: StagePosition) -> StageEntry {
 }
 
 /// Declares an Atlas Search stage. There is no search service, so it is rejected in any position.
-const fn searching(name: &'static str) -> StageEntry {
+const fn search_stage(name: &'static str) -> StageEntry {
     unstable(stage(name, unavailable::parse_search))
 }
 
@@ -84,7 +84,7 @@ const fn unstable(entry: StageEntry) -> StageEntry {
 }
 
 /// Marks a stage as introduced in version `since` and outside the Stable API.
-const fn later(since: Vocabulary, entry: StageEntry) -> StageEntry {
+const fn added_in(since: Vocabulary, entry: StageEntry) -> StageEntry {
     StageEntry { stable: false, since, ..entry }
 }
 
@@ -120,9 +120,9 @@ const STAGES: &[StageEntry] = &[
     stage("$unset", project::parse_unset),
     stage("$unwind", unwind::parse),
     ranking("$geoNear", geo_near::parse),
-    later(Vocabulary::Of8_1, ranking("$rankFusion", fusion::parse_rank_fusion)),
-    later(Vocabulary::Of8_2, stage("$score", fusion::parse_score)),
-    later(Vocabulary::Of8_2, ranking("$scoreFusion", fusion::parse_score_fusion)),
+    added_in(Vocabulary::V8_1, ranking("$rankFusion", fusion::parse_rank_fusion)),
+    added_in(Vocabulary::V8_2, stage("$score", fusion::parse_score)),
+    added_in(Vocabulary::V8_2, ranking("$scoreFusion", fusion::parse_score_fusion)),
     source("$changeStream"),
     source("$collStats"),
     unstable(source("$currentOp")),
@@ -141,11 +141,11 @@ const STAGES: &[StageEntry] = &[
     sink("$out"),
     unstable(source("$listClusterCatalog")),
     unstable(absent("$listSampledQueries", StagePosition::First)),
-    searching("$listSearchIndexes"),
-    searching("$search"),
-    searching("$searchMeta"),
+    search_stage("$listSearchIndexes"),
+    search_stage("$search"),
+    search_stage("$searchMeta"),
     ranking("$shardedDataDistribution", unavailable::parse_distribution),
-    searching("$vectorSearch"),
+    search_stage("$vectorSearch"),
 ];
 
 pub(super) fn find(name: &str) -> Option<&'static StageEntry> {
@@ -177,7 +177,7 @@ pub fn is_in_stable_api(vocabulary: Vocabulary, name: &str) -> bool {
 }
 
 /// Returns whether an unparsed pipeline ends in a sink (`$out` or `$merge`).
-pub fn fills_sink(stages: RawDoc<'_>) -> bool {
+pub fn ends_in_sink(stages: RawDoc<'_>) -> bool {
     let last = stages.iter().last().and_then(|last| last.value().as_document());
     let name = last.and_then(|last| last.nth(0)).map(|field| field.key());
     name.and_then(find).is_some_and(|entry| matches!(entry.parse, StageParser::Sink))

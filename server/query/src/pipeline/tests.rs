@@ -1,25 +1,25 @@
 //! Helpers for table-driven pipeline tests: a pipeline, its input and its expected output.
 
 mod buckets;
-mod change_events;
+mod change_stream;
 mod densify;
 mod driver;
 mod facet;
 mod fill;
 mod foreign;
-mod front;
 mod fusion;
 mod graph_lookup;
 mod group;
 mod metadata;
 mod on_disk;
 mod optimise;
+mod pushdown;
 mod stages;
-mod top;
+mod top_k;
 mod variables;
 mod windows;
 
-use super::{Chain, Flow, Input, NoCollections, Output, Pipeline, Stopped};
+use super::{Flow, Input, NoCollections, Output, Pipeline, StageChain, Stopped};
 use crate::document::row::PipelineRow;
 use crate::expression::Variables;
 use crate::{Constants, RandomStream, Vocabulary};
@@ -30,7 +30,7 @@ use std::sync::Arc;
 pub(super) fn constants() -> Arc<Constants> {
     Arc::new(Constants {
         random: RandomStream::new(7),
-        vocabulary: Vocabulary::Of8_3,
+        vocabulary: Vocabulary::V8_3,
         ..Constants::default()
     })
 }
@@ -50,19 +50,19 @@ pub(super) fn parse_by(
 }
 
 /// An input that yields before each document, as if its time slice had expired.
-struct Yielding {
+struct YieldingInput {
     docs: std::vec::IntoIter<Document>,
     yielded: bool,
 }
 
-impl Input for Yielding {
-    fn give(&mut self, output: &mut dyn Output) -> Result<Stopped> {
+impl Input for YieldingInput {
+    fn produce(&mut self, output: &mut dyn Output) -> Result<Stopped> {
         self.yielded = !self.yielded;
         if self.yielded {
             return Ok(Stopped::Yield);
         }
         let Some(doc) = self.docs.next() else { return Ok(Stopped::End) };
-        Ok(match output.take(DocBuf::from(&doc).as_raw().into())? {
+        Ok(match output.push(DocBuf::from(&doc).as_raw().into())? {
             Flow::More | Flow::Pause => Stopped::Yield,
             Flow::Full => Stopped::Full,
             Flow::End => Stopped::End,
@@ -83,7 +83,7 @@ pub(super) fn run_with(
 }
 
 /// Runs two identical chains with different batch sizes and checks that they agree.
-fn run_both(first: Chain, second: Chain, docs: Vec<Document>) -> Result<Vec<Document>> {
+fn run_both(first: StageChain, second: StageChain, docs: Vec<Document>) -> Result<Vec<Document>> {
     let at_once = run_for(first, docs.clone(), Flow::More)?;
     let one_by_one = run_for(second, docs, Flow::Full)?;
     assert_eq!(at_once, one_by_one, "output must not depend on batch size");
@@ -91,8 +91,8 @@ fn run_both(first: Chain, second: Chain, docs: Vec<Document>) -> Result<Vec<Docu
 }
 
 /// Runs a pipeline with a consumer that responds to every row with `flow`.
-fn run_for(mut chain: Chain, docs: Vec<Document>, flow: Flow) -> Result<Vec<Document>> {
-    let mut source = Yielding { docs: docs.into_iter(), yielded: false };
+fn run_for(mut chain: StageChain, docs: Vec<Document>, flow: Flow) -> Result<Vec<Document>> {
+    let mut source = YieldingInput { docs: docs.into_iter(), yielded: false };
     let mut out = Vec::new();
     let mut keep = |row: PipelineRow<'_>| {
         out.push(row.doc.to_document());
@@ -112,7 +112,7 @@ pub(super) fn run(
 }
 
 #[track_caller]
-pub(super) fn gives<const N: usize, const D: usize, const R: usize>(
+pub(super) fn assert_output<const N: usize, const D: usize, const R: usize>(
     stages: [Document; N],
     docs: [Document; D],
     expected: [Document; R],
@@ -124,7 +124,7 @@ pub(super) fn gives<const N: usize, const D: usize, const R: usize>(
 }
 
 #[track_caller]
-pub(super) fn refused(stages: impl IntoIterator<Item = Document>) -> CommandError {
+pub(super) fn parse_error(stages: impl IntoIterator<Item = Document>) -> CommandError {
     match parse(stages) {
         Ok(pipeline) => panic!("{pipeline:?} was accepted"),
         Err(error) => error,
@@ -133,9 +133,9 @@ pub(super) fn refused(stages: impl IntoIterator<Item = Document>) -> CommandErro
 
 /// Asserts that each stage fails to parse with the given code and message.
 #[track_caller]
-pub(super) fn all_refused(cases: impl IntoIterator<Item = (Document, i32, &'static str)>) {
+pub(super) fn assert_all_rejected(cases: impl IntoIterator<Item = (Document, i32, &'static str)>) {
     for (stage, code, message) in cases {
-        let error = refused([stage.clone()]);
+        let error = parse_error([stage.clone()]);
         assert_eq!(error.code().number(), code, "{stage}: {error:?}");
         assert_eq!(error.message(), message, "{stage}");
     }

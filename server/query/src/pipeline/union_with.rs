@@ -2,9 +2,9 @@
 
 use super::flow::{Output, Stage, StageStep, Stopped};
 use super::foreign::{ForeignCollections, ForeignCursor, ForeignQuery, ForeignSource};
-use super::inner::{self, Inner};
 use super::parsed::Pipeline;
-use super::stage::{AskingStage, Definition, Rows, StageKind, StageSpec};
+use super::stage::{AbsorbedPredicates, RowMapping, StageDefinition, StageKind, StageSpec};
+use super::sub_pipeline::{self, SubPipeline};
 use crate::Constants;
 use crate::document::field_set::FieldSet;
 use crate::document::row::{Flow, PipelineRow};
@@ -19,7 +19,7 @@ use std::sync::Arc;
 struct Spec {
     /// The foreign collection, or `None` if the sub-pipeline has its own source.
     from: Option<String>,
-    inner: Inner,
+    inner: SubPipeline,
 }
 
 #[derive(Debug)]
@@ -36,18 +36,18 @@ impl UnionWith {
     }
 }
 
-impl Definition for UnionWith {
+impl StageDefinition for UnionWith {
     fn start(&self, variables: &Variables) -> Box<dyn Stage> {
         Box::new(Running {
             spec: self.spec.clone(),
             filters: self.filters(),
             variables: variables.clone(),
-            others: Others::NotYet,
+            progress: UnionProgress::NotStarted,
         })
     }
 
-    fn rows(&self) -> Rows {
-        Rows::AndOthers
+    fn rows(&self) -> RowMapping {
+        RowMapping::Union
     }
 
     fn writes(&self) -> FieldSet {
@@ -58,26 +58,26 @@ impl Definition for UnionWith {
         FieldSet::NONE
     }
 
-    fn with_conditions(&self, conditions: Vec<Filter>) -> Result<AskingStage> {
+    fn absorb_predicates(&self, conditions: Vec<Filter>) -> Result<AbsorbedPredicates> {
         let known = self.filter.iter().map(|filter| Filter::clone(filter));
         let filter = Arc::new(Filter::all_of(known.chain(conditions).collect())?);
-        let asking = UnionWith { spec: self.spec.clone(), filter: Some(filter) };
-        Ok((Some(Arc::new(asking)), Vec::new()))
+        let filtered = UnionWith { spec: self.spec.clone(), filter: Some(filter) };
+        Ok((Some(Arc::new(filtered)), Vec::new()))
     }
 
     fn explain(&self, written: RawValue<'_>) -> Option<DocBuf> {
         let filter = StageSpec::filter(self.filter.clone()?);
         let options = written.as_document().unwrap_or(RawDoc::EMPTY);
         let stages = options.get("pipeline").and_then(RawValue::as_array);
-        let mut shown = DocBuilder::new();
+        let mut out = DocBuilder::new();
         if let Some(from) = &self.spec.from {
-            shown.append_str("coll", from);
+            out.append_str("coll", from);
         }
-        shown.append_array("pipeline", |shown| {
-            stages.into_iter().flatten().for_each(|stage| _ = shown.push(stage.value()));
-            shown.push_doc(filter.to_bson().as_raw());
+        out.append_array("pipeline", |out| {
+            stages.into_iter().flatten().for_each(|stage| _ = out.push(stage.value()));
+            out.push_doc(filter.to_bson().as_raw());
         });
-        Some(shown.finish())
+        Some(out.finish())
     }
 }
 
@@ -85,18 +85,18 @@ struct Running {
     spec: Arc<Spec>,
     filters: Pipeline,
     variables: Variables,
-    others: Others,
+    progress: UnionProgress,
 }
 
 /// The progress of the sub-pipeline.
-enum Others {
-    NotYet,
-    Coming(ForeignCursor),
-    Given,
+enum UnionProgress {
+    NotStarted,
+    Reading(ForeignCursor),
+    Done,
 }
 
 impl Stage for Running {
-    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
+    fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         Ok(StageStep::Row(row))
     }
 
@@ -105,29 +105,30 @@ impl Stage for Running {
         output: &mut dyn Output,
         foreign: &mut dyn ForeignCollections,
     ) -> Result<Flow> {
-        if matches!(self.others, Others::NotYet) {
-            self.others =
-                Others::Coming(foreign.open(self.spec.query(&self.filters, &self.variables))?);
+        if matches!(self.progress, UnionProgress::NotStarted) {
+            self.progress = UnionProgress::Reading(
+                foreign.open(self.spec.query(&self.filters, &self.variables))?,
+            );
         }
-        let Others::Coming(cursor) = &self.others else { return Ok(Flow::More) };
+        let UnionProgress::Reading(cursor) = &self.progress else { return Ok(Flow::More) };
         match foreign.read(cursor, output)? {
             Stopped::Full => Ok(Flow::Full),
             Stopped::Yield => Ok(Flow::Pause),
             Stopped::End => {
-                self.others = Others::Given;
+                self.progress = UnionProgress::Done;
                 Ok(Flow::More)
             }
         }
     }
 
-    fn needs(&self, wanted: u64) -> u64 {
+    fn input_needed(&self, wanted: u64) -> u64 {
         wanted
     }
 }
 
 impl Spec {
     fn query(&self, filters: &Pipeline, variables: &Variables) -> ForeignQuery<'_> {
-        let Inner { source, stages, constants } = &self.inner;
+        let SubPipeline { source, stages, constants } = &self.inner;
         let pipeline = source.clone().then(stages.clone()).then(filters.clone());
         let pipeline = pipeline.with_variables(variables.clone());
         let source =
@@ -156,9 +157,9 @@ pub(super) fn parse(
             )));
         }
     };
-    let inner = inner::parse(name, 31441, stages.unwrap_or(RawDoc::EMPTY), &[], constants)?;
+    let inner = sub_pipeline::parse(name, 31441, stages.unwrap_or(RawDoc::EMPTY), &[], constants)?;
     if from.is_some() {
-        inner::check_on_collection(&inner.source)?;
+        sub_pipeline::check_on_collection(&inner.source)?;
     } else if inner.source.source().is_none() {
         return Err(CommandError::failed_to_parse(
             "$unionWith stage without explicit collection must have a pipeline with $documents as \

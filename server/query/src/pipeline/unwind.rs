@@ -2,11 +2,11 @@
 
 use super::flow::{Stage, StageStep};
 use super::nested_field::{find, set};
-use super::stage::{Definition, Rows, StageKind, StageSpec};
+use super::stage::{RowMapping, StageDefinition, StageKind, StageSpec};
 use crate::Constants;
 use crate::document::field_path;
 use crate::document::field_set::FieldSet;
-use crate::document::row::{Flow, KeptRow, PipelineRow};
+use crate::document::row::{Flow, OwnedPipelineRow, PipelineRow};
 use crate::expression::Variables;
 use quire_bson::{Elements, RawDoc, RawValue, ScratchBuffer};
 use quire_errors::{CommandError, Result};
@@ -21,19 +21,19 @@ pub(super) struct Unwind {
     pub(super) preserve: bool,
 }
 
-impl Definition for Unwind {
+impl StageDefinition for Unwind {
     fn start(&self, _: &Variables) -> Box<dyn Stage> {
         Box::new(Running {
             unwind: self.clone(),
-            shown: ScratchBuffer::default(),
+            scratch: ScratchBuffer::default(),
             with_index: ScratchBuffer::default(),
-            row: KeptRow::default(),
+            row: OwnedPipelineRow::default(),
             next: None,
         })
     }
 
-    fn rows(&self) -> Rows {
-        Rows::OfEach
+    fn rows(&self) -> RowMapping {
+        RowMapping::OneToMany
     }
 
     fn writes(&self) -> FieldSet {
@@ -48,10 +48,10 @@ impl Definition for Unwind {
 
 struct Running {
     unwind: Unwind,
-    shown: ScratchBuffer,
+    scratch: ScratchBuffer,
     with_index: ScratchBuffer,
     /// A copy of the input row, while its array has more elements.
-    row: KeptRow,
+    row: OwnedPipelineRow,
     next: Option<ArrayPosition>,
 }
 
@@ -63,19 +63,20 @@ struct ArrayPosition {
 }
 
 impl Stage for Running {
-    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
+    fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         self.next = None;
-        let Running { unwind, shown, with_index, .. } = self;
+        let Running { unwind, scratch, with_index, .. } = self;
         match find(row.doc, &unwind.path) {
             Some(RawValue::Array(array)) if array.is_empty() => {
                 if !unwind.preserve {
                     return Ok(StageStep::NoRow(Flow::More));
                 }
-                let without = row.with(set(shown, row.doc, &unwind.path, None));
+                let without = row.with(set(scratch, row.doc, &unwind.path, None));
                 Ok(StageStep::Row(unwind.indexed(with_index, without, None)))
             }
             Some(RawValue::Array(array)) => {
-                let step = unwind.element(row, array.iter(), 0, &mut self.next, shown, with_index);
+                let step =
+                    unwind.element(row, array.iter(), 0, &mut self.next, scratch, with_index);
                 if self.next.is_some() {
                     self.row.replace(row);
                 }
@@ -90,16 +91,16 @@ impl Stage for Running {
     }
 
     fn resume(&mut self) -> Result<StageStep<'_>> {
-        let Running { unwind, shown, with_index, row, next } = self;
+        let Running { unwind, scratch, with_index, row, next } = self;
         let Some(at) = next.take() else { return Ok(StageStep::NoRow(Flow::More)) };
         let row = row.as_row();
         let array = find(row.doc, &unwind.path).and_then(RawValue::as_array);
         let array = array.ok_or_else(|| CommandError::internal("$unwind lost its array"))?;
         let elements = array.iter().resumed_at(at.bytes_left);
-        Ok(unwind.element(row, elements, at.index, next, shown, with_index))
+        Ok(unwind.element(row, elements, at.index, next, scratch, with_index))
     }
 
-    fn needs(&self, wanted: u64) -> u64 {
+    fn input_needed(&self, wanted: u64) -> u64 {
         wanted.min(1)
     }
 }
@@ -112,12 +113,12 @@ impl Unwind {
         mut elements: Elements<'_>,
         index: usize,
         next: &mut Option<ArrayPosition>,
-        shown: &'a mut ScratchBuffer,
+        scratch: &'a mut ScratchBuffer,
         with_index: &'a mut ScratchBuffer,
     ) -> StageStep<'a> {
         let Some(element) = elements.next() else { return StageStep::NoRow(Flow::More) };
         let value = (element.tag(), element.value_bytes());
-        let single = row.with(set(shown, row.doc, &self.path, Some(value)));
+        let single = row.with(set(scratch, row.doc, &self.path, Some(value)));
         let single = self.indexed(with_index, single, Some(index));
         let bytes_left = elements.bytes_left();
         *next = (bytes_left > 0).then_some(ArrayPosition { index: index + 1, bytes_left });
@@ -190,7 +191,7 @@ fn read_options(options: RawDoc<'_>) -> Result<Unwind> {
     let mut unwind = Unwind { path: Vec::new(), index: None, preserve: false };
     for option in options {
         let value = option.value();
-        let refuse = |number, what: &str| {
+        let reject = |number, what: &str| {
             Err(CommandError::location(
                 number,
                 format!("expected {what} $unwind stage, got {}", value.type_name()),
@@ -198,16 +199,16 @@ fn read_options(options: RawDoc<'_>) -> Result<Unwind> {
         };
         match (option.key(), value) {
             ("path", RawValue::String(text)) => path = Some(text),
-            ("path", _) => return refuse(28808, "a string as the path for"),
+            ("path", _) => return reject(28808, "a string as the path for"),
             ("preserveNullAndEmptyArrays", RawValue::Boolean(flag)) => unwind.preserve = flag,
             ("preserveNullAndEmptyArrays", _) => {
-                return refuse(28809, "a boolean for the preserveNullAndEmptyArrays option to");
+                return reject(28809, "a boolean for the preserveNullAndEmptyArrays option to");
             }
             ("includeArrayIndex", RawValue::String(text)) if !text.is_empty() => {
                 unwind.index = Some(read_index(text)?);
             }
             ("includeArrayIndex", _) => {
-                return refuse(28810, "a non-empty string for the includeArrayIndex option to");
+                return reject(28810, "a non-empty string for the includeArrayIndex option to");
             }
             (unknown, _) => {
                 return Err(CommandError::location(

@@ -20,21 +20,21 @@ pub(super) fn join_key(bytes: &mut Vec<u8>, value: RawValue<'_>, order: &ValueOr
 }
 
 /// Visits the join values at `path`, expanding arrays. Returns false if there are none.
-pub(super) fn show_items(
+pub(super) fn visit_join_values(
     path: &FieldPath,
     doc: RawDoc<'_>,
-    show: &mut dyn FnMut(RawValue<'_>),
+    visit_value: &mut dyn FnMut(RawValue<'_>),
 ) -> bool {
     if let Some(value) = path.value_in(doc) {
-        show(present(value));
+        visit_value(present(value));
         return true;
     }
     let mut is_any = false;
     let mut visit = |value: Option<RawValue<'_>>, _| {
         if let Some(value) = value {
-            show_each(value, &mut |value| {
+            visit_elements(value, &mut |value| {
                 is_any = true;
-                show(value);
+                visit_value(value);
             });
         }
         Ok::<_, Infallible>(false)
@@ -44,13 +44,13 @@ pub(super) fn show_items(
 }
 
 /// Visits a value, or each element if it is an array.
-pub(super) fn show_each(value: RawValue<'_>, show: &mut dyn FnMut(RawValue<'_>)) {
+pub(super) fn visit_elements(value: RawValue<'_>, visit_value: &mut dyn FnMut(RawValue<'_>)) {
     match value {
         RawValue::Array(items) => items.iter().for_each(|item| {
             yield_point();
-            show(present(item.value()));
+            visit_value(present(item.value()));
         }),
-        value => show(present(value)),
+        value => visit_value(present(value)),
     }
 }
 

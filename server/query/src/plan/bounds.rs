@@ -12,7 +12,7 @@ use quire_collation::{Collation, ValueOrder};
 
 /// The properties of an indexed field that affect its bounds.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct FieldFacts<'o> {
+pub(crate) struct IndexedFieldInfo<'o> {
     pub(crate) dotted: bool,
     /// True if some document has an array on the path.
     pub(crate) multikey: bool,
@@ -20,14 +20,18 @@ pub(crate) struct FieldFacts<'o> {
     pub(crate) order: &'o ValueOrder,
 }
 
-impl FieldFacts<'_> {
+impl IndexedFieldInfo<'_> {
     /// Converts an operand to its index key form. Returns `None` if the predicate's collation
     /// differs from the index's and affects this operand.
-    pub(super) fn indexed(self, operand: &Operand, asked: &ValueOrder) -> Option<Operand> {
-        if !Collation::concerns(operand.value()) {
+    pub(super) fn indexed(
+        self,
+        operand: &Operand,
+        predicate_order: &ValueOrder,
+    ) -> Option<Operand> {
+        if !Collation::affects(operand.value()) {
             return Some(operand.clone());
         }
-        let fits = asked == self.order;
+        let fits = predicate_order == self.order;
         fits.then(|| match self.order.collation() {
             Some(_) => self.order.key(operand.value()).value().into(),
             None => operand.clone(),
@@ -36,17 +40,20 @@ impl FieldFacts<'_> {
 }
 
 /// Returns the index bounds for a predicate, or `None` if it cannot restrict the scan.
-pub(crate) fn of_predicate(predicate: &Predicate, facts: FieldFacts<'_>) -> Option<Intervals> {
+pub(crate) fn of_predicate(
+    predicate: &Predicate,
+    field_info: IndexedFieldInfo<'_>,
+) -> Option<Intervals> {
     match predicate {
         Predicate::Compare(compare) => {
-            of_compare(compare.op(), &facts.indexed(compare.operand(), compare.order())?)
+            of_compare(compare.op(), &field_info.indexed(compare.operand(), compare.order())?)
         }
-        Predicate::In(list) => of_list(list, facts),
+        Predicate::In(list) => of_list(list, field_info),
         Predicate::Type(types) => of_types(*types),
-        Predicate::Regex(pattern) => Some(of_pattern(pattern, facts)),
-        Predicate::Not(inner) => of_negation(inner, facts),
-        Predicate::OrNothing(inner) => {
-            let values = of_predicate(inner, facts)?;
+        Predicate::Regex(pattern) => Some(of_pattern(pattern, field_info)),
+        Predicate::Not(inner) => of_negation(inner, field_info),
+        Predicate::OrNoValues(inner) => {
+            let values = of_predicate(inner, field_info)?;
             Some(Intervals::of(values.iter().cloned().chain([of_absence()]).collect()))
         }
         Predicate::Never => Some(Intervals::none()),
@@ -112,11 +119,11 @@ fn of_equality(operand: &Operand) -> Intervals {
     Intervals::of(list)
 }
 
-fn of_list(list: &In, facts: FieldFacts<'_>) -> Option<Intervals> {
-    let values = list.values().iter().map(|value| facts.indexed(value, list.order()));
+fn of_list(list: &In, field_info: IndexedFieldInfo<'_>) -> Option<Intervals> {
+    let values = list.values().iter().map(|value| field_info.indexed(value, list.order()));
     let values = values.collect::<Option<Vec<Operand>>>()?;
     let points = values.iter().map(of_equality);
-    let patterns = list.patterns().iter().map(|pattern| of_pattern(pattern, facts));
+    let patterns = list.patterns().iter().map(|pattern| of_pattern(pattern, field_info));
     let all = points.chain(patterns).flat_map(|set| set.iter().cloned().collect::<Vec<_>>());
     Some(Intervals::of(all.collect()))
 }
@@ -131,10 +138,10 @@ fn of_types(types: TypeSet) -> Option<Intervals> {
 }
 
 /// Returns bounds for the strings that a regex can match, plus the regex itself as a value.
-fn of_pattern(pattern: &RegexPattern, facts: FieldFacts<'_>) -> Intervals {
+fn of_pattern(pattern: &RegexPattern, field_info: IndexedFieldInfo<'_>) -> Intervals {
     let source = RawValue::Regex { pattern: pattern.source(), options: pattern.options() };
     // A literal prefix cannot be used with a collated index, whose keys are not the raw text.
-    let prefix = facts.order.collation().map_or_else(|| pattern.literal_prefix(), |_| None);
+    let prefix = field_info.order.collation().map_or_else(|| pattern.literal_prefix(), |_| None);
     let strings = match prefix {
         Some(prefix) => {
             let mut strings = bracket_of(0x02).unwrap_or_else(Interval::all);
@@ -168,25 +175,25 @@ fn of_absence() -> Interval {
     Interval::new(RawValue::Undefined.into(), true, RawValue::Null.into(), true)
 }
 
-fn of_negation(inner: &Predicate, facts: FieldFacts<'_>) -> Option<Intervals> {
+fn of_negation(inner: &Predicate, field_info: IndexedFieldInfo<'_>) -> Option<Intervals> {
     let excluded = match inner {
         Predicate::Exists => return Some(Intervals::of(vec![of_absence()])),
         Predicate::Compare(compare) if compare.op() == Op::Eq => {
-            vec![facts.indexed(compare.operand(), compare.order())?]
+            vec![field_info.indexed(compare.operand(), compare.order())?]
         }
         // These bounds are exact, so their complement bounds the negation.
         Predicate::Compare(compare) if is_plain(compare.operand().value()) => {
-            return Some(of_predicate(inner, facts)?.complement());
+            return Some(of_predicate(inner, field_info)?.complement());
         }
         Predicate::All(all) => {
             let mut met = Intervals::all();
             for one in all {
-                met = met.intersection(&of_negation(one, facts)?.complement());
+                met = met.intersection(&of_negation(one, field_info)?.complement());
             }
             return Some(met.complement());
         }
         Predicate::In(list) if list.patterns().is_empty() => {
-            let values = list.values().iter().map(|value| facts.indexed(value, list.order()));
+            let values = list.values().iter().map(|value| field_info.indexed(value, list.order()));
             values.collect::<Option<Vec<Operand>>>()?
         }
         _ => return None,
@@ -194,7 +201,7 @@ fn of_negation(inner: &Predicate, facts: FieldFacts<'_>) -> Option<Intervals> {
     let unsafe_value = |operand: &Operand| match operand.value() {
         RawValue::Array(_) | RawValue::Undefined => true,
         // `{a: [1]}` is indexed with null for `a.b`, but does not match `{"a.b": null}`.
-        RawValue::Null => facts.dotted && facts.multikey,
+        RawValue::Null => field_info.dotted && field_info.multikey,
         _ => false,
     };
     if excluded.iter().any(unsafe_value) {
@@ -216,7 +223,7 @@ pub(crate) fn is_plain(value: RawValue<'_>) -> bool {
 
 /// Returns whether a predicate is probably unselective, like a negation, and so does not justify
 /// using an index.
-pub(crate) fn is_weak(predicate: &Predicate) -> bool {
+pub(crate) fn is_unselective(predicate: &Predicate) -> bool {
     match predicate {
         Predicate::Not(inner) => !matches!(**inner, Predicate::Exists),
         Predicate::Modulo(_) | Predicate::Bits(_) => true,

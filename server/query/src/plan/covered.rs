@@ -14,13 +14,13 @@ const ID: &str = "_id";
 
 /// The fields that a covered scan reads from index entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct ToldFields {
+pub struct CoveredFields {
     /// A bit mask over the index fields.
     fields: u32,
     id: bool,
 }
 
-impl ToldFields {
+impl CoveredFields {
     /// Returns whether the `n`-th index field is needed.
     pub fn has(self, n: usize) -> bool {
         let bits = u32::try_from(n).ok().and_then(|n| self.fields.checked_shr(n));
@@ -35,19 +35,19 @@ impl ToldFields {
 
 /// Returns the covered fields if `index` supplies all of `needed`. `is_by_id` is true if rows are
 /// keyed by `_id`.
-pub(super) fn told(
+pub(super) fn covered_fields(
     index: &IndexDescription,
     needed: &NeededFields,
     is_by_id: bool,
-) -> Option<ToldFields> {
-    if !has_values(index) {
+) -> Option<CoveredFields> {
+    if !stores_values(index) {
         return None;
     }
     let fields = &index.spec.fields;
-    let mut told = ToldFields::default();
+    let mut covered_fields = CoveredFields::default();
     for path in needed.paths() {
         if is_by_id && is_within(path, ID) {
-            told.id = true;
+            covered_fields.id = true;
             continue;
         }
         let has_path = |n: &usize| {
@@ -55,19 +55,19 @@ pub(super) fn told(
         };
         // Prefer the shortest path, which contains the longer ones.
         let length = |n: &usize| fields.get(*n).map_or(0, |field| field.path.len());
-        let place = (0..fields.len()).filter(has_path).min_by_key(length)?;
-        told.fields |= 1_u32.checked_shl(u32::try_from(place).ok()?)?;
+        let position = (0..fields.len()).filter(has_path).min_by_key(length)?;
+        covered_fields.fields |= 1_u32.checked_shl(u32::try_from(position).ok()?)?;
     }
-    let paths = fields.iter().enumerate().filter(|(n, _)| told.has(*n));
+    let paths = fields.iter().enumerate().filter(|(n, _)| covered_fields.has(*n));
     let paths: Vec<&str> = paths.map(|(_, field)| &*field.path).collect();
     // With `_id` included, the entry does not record the order of the other fields.
-    let has_order = !(told.id && needed.shows_order());
-    (has_order && lie_together(&paths)).then_some(told)
+    let has_order = !(covered_fields.id && needed.exposes_field_order());
+    (has_order && are_adjacent(&paths)).then_some(covered_fields)
 }
 
 /// Returns whether index entries hold the original field values. This excludes multikey, collated,
 /// wildcard and special indexes.
-pub(super) fn has_values(index: &IndexDescription) -> bool {
+pub(super) fn stores_values(index: &IndexDescription) -> bool {
     index.spec.kind == IndexKind::Plain
         && index.multikey == 0
         && index.spec.order.collation().is_none()
@@ -82,7 +82,7 @@ pub(super) fn has_path(index: &IndexDescription, path: &str, is_by_id: bool) -> 
 
 /// Returns whether paths with a common prefix are adjacent, so that nested documents can be rebuilt
 /// in one pass.
-fn lie_together(paths: &[&str]) -> bool {
+fn are_adjacent(paths: &[&str]) -> bool {
     let shared =
         |a: &str, b: &str| a.split('.').zip(b.split('.')).take_while(|(a, b)| a == b).count();
     paths.iter().enumerate().all(|(n, first)| {
@@ -94,7 +94,7 @@ fn lie_together(paths: &[&str]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::super::tests::index;
-    use super::{IndexDescription, ToldFields, lie_together, told};
+    use super::{CoveredFields, IndexDescription, are_adjacent, covered_fields};
     use crate::Constants;
     use crate::filter::Filter;
     use crate::plan::NeededFields;
@@ -107,32 +107,35 @@ mod tests {
         index: &IndexDescription,
         filter: Document,
         projection: Document,
-    ) -> Option<ToldFields> {
+    ) -> Option<CoveredFields> {
         let constants = Arc::new(Constants::default());
         let filter = Filter::parse(DocBuf::from(&filter).as_raw(), &constants).unwrap();
         let (spec, mode) = (DocBuf::from(&projection), ProjectionMode::Find);
         let projection = Projection::parse(spec.as_raw(), None, &constants, mode).unwrap();
         let needed = NeededFields::of_find(&projection, &filter, &SortPattern::default())?;
-        told(index, &needed, true)
+        covered_fields(index, &needed, true)
     }
 
     #[test]
     fn index_covers_its_fields_and_id() {
         let ab = index(doc! {"a": 1, "b": -1});
-        let told = |filter, projection| {
-            let told = of_find(&ab, filter, projection)?;
-            Some((told.has(0), told.has(1), told.has_id()))
+        let covered_fields = |filter, projection| {
+            let covered_fields = of_find(&ab, filter, projection)?;
+            Some((covered_fields.has(0), covered_fields.has(1), covered_fields.has_id()))
         };
         let a = || doc! {"a": 1};
-        assert_eq!(told(a(), doc! {"a": 1, "_id": 0}), Some((true, false, false)));
-        assert_eq!(told(a(), doc! {"a": 1, "b": 1, "_id": 0}), Some((true, true, false)));
-        assert_eq!(told(doc! {"a": 1, "b": 2}, doc! {"_id": 1}), Some((true, true, true)));
-        assert_eq!(told(a(), doc! {"b": 1}), Some((true, true, true)));
+        assert_eq!(covered_fields(a(), doc! {"a": 1, "_id": 0}), Some((true, false, false)));
+        assert_eq!(covered_fields(a(), doc! {"a": 1, "b": 1, "_id": 0}), Some((true, true, false)));
+        assert_eq!(
+            covered_fields(doc! {"a": 1, "b": 2}, doc! {"_id": 1}),
+            Some((true, true, true))
+        );
+        assert_eq!(covered_fields(a(), doc! {"b": 1}), Some((true, true, true)));
         // The index does not record the order of the two fields in the document.
-        assert_eq!(told(a(), doc! {"a": 1, "b": 1}), None);
-        assert_eq!(told(a(), doc! {"c": 1}), None);
-        assert_eq!(told(doc! {"c": 1}, doc! {"a": 1}), None);
-        assert_eq!(told(a(), doc! {"c": 0}), None);
+        assert_eq!(covered_fields(a(), doc! {"a": 1, "b": 1}), None);
+        assert_eq!(covered_fields(a(), doc! {"c": 1}), None);
+        assert_eq!(covered_fields(doc! {"c": 1}, doc! {"a": 1}), None);
+        assert_eq!(covered_fields(a(), doc! {"c": 0}), None);
     }
 
     #[test]
@@ -148,9 +151,9 @@ mod tests {
 
     #[test]
     fn nested_fields_must_be_adjacent() {
-        assert!(lie_together(&["x", "a.b", "a.c", "y"]));
-        assert!(lie_together(&["a.b.c", "a.b.d", "a.x"]));
-        assert!(!lie_together(&["a.b", "x", "a.c"]));
-        assert!(!lie_together(&["a.b.c", "a.x", "a.b.d"]));
+        assert!(are_adjacent(&["x", "a.b", "a.c", "y"]));
+        assert!(are_adjacent(&["a.b.c", "a.b.d", "a.x"]));
+        assert!(!are_adjacent(&["a.b", "x", "a.c"]));
+        assert!(!are_adjacent(&["a.b.c", "a.x", "a.b.d"]));
     }
 }

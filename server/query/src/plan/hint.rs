@@ -41,7 +41,7 @@ impl Hint {
         }
     }
 
-    pub(crate) fn means(&self, index: &IndexDescription) -> bool {
+    pub(crate) fn matches_index(&self, index: &IndexDescription) -> bool {
         match self {
             Hint::Name(name) => *name == index.spec.name,
             Hint::KeyPattern(pattern) => index.has_pattern(pattern.as_raw()),
@@ -51,7 +51,7 @@ impl Hint {
 
     /// Returns whether the hint names the `_id` index, which for a clustered collection is the rows
     /// themselves.
-    pub(crate) fn means_rows(&self) -> bool {
+    pub(crate) fn matches_id_index(&self) -> bool {
         match self {
             Hint::Name(name) => name == "_id_",
             Hint::KeyPattern(pattern) => {
@@ -81,12 +81,12 @@ fn sign(value: RawValue<'_>) -> Option<i32> {
 }
 
 /// Returns the error for a hint that matches no index.
-pub(crate) fn unknown(namespace: &str, filter: &Filter) -> CommandError {
+pub(crate) fn unknown_index_error(namespace: &str, filter: &Filter) -> CommandError {
     planner_error(namespace, filter, "hint provided does not correspond to an existing index")
 }
 
 /// Returns the error for a hinted index that cannot answer the query.
-pub(crate) fn useless(namespace: &str, filter: &Filter) -> CommandError {
+pub(crate) fn unusable_index_error(namespace: &str, filter: &Filter) -> CommandError {
     let error = planner_error(namespace, filter, "No query solutions");
     CommandError::new(Code::NoQueryExecutionPlans, error.message())
 }

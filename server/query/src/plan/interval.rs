@@ -96,7 +96,7 @@ impl Intervals {
     }
 
     /// Splits the set into single-interval sets.
-    pub(crate) fn apart(&self) -> impl Iterator<Item = Intervals> {
+    pub(crate) fn singletons(&self) -> impl Iterator<Item = Intervals> {
         self.list.iter().map(|interval| Intervals { list: vec![interval.clone()] })
     }
 

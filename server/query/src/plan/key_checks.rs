@@ -6,7 +6,7 @@
 
 use super::interval::Intervals;
 use super::ranges;
-use quire_geometry::CellCheck;
+use quire_geometry::GeoCellFilter;
 use quire_keys::{IndexField, Range, decode_integer, skip_value, successor};
 use std::ops::Bound;
 
@@ -16,13 +16,13 @@ pub struct KeyChecks {
     /// Field positions in ascending order, each with its sorted ranges of encoded values.
     fields: Vec<(usize, Vec<Range>)>,
     /// Checks on geospatial cell fields, by position.
-    cells: Vec<(usize, CellCheck)>,
+    cells: Vec<(usize, GeoCellFilter)>,
 }
 
 impl KeyChecks {
     /// Builds checks for the bounds that the scan ranges omit.
-    pub(crate) fn behind_ranges(fields: &[IndexField], bounds: &[Intervals]) -> KeyChecks {
-        let left = fields.iter().zip(bounds).enumerate().skip(ranges::fields_kept(bounds));
+    pub(crate) fn for_residual_bounds(fields: &[IndexField], bounds: &[Intervals]) -> KeyChecks {
+        let left = fields.iter().zip(bounds).enumerate().skip(ranges::ranged_field_count(bounds));
         let left = left.filter(|(_, (_, bounds))| !bounds.is_all());
         let check = |(position, (field, bounds)): (usize, (&IndexField, &Intervals))| {
             (position, ranges::of_fields([(field.order, bounds)]))
@@ -31,7 +31,7 @@ impl KeyChecks {
     }
 
     /// Adds checks on geospatial cells.
-    pub(crate) fn and_cells(self, cells: &[(usize, CellCheck)]) -> KeyChecks {
+    pub(crate) fn and_cells(self, cells: &[(usize, GeoCellFilter)]) -> KeyChecks {
         KeyChecks { cells: cells.to_vec(), ..self }
     }
 
@@ -41,12 +41,12 @@ impl KeyChecks {
     }
 
     /// Returns whether a document with this key may match. Fields that cannot be decoded pass.
-    pub fn let_pass(&self, key: &[u8]) -> bool {
+    pub fn accepts(&self, key: &[u8]) -> bool {
         let mut rest = key;
         let mut skipped = 0;
         for (position, ranges) in &self.fields {
-            while let Some((field, behind)) = split(rest) {
-                rest = behind;
+            while let Some((field, after)) = split(rest) {
+                rest = after;
                 skipped += 1;
                 if skipped > *position {
                     if !is_in(field, ranges) {
@@ -56,15 +56,15 @@ impl KeyChecks {
                 }
             }
         }
-        let passes = |(position, check): &(usize, CellCheck)| {
-            cell_in(key, *position).is_none_or(|cell| check.lets_pass(cell))
+        let passes = |(position, check): &(usize, GeoCellFilter)| {
+            cell_in(key, *position).is_none_or(|cell| check.may_match(cell))
         };
         self.cells.iter().all(passes)
     }
 
     /// Returns the key to seek to after a rejected `key`; for a backward scan, the end of the
     /// preceding matches. Returns `None` if the very next key may match.
-    pub fn next_place(&self, key: &[u8], backwards: bool) -> Option<Vec<u8>> {
+    pub fn next_seek_key(&self, key: &[u8], backwards: bool) -> Option<Vec<u8>> {
         let (mut before, mut fields) = (0, 0);
         for (position, ranges) in &self.fields {
             while fields < *position {
@@ -75,9 +75,9 @@ impl KeyChecks {
             let (value, _) = split(rest)?;
             if !is_in(value, ranges) {
                 return if backwards {
-                    place_before(prefix, value, ranges)
+                    seek_key_before(prefix, value, ranges)
                 } else {
-                    place_behind(prefix, value, ranges)
+                    seek_key_after(prefix, value, ranges)
                 };
             }
         }
@@ -87,7 +87,7 @@ impl KeyChecks {
 
 /// Returns the start of the next range after `value`, or the first key after `prefix` if there is
 /// none.
-fn place_behind(prefix: &[u8], value: &[u8], ranges: &[Range]) -> Option<Vec<u8>> {
+fn seek_key_after(prefix: &[u8], value: &[u8], ranges: &[Range]) -> Option<Vec<u8>> {
     let next = ranges.partition_point(|range| ranges::start(range) <= value);
     match ranges.get(next) {
         Some(next) => Some([prefix, ranges::start(next)].concat()),
@@ -96,9 +96,9 @@ fn place_behind(prefix: &[u8], value: &[u8], ranges: &[Range]) -> Option<Vec<u8>
 }
 
 /// Returns the end of the last range before `value`, or `prefix` itself if there is none.
-fn place_before(prefix: &[u8], value: &[u8], ranges: &[Range]) -> Option<Vec<u8>> {
-    let behind = ranges.partition_point(|range| ranges::start(range) <= value);
-    match behind.checked_sub(1).and_then(|last| ranges.get(last)).map(|last| &last.upper) {
+fn seek_key_before(prefix: &[u8], value: &[u8], ranges: &[Range]) -> Option<Vec<u8>> {
+    let after = ranges.partition_point(|range| ranges::start(range) <= value);
+    match after.checked_sub(1).and_then(|last| ranges.get(last)).map(|last| &last.upper) {
         Some(Bound::Included(end) | Bound::Excluded(end)) => {
             Some([prefix, end.as_slice()].concat())
         }
@@ -123,6 +123,6 @@ fn split(key: &[u8]) -> Option<(&[u8], &[u8])> {
 
 /// Returns whether `value` is in one of the sorted, disjoint `ranges`.
 fn is_in(value: &[u8], ranges: &[Range]) -> bool {
-    let behind = ranges.partition_point(|range| ranges::start(range) <= value);
-    behind.checked_sub(1).and_then(|last| ranges.get(last)).is_some_and(|last| last.contains(value))
+    let after = ranges.partition_point(|range| ranges::start(range) <= value);
+    after.checked_sub(1).and_then(|last| ranges.get(last)).is_some_and(|last| last.contains(value))
 }

@@ -4,7 +4,7 @@
 //! comparison of two fields, or `$or`.
 
 use super::bounds::is_plain;
-use super::covered::{self, ToldFields};
+use super::covered::{self, CoveredFields};
 use super::description::IndexDescription;
 use super::{AccessPath, QueryPlan};
 use crate::filter::{FieldPredicate, Filter, FilterNode, Predicate};
@@ -16,7 +16,7 @@ use std::sync::Arc;
 #[derive(Clone, Debug)]
 pub struct KeyFilter {
     pub filter: Arc<Filter>,
-    pub told: ToldFields,
+    pub covered_fields: CoveredFields,
 }
 
 impl QueryPlan {
@@ -30,43 +30,47 @@ impl QueryPlan {
         is_by_id: bool,
     ) -> Result<Option<KeyFilter>> {
         let AccessPath::Index(scan) = &self.access else { return Ok(None) };
-        let Some(index) = indexes.get(scan.index).filter(|index| covered::has_values(index)) else {
+        let Some(index) = indexes.get(scan.index).filter(|index| covered::stores_values(index))
+        else {
             return Ok(None);
         };
-        let is_open = |node: &FilterNode| is_open(node, index, is_by_id);
+        let is_residual = |node: &FilterNode| is_residual(node, index, is_by_id);
         // A covered scan already filters on entries, and most filters are fully enforced by their
         // bounds.
-        if scan.told.is_some() || !is_open(filter.root()) {
+        if scan.covered_fields.is_some() || !is_residual(filter.root()) {
             return Ok(None);
         }
-        let told =
-            |filter: &Filter| covered::told(index, &NeededFields::of_filter(filter)?, is_by_id);
+        let covered_fields = |filter: &Filter| {
+            covered::covered_fields(index, &NeededFields::of_filter(filter)?, is_by_id)
+        };
         let conditions = filter.conditions().into_iter();
-        let asked: Vec<Filter> =
-            conditions.filter(|it| is_open(it.root()) && told(it).is_some()).collect();
-        if asked.is_empty() {
+        let residual: Vec<Filter> = conditions
+            .filter(|it| is_residual(it.root()) && covered_fields(it).is_some())
+            .collect();
+        if residual.is_empty() {
             return Ok(None);
         }
-        let filter = Arc::new(Filter::all_of(asked)?);
-        Ok(told(&filter).map(|told| KeyFilter { filter, told }))
+        let filter = Arc::new(Filter::all_of(residual)?);
+        Ok(covered_fields(&filter).map(|covered_fields| KeyFilter { filter, covered_fields }))
     }
 }
 
 /// Returns whether evaluating a predicate on index entries could reject keys that are within the
 /// bounds.
-fn is_open(node: &FilterNode, index: &IndexDescription, is_by_id: bool) -> bool {
-    let is_open_field = |field: &FieldPredicate| {
+fn is_residual(node: &FilterNode, index: &IndexDescription, is_by_id: bool) -> bool {
+    let is_residual_field = |field: &FieldPredicate| {
         let path = field.path.as_str();
-        let is_bounded = makes_bounds(&field.predicate) && covered::has_path(index, path, false);
+        let is_bounded =
+            has_exact_bounds(&field.predicate) && covered::has_path(index, path, false);
         !is_bounded && covered::has_path(index, path, is_by_id)
     };
     match node {
         FilterNode::And(all) => {
             let mut others = all.others().iter();
-            all.fields().iter().any(is_open_field)
-                || others.any(|node| is_open(node, index, is_by_id))
+            all.fields().iter().any(is_residual_field)
+                || others.any(|node| is_residual(node, index, is_by_id))
         }
-        FilterNode::Field(field) => is_open_field(field),
+        FilterNode::Field(field) => is_residual_field(field),
         FilterNode::Or(_) | FilterNode::Nor(_) | FilterNode::Expr(_) => true,
         FilterNode::Schema(_)
         | FilterNode::Sample(_)
@@ -78,7 +82,7 @@ fn is_open(node: &FilterNode, index: &IndexDescription, is_by_id: bool) -> bool 
 }
 
 /// Returns whether a predicate is evidently enforced exactly by its bounds.
-fn makes_bounds(predicate: &Predicate) -> bool {
+fn has_exact_bounds(predicate: &Predicate) -> bool {
     match predicate {
         Predicate::Compare(compare) => {
             is_plain(compare.operand().value()) && compare.order().collation().is_none()

@@ -5,39 +5,39 @@
 //! keys where the rules cannot decide. Collections are clustered by `_id` by default, so predicates
 //! on `_id` use the primary rows directly.
 
-mod alternatives;
 mod bounds;
-mod candidate;
+mod candidate_plan;
 mod choose;
+mod cost;
 mod covered;
 mod description;
-mod expressed;
+mod exact_bounds;
+mod explain;
+mod expr_bounds;
+mod geospatial;
 mod hint;
 mod hinted;
-mod implied;
+mod implication;
 mod interval;
 mod key_checks;
 mod key_filter;
-mod measure;
-mod needed;
+mod needed_fields;
+mod or_to_in;
 mod order;
-mod place;
-mod proof;
+mod predicates;
 mod ranges;
 mod scan;
-mod show;
 mod text;
-mod way;
 mod wildcard;
 
 pub use choose::{candidates, choose};
-pub use covered::ToldFields;
+pub use cost::{IndexStatistics, PlanTrial};
+pub use covered::CoveredFields;
 pub use description::IndexDescription;
 pub use hint::Hint;
 pub use key_checks::KeyChecks;
 pub use key_filter::KeyFilter;
-pub use measure::{IndexNumbers, PlanTrial};
-pub use needed::NeededFields;
+pub use needed_fields::NeededFields;
 
 use interval::Intervals;
 use quire_bson::{DocBuf, RawDoc};
@@ -109,7 +109,7 @@ pub struct IndexScan {
     /// True if a document can have several matching entries, so results must be deduplicated.
     pub repeats: bool,
     /// For a covered query, the fields to read from index entries instead of documents.
-    pub told: Option<ToldFields>,
+    pub covered_fields: Option<CoveredFields>,
     pub bounds: VisitedBounds,
 }
 
@@ -131,7 +131,7 @@ impl VisitedBounds {
 
     /// Returns the `indexBounds` document for `explain`.
     pub fn to_bson(&self) -> DocBuf {
-        show::bounds(&self.spec, &self.intervals, self.backwards)
+        explain::bounds(&self.spec, &self.intervals, self.backwards)
     }
 }
 
@@ -157,9 +157,9 @@ pub struct PlanOptions<'a> {
     /// The fields that the query reads, if it does not need whole documents.
     pub needed: Option<&'a NeededFields>,
     /// True if result order is unobservable unless a sort is requested.
-    pub any_order: bool,
+    pub ignores_order: bool,
     /// A source of key counts for cost estimation.
-    pub numbers: Option<&'a dyn IndexNumbers>,
+    pub numbers: Option<&'a dyn IndexStatistics>,
     /// The collation of the sort.
     pub sort_order: &'a ValueOrder,
 }

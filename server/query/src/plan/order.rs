@@ -28,7 +28,7 @@ pub(crate) fn direction(keys: &[KeyField<'_>], sort: &[(String, i32)]) -> Option
             FieldOrder::Ascending => true,
             FieldOrder::Descending => false,
             FieldOrder::Hashed
-            | FieldOrder::Words
+            | FieldOrder::Terms
             | FieldOrder::Paths
             | FieldOrder::Sphere
             | FieldOrder::Plane

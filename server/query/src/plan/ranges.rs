@@ -21,7 +21,7 @@ pub(crate) fn of_fields<'a>(
     fields: impl IntoIterator<Item = (FieldOrder, &'a Intervals)>,
 ) -> Vec<Range> {
     let fields: Vec<(FieldOrder, &Intervals)> = fields.into_iter().collect();
-    let kept = fields_kept(fields.iter().map(|(_, intervals)| *intervals));
+    let kept = ranged_field_count(fields.iter().map(|(_, intervals)| *intervals));
     let mut prefixes: Vec<Vec<u8>> = vec![Vec::new()];
     let mut ranges: Option<Vec<Range>> = None;
     for (order, intervals) in fields.into_iter().take(kept) {
@@ -40,7 +40,7 @@ pub(crate) fn of_fields<'a>(
 
 /// Returns the number of leading fields whose bounds are encoded in the ranges. The rest are
 /// checked during the scan.
-pub(crate) fn fields_kept<'a>(bounds: impl IntoIterator<Item = &'a Intervals>) -> usize {
+pub(crate) fn ranged_field_count<'a>(bounds: impl IntoIterator<Item = &'a Intervals>) -> usize {
     let (mut kept, mut prefixes, mut prefix_bytes) = (0, 1_usize, 0_usize);
     for intervals in bounds {
         let combined = prefixes.saturating_mul(intervals.len());

@@ -5,29 +5,29 @@
 //! under the same array are bounded together only if one `$elemMatch` ties them to the same
 //! element.
 
-use super::bounds::{FieldFacts, is_weak, of_predicate};
-use super::candidate::{Candidate, Conditions, Within};
+use super::bounds::{IndexedFieldInfo, is_unselective, of_predicate};
 use super::description::IndexDescription;
-use super::implied::implies;
+use super::geospatial;
+use super::implication::implies;
 use super::interval::Intervals;
 use super::order::{self, KeyField};
-use super::place;
+use super::predicates::{ElemMatchScope, IndexablePredicate, PlannerPredicates};
 use crate::filter::Predicate;
-use quire_geometry::CellCheck;
+use quire_geometry::GeoCellFilter;
 use quire_keys::{FieldOrder, IndexField, IndexKind, IndexSpec};
 
 /// Bounds for a synthetic key field that is not a document value: a text term, a geospatial cell or
 /// a wildcard path.
-pub(crate) struct MadeField {
+pub(crate) struct SyntheticField {
     pub(crate) at: usize,
     pub(crate) intervals: Intervals,
     /// Checks on the field's geospatial cells, if any.
-    pub(crate) cells: Vec<CellCheck>,
+    pub(crate) cells: Vec<GeoCellFilter>,
 }
 
-impl MadeField {
-    pub(crate) fn of(at: usize, intervals: Intervals) -> MadeField {
-        MadeField { at, intervals, cells: Vec::new() }
+impl SyntheticField {
+    pub(crate) fn of(at: usize, intervals: Intervals) -> SyntheticField {
+        SyntheticField { at, intervals, cells: Vec::new() }
     }
 }
 
@@ -44,22 +44,22 @@ pub(crate) struct ScanBounds {
     /// True if a document can have several keys within the bounds even without arrays.
     pub(crate) has_several_keys: bool,
     /// Checks on geospatial cells, by field position.
-    pub(crate) cells: Vec<(usize, CellCheck)>,
+    pub(crate) cells: Vec<(usize, GeoCellFilter)>,
 }
 
 /// One option for a field's bounds, with the `$elemMatch` that it comes from.
 #[derive(Default)]
 struct Choice {
     intervals: Intervals,
-    within: Option<Within>,
+    within: Option<ElemMatchScope>,
     weak: bool,
-    cells: Vec<CellCheck>,
+    cells: Vec<GeoCellFilter>,
 }
 
 /// Returns the scan bounds of an index for a filter, or `None` if the index is hidden or could miss
 /// matches.
 pub(crate) fn of_index(
-    conditions: &Conditions<'_>,
+    conditions: &PlannerPredicates<'_>,
     index: &IndexDescription,
 ) -> Option<ScanBounds> {
     of_index_with(conditions, index, None)
@@ -67,16 +67,19 @@ pub(crate) fn of_index(
 
 /// Like `of_index`, with caller-supplied bounds for a synthetic key field.
 pub(crate) fn of_index_with(
-    conditions: &Conditions<'_>,
+    conditions: &PlannerPredicates<'_>,
     index: &IndexDescription,
-    made: Option<&MadeField>,
+    synthetic: Option<&SyntheticField>,
 ) -> Option<ScanBounds> {
     let is_usable = !index.spec.hidden && has_all_matches(conditions, index);
-    is_usable.then(|| bounded(conditions, index, made))
+    is_usable.then(|| bounded(conditions, index, synthetic))
 }
 
 /// Returns the scan bounds of a hinted index, even if it omits some matching documents.
-pub(crate) fn of_hinted_index(conditions: &Conditions<'_>, index: &IndexDescription) -> ScanBounds {
+pub(crate) fn of_hinted_index(
+    conditions: &PlannerPredicates<'_>,
+    index: &IndexDescription,
+) -> ScanBounds {
     match has_all_matches(conditions, index) {
         true => bounded(conditions, index, None),
         false => whole(index),
@@ -96,9 +99,9 @@ pub(crate) fn whole(index: &IndexDescription) -> ScanBounds {
 }
 
 /// Returns whether the index is guaranteed to contain every matching document.
-fn has_all_matches(conditions: &Conditions<'_>, index: &IndexDescription) -> bool {
-    let is_on_places = matches!(index.spec.kind, IndexKind::Sphere | IndexKind::Plane(_));
-    if is_on_places && !place::has_place(conditions, &index.spec) {
+fn has_all_matches(conditions: &PlannerPredicates<'_>, index: &IndexDescription) -> bool {
+    let is_geospatial = matches!(index.spec.kind, IndexKind::Sphere | IndexKind::Plane(_));
+    if is_geospatial && !geospatial::requires_geometry(conditions, &index.spec) {
         return false;
     }
     // Special index kinds have their own rules for omitted documents, which the caller has checked.
@@ -113,7 +116,7 @@ fn has_all_matches(conditions: &Conditions<'_>, index: &IndexDescription) -> boo
 }
 
 /// Returns whether the predicate matches only documents that have a value on its path.
-fn rejects_absence(candidate: &Candidate<'_>, dotted: bool) -> bool {
+fn rejects_absence(candidate: &IndexablePredicate<'_>, dotted: bool) -> bool {
     match &*candidate.predicate {
         // A dotted path through an array of scalars has no value, yet satisfies the negation.
         Predicate::Not(inner) => !dotted && candidate.within.is_none() && inner.matches_missing(),
@@ -122,23 +125,23 @@ fn rejects_absence(candidate: &Candidate<'_>, dotted: bool) -> bool {
 }
 
 fn bounded(
-    conditions: &Conditions<'_>,
+    conditions: &PlannerPredicates<'_>,
     index: &IndexDescription,
-    made: Option<&MadeField>,
+    synthetic: Option<&SyntheticField>,
 ) -> ScanBounds {
     let fields = &index.spec.fields;
-    let mut chosen: Vec<Option<Within>> = Vec::new();
+    let mut chosen: Vec<Option<ElemMatchScope>> = Vec::new();
     let mut bounds = Vec::with_capacity(fields.len());
     let mut weak = Vec::with_capacity(fields.len());
     let mut cells = Vec::new();
     for (n, field) in fields.iter().enumerate() {
         let before = fields.iter().zip(&bounds).zip(&chosen).enumerate();
-        let earlier: Vec<(&IndexField, Option<Within>, bool)> = before
+        let earlier: Vec<(&IndexField, Option<ElemMatchScope>, bool)> = before
             .filter(|(_, ((_, bounds), _)): &(usize, ((_, &Intervals), _))| !bounds.is_all())
             .map(|(i, ((field, _), within))| (field, *within, index.is_multikey(i)))
             .collect();
-        let choice = match made.filter(|made| made.at == n) {
-            Some(MadeField { intervals, cells, .. }) => {
+        let choice = match synthetic.filter(|synthetic| synthetic.at == n) {
+            Some(SyntheticField { intervals, cells, .. }) => {
                 let (intervals, cells) = (intervals.clone(), cells.clone());
                 Some(Choice { intervals, cells, ..Choice::default() })
             }
@@ -156,44 +159,44 @@ fn bounded(
     let has_range = bounds.get(equal_fields).is_some_and(|b| !b.is_all())
         && weak.get(equal_fields) == Some(&false);
     // A geometry with several cells already marks the index as multikey.
-    let has_several_keys = made.is_some_and(|made| {
-        !made.intervals.is_single_point()
-            && fields.get(made.at).is_some_and(|field| !field.is_place())
+    let has_several_keys = synthetic.is_some_and(|synthetic| {
+        !synthetic.intervals.is_single_point()
+            && fields.get(synthetic.at).is_some_and(|field| !field.is_geospatial())
     });
     ScanBounds { bounds, equal_fields, fixed_fields, has_range, has_several_keys, cells }
 }
 
 fn choose_bounds(
-    conditions: &Conditions<'_>,
+    conditions: &PlannerPredicates<'_>,
     field: &IndexField,
     multikey: bool,
     spec: &IndexSpec,
-    earlier: &[(&IndexField, Option<Within>, bool)],
+    earlier: &[(&IndexField, Option<ElemMatchScope>, bool)],
 ) -> Option<Choice> {
     // Filters and index keys interpret numeric path components differently (index or name), so such
     // fields get no bounds.
     if field.has_position() {
         return None;
     }
-    let facts = FieldFacts { dotted: field.is_dotted(), multikey, order: &spec.order };
+    let field_info = IndexedFieldInfo { dotted: field.is_dotted(), multikey, order: &spec.order };
     let mut choices = Vec::new();
     for candidate in conditions.on_path(&field.path) {
-        let intervals = match field.is_place() {
-            true => place::of_predicate(&candidate.predicate, spec),
-            false => of_predicate(&candidate.predicate, facts),
+        let intervals = match field.is_geospatial() {
+            true => geospatial::of_predicate(&candidate.predicate, spec),
+            false => of_predicate(&candidate.predicate, field_info),
         };
         if let Some(intervals) = intervals {
-            let weak = is_weak(&candidate.predicate);
-            let cells = place::cell_check(&candidate.predicate, spec).into_iter().collect();
+            let weak = is_unselective(&candidate.predicate);
+            let cells = geospatial::cell_check(&candidate.predicate, spec).into_iter().collect();
             choices.push(Choice { intervals, within: candidate.within, weak, cells });
         }
     }
-    if !multikey && !field.is_place() {
-        let expressed = conditions.expressed.iter().filter(|it| *it.path == *field.path);
-        let expressed = expressed.filter_map(|it| it.intervals(facts, &conditions.order));
+    if !multikey && !field.is_geospatial() {
+        let expressed = conditions.expr_comparisons.iter().filter(|it| *it.path == *field.path);
+        let expressed = expressed.filter_map(|it| it.intervals(field_info, &conditions.order));
         choices.extend(expressed.map(|intervals| Choice { intervals, ..Choice::default() }));
     }
-    let choices = if multikey { by_item(choices) } else { all_together(choices) };
+    let choices = if multikey { intersect_by_element(choices) } else { intersect_all(choices) };
     let fitting = choices.into_iter().filter(|choice| {
         !choice.intervals.is_all()
             && (field.order != FieldOrder::Hashed || choice.intervals.is_points())
@@ -203,7 +206,7 @@ fn choose_bounds(
 }
 
 /// Intersects all choices, which is valid for a non-multikey field.
-fn all_together(choices: Vec<Choice>) -> Vec<Choice> {
+fn intersect_all(choices: Vec<Choice>) -> Vec<Choice> {
     let merged = choices.into_iter().reduce(|a, b| Choice {
         intervals: a.intervals.intersection(&b.intervals),
         within: None,
@@ -214,7 +217,7 @@ fn all_together(choices: Vec<Choice>) -> Vec<Choice> {
 }
 
 /// For a multikey field, intersects only the predicates of the same value-form `$elemMatch`.
-fn by_item(choices: Vec<Choice>) -> Vec<Choice> {
+fn intersect_by_element(choices: Vec<Choice>) -> Vec<Choice> {
     let mut merged: Vec<Choice> = Vec::new();
     for choice in choices {
         let same = merged.iter_mut().find(|other| {
@@ -234,8 +237,8 @@ fn by_item(choices: Vec<Choice>) -> Vec<Choice> {
 /// Returns whether a multikey field may be bounded in addition to an earlier bounded field.
 fn may_combine(
     field: &IndexField,
-    within: Option<Within>,
-    (other, other_within, other_multikey): (&IndexField, Option<Within>, bool),
+    within: Option<ElemMatchScope>,
+    (other, other_within, other_multikey): (&IndexField, Option<ElemMatchScope>, bool),
 ) -> bool {
     let shared =
         field.path.split('.').zip(other.path.split('.')).take_while(|(a, b)| a == b).count();
@@ -277,14 +280,14 @@ fn is_two_sided(interval: &super::interval::Interval) -> bool {
 
 /// Factors other than the bounds that determine a scan's order.
 #[derive(Clone, Copy, Debug, Default)]
-pub(crate) struct Manner {
+pub(crate) struct ScanOrdering {
     /// True if entries with equal keys are in `_id` order.
     pub(crate) ends_in_id: bool,
     /// Number of leading fields whose values are exploded into separate, merged scans.
-    pub(crate) apart: usize,
+    pub(crate) exploded_fields: usize,
     /// True if the scan is merged with other `$or` branches, so a field that is constant here may
     /// vary overall.
-    pub(crate) among_others: bool,
+    pub(crate) is_or_branch: bool,
 }
 
 impl ScanBounds {
@@ -293,30 +296,30 @@ impl ScanBounds {
         &self,
         index: &IndexDescription,
         sort: &[(String, i32)],
-        manner: Manner,
+        ordering: ScanOrdering,
     ) -> Option<bool> {
         let fields = &index.spec.fields;
         let mut keys: Vec<KeyField<'_>> = Vec::with_capacity(fields.len() + 1);
         for (n, (field, bounds)) in fields.iter().zip(&self.bounds).enumerate() {
             let multikey = index.is_multikey(n);
-            let is_apart = n < manner.apart;
-            let is_same = bounds.is_single_point() && !manner.among_others;
+            let is_exploded = n < ordering.exploded_fields;
+            let is_same = bounds.is_single_point() && !ordering.is_or_branch;
             keys.push(KeyField {
                 path: &field.path,
                 order: field.order,
                 // A multikey field is fixed only within the single-point prefix, where every
                 // scanned key has that value.
-                fixed: is_apart || is_same && (!multikey || n < self.fixed_fields),
+                fixed: is_exploded || is_same && (!multikey || n < self.fixed_fields),
                 // A geospatial cell holds many locations, and exploded values are interleaved by
                 // the merge.
                 sorts: !multikey
                     && !field.has_position()
-                    && !field.is_place()
-                    && (!is_apart || is_same),
+                    && !field.is_geospatial()
+                    && (!is_exploded || is_same),
                 unique: &*field.path == "_id",
             });
         }
-        if manner.ends_in_id && fields.iter().all(|field| &*field.path != "_id") {
+        if ordering.ends_in_id && fields.iter().all(|field| &*field.path != "_id") {
             // Entries with equal keys are ordered by primary key.
             keys.push(KeyField {
                 path: "_id",

@@ -7,8 +7,8 @@ use quire_bson::{Bson, Document, Regex, bson, doc};
 use quire_errors::CommandError;
 
 mod collated;
-mod kinds;
 mod property;
+mod special_indexes;
 
 fn parse(filter: &Document) -> Filter {
     let buf = DocBuf::from(filter);
@@ -55,7 +55,7 @@ pub(super) fn options() -> PlanOptions<'static> {
         max: None,
         wanted: None,
         needed: None,
-        any_order: false,
+        ignores_order: false,
         numbers: None,
         sort_order: &ValueOrder::BYTES,
     }
@@ -65,7 +65,7 @@ fn sort_of(sort: &Document) -> Vec<(String, i32)> {
     sort.iter().map(|(path, order)| (path.clone(), order.as_i32().unwrap())).collect()
 }
 
-fn shown_bounds(bounds: &VisitedBounds) -> String {
+fn format_bounds(bounds: &VisitedBounds) -> String {
     let fields = bounds.to_bson().as_raw().to_document().into_iter().map(|(path, list)| {
         let list = list.as_array().unwrap().iter().map(|text| text.as_str().unwrap());
         format!("{path}: {}", list.collect::<Vec<_>>().join(" "))
@@ -73,36 +73,38 @@ fn shown_bounds(bounds: &VisitedBounds) -> String {
     fields.collect::<Vec<_>>().join(", ")
 }
 
-fn shown_access(access: &AccessPath, indexes: &[IndexDescription]) -> String {
-    let way = |backwards: &bool| if *backwards { " backwards" } else { "" };
+fn format_access(access: &AccessPath, indexes: &[IndexDescription]) -> String {
+    let direction = |backwards: &bool| if *backwards { " backwards" } else { "" };
     match access {
         AccessPath::Nothing => "nothing".to_owned(),
-        AccessPath::Rows { backwards, by_id: false } => format!("rows{}", way(backwards)),
-        AccessPath::Rows { backwards, by_id: true } => format!("rows by _id{}", way(backwards)),
+        AccessPath::Rows { backwards, by_id: false } => format!("rows{}", direction(backwards)),
+        AccessPath::Rows { backwards, by_id: true } => {
+            format!("rows by _id{}", direction(backwards))
+        }
         AccessPath::RowLookups { bounds, backwards, .. } => {
-            format!("lookup {}{}", shown_bounds(bounds), way(backwards))
+            format!("lookup {}{}", format_bounds(bounds), direction(backwards))
         }
         AccessPath::RowRanges { bounds, backwards, .. } => {
-            format!("row range {}{}", shown_bounds(bounds), way(backwards))
+            format!("row range {}{}", format_bounds(bounds), direction(backwards))
         }
         AccessPath::Index(scan) => {
             let name = &indexes[scan.index].spec.name;
-            format!("{name}: {}{}", shown_bounds(&scan.bounds), way(&scan.backwards))
+            format!("{name}: {}{}", format_bounds(&scan.bounds), direction(&scan.backwards))
         }
         AccessPath::Merged(parts) => {
             let scan =
-                |part: &MergedScan| shown_access(&AccessPath::Index(part.scan.clone()), indexes);
+                |part: &MergedScan| format_access(&AccessPath::Index(part.scan.clone()), indexes);
             let parts: Vec<String> = parts.iter().map(scan).collect();
             format!("side by side {}", parts.join(" and "))
         }
         AccessPath::Intersection(parts) => {
             let scan =
-                |part: &MergedScan| shown_access(&AccessPath::Index(part.scan.clone()), indexes);
+                |part: &MergedScan| format_access(&AccessPath::Index(part.scan.clone()), indexes);
             let parts: Vec<String> = parts.iter().map(scan).collect();
             format!("both {}", parts.join(" and "))
         }
         AccessPath::Union(parts) => {
-            let parts: Vec<String> = parts.iter().map(|p| shown_access(p, indexes)).collect();
+            let parts: Vec<String> = parts.iter().map(|p| format_access(p, indexes)).collect();
             format!("union of {}", parts.join(" and "))
         }
     }
@@ -118,7 +120,7 @@ pub(super) fn planned(
     let sort = sort_of(sort);
     let plan = choose(&parse(filter), Some(&sort), indexes, options).unwrap();
     let sorted = if plan.provides_sort && !sort.is_empty() { ", sorted" } else { "" };
-    format!("{}{sorted}", shown_access(&plan.access, indexes))
+    format!("{}{sorted}", format_access(&plan.access, indexes))
 }
 
 fn check(filter: Document, indexes: &[IndexDescription], expected: &str) {
@@ -133,7 +135,7 @@ fn check_sorted(filter: Document, sort: Document, indexes: &[IndexDescription], 
 /// partial index.
 #[test]
 fn null_bounds_include_undefined_since_9_0() {
-    let constants = Constants { vocabulary: crate::Vocabulary::Of9_0, ..Constants::default() };
+    let constants = Constants { vocabulary: crate::Vocabulary::V9_0, ..Constants::default() };
     let filter = DocBuf::from(&doc! {"a.b": null});
     let filter = Filter::parse(filter.as_raw(), &Arc::new(constants)).unwrap();
     let of_null = partial(doc! {"a.b": 1}, doc! {"a.b": null});
@@ -141,7 +143,7 @@ fn null_bounds_include_undefined_since_9_0() {
         [(multikey(doc! {"a.b": 1}, 1), "a.b_1: a.b: [undefined, null]"), (of_null, "rows")]
     {
         let plan = choose(&filter, None, std::slice::from_ref(&index), &options()).unwrap();
-        assert_eq!(shown_access(&plan.access, &[index]), expected);
+        assert_eq!(format_access(&plan.access, &[index]), expected);
     }
 }
 
@@ -642,7 +644,7 @@ fn hinted(
         ..options()
     };
     let plan = choose(&parse(&filter), None, indexes, &options)?;
-    Ok(shown_access(&plan.access, indexes))
+    Ok(format_access(&plan.access, indexes))
 }
 
 #[test]

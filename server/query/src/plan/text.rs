@@ -1,10 +1,10 @@
 //! Planning of `$text` queries on a text index, which maps each term to its documents.
 
 use super::PlanOptions;
-use super::candidate::Conditions;
 use super::description::IndexDescription;
 use super::interval::{Interval, Intervals};
-use super::scan::{self, MadeField, ScanBounds};
+use super::predicates::PlannerPredicates;
+use super::scan::{self, ScanBounds, SyntheticField};
 use crate::filter::{FilterNode, text_in};
 use quire_bson::RawValue;
 use quire_errors::{Code, CommandError, Result};
@@ -27,15 +27,15 @@ pub(crate) fn check(sort: &[(String, i32)], options: &PlanOptions<'_>) -> Result
 /// Returns the text index bounds for the search terms. All prefix fields must have equality
 /// predicates.
 pub(crate) fn scan(
-    conditions: &Conditions<'_>,
+    conditions: &PlannerPredicates<'_>,
     index: &IndexDescription,
     search: &TextSearch,
 ) -> Option<ScanBounds> {
     index.spec.text_rules()?;
-    let at = index.spec.fields.iter().position(|field| field.order == FieldOrder::Words)?;
-    let words = search.terms().map(|term| Interval::point(RawValue::String(term).into()));
-    let words = MadeField::of(at, Intervals::of(words.collect()));
-    let scan = scan::of_index_with(conditions, index, Some(&words))?;
+    let at = index.spec.fields.iter().position(|field| field.order == FieldOrder::Terms)?;
+    let terms = search.terms().map(|term| Interval::point(RawValue::String(term).into()));
+    let terms = SyntheticField::of(at, Intervals::of(terms.collect()));
+    let scan = scan::of_index_with(conditions, index, Some(&terms))?;
     (scan.fixed_fields >= at).then_some(scan)
 }
 
@@ -45,7 +45,7 @@ pub(crate) fn is_in(branches: &[FilterNode]) -> bool {
 }
 
 /// Returns the error for a `$text` query without a usable index.
-pub(crate) fn unanswerable() -> CommandError {
+pub(crate) fn no_index_error() -> CommandError {
     CommandError::new(
         Code::NoQueryExecutionPlans,
         "error processing query: planner returned error :: caused by :: failed to use text index to \

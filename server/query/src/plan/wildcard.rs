@@ -3,10 +3,10 @@
 //! A wildcard index stores only leaf values: no whole documents or arrays, and nothing for missing
 //! fields. It therefore serves predicates on scalars, and `{$exists: true}` by scanning paths.
 
-use super::candidate::{Candidate, Conditions};
 use super::description::IndexDescription;
 use super::interval::{Interval, Intervals};
-use super::scan::{self, MadeField, ScanBounds};
+use super::predicates::{IndexablePredicate, PlannerPredicates};
+use super::scan::{self, ScanBounds, SyntheticField};
 use crate::filter::{Op, Operand, Predicate};
 use quire_bson::RawValue;
 use quire_keys::{FieldOrder, IndexField, IndexKind, IndexSpec, WildcardScope, array_position};
@@ -19,20 +19,20 @@ const PATHS_MAX: usize = 16;
 /// Returns the usable scans, each with the index specialised to its path. The most selective is
 /// last.
 pub(crate) fn scans(
-    conditions: &Conditions<'_>,
+    conditions: &PlannerPredicates<'_>,
     index: &IndexDescription,
     scope: &WildcardScope,
 ) -> Vec<(IndexDescription, ScanBounds)> {
     let served = conditions.candidates.iter().filter(|candidate| serves(candidate, scope));
     let paths: BTreeSet<&str> = served.map(|candidate| &*candidate.path).take(PATHS_MAX).collect();
     let scans = paths.into_iter().filter_map(|path| on_path(conditions, index, scope, path));
-    let mut scans: Vec<_> = scans.chain(in_front(conditions, index)).collect();
+    let mut scans: Vec<_> = scans.chain(prefix_scan(conditions, index)).collect();
     scans.sort_by_key(|(_, scan)| (scan.equal_fields, scan.has_range));
     scans
 }
 
 fn on_path(
-    conditions: &Conditions<'_>,
+    conditions: &PlannerPredicates<'_>,
     index: &IndexDescription,
     scope: &WildcardScope,
     path: &str,
@@ -40,25 +40,25 @@ fn on_path(
     let at = index.spec.fields.iter().position(|field| field.order == FieldOrder::Paths)?;
     // Predicates on values that the index does not store must not bound the scan.
     let conditions =
-        conditions.only(|it| it.path != path || (serves(it, scope) && !asks_for_container(it)));
+        conditions.only(|it| it.path != path || (serves(it, scope) && !tests_container_type(it)));
     let only_exists = conditions.on_path(path).all(|it| matches!(*it.predicate, Predicate::Exists));
     let index = as_index_on(index, at, path);
     let paths = if only_exists { with_below(path) } else { Intervals::of(vec![point(path)]) };
-    let scan = scan::of_index_with(&conditions, &index, Some(&MadeField::of(at, paths)))?;
+    let scan = scan::of_index_with(&conditions, &index, Some(&SyntheticField::of(at, paths)))?;
     // The scan is useful only if the path's entries are contiguous or the prefix has a range.
     (scan.equal_fields > at || scan.has_range).then_some((index, scan))
 }
 
 /// Returns a scan bounded only by the fields before the wildcard, for which every document has an
 /// entry.
-fn in_front(
-    conditions: &Conditions<'_>,
+fn prefix_scan(
+    conditions: &PlannerPredicates<'_>,
     index: &IndexDescription,
 ) -> Option<(IndexDescription, ScanBounds)> {
     let at = index.spec.fields.iter().position(|field| field.order == FieldOrder::Paths)?;
     let spec = IndexSpec { kind: IndexKind::Plain, ..(*index.spec).clone() };
     let index = IndexDescription { spec: Arc::new(spec), ..index.clone() };
-    let everything = MadeField::of(at, Intervals::all());
+    let everything = SyntheticField::of(at, Intervals::all());
     let scan = scan::of_index_with(conditions, &index, Some(&everything))?;
     let is_bounded = at > 0 && (scan.equal_fields > 0 || scan.has_range);
     is_bounded.then_some((index, scan))
@@ -88,12 +88,12 @@ fn with_below(path: &str) -> Intervals {
 
 /// Returns whether a predicate is a `$type` test for objects or arrays, which is scanned like
 /// `{$exists: true}`.
-fn asks_for_container(candidate: &Candidate<'_>) -> bool {
+fn tests_container_type(candidate: &IndexablePredicate<'_>) -> bool {
     matches!(&*candidate.predicate, Predicate::Type(types) if types.has_tag(0x03) || types.has_tag(0x04))
 }
 
 /// Returns whether the index has an entry for every document that satisfies the predicate.
-fn serves(candidate: &Candidate<'_>, scope: &WildcardScope) -> bool {
+fn serves(candidate: &IndexablePredicate<'_>, scope: &WildcardScope) -> bool {
     let path = &*candidate.path;
     // A numeric component may be an array index, which indexed paths do not contain.
     if path.split('.').any(|name| array_position(name).is_some()) {
@@ -117,20 +117,20 @@ fn serves(candidate: &Candidate<'_>, scope: &WildcardScope) -> bool {
     };
     match &*candidate.predicate {
         Predicate::Compare(compare) if compare.op() == Op::Eq => {
-            scope.has(path) && has_entry(compare.operand())
+            scope.includes(path) && has_entry(compare.operand())
         }
-        Predicate::Compare(compare) => scope.has(path) && scalar(compare.operand()),
-        Predicate::In(list) => scope.has(path) && list.values().iter().all(has_entry),
-        Predicate::Type(_) if asks_for_container(candidate) => scope.has_all_below(path),
+        Predicate::Compare(compare) => scope.includes(path) && scalar(compare.operand()),
+        Predicate::In(list) => scope.includes(path) && list.values().iter().all(has_entry),
+        Predicate::Type(_) if tests_container_type(candidate) => scope.includes_subtree(path),
         Predicate::Type(_) | Predicate::Regex(_) | Predicate::Modulo(_) | Predicate::Bits(_) => {
-            scope.has(path)
+            scope.includes(path)
         }
-        Predicate::Exists => scope.has_all_below(path),
+        Predicate::Exists => scope.includes_subtree(path),
         Predicate::Geo(_)
         | Predicate::Size(_)
         | Predicate::ElemMatch(_)
         | Predicate::Not(_)
-        | Predicate::OrNothing(_)
+        | Predicate::OrNoValues(_)
         | Predicate::All(_)
         | Predicate::Never => false,
     }

@@ -38,18 +38,18 @@ pub(super) fn projection(
         ProjectionKind::Exclusion if parser.seen.id_included => root.entries.remove("_id"),
         ProjectionKind::Inclusion | ProjectionKind::Exclusion => {}
     }
-    note_contents(&mut root);
+    mark_contents(&mut root);
     Ok(Projection { kind, root, positional: parser.seen.positional })
 }
 
 /// Records at each level whether a descendant is computed or positional.
-fn note_contents(fields: &mut Fields) {
+fn mark_contents(fields: &mut Fields) {
     for node in fields.entries.values_mut() {
         match node {
             Node::Computed(_) | Node::ElemMatch(_) => fields.computes = true,
             Node::Positional => fields.positional = true,
             Node::Nested(below) => {
-                note_contents(below);
+                mark_contents(below);
                 fields.computes |= below.computes;
                 fields.positional |= below.positional;
             }
@@ -153,26 +153,26 @@ impl Parser<'_> {
     }
 
     fn positional(&mut self, path: &str, part: Positional<'_>, fields: &mut Fields) -> Result<()> {
-        let refuse = |code, message: String| Err(CommandError::location(code, message));
+        let reject = |code, message: String| Err(CommandError::location(code, message));
         if self.seen.positional {
             let message = "Cannot specify more than one positional projection per query.";
-            return refuse(31276, message.to_owned());
+            return reject(31276, message.to_owned());
         }
         if self.seen.elem_match {
-            return refuse(31256, "Cannot specify positional operator and $elemMatch.".to_owned());
+            return reject(31256, "Cannot specify positional operator and $elemMatch.".to_owned());
         }
         let Some(filter) = self.filter else {
             let message = "Projections with a positional operator require a matcher";
-            return refuse(51050, message.to_owned());
+            return reject(51050, message.to_owned());
         };
         if path.ends_with(".$.") {
-            return refuse(31270, "Path cannot end with '.$.'".to_owned());
+            return reject(31270, "Path cannot end with '.$.'".to_owned());
         }
         if part.after == "$" || positional_part(part.after).is_some() {
-            return refuse(31287, format!("Cannot use positional operator twice: {path}"));
+            return reject(31287, format!("Cannot use positional operator twice: {path}"));
         }
         if !part.after.is_empty() {
-            return refuse(31394, positional_in_the_middle());
+            return reject(31394, positional_in_the_middle());
         }
         if has_expr(filter) {
             return Err(CommandError::new(
@@ -248,8 +248,8 @@ impl Parser<'_> {
                     }
                     // If it is not a valid `find` `$slice`, try the aggregation expression of the
                     // same name.
-                    Err(refusal) => self.computed(operator, whole).map_err(|error| {
-                        let text = slice_refusal(whole, &refusal, &error);
+                    Err(find_error) => self.computed(operator, whole).map_err(|error| {
+                        let text = slice_error_message(whole, &find_error, &error);
                         error.with_message(text)
                     })?,
                 }
@@ -414,7 +414,11 @@ fn positional_in_the_middle() -> String {
         .to_owned()
 }
 
-fn slice_refusal(whole: RawValue<'_>, find: &CommandError, expression: &CommandError) -> String {
+fn slice_error_message(
+    whole: RawValue<'_>,
+    find: &CommandError,
+    expression: &CommandError,
+) -> String {
     format!(
         "Invalid $slice syntax. The given syntax {} did not match the find() syntax because :: \
          {}: {} :: The given syntax did not match the expression $slice syntax. :: caused by :: {}",

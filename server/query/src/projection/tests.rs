@@ -16,7 +16,7 @@ fn find(spec: Document, doc: Document) -> Document {
     projection.apply(DocBuf::from(&doc).as_raw(), None).unwrap().as_raw().to_document()
 }
 
-fn refused(spec: Document, filter: Option<Document>, mode: ProjectionMode) -> (i32, String) {
+fn parse_error(spec: Document, filter: Option<Document>, mode: ProjectionMode) -> (i32, String) {
     let error = parse(&spec, filter.as_ref(), mode).unwrap_err();
     (error.code().number(), error.message().to_owned())
 }
@@ -129,7 +129,7 @@ fn mixing_inclusion_and_exclusion_is_rejected() {
             "Cannot do exclusion on field y in inclusion projection",
         ),
     ] {
-        assert_eq!(refused(spec, None, ProjectionMode::Find), (code, message.to_owned()));
+        assert_eq!(parse_error(spec, None, ProjectionMode::Find), (code, message.to_owned()));
     }
 }
 
@@ -141,7 +141,7 @@ fn path_collisions_are_rejected() {
         (doc! { "a.b": 1, "a.b.c": 1 }, 31249, "Path collision at a.b.c remaining portion c"),
         (doc! { "a.b": 1, "a": { "b": 1 } }, 31250, "Path collision at b"),
     ] {
-        assert_eq!(refused(spec, None, ProjectionMode::Find), (code, message.to_owned()));
+        assert_eq!(parse_error(spec, None, ProjectionMode::Find), (code, message.to_owned()));
     }
 }
 
@@ -180,7 +180,7 @@ fn malformed_projections_return_mongodb_errors() {
         ),
         (doc! { "a": { "$meta": "x" } }, 17308, "Unsupported argument to $meta: x"),
     ] {
-        assert_eq!(refused(spec, None, ProjectionMode::Find), (code, message.to_owned()));
+        assert_eq!(parse_error(spec, None, ProjectionMode::Find), (code, message.to_owned()));
     }
 }
 
@@ -196,19 +196,19 @@ fn misplaced_positional_operator_is_rejected() {
         (doc! { "b": 0, "a.$": 1 }, 31253),
         (doc! { "a.$": 0 }, 16410),
     ] {
-        assert_eq!(refused(spec.clone(), filter(), ProjectionMode::Find).0, code, "{spec}");
+        assert_eq!(parse_error(spec.clone(), filter(), ProjectionMode::Find).0, code, "{spec}");
     }
     let with_expr = doc! { "$or": [{ "a": 1 }, { "$expr": { "$eq": ["$a", 1] } }] };
-    assert_eq!(refused(doc! { "a.$": 1 }, Some(with_expr), ProjectionMode::Find).0, 224);
-    assert_eq!(refused(doc! { "a.$": 1 }, None, ProjectionMode::Find).0, 51050);
-    assert_eq!(refused(doc! { "a.$": 1 }, filter(), ProjectionMode::Aggregate).0, 31324);
+    assert_eq!(parse_error(doc! { "a.$": 1 }, Some(with_expr), ProjectionMode::Find).0, 224);
+    assert_eq!(parse_error(doc! { "a.$": 1 }, None, ProjectionMode::Find).0, 51050);
+    assert_eq!(parse_error(doc! { "a.$": 1 }, filter(), ProjectionMode::Aggregate).0, 31324);
 }
 
 #[test]
 fn project_stage_rejects_find_operators() {
     let spec = doc! { "a": { "$elemMatch": { "b": 1 } } };
-    assert_eq!(refused(spec, None, ProjectionMode::Aggregate).0, 168);
-    assert_eq!(refused(doc! {}, None, ProjectionMode::Aggregate).0, 51272);
+    assert_eq!(parse_error(spec, None, ProjectionMode::Aggregate).0, 168);
+    assert_eq!(parse_error(doc! {}, None, ProjectionMode::Aggregate).0, 51272);
 }
 
 #[test]
@@ -227,13 +227,13 @@ fn meta_is_allowed_in_both_kinds() {
 
 #[test]
 fn invalid_slice_reports_both_syntaxes() {
-    let (code, message) = refused(doc! { "a": { "$slice": "x" } }, None, ProjectionMode::Find);
+    let (code, message) = parse_error(doc! { "a": { "$slice": "x" } }, None, ProjectionMode::Find);
     assert_ne!(code, 31273);
     assert!(message.starts_with("Invalid $slice syntax. The given syntax { $slice: \"x\" }"));
     assert!(message.contains("Location31273: $slice only supports numbers and [skip, limit]"));
     // A `$slice` with a path collision also reports both errors.
     let beside = doc! { "a.$": 1, "a": { "$slice": 1 } };
-    let (code, message) = refused(beside, Some(doc! { "a": 1 }), ProjectionMode::Find);
+    let (code, message) = parse_error(beside, Some(doc! { "a": 1 }), ProjectionMode::Find);
     assert_eq!(code, 28667);
     assert!(message.contains("Location31250: Path collision at a"), "{message}");
 }
@@ -283,9 +283,9 @@ fn elem_match_conflicts_with_positional_operator() {
     let filter = || Some(doc! { "b": 1 });
     let elem_match = doc! { "$elemMatch": { "x": 1 } };
     let first = doc! { "a": elem_match.clone(), "b.$": 1 };
-    assert_eq!(refused(first, filter(), ProjectionMode::Find).0, 31256);
+    assert_eq!(parse_error(first, filter(), ProjectionMode::Find).0, 31256);
     let second = doc! { "b.$": 1, "a": elem_match };
-    assert_eq!(refused(second, filter(), ProjectionMode::Find).0, 31255);
+    assert_eq!(parse_error(second, filter(), ProjectionMode::Find).0, 31255);
 }
 
 fn project(spec: Document, doc: Document) -> Document {
@@ -335,7 +335,7 @@ fn invalid_expressions_are_rejected() {
         (doc! { "a": { "$foo": 1 } }, 31325),
         (doc! { "b": { "$add": [1, 2] }, "a": 0 }, 31254),
     ] {
-        assert_eq!(refused(spec.clone(), None, ProjectionMode::Find).0, code, "{spec}");
+        assert_eq!(parse_error(spec.clone(), None, ProjectionMode::Find).0, code, "{spec}");
     }
 }
 
@@ -366,6 +366,6 @@ fn dotted_and_nested_forms_merge() {
         (doc! { "b.c": 1, "b": 1 }, 31250),
         (doc! { "b": 1, "a": { "x": 1 }, "a.x": 1 }, 31250),
     ] {
-        assert_eq!(refused(spec.clone(), None, ProjectionMode::Find).0, code, "{spec}");
+        assert_eq!(parse_error(spec.clone(), None, ProjectionMode::Find).0, code, "{spec}");
     }
 }

@@ -6,42 +6,43 @@ use crate::filter::is_operator_document;
 use quire_bson::{Bson, Document, RawDoc, RawElement, RawValue, doc};
 
 /// Operators that modify a sibling operator and must stay with it.
-const BESIDE_OTHERS: &[&str] = &["$options", "$maxDistance", "$minDistance"];
+const MODIFIERS: &[&str] = &["$options", "$maxDistance", "$minDistance"];
 
 pub(super) fn filter(conditions: RawDoc<'_>) -> Document {
-    let mut apart = Vec::new();
+    let mut predicates = Vec::new();
     for condition in conditions {
-        take_apart(condition, &mut apart);
+        split_predicate(condition, &mut predicates);
     }
-    match apart.len() {
-        0 | 1 => apart.pop().unwrap_or_default(),
-        _ => doc! { "$and": apart },
+    match predicates.len() {
+        0 | 1 => predicates.pop().unwrap_or_default(),
+        _ => doc! { "$and": predicates },
     }
 }
 
-fn take_apart(condition: RawElement<'_>, apart: &mut Vec<Document>) {
+fn split_predicate(condition: RawElement<'_>, predicates: &mut Vec<Document>) {
     let (name, value) = (condition.key(), condition.value());
     match value {
         // `$comment` does not affect matching.
         _ if name == "$comment" => {}
         RawValue::Array(branches) if is_logical(name) => {
             let branches = branches.iter().filter_map(|branch| branch.value().as_document());
-            apart.push(doc! { name: branches.map(filter).collect::<Vec<_>>() });
+            predicates.push(doc! { name: branches.map(filter).collect::<Vec<_>>() });
         }
-        _ if name == "$expr" => apart.push(doc! { name: expression(value) }),
+        _ if name == "$expr" => predicates.push(doc! { name: expression(value) }),
         RawValue::Document(search) if name == "$text" => {
-            apart.push(doc! { name: operators(search) });
+            predicates.push(doc! { name: operators(search) });
         }
-        _ if name.starts_with('$') => apart.push(doc! { name: placeholder(value) }),
+        _ if name.starts_with('$') => predicates.push(doc! { name: placeholder(value) }),
         RawValue::Document(all) if is_operator_document(all) => {
-            if all.iter().any(|one| BESIDE_OTHERS.contains(&one.key())) {
-                apart.push(doc! { name: operators(all) });
+            if all.iter().any(|one| MODIFIERS.contains(&one.key())) {
+                predicates.push(doc! { name: operators(all) });
             } else {
-                apart.extend(all.iter().map(|one| doc! { name: { one.key(): operator(one) } }));
+                predicates
+                    .extend(all.iter().map(|one| doc! { name: { one.key(): operator(one) } }));
             }
         }
-        RawValue::Regex { .. } => apart.push(doc! { name: pattern() }),
-        _ => apart.push(doc! { name: { "$eq": placeholder(value) } }),
+        RawValue::Regex { .. } => predicates.push(doc! { name: pattern() }),
+        _ => predicates.push(doc! { name: { "$eq": placeholder(value) } }),
     }
 }
 
@@ -79,7 +80,7 @@ mod tests {
     #[test]
     fn filter_shape_keeps_operators() {
         let regex = Regex { pattern: "x".try_into().unwrap(), options: "i".try_into().unwrap() };
-        for (given, expected) in [
+        for (input, expected) in [
             (doc! {}, doc! {}),
             (doc! {"$comment": "x"}, doc! {}),
             (doc! {"a": {"b": 1}}, doc! {"a": {"$eq": "?object"}}),
@@ -101,7 +102,7 @@ mod tests {
             ),
             (doc! {"$expr": {"$gt": ["$a", 5]}}, doc! {"$expr": {"$gt": ["$a", "?number"]}}),
         ] {
-            assert_eq!(filter(DocBuf::from(&given).as_raw()), expected, "{given}");
+            assert_eq!(filter(DocBuf::from(&input).as_raw()), expected, "{input}");
         }
     }
 }

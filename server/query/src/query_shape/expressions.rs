@@ -56,7 +56,7 @@ fn is_zero(value: RawValue<'_>) -> bool {
 
 pub(super) fn of_each_field(
     fields: RawDoc<'_>,
-    mut told: impl FnMut(RawValue<'_>) -> Bson,
+    mut shape_of: impl FnMut(RawValue<'_>) -> Bson,
 ) -> Document {
-    fields.iter().map(|field| (field.key().to_owned(), told(field.value()))).collect()
+    fields.iter().map(|field| (field.key().to_owned(), shape_of(field.value()))).collect()
 }

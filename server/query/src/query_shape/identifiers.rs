@@ -12,38 +12,38 @@ impl QueryShape {
     /// Returns the shape with all user-defined identifiers replaced. Each component of a dotted
     /// path is replaced separately.
     pub fn renamed(&self, rename: Rename<'_>) -> Document {
-        let told = |(argument, value): (&String, &Bson)| {
+        let transform = |(argument, value): (&String, &Bson)| {
             let value = match (argument.as_str(), value) {
                 ("command" | "collation", value) => value.clone(),
-                ("cmdNs", Bson::Document(place)) => namespace(place, rename).into(),
+                ("cmdNs", Bson::Document(names)) => namespace(names, rename).into(),
                 ("pipeline", Bson::Array(stages)) => pipeline(stages, rename),
                 (_, value) => renamed(value, rename),
             };
             (argument.clone(), value)
         };
-        self.document.iter().map(told).collect()
+        self.document.iter().map(transform).collect()
     }
 }
 
-fn namespace(place: &Document, rename: Rename<'_>) -> Document {
+fn namespace(names: &Document, rename: Rename<'_>) -> Document {
     let part = |(part, name): (&String, &Bson)| {
         let name = name.as_str().unwrap_or_default();
         // The `$cmd.aggregate` pseudo-collection is not a user-defined name.
         let name = if name.starts_with('$') { name.to_owned() } else { rename(name) };
         (part.clone(), Bson::String(name))
     };
-    place.iter().map(part).collect()
+    names.iter().map(part).collect()
 }
 
 fn pipeline(stages: &[Bson], rename: Rename<'_>) -> Bson {
     let stage = |stage: &Bson| match stage {
-        Bson::Document(stage) => stage.iter().map(|it| renamed_stage(it, rename)).collect(),
+        Bson::Document(stage) => stage.iter().map(|it| transform_stage(it, rename)).collect(),
         _ => Document::new(),
     };
     stages.iter().map(stage).collect()
 }
 
-fn renamed_stage((name, value): (&String, &Bson), rename: Rename<'_>) -> (String, Bson) {
+fn transform_stage((name, value): (&String, &Bson), rename: Rename<'_>) -> (String, Bson) {
     let value = match value {
         Bson::Document(options) if has_options(name) => options_of(options, rename).into(),
         Bson::Document(facets) if name == "$facet" => {
@@ -77,7 +77,7 @@ fn options_of(options: &Document, rename: Rename<'_>) -> Document {
 
 fn renamed(value: &Bson, rename: Rename<'_>) -> Bson {
     match value {
-        Bson::String(text) => Bson::String(word(text, rename)),
+        Bson::String(text) => Bson::String(transform_text(text, rename)),
         Bson::Document(fields) => {
             let field =
                 |(name, value): (&String, &Bson)| (key(name, rename), renamed(value, rename));
@@ -90,11 +90,11 @@ fn renamed(value: &Bson, rename: Rename<'_>) -> Bson {
 
 /// Transforms a field name. Operator names are kept.
 fn key(name: &str, rename: Rename<'_>) -> String {
-    if name.starts_with('$') { name.to_owned() } else { words(name, rename) }
+    if name.starts_with('$') { name.to_owned() } else { transform_path(name, rename) }
 }
 
 /// Transforms a name, path or field reference. Placeholders, system variables and `_id` are kept.
-fn word(text: &str, rename: Rename<'_>) -> String {
+fn transform_text(text: &str, rename: Rename<'_>) -> String {
     if text.starts_with('?') || text == "[]" {
         return text.to_owned();
     }
@@ -103,17 +103,17 @@ fn word(text: &str, rename: Rename<'_>) -> String {
         let is_known = name.starts_with(|first: char| first.is_ascii_uppercase());
         let name = if is_known { name.to_owned() } else { rename(name) };
         return match path {
-            Some(path) => format!("$${name}.{}", words(path, rename)),
+            Some(path) => format!("$${name}.{}", transform_path(path, rename)),
             None => format!("$${name}"),
         };
     }
     match text.strip_prefix('$') {
-        Some(path) => format!("${}", words(path, rename)),
-        None => words(text, rename),
+        Some(path) => format!("${}", transform_path(path, rename)),
+        None => transform_path(text, rename),
     }
 }
 
-fn words(path: &str, rename: Rename<'_>) -> String {
+fn transform_path(path: &str, rename: Rename<'_>) -> String {
     let part = |part: &str| if part == "_id" { part.to_owned() } else { rename(part) };
     path.split('.').map(part).collect::<Vec<_>>().join(".")
 }

@@ -47,8 +47,8 @@ mod tests {
             (Bson::Array(vec![1.into(), "x".into()]), "?array<>"),
         ] {
             let held = DocBuf::from(&doc! {"v": value});
-            let told = placeholder(held.as_raw().get("v").unwrap());
-            assert_eq!(told, Bson::from(expected));
+            let actual = placeholder(held.as_raw().get("v").unwrap());
+            assert_eq!(actual, Bson::from(expected));
         }
     }
 }

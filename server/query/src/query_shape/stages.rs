@@ -5,7 +5,7 @@ use super::expressions::{expression, of_each_field, projection};
 use quire_bson::{Bson, Document, RawDoc, RawElement, RawValue};
 
 /// Stage options whose strings are identifiers or keywords rather than literals.
-const NAMING: &[&str] = &[
+const IDENTIFIER_OPTIONS: &[&str] = &[
     "as",
     "coll",
     "connectFromField",
@@ -61,43 +61,45 @@ pub(super) fn has_options(stage: &str) -> bool {
 
 pub(super) fn pipeline(stages: RawDoc<'_>) -> Bson {
     let stages = stages.iter().filter_map(|stage| stage.value().as_document());
-    stages.map(|stage| stage.iter().map(told).collect::<Document>()).collect()
+    stages.map(|stage| stage.iter().map(stage_shape).collect::<Document>()).collect()
 }
 
-fn told(stage: RawElement<'_>) -> (String, Bson) {
+fn stage_shape(stage: RawElement<'_>) -> (String, Bson) {
     let name = stage.key();
-    let shown = match (name, stage.value()) {
+    let shaped = match (name, stage.value()) {
         ("$match", RawValue::Document(conditions)) => filter(conditions).into(),
         ("$project", RawValue::Document(fields)) => projection(fields).into(),
         ("$sort" | "$unset", value) => value.to_bson(),
         // A plain string operand is always an identifier.
         (_, RawValue::String(named)) => Bson::from(named),
         ("$facet", RawValue::Document(each)) => of_each_field(each, within).into(),
-        (_, RawValue::Document(given)) if has_options(name) => options(given).into(),
+        (_, RawValue::Document(stage_options)) if has_options(name) => {
+            options(stage_options).into()
+        }
         (_, value) => expression(value),
     };
-    (name.to_owned(), shown)
+    (name.to_owned(), shaped)
 }
 
 fn within(stages: RawValue<'_>) -> Bson {
     stages.as_array().map_or_else(|| expression(stages), pipeline)
 }
 
-fn options(given: RawDoc<'_>) -> Document {
+fn options(stage_options: RawDoc<'_>) -> Document {
     let option = |option: RawElement<'_>| {
         let name = option.key();
-        let shown = match (name, option.value()) {
+        let shaped = match (name, option.value()) {
             ("pipeline", stages) => within(stages),
             ("query" | "restrictSearchWithMatch", RawValue::Document(conditions)) => {
                 filter(conditions).into()
             }
             ("sortBy", order) => order.to_bson(),
-            (name, value) if NAMING.contains(&name) => named(value),
+            (name, value) if IDENTIFIER_OPTIONS.contains(&name) => named(value),
             (_, value) => expression(value),
         };
-        (name.to_owned(), shown)
+        (name.to_owned(), shaped)
     };
-    given.iter().map(option).collect()
+    stage_options.iter().map(option).collect()
 }
 
 /// Returns the shape of an identifier option: a name, a list of names, or a document such as `{db,
@@ -108,7 +110,7 @@ fn named(value: RawValue<'_>) -> Bson {
         RawValue::Array(names) if names.iter().all(|name| name.value().as_str().is_some()) => {
             value.to_bson()
         }
-        RawValue::Document(place) => options(place).into(),
+        RawValue::Document(target) => options(target).into(),
         other => within(other),
     }
 }
@@ -129,12 +131,12 @@ mod tests {
             "from": "d", "let": {"x": "$a", "y": 5}, "as": "found",
             "pipeline": [{"$match": {"b": 3}}],
         }};
-        let told = doc! {"$lookup": {
+        let stage_shape = doc! {"$lookup": {
             "from": "d", "let": {"x": "$a", "y": "?number"}, "as": "found",
             "pipeline": [{"$match": {"b": {"$eq": "?number"}}}],
         }};
         for (stage, expected) in [
-            (lookup, told),
+            (lookup, stage_shape),
             (doc! {"$unionWith": "d"}, doc! {"$unionWith": "d"}),
             (doc! {"$unset": ["a", "b"]}, doc! {"$unset": ["a", "b"]}),
             (doc! {"$set": {"a": "secret"}}, doc! {"$set": {"a": "?string"}}),

@@ -63,7 +63,7 @@ impl Backtracking {
         if text.len() <= SHORT_BYTES_MAX {
             return self.regex.is_match(text).map_err(|_| limit_exceeded());
         }
-        self.first_of_places(text, 0, |input| {
+        self.search_each_position(text, 0, |input| {
             self.regex.is_match_input(input).map(|is_match| is_match.then_some(()))
         })
         .map(|found| found.is_some())
@@ -78,21 +78,21 @@ impl Backtracking {
             let found = self.regex.captures_from_pos(text, from);
             return found.map(|found| found.map(groups)).map_err(|_| limit_exceeded());
         }
-        let look = |input| self.regex.captures_input(input).map(|found| found.map(groups));
-        self.first_of_places(text, from, look)
+        let search = |input| self.regex.captures_input(input).map(|found| found.map(groups));
+        self.search_each_position(text, from, search)
     }
 
     /// Tries an anchored match at each position in turn, checking for interruption in between.
-    fn first_of_places<'t, T>(
+    fn search_each_position<'t, T>(
         &self,
         text: &'t str,
         from: usize,
-        look: impl Fn(RegexInput<'t, str>) -> Result<Option<T>, fancy_regex::Error>,
+        search: impl Fn(RegexInput<'t, str>) -> Result<Option<T>, fancy_regex::Error>,
     ) -> Result<Option<T>> {
-        for place in (from..=text.len()).filter(|place| text.is_char_boundary(*place)) {
+        for position in (from..=text.len()).filter(|position| text.is_char_boundary(*position)) {
             checkpoint()?;
-            let input = RegexInput::new(text).from_pos(place).anchored(true);
-            if let Some(found) = look(input).map_err(|_| limit_exceeded())? {
+            let input = RegexInput::new(text).from_pos(position).anchored(true);
+            if let Some(found) = search(input).map_err(|_| limit_exceeded())? {
                 return Ok(Some(found));
             }
         }

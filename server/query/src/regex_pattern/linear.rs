@@ -27,7 +27,7 @@ const STATE_BYTES: usize = 64;
 /// Capacity of a lazy DFA's cache during a search. The next constant limits what is retained
 /// between searches.
 const CACHE_BYTES: usize = 4 << 20;
-const RESTING_BYTES_MAX: usize = 64 << 10;
+const RETAINED_BYTES_MAX: usize = 64 << 10;
 
 /// Number of text bytes between interruption checks.
 const STRIDE: usize = 64;
@@ -44,14 +44,14 @@ pub(super) struct Linear {
 
 /// The reason a DFA search ended early.
 enum Stopped {
-    By(CommandError),
+    Interrupted(CommandError),
     /// The DFA gave up, for example at a Unicode word boundary next to non-ASCII text.
-    Lost,
+    GaveUp,
 }
 
 impl From<CommandError> for Stopped {
     fn from(error: CommandError) -> Stopped {
-        Stopped::By(error)
+        Stopped::Interrupted(error)
     }
 }
 
@@ -77,7 +77,7 @@ impl Linear {
         if steps > STEPS_MAX {
             match self.walk(|automata, caches| automata.end(caches, text.as_bytes(), 0, true)) {
                 Ok(end) => return Ok(end.is_some()),
-                Err(stopped) => stopped.or_few(steps)?,
+                Err(stopped) => stopped.check_fallback(steps)?,
             }
         }
         Ok(self.regex.is_match(text))
@@ -98,7 +98,7 @@ impl Linear {
             }
             Ok(Some(_)) => Err(limit_exceeded()),
             Err(stopped) => {
-                stopped.or_few(steps)?;
+                stopped.check_fallback(steps)?;
                 Ok(self.groups(Input::new(text).range(rest)))
             }
         }
@@ -121,12 +121,12 @@ impl Linear {
         search: impl FnOnce(&Automata, &mut lazy::Cache) -> Result<T, Stopped>,
     ) -> Result<T, Stopped> {
         let automata = self.automata.get_or_init(|| Automata::new(&self.text));
-        let automata = automata.as_ref().ok_or(Stopped::Lost)?;
-        let resting = automata.resting.lock().unwrap_or_else(PoisonError::into_inner).take();
-        let mut caches = resting.unwrap_or_else(|| Box::new(automata.regex.create_cache()));
+        let automata = automata.as_ref().ok_or(Stopped::GaveUp)?;
+        let retained = automata.retained.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let mut caches = retained.unwrap_or_else(|| Box::new(automata.regex.create_cache()));
         let found = search(automata, &mut caches);
-        if caches.memory_usage() <= RESTING_BYTES_MAX {
-            *automata.resting.lock().unwrap_or_else(PoisonError::into_inner) = Some(caches);
+        if caches.memory_usage() <= RETAINED_BYTES_MAX {
+            *automata.retained.lock().unwrap_or_else(PoisonError::into_inner) = Some(caches);
         }
         found
     }
@@ -135,11 +135,11 @@ impl Linear {
 impl Stopped {
     /// Fails unless the search can fall back to the uninterruptible engine, whose worst case is
     /// `steps`.
-    fn or_few(self, steps: usize) -> Result<()> {
+    fn check_fallback(self, steps: usize) -> Result<()> {
         match self {
-            Stopped::By(error) => Err(error),
-            Stopped::Lost if steps > GROUP_STEPS_MAX => Err(limit_exceeded()),
-            Stopped::Lost => Ok(()),
+            Stopped::Interrupted(error) => Err(error),
+            Stopped::GaveUp if steps > GROUP_STEPS_MAX => Err(limit_exceeded()),
+            Stopped::GaveUp => Ok(()),
         }
     }
 }
@@ -149,7 +149,7 @@ impl Stopped {
 struct Automata {
     regex: lazy::Regex,
     /// The DFA cache retained from the previous search.
-    resting: Mutex<Option<Box<lazy::Cache>>>,
+    retained: Mutex<Option<Box<lazy::Cache>>>,
 }
 
 impl Automata {
@@ -161,7 +161,7 @@ impl Automata {
         let program = thompson::Config::new().nfa_size_limit(Some(PROGRAM_BYTES_MAX));
         let mut builder = lazy::Regex::builder();
         let regex = builder.dfa(config).syntax(syntax()).thompson(program).build(text).ok()?;
-        Some(Automata { regex, resting: Mutex::new(None) })
+        Some(Automata { regex, retained: Mutex::new(None) })
     }
 
     fn find(
@@ -185,13 +185,13 @@ impl Automata {
     ) -> Result<Option<usize>, Stopped> {
         let (dfa, cache) = (self.regex.forward(), caches.as_parts_mut().0);
         let start = dfa.start_state_forward(cache, &Input::new(text).range(from..));
-        let mut state = start.map_err(|_| Stopped::Lost)?;
+        let mut state = start.map_err(|_| Stopped::GaveUp)?;
         let mut end = None;
         for (at, byte) in text.iter().enumerate().skip(from) {
             if at.is_multiple_of(STRIDE) {
                 checkpoint()?;
             }
-            state = dfa.next_state(cache, state, *byte).map_err(|_| Stopped::Lost)?;
+            state = dfa.next_state(cache, state, *byte).map_err(|_| Stopped::GaveUp)?;
             // The DFA reports a match one byte after it ends.
             if state.is_match() {
                 end = Some(at);
@@ -201,10 +201,10 @@ impl Automata {
             } else if state.is_dead() {
                 return Ok(end);
             } else if state.is_quit() {
-                return Err(Stopped::Lost);
+                return Err(Stopped::GaveUp);
             }
         }
-        state = dfa.next_eoi_state(cache, state).map_err(|_| Stopped::Lost)?;
+        state = dfa.next_eoi_state(cache, state).map_err(|_| Stopped::GaveUp)?;
         Ok(if state.is_match() { Some(text.len()) } else { end })
     }
 
@@ -217,7 +217,7 @@ impl Automata {
     ) -> Result<usize, Stopped> {
         let (dfa, cache) = (self.regex.reverse(), caches.as_parts_mut().1);
         let input = Input::new(text).range(range.clone()).anchored(Anchored::Yes);
-        let mut state = dfa.start_state_reverse(cache, &input).map_err(|_| Stopped::Lost)?;
+        let mut state = dfa.start_state_reverse(cache, &input).map_err(|_| Stopped::GaveUp)?;
         let mut start = range.end;
         let within = text.get(range.clone()).unwrap_or_default();
         for (offset, byte) in within.iter().enumerate().rev() {
@@ -225,13 +225,13 @@ impl Automata {
             if at.is_multiple_of(STRIDE) {
                 checkpoint()?;
             }
-            state = dfa.next_state(cache, state, *byte).map_err(|_| Stopped::Lost)?;
+            state = dfa.next_state(cache, state, *byte).map_err(|_| Stopped::GaveUp)?;
             if state.is_match() {
                 start = at + 1;
             } else if state.is_dead() {
                 return Ok(start);
             } else if state.is_quit() {
-                return Err(Stopped::Lost);
+                return Err(Stopped::GaveUp);
             }
         }
         // Feed the preceding byte, which matters for assertions such as word boundaries.
@@ -240,7 +240,7 @@ impl Automata {
             Some(byte) => dfa.next_state(cache, state, *byte),
             None => dfa.next_eoi_state(cache, state),
         };
-        let state = state.map_err(|_| Stopped::Lost)?;
+        let state = state.map_err(|_| Stopped::GaveUp)?;
         Ok(if state.is_match() { range.start } else { start })
     }
 }

@@ -102,8 +102,9 @@ fn invalid_patterns_are_rejected() {
         "(?<!a(bc*))b",
         "(?<=a{2,})b",
     ] {
-        let error =
-            RegexPattern::new(source, "").err().unwrap_or_else(|| panic!("{source} should not compile"));
+        let error = RegexPattern::new(source, "")
+            .err()
+            .unwrap_or_else(|| panic!("{source} should not compile"));
         assert_eq!(error.code().number(), 51091, "{source}");
     }
 }

@@ -135,13 +135,13 @@ impl Translator {
             '$' => self.out.push_str(TEXT_END),
             '?' => self.quantifier("?"),
             '*' | '+' => {
-                self.refuse_endless()?;
+                self.reject_unbounded()?;
                 self.quantifier(c.encode_utf8(&mut [0; 4]));
             }
             '{' => match self.counted() {
                 Some(count) => {
                     if count.ends_with(",}") {
-                        self.refuse_endless()?;
+                        self.reject_unbounded()?;
                     }
                     self.quantifier(&count);
                 }
@@ -191,7 +191,7 @@ impl Translator {
         push_literal(&mut self.out, c);
     }
 
-    fn refuse_endless(&self) -> Result<(), String> {
+    fn reject_unbounded(&self) -> Result<(), String> {
         match self.flags.bounded {
             true => Err("length of lookbehind assertion is not limited".to_owned()),
             false => Ok(()),
@@ -272,10 +272,10 @@ impl Translator {
 
     /// Returns the opening of the lookaround that was just consumed, prefixed with `start`.
     fn opened_since(&self, start: &str) -> String {
-        let behind = self.at.checked_sub(2).and_then(|at| self.chars.get(at));
+        let previous = self.at.checked_sub(2).and_then(|at| self.chars.get(at));
         let last = self.at.checked_sub(1).and_then(|at| self.chars.get(at));
         let mut text = start.to_owned();
-        if behind.is_some_and(|(c, _)| *c == '<') {
+        if previous.is_some_and(|(c, _)| *c == '<') {
             text.push('<');
         }
         text.extend(last.map(|(c, _)| *c));

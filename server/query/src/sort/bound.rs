@@ -20,7 +20,7 @@ impl SortPattern {
 
     /// Returns true if the document certainly sorts after the cutoff. Otherwise its key must be
     /// compared.
-    pub(crate) fn is_behind(&self, doc: RawDoc<'_>, bound: SortBound) -> bool {
+    pub(crate) fn is_past_cutoff(&self, doc: RawDoc<'_>, bound: SortBound) -> bool {
         let Some((name, direction)) = self.only_field() else { return false };
         // Other numeric types may not convert to a double exactly.
         let number = match doc.get(name) {

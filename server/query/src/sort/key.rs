@@ -59,7 +59,7 @@ fn append(sort: &SortPattern, value: RawValue<'_>, direction: i32, out: &mut Vec
 }
 
 fn write_smallest(sort: &SortPattern, row: PipelineRow<'_>, out: &mut Vec<u8>) -> Result<()> {
-    expand(&cursors(sort, row), &mut Best::behind(out, sort))
+    expand(&cursors(sort, row), &mut Best::appending_to(out, sort))
 }
 
 fn cursors<'a, 'p>(sort: &'p SortPattern, row: PipelineRow<'a>) -> Vec<Cursor<'a, 'p>> {
@@ -69,7 +69,7 @@ fn cursors<'a, 'p>(sort: &'p SortPattern, row: PipelineRow<'a>) -> Vec<Cursor<'a
 /// Returns the values that make up a row's sort key.
 pub(super) fn values<'a>(sort: &SortPattern, row: PipelineRow<'a>) -> Result<Vec<RawValue<'a>>> {
     let mut key = Vec::new();
-    let mut best = Best { values: Some(Vec::new()), ..Best::behind(&mut key, sort) };
+    let mut best = Best { values: Some(Vec::new()), ..Best::appending_to(&mut key, sort) };
     expand(&cursors(sort, row), &mut best)?;
     Ok(best.values.unwrap_or_default())
 }
@@ -86,7 +86,7 @@ struct Best<'b, 'a> {
 }
 
 impl<'b, 'a> Best<'b, 'a> {
-    fn behind(out: &'b mut Vec<u8>, sort: &'b SortPattern) -> Best<'b, 'a> {
+    fn appending_to(out: &'b mut Vec<u8>, sort: &'b SortPattern) -> Best<'b, 'a> {
         Best { sort, start: out.len(), out, scratch: Vec::new(), found: false, values: None }
     }
 

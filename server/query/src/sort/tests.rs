@@ -6,7 +6,7 @@ fn pattern(spec: Document) -> SortPattern {
     SortPattern::parse(DocBuf::from(&spec).as_raw(), &ValueOrder::BYTES).unwrap()
 }
 
-fn refused(spec: Document) -> (i32, String) {
+fn parse_error(spec: Document) -> (i32, String) {
     let error = SortPattern::parse(DocBuf::from(&spec).as_raw(), &ValueOrder::BYTES).unwrap_err();
     (error.code().number(), error.message().to_owned())
 }
@@ -41,7 +41,7 @@ fn empty_pattern_preserves_order() {
 fn natural_is_parsed_separately() {
     let sort = pattern(doc! { "$natural": -1 });
     assert_eq!((sort.natural(), sort.is_empty()), (Some(-1), true));
-    assert_eq!(refused(doc! { "$natural": 1, "a": 1 }).0, 2);
+    assert_eq!(parse_error(doc! { "$natural": 1, "a": 1 }).0, 2);
 }
 
 #[test]
@@ -72,7 +72,7 @@ fn invalid_patterns_return_mongodb_errors() {
         (doc! { "": 1 }, 40352, "FieldPath cannot be constructed with empty string"),
         (doc! { "a.": 1 }, 40353, "FieldPath must not end with a '.'."),
     ] {
-        assert_eq!(refused(spec), (code, message.to_owned()));
+        assert_eq!(parse_error(spec), (code, message.to_owned()));
     }
 }
 
@@ -83,7 +83,7 @@ fn duplicate_or_excess_fields_are_rejected() {
     let error = SortPattern::parse(twice.finish().as_raw(), &ValueOrder::BYTES).unwrap_err();
     assert_eq!(error.code().number(), 7472500);
     let many: Document = (0..33).map(|n| (format!("f{n}"), Bson::Int32(1))).collect();
-    assert_eq!(refused(many).0, 13103);
+    assert_eq!(parse_error(many).0, 13103);
 }
 
 #[test]

@@ -40,7 +40,7 @@ pub struct SpilledDocuments {
 impl SpilledDocuments {
     /// Pushes the next documents until the output stops. Returns [`Flow::More`] at the end of the
     /// file.
-    pub fn give(
+    pub fn produce(
         &mut self,
         output: &mut dyn FnMut(PipelineRow<'_>) -> Result<Flow>,
     ) -> Result<Flow> {
@@ -56,7 +56,7 @@ impl SpilledDocuments {
     }
 
     /// Releases the read buffer while the cursor is idle.
-    pub fn rest(&mut self) {
+    pub fn on_idle(&mut self) {
         self.reader.rest();
     }
 }

@@ -101,7 +101,7 @@ impl Merge {
     }
 
     /// Passes the next rows in order to `take` until it stops or the countdown `left` reaches zero.
-    pub(crate) fn give(
+    pub(crate) fn produce(
         &mut self,
         left: &mut Option<u64>,
         take: &mut TakeKeyed<'_>,
@@ -131,7 +131,7 @@ impl Merge {
     }
 
     /// Releases the read buffers while the cursor is idle, keeping only the offsets.
-    pub(crate) fn rest(&mut self) {
+    pub(crate) fn on_idle(&mut self) {
         self.runs.iter_mut().for_each(RecordReader::rest);
     }
 }

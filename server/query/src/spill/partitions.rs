@@ -13,10 +13,10 @@ use std::ops::Range;
 const PARTITIONS: usize = 32;
 
 /// Write buffer size per partition.
-const PIECE_BYTES: usize = 16 << 10;
+const CHUNK_BYTES: usize = 16 << 10;
 
 /// Read buffer size, large enough for most whole chunks.
-const READ_BYTES: usize = 2 * PIECE_BYTES;
+const READ_BYTES: usize = 2 * CHUNK_BYTES;
 
 /// Writes records to partitions selected by hash.
 pub(crate) struct PartitionWriter {
@@ -28,14 +28,14 @@ pub(crate) struct PartitionWriter {
 
 #[derive(Default)]
 struct Partition {
-    gathered: Vec<u8>,
+    buffer: Vec<u8>,
     /// The file ranges of the partition's written chunks.
-    pieces: Vec<Range<u64>>,
+    chunks: Vec<Range<u64>>,
 }
 
 impl PartitionWriter {
     /// Maximum memory used, except for single records larger than a chunk.
-    pub(crate) const BYTES: usize = PARTITIONS * 2 * PIECE_BYTES;
+    pub(crate) const BYTES: usize = PARTITIONS * 2 * CHUNK_BYTES;
 
     pub(crate) fn new(store: &dyn SpillStore) -> Result<PartitionWriter> {
         let partitions = std::iter::repeat_with(Partition::default).take(PARTITIONS).collect();
@@ -45,9 +45,9 @@ impl PartitionWriter {
     pub(crate) fn put(&mut self, hash: u64, key: &[u8], row: PipelineRow<'_>) -> Result<()> {
         let at = hash % PARTITIONS as u64;
         let Some(partition) = self.partitions.get_mut(at as usize) else { return Ok(()) };
-        append_record(&mut partition.gathered, key, row)?;
+        append_record(&mut partition.buffer, key, row)?;
         self.records = self.records.saturating_add(1);
-        if partition.gathered.len() < PIECE_BYTES {
+        if partition.buffer.len() < CHUNK_BYTES {
             return Ok(());
         }
         partition.write(self.file.as_mut(), &mut self.written)
@@ -57,8 +57,8 @@ impl PartitionWriter {
         for partition in &mut self.partitions {
             partition.write(self.file.as_mut(), &mut self.written)?;
         }
-        let pieces = self.partitions.into_iter().map(|partition| partition.pieces);
-        let partitions = pieces.filter(|pieces| !pieces.is_empty()).collect();
+        let chunks = self.partitions.into_iter().map(|partition| partition.chunks);
+        let partitions = chunks.filter(|chunks| !chunks.is_empty()).collect();
         let (records, bytes) = (self.records, self.written);
         Ok(SpilledPartitions { file: self.file, partitions, records, bytes })
     }
@@ -66,14 +66,14 @@ impl PartitionWriter {
 
 impl Partition {
     fn write(&mut self, file: &mut dyn SpillFile, written: &mut u64) -> Result<()> {
-        let gathered = std::mem::take(&mut self.gathered);
-        if gathered.is_empty() {
+        let buffer = std::mem::take(&mut self.buffer);
+        if buffer.is_empty() {
             return Ok(());
         }
-        file.append(&gathered)?;
+        file.append(&buffer)?;
         let start = *written;
-        *written = start.saturating_add(gathered.len() as u64);
-        self.pieces.push(start..*written);
+        *written = start.saturating_add(buffer.len() as u64);
+        self.chunks.push(start..*written);
         Ok(())
     }
 }
@@ -94,9 +94,9 @@ impl SpilledPartitions {
         &mut self,
         take: &mut dyn FnMut(&[u8], PipelineRow<'_>) -> Result<()>,
     ) -> Result<bool> {
-        let Some(pieces) = self.partitions.pop() else { return Ok(false) };
-        for piece in pieces {
-            let mut reader = RecordReader::new(piece);
+        let Some(chunks) = self.partitions.pop() else { return Ok(false) };
+        for chunk in chunks {
+            let mut reader = RecordReader::new(chunk);
             while reader.load(self.file.as_ref(), READ_BYTES)? {
                 checkpoint()?;
                 take(reader.key(), reader.row())?;

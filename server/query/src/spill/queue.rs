@@ -2,7 +2,7 @@
 
 use super::SpillStore;
 use super::records::{RecordReader, RecordWriter};
-use crate::document::row::{KeptRow, PipelineRow};
+use crate::document::row::{OwnedPipelineRow, PipelineRow};
 use quire_errors::Result;
 
 /// Read buffer size.
@@ -25,7 +25,7 @@ impl SpilledQueue {
     }
 
     /// Removes and returns the oldest row.
-    pub(crate) fn take(&mut self) -> Result<Option<KeptRow>> {
+    pub(crate) fn take(&mut self) -> Result<Option<OwnedPipelineRow>> {
         if !self.reader.load(self.records.file(), READ_BYTES)? {
             self.records.flush()?;
             self.reader.extend(self.records.position());
@@ -33,14 +33,14 @@ impl SpilledQueue {
                 return Ok(None);
             }
         }
-        let row = KeptRow::from(self.reader.row());
+        let row = OwnedPipelineRow::from(self.reader.row());
         self.reader.advance();
         self.reader.release_consumed(self.records.file_mut());
         Ok(Some(row))
     }
 
     /// Releases the read buffer while the cursor is idle.
-    pub(crate) fn rest(&mut self) {
+    pub(crate) fn on_idle(&mut self) {
         self.reader.rest();
     }
 }

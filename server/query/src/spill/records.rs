@@ -123,7 +123,7 @@ impl RecordReader {
         let content = record.get(HEADER_BYTES..).unwrap_or_default();
         let key_end = NUMBER_BYTES.saturating_add(number_at(content, 0) as usize);
         if crc32c::crc32c(content) != checksum || key_end > content.len() {
-            return Err(damaged());
+            return Err(corrupt_error());
         }
         let key_end = HEADER_BYTES + key_end;
         self.current = Some((HEADER_BYTES + NUMBER_BYTES..key_end, key_end..end));
@@ -132,21 +132,21 @@ impl RecordReader {
 
     /// Returns `wanted` bytes from the start of the current record, reading more if necessary.
     fn bytes(&mut self, file: &dyn SpillFile, wanted: usize, ahead: usize) -> Result<&[u8]> {
-        let there = self.buffer.len().saturating_sub(self.start);
-        if there < wanted {
+        let buffered = self.buffer.len().saturating_sub(self.start);
+        if buffered < wanted {
             let left = usize::try_from(self.rest.end.saturating_sub(self.rest.start));
             let left = left.unwrap_or(usize::MAX);
             if wanted > left {
-                return Err(damaged());
+                return Err(corrupt_error());
             }
             self.buffer.drain(..self.start);
             self.start = 0;
-            let missing = wanted.max(ahead).min(left).saturating_sub(there);
+            let missing = wanted.max(ahead).min(left).saturating_sub(buffered);
             self.buffer.reserve_exact(missing);
-            let at = self.rest.start.saturating_add(there as u64);
+            let at = self.rest.start.saturating_add(buffered as u64);
             file.read(at, missing, &mut self.buffer)?;
         }
-        self.buffer.get(self.start..self.start.saturating_add(wanted)).ok_or_else(damaged)
+        self.buffer.get(self.start..self.start.saturating_add(wanted)).ok_or_else(corrupt_error)
     }
 
     pub(super) fn key(&self) -> &[u8] {
@@ -194,6 +194,6 @@ fn number_at(bytes: &[u8], at: usize) -> u32 {
     number.map_or(0, |bytes| u32::from_le_bytes(*bytes))
 }
 
-fn damaged() -> CommandError {
+fn corrupt_error() -> CommandError {
     CommandError::internal("a query spill file is corrupt")
 }

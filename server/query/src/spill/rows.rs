@@ -9,7 +9,7 @@ use quire_errors::Result;
 pub(crate) struct SpilledRows {
     records: RecordWriter,
     /// The file offset of each row.
-    places: Vec<u64>,
+    offsets: Vec<u64>,
 }
 
 impl SpilledRows {
@@ -17,11 +17,11 @@ impl SpilledRows {
     pub(crate) const ROW_BYTES: usize = size_of::<u64>();
 
     pub(crate) fn new(store: &dyn SpillStore) -> Result<SpilledRows> {
-        Ok(SpilledRows { records: RecordWriter::new(store.create()?), places: Vec::new() })
+        Ok(SpilledRows { records: RecordWriter::new(store.create()?), offsets: Vec::new() })
     }
 
     pub(crate) fn put(&mut self, row: PipelineRow<'_>) -> Result<()> {
-        self.places.push(self.records.position());
+        self.offsets.push(self.records.position());
         self.records.put(&[], row)
     }
 
@@ -32,17 +32,17 @@ impl SpilledRows {
 
     /// Returns a row's size in the file.
     pub(crate) fn len_of(&self, number: usize) -> u64 {
-        let start = self.places.get(number).copied().unwrap_or(u64::MAX);
+        let start = self.offsets.get(number).copied().unwrap_or(u64::MAX);
         self.end_of(number).saturating_sub(start)
     }
 
     fn end_of(&self, number: usize) -> u64 {
-        let next = self.places.get(number.saturating_add(1));
+        let next = self.offsets.get(number.saturating_add(1));
         next.copied().unwrap_or_else(|| self.records.position())
     }
 
     pub(crate) fn read(&self, number: usize, take: impl FnOnce(PipelineRow<'_>)) -> Result<()> {
-        let Some(start) = self.places.get(number) else { return Ok(()) };
+        let Some(start) = self.offsets.get(number) else { return Ok(()) };
         let mut reader = RecordReader::new(*start..self.end_of(number));
         if reader.load(self.records.file(), usize::MAX)? {
             take(reader.row());

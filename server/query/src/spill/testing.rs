@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 /// An in-memory store that counts created and open files.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct MemoryStore {
-    pub(crate) made: Arc<AtomicUsize>,
+    pub(crate) created: Arc<AtomicUsize>,
     pub(crate) open: Arc<AtomicUsize>,
 }
 
@@ -19,7 +19,7 @@ struct MemoryFile {
 
 impl SpillStore for MemoryStore {
     fn create(&self) -> Result<Box<dyn SpillFile>> {
-        self.made.fetch_add(1, Ordering::Relaxed);
+        self.created.fetch_add(1, Ordering::Relaxed);
         self.open.fetch_add(1, Ordering::Relaxed);
         Ok(Box::new(MemoryFile { bytes: Vec::new(), open: self.open.clone() }))
     }
@@ -34,7 +34,9 @@ impl SpillFile for MemoryFile {
     fn read(&self, at: u64, count: usize, out: &mut Vec<u8>) -> Result<()> {
         let at = usize::try_from(at).expect("small");
         let bytes = self.bytes.get(at..at + count);
-        out.extend_from_slice(bytes.ok_or_else(|| CommandError::internal("read past the end of the file"))?);
+        out.extend_from_slice(
+            bytes.ok_or_else(|| CommandError::internal("read past the end of the file"))?,
+        );
         Ok(())
     }
 }

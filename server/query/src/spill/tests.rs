@@ -21,28 +21,28 @@ fn spilled_documents_round_trip() {
         found.push(row.doc.to_document());
         Ok(if found.len() % 7 == 0 { Flow::Full } else { Flow::More })
     };
-    while spilled.give(&mut keep).expect("read") == Flow::Full {
-        spilled.rest();
+    while spilled.produce(&mut keep).expect("read") == Flow::Full {
+        spilled.on_idle();
     }
     assert_eq!(found, documents());
 }
 
 /// A file that corrupts one byte on write.
-struct Damaged {
+struct CorruptFile {
     file: Box<dyn SpillFile>,
     at: usize,
 }
 
 #[derive(Debug)]
-struct DamagedStore(usize);
+struct CorruptStore(usize);
 
-impl SpillStore for DamagedStore {
+impl SpillStore for CorruptStore {
     fn create(&self) -> Result<Box<dyn SpillFile>> {
-        Ok(Box::new(Damaged { file: MemoryStore::default().create()?, at: self.0 }))
+        Ok(Box::new(CorruptFile { file: MemoryStore::default().create()?, at: self.0 }))
     }
 }
 
-impl SpillFile for Damaged {
+impl SpillFile for CorruptFile {
     fn append(&mut self, bytes: &[u8]) -> Result<()> {
         let mut bytes = bytes.to_vec();
         if let Some(byte) = bytes.get_mut(self.at) {
@@ -60,10 +60,10 @@ impl SpillFile for Damaged {
 fn any_corrupt_byte_is_detected() {
     let document = DocBuf::from(&doc! {"a": 1, "b": "text"});
     for at in 0..12 + document.as_bytes().len() {
-        let mut spill = DocumentSpill::new(&DamagedStore(at)).expect("a file");
+        let mut spill = DocumentSpill::new(&CorruptStore(at)).expect("a file");
         spill.put(document.as_raw()).expect("written");
         let mut spilled = spill.finish().expect("written");
-        let read = spilled.give(&mut |_: PipelineRow<'_>| Ok(Flow::More));
+        let read = spilled.produce(&mut |_: PipelineRow<'_>| Ok(Flow::More));
         assert!(read.is_err(), "byte {at}");
     }
 }

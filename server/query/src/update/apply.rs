@@ -4,8 +4,8 @@
 //! Each operator decides how to change the value that it reaches.
 
 use super::array_filters::ArrayFilters;
-use super::limits::check_least_size;
-use super::operator::{Blocked, OperatorChange, OperatorPlace};
+use super::limits::check_min_size;
+use super::operator::{Blocked, OperatorChange, OperatorContext};
 use super::path::compare_names;
 use super::plan::{ElementsPlan, FieldsPlan, PlannedName, UpdateLeaf, UpdatePlan, merged};
 use super::tree::{Tree, TreeField};
@@ -13,7 +13,7 @@ use crate::Constants;
 use crate::document::field_path::array_index;
 use crate::limits::interruption::checkpoint;
 use quire_bson::RawDoc;
-use quire_bson::difference::WholeValues;
+use quire_bson::difference::ReplacedPaths;
 use quire_errors::{Code, CommandError, Result};
 use std::borrow::Cow;
 
@@ -39,7 +39,7 @@ pub(super) struct UpdateRun<'r> {
     /// can be repeated many times. `None` before that.
     pub(super) repeated: Option<usize>,
     /// The paths of nested values that operators replaced as a whole.
-    pub(super) whole: WholeValues,
+    pub(super) whole: ReplacedPaths,
 }
 
 impl UpdateRun<'_> {
@@ -83,8 +83,8 @@ impl UpdateRun<'_> {
         result
     }
 
-    fn place(&self) -> OperatorPlace<'_> {
-        OperatorPlace {
+    fn context(&self) -> OperatorContext<'_> {
+        OperatorContext {
             document: self.document,
             constants: self.constants,
             insert: self.insert,
@@ -96,13 +96,13 @@ impl UpdateRun<'_> {
         checkpoint()?;
         match plan {
             UpdatePlan::Leaf(UpdateLeaf { operator, .. }) => {
-                let place = self.place();
-                if !operator.runs(&place)? {
+                let context = self.context();
+                if !operator.applies(&context)? {
                     return Ok(OperatorChange::None);
                 }
-                let change = operator.change(tree, &place)?;
+                let change = operator.change(tree, &context)?;
                 if matches!(change, OperatorChange::Changed | OperatorChange::Appended) {
-                    self.note_given(|| tree.least_bytes())?;
+                    self.count_written(|| tree.min_bytes())?;
                 }
                 if change == OperatorChange::Appended {
                     return Ok(OperatorChange::Changed);
@@ -149,9 +149,9 @@ impl UpdateRun<'_> {
         let name = position.to_string();
         match children.binary_search_by(|(known, _)| compare_names(known, &name)) {
             Ok(at) => {
-                let place = format!("{}.{name}", self.path);
+                let context = format!("{}.{name}", self.path);
                 if let Some((_, child)) = children.get_mut(at) {
-                    *child = Cow::Owned(merged(child, below, &place)?);
+                    *child = Cow::Owned(merged(child, below, &context)?);
                 }
             }
             Err(at) => children.insert(at, (Cow::Owned(name), Cow::Borrowed(below.as_ref()))),
@@ -168,16 +168,16 @@ impl UpdateRun<'_> {
     ) -> Result<OperatorChange> {
         checkpoint()?;
         if parent.is_array() {
-            return self.numbered(name, plan, parent);
+            return self.array_element(name, plan, parent);
         }
         let Some(fields) = parent.fields_mut() else {
-            self.refuse_blocked(name, plan, parent)?;
+            self.check_blocked_path(name, plan, parent)?;
             return Ok(OperatorChange::None);
         };
         let Some(at) = fields.position(name) else {
-            return Ok(match self.made(plan)? {
+            return Ok(match self.created(plan)? {
                 Some(value) => {
-                    self.note_given(|| name.len())?;
+                    self.count_written(|| name.len())?;
                     fields.push(TreeField { name: Cow::Owned(name.to_owned()), value });
                     OperatorChange::Changed
                 }
@@ -195,14 +195,14 @@ impl UpdateRun<'_> {
     }
 
     /// Modifies or creates an array element. A removed element becomes null.
-    fn numbered(
+    fn array_element(
         &mut self,
         name: &str,
         plan: &UpdatePlan,
         parent: &mut Tree<'_>,
     ) -> Result<OperatorChange> {
         let Some(at) = array_index(name) else {
-            self.refuse_blocked(name, plan, parent)?;
+            self.check_blocked_path(name, plan, parent)?;
             return Ok(OperatorChange::None);
         };
         let Some(items) = parent.items_mut() else {
@@ -216,7 +216,7 @@ impl UpdateRun<'_> {
             }
             return Ok(change);
         }
-        let Some(value) = self.made(plan)? else {
+        let Some(value) = self.created(plan)? else {
             return Ok(OperatorChange::None);
         };
         self.padding = self.padding.saturating_add(at - items.len());
@@ -232,28 +232,28 @@ impl UpdateRun<'_> {
     }
 
     /// Returns the value that the plan creates at a missing path, if any.
-    fn made<'a>(&mut self, plan: &UpdatePlan) -> Result<Option<Tree<'a>>> {
+    fn created<'a>(&mut self, plan: &UpdatePlan) -> Result<Option<Tree<'a>>> {
         match plan {
             UpdatePlan::Leaf(UpdateLeaf { operator, .. }) => {
-                let place = self.place();
-                if !operator.runs(&place)? {
+                let context = self.context();
+                if !operator.applies(&context)? {
                     return Ok(None);
                 }
-                let made = operator.create(&place)?;
-                if let Some(value) = &made {
-                    self.note_given(|| value.least_bytes())?;
+                let created = operator.create(&context)?;
+                if let Some(value) = &created {
+                    self.count_written(|| value.min_bytes())?;
                 }
-                Ok(made.map(Tree::Shared))
+                Ok(created.map(Tree::Shared))
             }
             UpdatePlan::Fields(fields) => {
-                let mut made = Vec::new();
+                let mut created = Vec::new();
                 for (name, child) in self.children(fields)? {
-                    if let Some(value) = self.at(&name, |run| run.made(&child))? {
-                        self.note_given(|| name.len())?;
-                        made.push(TreeField { name: Cow::Owned(name.into_owned()), value });
+                    if let Some(value) = self.at(&name, |run| run.created(&child))? {
+                        self.count_written(|| name.len())?;
+                        created.push(TreeField { name: Cow::Owned(name.into_owned()), value });
                     }
                 }
-                Ok((!made.is_empty()).then(|| Tree::of_fields(made)))
+                Ok((!created.is_empty()).then(|| Tree::of_fields(created)))
             }
             UpdatePlan::Elements(_) => Err(must_exist(&self.path)),
         }
@@ -261,17 +261,22 @@ impl UpdateRun<'_> {
 
     /// Counts bytes written by an operator, so that a large value repeated over many elements fails
     /// before it exhausts memory.
-    fn note_given(&mut self, bytes: impl FnOnce() -> usize) -> Result<()> {
+    fn count_written(&mut self, bytes: impl FnOnce() -> usize) -> Result<()> {
         let Some(repeated) = &mut self.repeated else { return Ok(()) };
         *repeated = repeated.saturating_add(bytes());
-        check_least_size(*repeated)
+        check_min_size(*repeated)
     }
 
     /// Rejects a path that traverses a scalar, unless all of its operators ignore that.
-    fn refuse_blocked(&mut self, name: &str, plan: &UpdatePlan, parent: &Tree<'_>) -> Result<()> {
+    fn check_blocked_path(
+        &mut self,
+        name: &str,
+        plan: &UpdatePlan,
+        parent: &Tree<'_>,
+    ) -> Result<()> {
         match plan {
             UpdatePlan::Leaf(leaf) => {
-                if !leaf.operator.runs(&self.place())? {
+                if !leaf.operator.applies(&self.context())? {
                     return Ok(());
                 }
                 let holder = self.path.strip_suffix(name).unwrap_or(&self.path);
@@ -296,7 +301,7 @@ impl UpdateRun<'_> {
             }
             UpdatePlan::Fields(fields) => {
                 for (_, child) in self.children(fields)? {
-                    self.refuse_blocked(name, &child, parent)?;
+                    self.check_blocked_path(name, &child, parent)?;
                 }
                 Ok(())
             }

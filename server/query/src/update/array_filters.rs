@@ -48,7 +48,7 @@ impl ArrayFilters {
     }
 
     /// Rejects a filter that no update path uses.
-    pub(super) fn refuse_unused(&self, update: RawDoc<'_>) -> Result<()> {
+    pub(super) fn reject_unused(&self, update: RawDoc<'_>) -> Result<()> {
         match self.filters.iter().find(|(_, filter)| !filter.used) {
             Some((identifier, _)) => Err(CommandError::failed_to_parse(format!(
                 "The array filter for identifier '{identifier}' was not used in the update {}",

@@ -40,7 +40,7 @@ fn check_size(doc: RawDoc<'_>) -> Result<()> {
 }
 
 /// Rejects a document by a lower bound on its size, before it is built.
-pub(super) fn check_least_size(size: usize) -> Result<()> {
+pub(super) fn check_min_size(size: usize) -> Result<()> {
     if size <= BYTES_MAX {
         return Ok(());
     }

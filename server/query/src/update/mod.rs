@@ -10,7 +10,7 @@ use crate::filter::{Filter, has_expr};
 use crate::limits::interruption::checkpoint;
 use crate::limits::working_memory::WorkingMemory;
 use crate::pipeline::Pipeline;
-use quire_bson::difference::{self, WholeValues};
+use quire_bson::difference::{self, ReplacedPaths};
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use std::sync::Arc;
@@ -55,7 +55,7 @@ pub enum UpdateOutcome {
         doc: DocBuf,
         /// The paths of nested values that operators replaced as a whole. `None` for other update
         /// forms.
-        whole: Option<WholeValues>,
+        whole: Option<ReplacedPaths>,
     },
 }
 
@@ -214,7 +214,7 @@ impl Update {
         doc: RawDoc<'_>,
         position: Option<usize>,
         insert: bool,
-    ) -> Result<Option<(DocBuf, Option<WholeValues>)>> {
+    ) -> Result<Option<(DocBuf, Option<ReplacedPaths>)>> {
         let after = match &self.form {
             Form::Operators { plan, filters, .. } => {
                 let mut tree = Tree::of_document(doc);
@@ -227,7 +227,7 @@ impl Update {
                     path: String::new(),
                     padding: 0,
                     repeated: None,
-                    whole: WholeValues::default(),
+                    whole: ReplacedPaths::default(),
                 };
                 if !run.document(plan, &mut tree)? {
                     return Ok(None);
@@ -239,7 +239,7 @@ impl Update {
             Form::Replacement(new) => {
                 // An upsert may store any field name that an insert may.
                 if !insert {
-                    replacement::refuse_dollar_names(new.as_raw())?;
+                    replacement::reject_dollar_names(new.as_raw())?;
                 }
                 Some(replacement::replace(doc, new.as_raw(), &self.constants)?)
             }
@@ -248,11 +248,11 @@ impl Update {
                 let after = after.filter(|after| after.as_bytes() != doc.as_bytes());
                 after.map(|after| replacement::keep_id(doc, after.as_raw())).transpose()?
             }
-            Form::Exact(new) => Some(self.of_same_id(doc, new.clone())?),
+            Form::Exact(new) => Some(self.check_same_id(doc, new.clone())?),
             Form::Difference(difference) => {
                 let after = difference::apply(doc, difference.as_raw())
                     .map_err(|unknown| CommandError::failed_to_parse(unknown.to_string()))?;
-                Some(self.of_same_id(doc, after)?)
+                Some(self.check_same_id(doc, after)?)
             }
         };
         Ok(after.map(|after| (after, None)))
@@ -260,7 +260,7 @@ impl Update {
 
     /// Validates the `_id` of a document from an oplog. It may differ in representation, but must
     /// compare equal.
-    fn of_same_id(&self, before: RawDoc<'_>, after: DocBuf) -> Result<DocBuf> {
+    fn check_same_id(&self, before: RawDoc<'_>, after: DocBuf) -> Result<DocBuf> {
         match (before.get("_id"), after.as_raw().get("_id")) {
             (Some(old), Some(new)) if self.constants.order.compare(old, new).is_eq() => Ok(after),
             _ => replacement::keep_id(before, after.as_raw()),
@@ -296,7 +296,7 @@ fn operators(
     let mut positional = false;
     for operator in doc {
         let name = operator.key();
-        operators::refuse_unknown(name)?;
+        operators::reject_unknown(name)?;
         let RawValue::Document(arguments) = operator.value() else {
             return Err(CommandError::failed_to_parse(format!(
                 "Modifiers operate on fields but we found type {} instead. For example: {{$mod: \
@@ -316,7 +316,7 @@ fn operators(
             }
         }
     }
-    filters.refuse_unused(doc)?;
+    filters.reject_unused(doc)?;
     Ok(Form::Operators { plan, filters, positional })
 }
 
@@ -331,7 +331,7 @@ fn replacement(
         ));
     }
     if let Some(filters) = options.array_filters {
-        ArrayFilters::parse(filters, constants)?.refuse_unused(doc)?;
+        ArrayFilters::parse(filters, constants)?.reject_unused(doc)?;
     }
     Ok(Form::Replacement(DocBuf::from(doc)))
 }

@@ -14,15 +14,19 @@ use std::sync::Arc;
 pub(super) trait UpdateOperator: Debug + Send + Sync {
     /// Returns false if the operator does not apply at all, like `$setOnInsert` on an existing
     /// document.
-    fn runs(&self, _place: &OperatorPlace<'_>) -> Result<bool> {
+    fn applies(&self, _context: &OperatorContext<'_>) -> Result<bool> {
         Ok(true)
     }
 
     /// Modifies an existing value.
-    fn change(&self, current: &mut Tree<'_>, place: &OperatorPlace<'_>) -> Result<OperatorChange>;
+    fn change(
+        &self,
+        current: &mut Tree<'_>,
+        context: &OperatorContext<'_>,
+    ) -> Result<OperatorChange>;
 
     /// Returns the value for a missing field, or `None` if the operator does not create one.
-    fn create(&self, place: &OperatorPlace<'_>) -> Result<Option<TreeValue>>;
+    fn create(&self, context: &OperatorContext<'_>) -> Result<Option<TreeValue>>;
 
     /// Returns how the operator handles a path that traverses a scalar.
     fn when_blocked(&self) -> Blocked {
@@ -50,7 +54,7 @@ pub(super) enum Blocked {
 }
 
 /// The context in which an operator is applied.
-pub(super) struct OperatorPlace<'p> {
+pub(super) struct OperatorContext<'p> {
     /// The document before the update.
     pub(super) document: RawDoc<'p>,
     pub(super) constants: &'p Constants,
@@ -59,7 +63,7 @@ pub(super) struct OperatorPlace<'p> {
     pub(super) path: &'p str,
 }
 
-impl OperatorPlace<'_> {
+impl OperatorContext<'_> {
     /// Returns the last component of the path.
     pub(super) fn name(&self) -> &str {
         self.path.rsplit('.').next().unwrap_or_default()
@@ -110,7 +114,7 @@ pub(super) fn replace(current: &mut Tree<'_>, value: &TreeValue) -> OperatorChan
 }
 
 /// Returns the number if it is integral and fits in an int64.
-pub(super) fn whole(value: RawValue<'_>) -> Option<i64> {
+pub(super) fn exact_integer(value: RawValue<'_>) -> Option<i64> {
     /// 2^63, the smallest double too large for an int64.
     const BOUND: f64 = 9_223_372_036_854_775_808.0;
     match Number::from_raw(value)? {

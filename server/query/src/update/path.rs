@@ -43,7 +43,7 @@ pub(super) fn parse<'p>(
         }
         parts.push(part(name, path, filters)?);
     }
-    refuse_misplaced(&parts, path)?;
+    reject_misplaced(&parts, path)?;
     Ok(parts)
 }
 
@@ -62,7 +62,7 @@ fn part<'p>(name: &'p str, path: &str, filters: &mut ArrayFilters) -> Result<Pat
     Ok(PathComponent::Elements(identifier))
 }
 
-fn refuse_misplaced(parts: &[PathComponent<'_>], path: &str) -> Result<()> {
+fn reject_misplaced(parts: &[PathComponent<'_>], path: &str) -> Result<()> {
     match parts.first() {
         Some(PathComponent::Matched) => {
             return Err(CommandError::bad_value(format!(

@@ -73,7 +73,7 @@ impl UpdatePlan {
     }
 
     /// Creates the node that precedes the component `next`, or the leaf if there is none.
-    fn before(next: Option<&PathComponent<'_>>, leaf: &UpdateLeaf) -> UpdatePlan {
+    fn node_before(next: Option<&PathComponent<'_>>, leaf: &UpdateLeaf) -> UpdatePlan {
         match next {
             None => UpdatePlan::Leaf(leaf.clone()),
             Some(PathComponent::Elements(_)) => UpdatePlan::Elements(ElementsPlan::default()),
@@ -94,8 +94,8 @@ impl UpdatePlan {
                 Some(fields.child(name, new))
             }
             (UpdatePlan::Fields(fields), PathComponent::Matched) => {
-                let made = fields.matched.is_none();
-                Some((fields.matched.get_or_insert_with(|| Box::new(new)).as_mut(), made))
+                let inserted = fields.matched.is_none();
+                Some((fields.matched.get_or_insert_with(|| Box::new(new)).as_mut(), inserted))
             }
             (UpdatePlan::Elements(elements), PathComponent::Elements(name)) => {
                 Some(elements.child(name, new))
@@ -128,11 +128,12 @@ impl FieldsPlan {
             return Ok(());
         };
         let mut depth = 1;
-        let (mut plan, mut made) = self.child(name, UpdatePlan::before(rest.first(), &leaf));
+        let (mut plan, mut inserted) =
+            self.child(name, UpdatePlan::node_before(rest.first(), &leaf));
         loop {
             let next = parts.get(depth);
             // A leaf must be new, and an intermediate node must be of the same kind.
-            let fits = if next.is_none() { made } else { plan.continues_with(next) };
+            let fits = if next.is_none() { inserted } else { plan.continues_with(next) };
             if !fits {
                 return Err(conflict(&leaf.path, depth));
             }
@@ -140,11 +141,11 @@ impl FieldsPlan {
                 return Ok(());
             };
             depth += 1;
-            let new = UpdatePlan::before(parts.get(depth), &leaf);
+            let new = UpdatePlan::node_before(parts.get(depth), &leaf);
             let Some(below) = plan.child(part, new) else {
                 return Err(conflict(&leaf.path, depth));
             };
-            (plan, made) = below;
+            (plan, inserted) = below;
         }
     }
 }
@@ -176,15 +177,15 @@ fn conflict(path: &str, components: usize) -> CommandError {
 }
 
 /// Merges two plans that apply to the same array element.
-pub(super) fn merged(a: &UpdatePlan, b: &UpdatePlan, place: &str) -> Result<UpdatePlan> {
+pub(super) fn merged(a: &UpdatePlan, b: &UpdatePlan, location: &str) -> Result<UpdatePlan> {
     match (a, b) {
         (UpdatePlan::Fields(a), UpdatePlan::Fields(b)) => {
             let mut both = a.clone();
             for (name, plan) in &b.children {
-                merge_child(both.child(&name.0, plan.clone()), &name.0, plan, place)?;
+                merge_child(both.child(&name.0, plan.clone()), &name.0, plan, location)?;
             }
             both.matched = match (&a.matched, &b.matched) {
-                (Some(a), Some(b)) => Some(Box::new(merged(a, b, &format!("{place}.$"))?)),
+                (Some(a), Some(b)) => Some(Box::new(merged(a, b, &format!("{location}.$"))?)),
                 (Some(one), None) | (None, Some(one)) => Some(one.clone()),
                 (None, None) => None,
             };
@@ -193,25 +194,25 @@ pub(super) fn merged(a: &UpdatePlan, b: &UpdatePlan, place: &str) -> Result<Upda
         (UpdatePlan::Elements(a), UpdatePlan::Elements(b)) => {
             let mut both = a.clone();
             for (name, plan) in &b.children {
-                merge_child(both.child(name, plan.clone()), name, plan, place)?;
+                merge_child(both.child(name, plan.clone()), name, plan, location)?;
             }
             Ok(UpdatePlan::Elements(both))
         }
         _ => Err(CommandError::new(
             Code::ConflictingUpdateOperators,
-            format!("Update created a conflict at '{place}'"),
+            format!("Update created a conflict at '{location}'"),
         )),
     }
 }
 
 fn merge_child(
-    (there, made): (&mut UpdatePlan, bool),
+    (existing, inserted): (&mut UpdatePlan, bool),
     name: &str,
     plan: &UpdatePlan,
-    place: &str,
+    location: &str,
 ) -> Result<()> {
-    if !made {
-        *there = merged(there, plan, &format!("{place}.{name}"))?;
+    if !inserted {
+        *existing = merged(existing, plan, &format!("{location}.{name}"))?;
     }
     Ok(())
 }

@@ -7,7 +7,7 @@ use quire_errors::{Code, CommandError, Result};
 use std::cmp::Ordering;
 
 /// Rejects top-level `$`-prefixed names, except those of a DBRef.
-pub(super) fn refuse_dollar_names(doc: RawDoc<'_>) -> Result<()> {
+pub(super) fn reject_dollar_names(doc: RawDoc<'_>) -> Result<()> {
     let mut before: Option<RawElement<'_>> = None;
     let mut elements = doc.iter().peekable();
     while let Some(element) = elements.next() {
@@ -52,7 +52,7 @@ pub(super) fn replace(
 pub(super) fn keep_id(before: RawDoc<'_>, after: RawDoc<'_>) -> Result<DocBuf> {
     let old_id = element(before, "_id");
     let new_id = element(after, "_id");
-    refuse_altered_id(old_id, new_id)?;
+    reject_altered_id(old_id, new_id)?;
     let Some(id) = new_id.or(old_id) else {
         return Ok(DocBuf::from(after));
     };
@@ -69,7 +69,7 @@ fn element<'a>(doc: RawDoc<'a>, name: &str) -> Option<RawElement<'a>> {
 }
 
 /// Rejects a new `_id` that does not equal the old one.
-fn refuse_altered_id(before: Option<RawElement<'_>>, after: Option<RawElement<'_>>) -> Result<()> {
+fn reject_altered_id(before: Option<RawElement<'_>>, after: Option<RawElement<'_>>) -> Result<()> {
     let (Some(before), Some(after)) = (before, after) else {
         return Ok(());
     };

@@ -4,13 +4,13 @@ use quire_bson::{Bson, DocBuf, Document, RawValue};
 use quire_errors::Result;
 use std::sync::Arc;
 
-mod differences;
+mod diffs;
 mod filters;
 mod forms;
 mod operators;
 mod paths;
 mod pipelines;
-mod random;
+mod property;
 
 fn constants() -> Arc<Constants> {
     Arc::new(Constants {

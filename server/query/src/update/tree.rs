@@ -45,7 +45,7 @@ impl TreeValue {
         )
     }
 
-    pub(super) fn least_bytes(&self) -> usize {
+    pub(super) fn min_bytes(&self) -> usize {
         self.bytes.len()
     }
 
@@ -210,13 +210,13 @@ impl<'a> Tree<'a> {
     }
 
     /// Returns a lower bound on the encoded size, ignoring names and unexpanded fields.
-    pub(super) fn least_bytes(&self) -> usize {
+    pub(super) fn min_bytes(&self) -> usize {
         let of_all = |sum: usize, value: &Tree<'_>| {
-            sum.saturating_add(value.least_bytes()).saturating_add(ELEMENT_BYTES_MIN)
+            sum.saturating_add(value.min_bytes()).saturating_add(ELEMENT_BYTES_MIN)
         };
         match self {
             Tree::Raw { bytes, .. } => bytes.len(),
-            Tree::Shared(value) => value.least_bytes(),
+            Tree::Shared(value) => value.min_bytes(),
             Tree::Document(fields) => {
                 fields.opened.iter().flatten().map(|f| &f.value).fold(0, of_all)
             }

@@ -10,7 +10,7 @@ pub(super) fn base(filter: &Filter) -> Result<DocBuf> {
     let mut equalities = filter.equalities();
     // The sort is stable, so the other fields keep their order.
     equalities.sort_by_key(|(path, _)| path != "_id");
-    refuse_conflicts(&equalities)?;
+    reject_conflicts(&equalities)?;
     let mut base = Document::new();
     for (path, value) in equalities {
         put(&mut base, &path, value);
@@ -24,7 +24,7 @@ pub(super) fn base_for_replacement(filter: &Filter) -> Result<DocBuf> {
     let mut ids = equalities.iter().filter(|(path, _)| path == "_id" || path.starts_with("_id."));
     let mut base = DocBuilder::new();
     if let Some((path, value)) = ids.next() {
-        refuse_partial_id(path)?;
+        reject_partial_id(path)?;
         base.append_bson("_id", value);
     }
     if ids.next().is_some() {
@@ -33,7 +33,7 @@ pub(super) fn base_for_replacement(filter: &Filter) -> Result<DocBuf> {
     Ok(base.finish())
 }
 
-fn refuse_partial_id(path: &str) -> Result<()> {
+fn reject_partial_id(path: &str) -> Result<()> {
     if !path.starts_with("_id.") {
         return Ok(());
     }
@@ -43,7 +43,7 @@ fn refuse_partial_id(path: &str) -> Result<()> {
     ))
 }
 
-fn refuse_conflicts(equalities: &[(String, Bson)]) -> Result<()> {
+fn reject_conflicts(equalities: &[(String, Bson)]) -> Result<()> {
     let mut paths: Vec<&str> = equalities.iter().map(|(path, _)| path.as_str()).collect();
     // Sort by component, so that a path directly precedes its subpaths.
     paths.sort_by(|a, b| a.split('.').cmp(b.split('.')));

@@ -1,6 +1,6 @@
 use super::Comparison;
-use crate::correspondence::Correspondence;
-use crate::exchange::Answered;
+use crate::exchange::ExchangeOutcome;
+use crate::id_mapping::IdMapping;
 use crate::run_time::RunTime;
 use quire_bson::{Bson, DateTime, Document, ObjectId, Timestamp, bson, doc};
 
@@ -9,15 +9,16 @@ const BEGAN: i64 = 1_700_000_000_000;
 /// Compares pairs of replies to one command in order, and returns the path and values of the last
 /// pair's difference.
 fn compare(command: &Document, replies: &[(Document, Document)]) -> Option<[String; 3]> {
-    let mut names = Correspondence::default();
+    let mut names = IdMapping::default();
     let runs =
         [0, 86_400_000].map(|later| RunTime { began: BEGAN + later, now: BEGAN + later + 10 });
     let mut last = None;
     for (expected, found) in replies {
         let mut comparison = Comparison { names: &mut names, runs };
-        let [expected, found] = [expected, found].map(|reply| Answered::Reply(reply.clone()));
-        let difference = comparison.answers(command, &expected, &found).err();
-        last = difference.map(|found| [found.place, found.expected, found.found]);
+        let [expected, found] =
+            [expected, found].map(|reply| ExchangeOutcome::Reply(reply.clone()));
+        let difference = comparison.responses(command, &expected, &found).err();
+        last = difference.map(|found| [found.location, found.expected, found.found]);
     }
     last
 }
@@ -67,21 +68,21 @@ fn resume_tokens_need_no_unique_mapping() {
 
 #[test]
 fn first_difference_is_reported_with_path() {
-    let place = |difference: Option<[String; 3]>, wanted: [&str; 3]| {
+    let check = |difference: Option<[String; 3]>, wanted: [&str; 3]| {
         assert_eq!(difference, Some(wanted.map(str::to_owned)));
     };
     let (one, two) = (batch(0, bson!([{ "a": 1 }])), batch(0, bson!([{ "a": 1 }, { "a": 2 }])));
-    place(find(one.clone(), two), ["cursor.firstBatch", "1 item", "2 items"]);
+    check(find(one.clone(), two), ["cursor.firstBatch", "1 item", "2 items"]);
     let long = batch(0, bson!([{ "a": 1_i64 }]));
-    place(find(one.clone(), long), ["cursor.firstBatch.0.a", "1 (Int32)", "1 (Int64)"]);
+    check(find(one.clone(), long), ["cursor.firstBatch.0.a", "1 (Int32)", "1 (Int64)"]);
     let text = batch(0, bson!([{ "a": "1" }]));
-    place(find(one.clone(), text), ["cursor.firstBatch.0.a", "1", "\"1\""]);
+    check(find(one.clone(), text), ["cursor.firstBatch.0.a", "1", "\"1\""]);
     let more = batch(0, bson!([{ "a": 1, "b": null }]));
-    place(find(one.clone(), more.clone()), ["cursor.firstBatch.0.b", "nothing", "null"]);
-    place(find(more, one.clone()), ["cursor.firstBatch.0.b", "null", "nothing"]);
-    place(find(batch(7, bson!([])), batch(0, bson!([]))), ["cursor.id", "7", "0"]);
+    check(find(one.clone(), more.clone()), ["cursor.firstBatch.0.b", "nothing", "null"]);
+    check(find(more, one.clone()), ["cursor.firstBatch.0.b", "null", "nothing"]);
+    check(find(batch(7, bson!([])), batch(0, bson!([]))), ["cursor.id", "7", "0"]);
     let failed = doc! { "ok": 0.0, "code": 59, "errmsg": "no such command: 'find'" };
-    place(find(one, failed), ["", "ok", "error 59: no such command: 'find'"]);
+    check(find(one, failed), ["", "ok", "error 59: no such command: 'find'"]);
 }
 
 #[test]
@@ -90,7 +91,7 @@ fn numbers_in_error_messages_are_ignored() {
     let of_cursor = |id: i64| failed(43, &format!("cursor id {id} not found"));
     assert_eq!(find(of_cursor(77), of_cursor(88)), None);
     let other = find(of_cursor(77), failed(43, "the cursor has gone"));
-    assert_eq!(other.map(|[place, ..]| place).as_deref(), Some("errmsg"));
+    assert_eq!(other.map(|[check, ..]| check).as_deref(), Some("errmsg"));
     assert!(find(of_cursor(77), failed(50, "cursor id 77 not found")).is_some());
 }
 
@@ -116,14 +117,16 @@ fn diagnostic_replies_compare_only_success() {
 
 #[test]
 fn closed_connection_differs_from_reply() {
-    let mut names = Correspondence::default();
+    let mut names = IdMapping::default();
     let runs = [RunTime { began: 0, now: 0 }; 2];
     let mut comparison = Comparison { names: &mut names, runs };
     let command = doc! { "ping": 1 };
-    let reply = Answered::Reply(doc! { "ok": 1.0 });
-    let found = comparison.answers(&command, &reply, &Answered::HangUp).unwrap_err();
+    let reply = ExchangeOutcome::Reply(doc! { "ok": 1.0 });
+    let found = comparison.responses(&command, &reply, &ExchangeOutcome::HangUp).unwrap_err();
     assert_eq!((&*found.expected, &*found.found), ("ok", "no reply"));
-    for (expected, found) in [(Answered::HangUp, Answered::HangUp), (Answered::Silence, reply)] {
-        assert_eq!(comparison.answers(&command, &expected, &found), Ok(()));
+    for (expected, found) in
+        [(ExchangeOutcome::HangUp, ExchangeOutcome::HangUp), (ExchangeOutcome::NoReply, reply)]
+    {
+        assert_eq!(comparison.responses(&command, &expected, &found), Ok(()));
     }
 }

@@ -1,5 +1,5 @@
-use super::{AnsweringServer, Player, compare_servers, replay};
-use crate::exchange::{Answered, RecordingStart, ServedExchange};
+use super::{Player, ReplayTarget, compare_servers, replay};
+use crate::exchange::{ExchangeOutcome, RecordingHeader, ServedExchange};
 use crate::findings::Findings;
 use crate::reader::RecordingReader;
 use quire_bson::{DocBuf, Document, ObjectId, doc};
@@ -10,12 +10,12 @@ use std::io;
 struct FakeServer {
     version: &'static str,
     id: u8,
-    asked: Vec<Document>,
+    received: Vec<Document>,
 }
 
 impl FakeServer {
     fn new(version: &'static str, id: u8) -> FakeServer {
-        FakeServer { version, id, asked: Vec::new() }
+        FakeServer { version, id, received: Vec::new() }
     }
 
     fn id(&self) -> ObjectId {
@@ -23,27 +23,27 @@ impl FakeServer {
     }
 }
 
-impl AnsweringServer for &mut FakeServer {
-    fn ask(
+impl ReplayTarget for &mut FakeServer {
+    fn send_command(
         &mut self,
         _application: Option<&str>,
         _database: &str,
         command: &Document,
-    ) -> io::Result<Answered<Document>> {
-        self.asked.push(command.clone());
+    ) -> io::Result<ExchangeOutcome<Document>> {
+        self.received.push(command.clone());
         let found = match command.get_document("filter") {
             Ok(filter) if filter.get("a") == Some(&quire_bson::Bson::Null) => self.version == "9.0",
             Ok(filter) => filter.get_object_id("_id").ok() == Some(self.id()),
             Err(_) => true,
         };
         let found = if found { vec![doc! { "_id": self.id() }] } else { Vec::new() };
-        Ok(Answered::Reply(doc! { "found": found, "ok": 1.0 }))
+        Ok(ExchangeOutcome::Reply(doc! { "found": found, "ok": 1.0 }))
     }
 }
 
 /// Builds a recording from pairs of command and reply.
 fn recording(exchanges: &[(Document, Document)]) -> Vec<u8> {
-    let start = RecordingStart { version: "8.0".to_owned(), at_millis: 0 };
+    let start = RecordingHeader { version: "8.0".to_owned(), at_millis: 0 };
     let mut file = start.to_bytes();
     for (command, reply) in exchanges {
         let mut command = command.clone();
@@ -53,10 +53,10 @@ fn recording(exchanges: &[(Document, Document)]) -> Vec<u8> {
         MsgRequest { request_id: 1, flags, body: body.as_raw(), sequences: &[] }
             .write(&mut message);
         let request = decode(message, DecodeLimits::default()).unwrap();
-        let answered = Answered::Reply(reply.as_raw());
+        let outcome = ExchangeOutcome::Reply(reply.as_raw());
         let (at_millis, connection, application) = (0, 1, None);
         let exchange =
-            ServedExchange { at_millis, connection, application, request: &request, answered };
+            ServedExchange { at_millis, connection, application, request: &request, outcome };
         file = exchange.write(file);
     }
     file
@@ -67,7 +67,7 @@ fn find(filter: Document) -> Document {
 }
 
 /// Builds a recording that creates a document, then queries it by its generated id and by null.
-fn questions() -> Vec<u8> {
+fn sample_recording() -> Vec<u8> {
     let id = FakeServer::new("8.0", 1).id();
     let found = || doc! { "found": [{ "_id": id }], "ok": 1.0 };
     recording(&[
@@ -81,26 +81,27 @@ fn questions() -> Vec<u8> {
 #[test]
 fn replay_translates_generated_ids() {
     let mut server = FakeServer::new("8.0", 2);
-    let file = questions();
+    let file = sample_recording();
     let mut recording = RecordingReader::open(file.as_slice()).unwrap();
     let findings = replay(&mut recording, &mut Player::new(&mut server, 1)).unwrap();
     assert_eq!((findings.asked, findings.found()), (3, &[][..]));
-    assert_eq!(server.asked[0], doc! { "make": "c", "readConcern": {} });
-    assert_eq!(server.asked[1], find(doc! { "_id": server.id() }));
+    assert_eq!(server.received[0], doc! { "make": "c", "readConcern": {} });
+    assert_eq!(server.received[1], find(doc! { "_id": server.id() }));
 }
 
 #[test]
 fn version_differences_are_reported() {
     let (mut first, mut same, mut newer) =
         (FakeServer::new("8.0", 2), FakeServer::new("8.0", 3), FakeServer::new("9.0", 4));
-    let file = questions();
+    let file = sample_recording();
     let mut recording = RecordingReader::open(file.as_slice()).unwrap();
     let servers = [(&mut first, 1), (&mut same, 2), (&mut newer, 3)];
     let mut players = servers.map(|(server, salt)| Player::new(server, salt));
     let findings = compare_servers(&mut recording, &mut players);
     let [same, newer]: [Findings; 2] = findings.unwrap().try_into().unwrap();
     assert_eq!(same.found(), []);
-    let told: Vec<&str> = newer.found().iter().map(|finding| finding.question.as_str()).collect();
-    assert_eq!(told, ["shop.c find { filter: { a: null } }"]);
-    assert_eq!(newer.found()[0].difference.place, "found");
+    let reported: Vec<&str> =
+        newer.found().iter().map(|finding| finding.question.as_str()).collect();
+    assert_eq!(reported, ["shop.c find { filter: { a: null } }"]);
+    assert_eq!(newer.found()[0].difference.location, "found");
 }

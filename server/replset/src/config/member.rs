@@ -85,12 +85,12 @@ impl MemberConfig {
         member.has_vote = fields.optional_i64_in("votes", 0..=1)?.unwrap_or(1) == 1;
         member.newly_added = fields.optional_flag("newlyAdded")?.unwrap_or(false);
         fields.finish()?;
-        member.settle()?;
+        member.normalise_and_check()?;
         Ok(member)
     }
 
     /// Checks that the member's options are consistent, and defaults an arbiter's priority to zero.
-    fn settle(&mut self) -> Result<()> {
+    fn normalise_and_check(&mut self) -> Result<()> {
         if self.arbiter_only {
             // Arbiters are never electable, so the default priority is treated as zero rather than
             // rejected.
@@ -109,7 +109,7 @@ impl MemberConfig {
             (!self.build_indexes, "priority must be 0 when buildIndexes=false"),
         ];
         match conflicts.iter().find(|(conflict, _)| *conflict) {
-            Some((_, why)) => Err(CommandError::bad_value(*why)),
+            Some((_, message)) => Err(CommandError::bad_value(*message)),
             None => Ok(()),
         }
     }
@@ -123,7 +123,7 @@ impl MemberConfig {
             (self.delay_secs > 0, "secondaryDelaySecs must be 0 when arbiterOnly=true"),
         ];
         match conflicts.iter().find(|(conflict, _)| *conflict) {
-            Some((_, why)) => Err(CommandError::bad_value(*why)),
+            Some((_, message)) => Err(CommandError::bad_value(*message)),
             None => Ok(()),
         }
     }
@@ -207,7 +207,7 @@ fn parse_horizons(doc: RawDoc<'_>) -> Result<Vec<SplitHorizon>> {
             )));
         };
         let address = HostPort::parse(address)?;
-        let refused = if name.is_empty() {
+        let rejection = if name.is_empty() {
             Some("Horizons cannot have empty names".to_owned())
         } else if name == "__default" {
             Some("Horizon name \"__default\" is reserved for internal mongodb usage".to_owned())
@@ -218,8 +218,8 @@ fn parse_horizons(doc: RawDoc<'_>) -> Result<Vec<SplitHorizon>> {
         } else {
             None
         };
-        if let Some(why) = refused {
-            return Err(CommandError::bad_value(why));
+        if let Some(message) = rejection {
+            return Err(CommandError::bad_value(message));
         }
         horizons.push(SplitHorizon { name: name.to_owned(), address });
     }

@@ -87,7 +87,7 @@ impl Reconfig<'_> {
         if self.force != Force::Safe {
             return find_self(next, self.is_self);
         }
-        check_single_vote(self.current, next)?;
+        check_single_vote_change(self.current, next)?;
         check_arbiter_topology(self.current, next)?;
         self.check_default_write_concern(next)?;
         find_self_electable(next, self.is_self)
@@ -169,7 +169,7 @@ fn check_member(set: &str, old: &MemberConfig, new: &MemberConfig) -> Result<()>
 }
 
 /// Checks that at most one vote is added or removed, counting `newlyAdded` members as voters.
-fn check_single_vote(old: &ReplicaSetConfig, new: &ReplicaSetConfig) -> Result<()> {
+fn check_single_vote_change(old: &ReplicaSetConfig, new: &ReplicaSetConfig) -> Result<()> {
     let votes_in = |config: &ReplicaSetConfig, member: &MemberConfig| {
         config.members.iter().any(|other| other.id == member.id && other.has_vote)
     };

@@ -99,7 +99,7 @@ impl ReplicaSetSettings {
 /// Accepts only `{w: 1, wtimeout: 0}` for `getLastErrorDefaults`. Other defaults must be set with
 /// `setDefaultRWConcern`.
 fn check_defaults(doc: RawDoc<'_>) -> Result<()> {
-    let is_shown = doc.iter().all(|element| {
+    let is_default = doc.iter().all(|element| {
         let number = Number::from_raw(element.value()).map(Number::to_i64_clamped);
         match element.key() {
             "w" => number == Some(1),
@@ -108,7 +108,7 @@ fn check_defaults(doc: RawDoc<'_>) -> Result<()> {
             _ => false,
         }
     });
-    if is_shown {
+    if is_default {
         return Ok(());
     }
     Err(CommandError::bad_value(

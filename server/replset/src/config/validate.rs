@@ -9,17 +9,17 @@ pub const VOTERS_MAX: usize = 7;
 /// Checks the configuration rules that span several members or settings.
 pub fn validate(config: &ReplicaSetConfig, allow_multiple_arbiters: bool) -> Result<()> {
     if config.name.is_empty() {
-        return refuse("Replica set configuration must have non-empty _id field");
+        return reject("Replica set configuration must have non-empty _id field");
     }
     if config.protocol_version != 1 {
-        return refuse(format!(
+        return reject(format!(
             "protocolVersion field value must be 1, but found {}",
             config.protocol_version
         ));
     }
     let count = config.members.len();
     if count == 0 || count > MEMBERS_MAX {
-        return refuse(format!(
+        return reject(format!(
             "Replica set configuration contains {count} members, but must have at least 1 and no \
              more than {MEMBERS_MAX}"
         ));
@@ -30,7 +30,7 @@ pub fn validate(config: &ReplicaSetConfig, allow_multiple_arbiters: bool) -> Res
     check_modes(config)
 }
 
-fn refuse<T>(message: impl Into<String>) -> Result<T> {
+fn reject<T>(message: impl Into<String>) -> Result<T> {
     Err(CommandError::bad_value(message))
 }
 
@@ -39,14 +39,14 @@ fn check_pairs(members: &[MemberConfig]) -> Result<()> {
     for (i, a) in members.iter().enumerate() {
         for (j, b) in members.iter().enumerate().skip(i + 1) {
             if a.id == b.id {
-                return refuse(format!(
+                return reject(format!(
                     "Found two member configurations with same _id field, members.{i}._id == \
                      members.{j}._id == {}",
                     a.id
                 ));
             }
             if a.host == b.host {
-                return refuse(format!(
+                return reject(format!(
                     "Found two member configurations with same host field, members.{i}.host == \
                      members.{j}.host == {}",
                     a.host
@@ -67,7 +67,7 @@ fn check_horizons(members: &[MemberConfig]) -> Result<()> {
     let Some((first, rest)) = members.split_first() else { return Ok(()) };
     let wanted = names(first);
     if let Some(member) = rest.iter().find(|member| names(member) != wanted) {
-        return refuse(format!(
+        return reject(format!(
             "Saw a replica set member with a different set of horizons: member {} has [{}], member \
              {} has [{}]",
             first.id,
@@ -81,7 +81,7 @@ fn check_horizons(members: &[MemberConfig]) -> Result<()> {
             let taken =
                 a.horizons.iter().find(|h| b.horizons.iter().any(|o| o.address == h.address));
             if let Some(horizon) = taken {
-                return refuse(format!(
+                return reject(format!(
                     "Found two member configurations with same horizon address {} in members {} \
                      and {}",
                     horizon.address, a.id, b.id
@@ -96,7 +96,7 @@ fn check_counts(config: &ReplicaSetConfig, allow_multiple_arbiters: bool) -> Res
     let members = &config.members;
     let local = members.iter().filter(|member| member.host.is_localhost()).count();
     if local != 0 && local != members.len() {
-        return refuse(format!(
+        return reject(format!(
             "Either all host names in a replica set configuration must be localhost references, or \
              none must be; found {local} out of {}",
             members.len()
@@ -105,20 +105,20 @@ fn check_counts(config: &ReplicaSetConfig, allow_multiple_arbiters: bool) -> Res
     // `newlyAdded` members count towards the limit, because they will get their vote automatically.
     let votes = members.iter().filter(|member| member.has_vote).count();
     if votes == 0 || votes > VOTERS_MAX {
-        return refuse(format!(
+        return reject(format!(
             "Replica set configuration contains {votes} voting members, but must be at least 1 and \
              no more than {VOTERS_MAX}"
         ));
     }
     if !members.iter().any(MemberConfig::is_electable) {
-        return refuse(
+        return reject(
             "Replica set configuration must contain at least one non-arbiter member with priority \
              > 0",
         );
     }
     let arbiters = members.iter().filter(|member| member.arbiter_only).count();
     if arbiters > 1 && !allow_multiple_arbiters {
-        return refuse(
+        return reject(
             "Multiple arbiters are not allowed unless all nodes were started with --setParameter \
              'allowMultipleArbiters=true'",
         );

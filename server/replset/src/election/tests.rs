@@ -1,5 +1,5 @@
 use super::{
-    Abstention, CandidateStatus, ElectionReason, Follower, Stand, rank, successor,
+    Abstention, CandidacyMode, CandidateStatus, ElectionReason, Follower, rank, successor,
     takeover_delay_millis, timeout_millis,
 };
 use crate::config::tests::{parsed, with_members};
@@ -31,8 +31,8 @@ fn local_status(config: &ReplicaSetConfig, member: usize) -> CandidateStatus<'_>
 fn only_electable_secondaries_stand() {
     let config = config();
     let table = [
-        (0, Ok(Stand::Openly)),
-        (1, Ok(Stand::Openly)),
+        (0, Ok(CandidacyMode::AsPrimary)),
+        (1, Ok(CandidacyMode::AsPrimary)),
         (3, Err(Abstention::NoPriority)),
         (4, Err(Abstention::NoVote)),
         (5, Err(Abstention::Arbiter)),
@@ -55,8 +55,8 @@ fn frozen_maintenance_and_non_secondary_abstain() {
     let recovering = CandidateStatus { state: MemberState::Recovering, in_maintenance: true, ..at };
     assert_eq!(recovering.decide(), Err(Abstention::Maintenance));
     for state in [MemberState::Startup2, MemberState::Recovering, MemberState::Primary] {
-        let refused = CandidateStatus { state, ..at }.decide();
-        assert_eq!(refused, Err(Abstention::NotSecondary(state)));
+        let decision = CandidateStatus { state, ..at }.decide();
+        assert_eq!(decision, Err(Abstention::NotSecondary(state)));
     }
 }
 
@@ -66,7 +66,10 @@ fn unelectable_voter_stands_after_failed_elections() {
     for member in [3, 5] {
         let at = local_status(&config, member);
         assert!(CandidateStatus { failed_elections: 1, ..at }.decide().is_err());
-        assert_eq!(CandidateStatus { failed_elections: 2, ..at }.decide(), Ok(Stand::Silently));
+        assert_eq!(
+            CandidateStatus { failed_elections: 2, ..at }.decide(),
+            Ok(CandidacyMode::ForHandover)
+        );
         let frozen = CandidateStatus { failed_elections: 9, is_frozen: true, ..at };
         assert_eq!(frozen.decide(), Err(Abstention::Frozen));
     }
@@ -154,7 +157,7 @@ fn election_reasons_use_mongodb_names() {
         ElectionReason::StepUpRequest,
         ElectionReason::StepUpRequestSkipDryRun,
     ];
-    let shown = all.map(|reason| reason.to_string());
+    let names = all.map(|reason| reason.to_string());
     let known = ["electionTimeout", "priorityTakeover", "stepUpRequest", "stepUpRequestSkipDryRun"];
-    assert_eq!(shown, known);
+    assert_eq!(names, known);
 }

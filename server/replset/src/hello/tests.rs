@@ -1,13 +1,13 @@
-use super::{Hello, HelloMember, HelloSpelling, LastWrite, append, election_id};
+use super::{Hello, HelloMember, HelloVariant, LastWrite, append, election_id};
 use crate::config::ReplicaSetConfig;
 use crate::config::tests::parsed;
 use crate::optime::OpTime;
 use crate::state::MemberState;
 use quire_bson::{Bson, DateTime, DocBuilder, Document, ObjectId, doc};
 
-fn shown(hello: &Hello<'_>, spelling: HelloSpelling) -> Document {
+fn reply(hello: &Hello<'_>, variant: HelloVariant) -> Document {
     let mut b = DocBuilder::new();
-    append(&mut b, hello, spelling);
+    append(&mut b, hello, variant);
     b.finish().as_raw().to_document()
 }
 
@@ -19,8 +19,8 @@ fn member(config: &ReplicaSetConfig, own: usize, state: MemberState) -> HelloMem
         majority_millis: 10_000,
     };
     let is_writable = state == MemberState::Primary;
-    let (primary, term, called) = (Some(0), Some(3), None);
-    HelloMember { config, own, state, is_writable, primary, term, last_write, called }
+    let (primary, term, tls_server_name) = (Some(0), Some(3), None);
+    HelloMember { config, own, state, is_writable, primary, term, last_write, tls_server_name }
 }
 
 fn config() -> ReplicaSetConfig {
@@ -60,7 +60,7 @@ fn primary_reports_topology_and_election_id() {
             "majorityWriteDate": DateTime::from_millis(10_000),
         },
     };
-    assert_eq!(shown(&hello, HelloSpelling::Hello), wanted);
+    assert_eq!(reply(&hello, HelloVariant::Hello), wanted);
 }
 
 #[test]
@@ -73,22 +73,23 @@ fn split_horizon_selects_addresses() {
             { "_id": 1, "host": "b:1", "horizons": { "outside": "b.example:8", "vpn": "b.vpn:1" } },
         ],
     });
-    let seen = |called: Option<&str>| {
-        let member = HelloMember { called, ..member(&config, 1, MemberState::Secondary) };
-        let shown = shown(&Hello::Member(member), HelloSpelling::Hello);
-        let hosts = shown.get_array("hosts").unwrap().iter();
-        let text = |name| shown.get_str(name).unwrap().to_owned();
+    let seen = |tls_server_name: Option<&str>| {
+        let member = HelloMember { tls_server_name, ..member(&config, 1, MemberState::Secondary) };
+        let reply = reply(&Hello::Member(member), HelloVariant::Hello);
+        let hosts = reply.get_array("hosts").unwrap().iter();
+        let text = |name| reply.get_str(name).unwrap().to_owned();
         (
             hosts.map(|h| h.as_str().unwrap().to_owned()).collect::<Vec<_>>(),
             text("primary"),
             text("me"),
         )
     };
-    let told = |a: &str, b: &str| (vec![a.to_owned(), b.to_owned()], a.to_owned(), b.to_owned());
-    assert_eq!(seen(Some("B.example")), told("a.example:7", "b.example:8"));
-    assert_eq!(seen(Some("b.vpn")), told("a.vpn:1", "b.vpn:1"));
-    for called in [None, Some("b"), Some("a.example"), Some("elsewhere")] {
-        assert_eq!(seen(called), told("a:1", "b:1"), "{called:?}");
+    let expected =
+        |a: &str, b: &str| (vec![a.to_owned(), b.to_owned()], a.to_owned(), b.to_owned());
+    assert_eq!(seen(Some("B.example")), expected("a.example:7", "b.example:8"));
+    assert_eq!(seen(Some("b.vpn")), expected("a.vpn:1", "b.vpn:1"));
+    for tls_server_name in [None, Some("b"), Some("a.example"), Some("elsewhere")] {
+        assert_eq!(seen(tls_server_name), expected("a:1", "b:1"), "{tls_server_name:?}");
     }
 }
 
@@ -113,7 +114,7 @@ fn members_report_their_role_flags() {
     const FLAGS: [&str; 6] =
         ["passive", "hidden", "buildIndexes", "secondaryDelaySecs", "arbiterOnly", "tags"];
     for (own, state, wanted) in table {
-        let all = shown(&Hello::Member(member(&config, own, state)), HelloSpelling::Hello);
+        let all = reply(&Hello::Member(member(&config, own, state)), HelloVariant::Hello);
         for name in FLAGS.iter().chain(&["secondary"]) {
             assert_eq!(all.get(name), wanted.get(name), "{own}: {name}");
         }
@@ -129,7 +130,7 @@ fn unwritable_leader_reports_as_secondary() {
     let mut member = member(&config, 0, MemberState::Primary);
     member.is_writable = false;
     member.primary = None;
-    let all = shown(&Hello::Member(member), HelloSpelling::Hello);
+    let all = reply(&Hello::Member(member), HelloVariant::Hello);
     assert_eq!(all.get("isWritablePrimary"), Some(&Bson::Boolean(false)));
     assert_eq!(all.get("secondary"), Some(&Bson::Boolean(true)));
     assert!(!all.contains_key("electionId") && !all.contains_key("primary"));
@@ -143,18 +144,18 @@ fn unconfigured_node_reports_no_topology() {
         "info": "Does not have a valid replica set config",
         "isreplicaset": true,
     };
-    assert_eq!(shown(&Hello::NoConfig, HelloSpelling::Hello), wanted);
+    assert_eq!(reply(&Hello::NoConfig, HelloVariant::Hello), wanted);
 }
 
 #[test]
 fn is_master_uses_legacy_field_names() {
     let config = config();
     let all =
-        shown(&Hello::Member(member(&config, 4, MemberState::Primary)), HelloSpelling::IsMaster);
+        reply(&Hello::Member(member(&config, 4, MemberState::Primary)), HelloVariant::IsMaster);
     assert_eq!(all.get("ismaster"), Some(&Bson::Boolean(true)));
     assert_eq!(all.get("slaveDelay"), Some(&Bson::Int64(60)));
     assert!(!all.contains_key("isWritablePrimary") && !all.contains_key("secondaryDelaySecs"));
-    let none = shown(&Hello::NoConfig, HelloSpelling::IsMaster);
+    let none = reply(&Hello::NoConfig, HelloVariant::IsMaster);
     assert_eq!(none.get("ismaster"), Some(&Bson::Boolean(false)));
 }
 
@@ -162,8 +163,7 @@ fn is_master_uses_legacy_field_names() {
 fn newly_added_member_is_passive() {
     let mut config = config();
     config.members[1].newly_added = true;
-    let all =
-        shown(&Hello::Member(member(&config, 1, MemberState::Startup2)), HelloSpelling::Hello);
+    let all = reply(&Hello::Member(member(&config, 1, MemberState::Startup2)), HelloVariant::Hello);
     assert_eq!(all.get_array("hosts").unwrap().len(), 1);
     assert_eq!(all.get_array("passives").unwrap().len(), 2);
     assert_eq!(all.get("secondary"), Some(&Bson::Boolean(false)));

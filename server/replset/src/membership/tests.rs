@@ -8,7 +8,7 @@ fn set(nodes: &[RaftId]) -> BTreeSet<RaftId> {
 }
 
 /// Builds a configuration with members 0, 1, … bound to nodes 100, 101, …
-fn detail(members: &[Document]) -> BoundConfig {
+fn bound_config(members: &[Document]) -> BoundConfig {
     let config = parsed(with_members(members));
     let nodes = config.members.iter().zip(100..).map(|(m, node)| (m.id, node)).collect();
     BoundConfig::new(config, nodes)
@@ -17,7 +17,7 @@ fn detail(members: &[Document]) -> BoundConfig {
 #[test]
 fn bound_config_round_trips() {
     let mut original =
-        detail(&[doc! {}, doc! {"tags": {"a": "b"}}, doc! {"votes": 0, "priority": 0}]);
+        bound_config(&[doc! {}, doc! {"tags": {"a": "b"}}, doc! {"votes": 0, "priority": 0}]);
     original.config.members[1].newly_added = true;
     original.nodes.insert(2, u64::MAX - 5);
     original.nodes.remove(&0);
@@ -26,7 +26,7 @@ fn bound_config_round_trips() {
 
 #[test]
 fn malformed_bound_config_is_rejected() {
-    let good = detail(&[doc! {}]).encode();
+    let good = bound_config(&[doc! {}]).encode();
     assert!(BoundConfig::decode(&good[..good.len() - 1]).is_err());
     for bad in [
         doc! {},
@@ -41,17 +41,21 @@ fn malformed_bound_config_is_rejected() {
 
 #[test]
 fn target_voters_include_arbiters_not_newly_added() {
-    let mut d =
-        detail(&[doc! {}, doc! {"arbiterOnly": true}, doc! {"votes": 0, "priority": 0}, doc! {}]);
+    let mut d = bound_config(&[
+        doc! {},
+        doc! {"arbiterOnly": true},
+        doc! {"votes": 0, "priority": 0},
+        doc! {},
+    ]);
     d.config.members[3].newly_added = true;
-    let sets = d.settled_sets();
+    let sets = d.target_sets();
     assert_eq!((sets.voters, sets.learners), (set(&[100, 101]), set(&[102, 103])));
 }
 
 #[test]
 fn initial_members_are_promoted_without_version_change() {
-    let d = detail(&[doc! {}, doc! {}, doc! {"arbiterOnly": true}]);
-    let sets = d.founding_sets(100);
+    let d = bound_config(&[doc! {}, doc! {}, doc! {"arbiterOnly": true}]);
+    let sets = d.initial_sets(100);
     assert_eq!((&sets.voters, &sets.learners), (&set(&[100]), &set(&[101, 102])));
     assert_eq!(d.promotion(&sets.voters, |_| false), None);
     let (next, sets) = d.promotion(&sets.voters, |node| node == 102).unwrap();
@@ -64,13 +68,13 @@ fn initial_members_are_promoted_without_version_change() {
 
 #[test]
 fn non_voting_member_is_never_promoted() {
-    let d = detail(&[doc! {}, doc! {"votes": 0, "priority": 0}]);
+    let d = bound_config(&[doc! {}, doc! {"votes": 0, "priority": 0}]);
     assert_eq!(d.promotion(&set(&[100]), |_| true), None);
 }
 
 #[test]
 fn promoting_newly_added_member_increments_version() {
-    let mut d = detail(&[doc! {}, doc! {}]);
+    let mut d = bound_config(&[doc! {}, doc! {}]);
     d.config.members[1].newly_added = true;
     let (next, sets) = d.promotion(&set(&[100]), |_| true).unwrap();
     assert!(!next.config.members[1].newly_added);
@@ -80,8 +84,8 @@ fn promoting_newly_added_member_increments_version() {
 
 #[test]
 fn reconfig_removes_votes_immediately_but_adds_later() {
-    let old = detail(&[doc! {}, doc! {}, doc! {"votes": 0, "priority": 0}]);
-    let config = detail(&[doc! {}, doc! {"votes": 0, "priority": 0}, doc! {}]).config;
+    let old = bound_config(&[doc! {}, doc! {}, doc! {"votes": 0, "priority": 0}]);
+    let config = bound_config(&[doc! {}, doc! {"votes": 0, "priority": 0}, doc! {}]).config;
     let next = old.with_config(config);
     let sets = next.sets_after(&set(&[100, 101]));
     assert_eq!((sets.voters, sets.learners), (set(&[100]), set(&[101, 102])));
@@ -89,22 +93,22 @@ fn reconfig_removes_votes_immediately_but_adds_later() {
 
 #[test]
 fn removed_member_loses_binding() {
-    let old = detail(&[doc! {}, doc! {}]);
-    let next = old.with_config(detail(&[doc! {}]).config);
+    let old = bound_config(&[doc! {}, doc! {}]);
+    let next = old.with_config(bound_config(&[doc! {}]).config);
     assert_eq!(next.nodes.keys().copied().collect::<Vec<_>>(), [0]);
     assert!(next.member_of(101).is_none());
 }
 
 #[test]
 fn binding_survives_address_change() {
-    let old = detail(&[doc! {}, doc! {}]);
-    let config = detail(&[doc! {}, doc! {"host": "elsewhere:1"}]).config;
+    let old = bound_config(&[doc! {}, doc! {}]);
+    let config = bound_config(&[doc! {}, doc! {"host": "elsewhere:1"}]).config;
     assert_eq!(old.with_config(config).node_of(1), Some(101));
 }
 
 #[test]
 fn first_binding_leaves_config_unchanged() {
-    let mut d = detail(&[doc! {}, doc! {}]);
+    let mut d = bound_config(&[doc! {}, doc! {}]);
     d.nodes.remove(&1);
     let (next, sets) = d.bound(1, 7, &set(&[100])).unwrap().unwrap();
     assert_eq!(next.node_of(1), Some(7));
@@ -114,7 +118,7 @@ fn first_binding_leaves_config_unchanged() {
 
 #[test]
 fn wiped_node_loses_vote() {
-    let d = detail(&[doc! {}, doc! {}, doc! {}]);
+    let d = bound_config(&[doc! {}, doc! {}, doc! {}]);
     let (next, sets) = d.bound(1, 7, &set(&[100, 101, 102])).unwrap().unwrap();
     assert!(next.config.members[1].newly_added);
     assert_eq!(next.config.version, 2);
@@ -126,7 +130,7 @@ fn wiped_node_loses_vote() {
 
 #[test]
 fn wiped_arbiter_rejoins_as_learner() {
-    let d = detail(&[doc! {}, doc! {"arbiterOnly": true}]);
+    let d = bound_config(&[doc! {}, doc! {"arbiterOnly": true}]);
     let (next, sets) = d.bound(1, 7, &set(&[100, 101])).unwrap().unwrap();
     assert_eq!(next.config, d.config);
     assert_eq!((&sets.voters, &sets.learners), (&set(&[100]), &set(&[7])));
@@ -135,7 +139,7 @@ fn wiped_arbiter_rejoins_as_learner() {
 
 #[test]
 fn invalid_bindings_are_rejected() {
-    let d = detail(&[doc! {}, doc! {}]);
+    let d = bound_config(&[doc! {}, doc! {}]);
     let voters = set(&[100, 101]);
     assert_eq!(d.bound(1, 101, &voters), Ok(None));
     assert_eq!(d.bound(1, 100, &voters), Err(BindError::BoundElsewhere(0)));

@@ -1,4 +1,4 @@
-use super::{CommandPlace, ReadPreference, ReadPreferenceMode, check_may_serve};
+use super::{MemberRequirement, ReadPreference, ReadPreferenceMode, check_may_serve};
 use crate::state::MemberState;
 use quire_bson::{DocBuf, Document, doc};
 use quire_errors::Result;
@@ -80,27 +80,27 @@ fn member_state_determines_allowed_commands() {
     let nearest = ReadPreference { mode: ReadPreferenceMode::Nearest };
     // Columns: requirement, read preference, state, writable, expected error code.
     let table = [
-        (CommandPlace::Primary, primary, Primary, true, None),
-        (CommandPlace::Primary, primary, Primary, false, Some(10107)),
-        (CommandPlace::Primary, nearest, Secondary, false, Some(10107)),
-        (CommandPlace::Primary, nearest, Startup, false, Some(10107)),
-        (CommandPlace::SecondaryIfAllowed, primary, Primary, true, None),
-        (CommandPlace::SecondaryIfAllowed, primary, Primary, false, Some(13435)),
-        (CommandPlace::SecondaryIfAllowed, nearest, Primary, false, None),
-        (CommandPlace::SecondaryIfAllowed, primary, Secondary, false, Some(13435)),
-        (CommandPlace::SecondaryIfAllowed, nearest, Secondary, false, None),
-        (CommandPlace::SecondaryIfAllowed, primary, Recovering, false, Some(13435)),
-        (CommandPlace::SecondaryIfAllowed, nearest, Recovering, false, Some(13436)),
-        (CommandPlace::SecondaryIfAllowed, nearest, Startup2, false, Some(13436)),
-        (CommandPlace::SecondaryIfAllowed, nearest, Startup, false, Some(13436)),
-        (CommandPlace::SecondaryIfAllowed, nearest, Arbiter, false, Some(13436)),
-        (CommandPlace::DataBearing, primary, Secondary, false, None),
-        (CommandPlace::DataBearing, primary, Startup2, false, Some(13436)),
-        (CommandPlace::Anywhere, primary, Startup, false, None),
+        (MemberRequirement::Primary, primary, Primary, true, None),
+        (MemberRequirement::Primary, primary, Primary, false, Some(10107)),
+        (MemberRequirement::Primary, nearest, Secondary, false, Some(10107)),
+        (MemberRequirement::Primary, nearest, Startup, false, Some(10107)),
+        (MemberRequirement::SecondaryIfAllowed, primary, Primary, true, None),
+        (MemberRequirement::SecondaryIfAllowed, primary, Primary, false, Some(13435)),
+        (MemberRequirement::SecondaryIfAllowed, nearest, Primary, false, None),
+        (MemberRequirement::SecondaryIfAllowed, primary, Secondary, false, Some(13435)),
+        (MemberRequirement::SecondaryIfAllowed, nearest, Secondary, false, None),
+        (MemberRequirement::SecondaryIfAllowed, primary, Recovering, false, Some(13435)),
+        (MemberRequirement::SecondaryIfAllowed, nearest, Recovering, false, Some(13436)),
+        (MemberRequirement::SecondaryIfAllowed, nearest, Startup2, false, Some(13436)),
+        (MemberRequirement::SecondaryIfAllowed, nearest, Startup, false, Some(13436)),
+        (MemberRequirement::SecondaryIfAllowed, nearest, Arbiter, false, Some(13436)),
+        (MemberRequirement::DataBearing, primary, Secondary, false, None),
+        (MemberRequirement::DataBearing, primary, Startup2, false, Some(13436)),
+        (MemberRequirement::Anywhere, primary, Startup, false, None),
     ];
-    for (place, preference, state, is_writable, code) in table {
-        let got = check_may_serve(place, preference, state, is_writable);
+    for (requirement, preference, state, is_writable, code) in table {
+        let got = check_may_serve(requirement, preference, state, is_writable);
         let got = got.err().map(|error| error.code().number());
-        assert_eq!(got, code, "{place:?} {preference:?} {state}");
+        assert_eq!(got, code, "{requirement:?} {preference:?} {state}");
     }
 }

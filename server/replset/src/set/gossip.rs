@@ -3,7 +3,7 @@
 //! It feeds `replSetGetStatus` and the choice of a successor; safety does not depend on it. A
 //! member in initial sync also learns the configuration from it, for status reporting.
 
-use super::{Heard, Notice, ReplicaSet};
+use super::{PeerGossip, PeerNotice, ReplicaSet};
 use crate::{BoundConfig, MemberId, MemberState, OpTime, RaftId};
 use quire_bson::{Binary, BinarySubtype, DocBuf, DocumentLimits, RawValue, Timestamp, doc};
 use std::sync::Arc;
@@ -22,14 +22,14 @@ pub(super) struct Gossip {
     pub(super) frozen: bool,
     pub(super) elected_millis: i64,
     /// Whether the sender requests the receiver's state in reply.
-    pub(super) asks: bool,
+    pub(super) wants_reply: bool,
     /// The encoded configuration if the receiver has none; otherwise empty.
     pub(super) detail: Vec<u8>,
 }
 
 impl Gossip {
     pub(super) fn encode(&self) -> Vec<u8> {
-        let mut told = doc! {
+        let mut message = doc! {
             "set": &self.set_name,
             "state": self.state.number(),
             "term": self.term,
@@ -40,13 +40,13 @@ impl Gossip {
             "i": self.applied_index,
             "frozen": self.frozen,
             "elected": self.elected_millis,
-            "asks": self.asks,
+            "asks": self.wants_reply,
         };
         if !self.detail.is_empty() {
             let bytes = self.detail.clone();
-            told.insert("detail", Binary { subtype: BinarySubtype::Generic, bytes });
+            message.insert("detail", Binary { subtype: BinarySubtype::Generic, bytes });
         }
-        DocBuf::from(&told).into_bytes()
+        DocBuf::from(&message).into_bytes()
     }
 
     fn decode(bytes: &[u8]) -> Option<Gossip> {
@@ -69,7 +69,7 @@ impl Gossip {
             applied_index: long("i")?,
             frozen: flag("frozen")?,
             elected_millis: long("elected")?,
-            asks: flag("asks")?,
+            wants_reply: flag("asks")?,
             detail: match doc.get("detail") {
                 Some(RawValue::Binary { bytes, .. }) => bytes.to_vec(),
                 _ => Vec::new(),
@@ -81,142 +81,143 @@ impl Gossip {
 impl super::Inner {
     /// Returns whether a member has sent gossip within the last 2.5 heartbeat intervals.
     pub(super) fn is_up(&self, member: MemberId) -> bool {
-        let Some(detail) = &self.detail else { return false };
+        let Some(detail) = &self.bound_config else { return false };
         let silence = detail.config.settings.heartbeat_interval_millis.max(1) * 5 / 2;
         let silence = Duration::from_millis(u64::try_from(silence).unwrap_or(5_000));
         let node = detail.node_of(member);
-        node.and_then(|node| self.heard.get(&node))
+        node.and_then(|node| self.peer_gossip.get(&node))
             .is_some_and(|heard| heard.at.elapsed() < silence)
     }
 }
 
 impl ReplicaSet {
     /// Returns whether this member would decline a leadership transfer.
-    fn keeps_out(&self, inner: &super::Inner) -> bool {
+    fn is_ineligible(&self, inner: &super::Inner) -> bool {
         self.is_kept_from_standing(inner) || inner.maintenance > 0
     }
 
     /// Builds this member's gossip message.
-    fn gossip_of(&self, asks: bool) -> Option<Gossip> {
+    fn gossip_of(&self, wants_reply: bool) -> Option<Gossip> {
         let parts = self.parts.get()?;
         let applied = parts.replica.applied();
         let inner = self.inner.lock();
-        let local_status = inner.local_status(self.founding.node);
-        let config = local_status.detail.as_ref().map(|detail| &detail.config);
+        let local_status = inner.local_status(self.startup.node);
+        let config = local_status.bound_config.as_ref().map(|detail| &detail.config);
         Some(Gossip {
-            set_name: self.founding.name.clone(),
+            set_name: self.startup.name.clone(),
             state: local_status.state,
             term: local_status.term,
             config_version: config.map_or(-1, |config| config.version),
             config_term: config.map_or(-1, |config| config.term),
-            applied: super::time::op_time(applied),
+            applied: super::cluster_time::op_time(applied),
             applied_index: i64::try_from(applied.index.0).unwrap_or(i64::MAX),
-            frozen: self.keeps_out(&inner),
+            frozen: self.is_ineligible(&inner),
             elected_millis: inner.elected.map_or(0, |elected| elected.at_millis),
-            asks,
+            wants_reply,
             detail: Vec::new(),
         })
     }
 
     /// Sends gossip to all peers if the heartbeat interval has elapsed or the state has changed.
-    pub(super) fn spread_gossip(&self) {
+    pub(super) fn broadcast_gossip(&self) {
         let (nodes, was_regular) = {
             let mut inner = self.inner.lock();
-            let Some(detail) = inner.detail.clone() else { return };
+            let Some(detail) = inner.bound_config.clone() else { return };
             let interval = detail.config.settings.heartbeat_interval_millis.max(1);
             let interval = Duration::from_millis(u64::try_from(interval).unwrap_or(2_000));
             let regular = inner.last_gossip.is_none_or(|at| at.elapsed() >= interval);
             // Report eligibility changes immediately, because a primary uses them to choose its
             // successor.
-            let keeps_out = self.keeps_out(&inner);
-            inner.gossip_is_due |= keeps_out != inner.told_to_keep_out;
-            inner.told_to_keep_out = keeps_out;
+            let is_ineligible = self.is_ineligible(&inner);
+            inner.gossip_is_due |= is_ineligible != inner.gossiped_ineligible;
+            inner.gossiped_ineligible = is_ineligible;
             if !regular && !std::mem::take(&mut inner.gossip_is_due) {
                 return;
             }
             inner.gossip_is_due = false;
             inner.last_gossip = Some(Instant::now());
-            (inner.other_nodes(self.founding.node), regular)
+            (inner.other_nodes(self.startup.node), regular)
         };
         let Some(gossip) = self.gossip_of(was_regular) else { return };
         let bytes = gossip.encode();
         for node in nodes {
-            self.outside.tell(node, bytes.clone());
+            self.host_env.send_gossip(node, bytes.clone());
         }
     }
 
-    pub(super) fn hear(&self, from: RaftId, bytes: &[u8]) {
-        if let Some(notice) = Notice::decode(bytes, &self.founding.name) {
+    pub(super) fn receive_gossip(&self, from: RaftId, bytes: &[u8]) {
+        if let Some(notice) = PeerNotice::decode(bytes, &self.startup.name) {
             if let Some(listener) = self.listener.get() {
-                listener.told(notice);
+                listener.notice_received(notice);
             }
             return;
         }
         let Some(gossip) = Gossip::decode(bytes) else { return };
-        if gossip.set_name != self.founding.name {
+        if gossip.set_name != self.startup.name {
             return;
         }
-        let asks = gossip.asks;
+        let wants_reply = gossip.wants_reply;
         let lacks_configuration = gossip.config_version < 0;
-        self.note_hearsay(&gossip.detail);
+        self.adopt_gossiped_config(&gossip.detail);
         {
             let mut inner = self.inner.lock();
-            let known = inner.detail.as_ref().is_none_or(|detail| detail.member_of(from).is_some());
+            let known =
+                inner.bound_config.as_ref().is_none_or(|detail| detail.member_of(from).is_some());
             if !known {
                 return;
             }
             let now = Instant::now();
             let since = inner
-                .heard
+                .peer_gossip
                 .get(&from)
                 .filter(|heard| heard.at.elapsed() < Duration::from_secs(10))
                 .map_or(now, |heard| heard.since);
-            let at_millis = self.outside.now_millis();
-            inner.heard.insert(from, Heard { gossip, at: now, at_millis, since });
+            let at_millis = self.host_env.now_millis();
+            inner.peer_gossip.insert(from, PeerGossip { gossip, at: now, at_millis, since });
         }
-        if asks && let Some(answer) = self.gossip_of(false) {
-            self.outside.tell(from, answer.encode());
+        if wants_reply && let Some(answer) = self.gossip_of(false) {
+            self.host_env.send_gossip(from, answer.encode());
         }
         if lacks_configuration {
-            self.tell_configuration(from);
+            self.send_configuration(from);
         }
         self.progressed.notify();
     }
 
     /// Sends gossip to the leader, which replies with the configuration because this member has
     /// none.
-    pub(super) fn ask_for_configuration(&self, leader: RaftId) {
+    pub(super) fn request_configuration(&self, leader: RaftId) {
         if let Some(gossip) = self.gossip_of(false) {
-            self.outside.tell(leader, gossip.encode());
+            self.host_env.send_gossip(leader, gossip.encode());
         }
     }
 
     /// Sends the configuration to a member that has none.
-    fn tell_configuration(&self, to: RaftId) {
-        let detail = self.inner.lock().known_detail().map(|detail| detail.encode());
+    fn send_configuration(&self, to: RaftId) {
+        let detail = self.inner.lock().logged_config().map(|detail| detail.encode());
         if let (Some(detail), Some(gossip)) = (detail, self.gossip_of(false)) {
-            self.outside.tell(to, Gossip { detail, ..gossip }.encode());
+            self.host_env.send_gossip(to, Gossip { detail, ..gossip }.encode());
         }
     }
 
     /// Adopts a gossiped configuration for status reporting, until one arrives through the log.
-    fn note_hearsay(&self, detail: &[u8]) {
+    fn adopt_gossiped_config(&self, detail: &[u8]) {
         if detail.is_empty() {
             return;
         }
         let Ok(detail) = BoundConfig::decode(detail) else { return };
-        let node = self.founding.node;
+        let node = self.startup.node;
         let (before, now) = {
             let mut inner = self.inner.lock();
             let is_about_us = detail.member_of(node).is_some();
-            if inner.known_detail().is_some() || !is_about_us {
+            if inner.logged_config().is_some() || !is_about_us {
                 return;
             }
             let before = inner.local_status(node);
-            inner.detail = Some(Arc::new(detail));
+            inner.bound_config = Some(Arc::new(detail));
             (before, inner.local_status(node))
         };
-        self.tell_addresses(&now);
+        self.apply_member_config(&now);
         self.announce(&before, &now);
     }
 }
@@ -237,7 +238,7 @@ mod tests {
             applied_index: 9,
             frozen: true,
             elected_millis: 10,
-            asks: false,
+            wants_reply: false,
             detail: vec![1, 2],
         };
         assert_eq!(Gossip::decode(&gossip.encode()), Some(gossip));

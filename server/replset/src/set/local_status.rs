@@ -2,7 +2,7 @@
 //! publishes changes.
 
 use super::{Elected, Inner, ReplicaSet};
-use crate::election::{self, Stand};
+use crate::election::{self, CandidacyMode};
 use crate::{BoundConfig, HostPort, MemberConfig, MemberState};
 use quire_consensus::{Candidacy, ELECTION_TICKS, Membership, Observer, Role};
 use std::sync::Arc;
@@ -17,24 +17,25 @@ pub struct LocalStatus {
     pub primary: Option<usize>,
     pub own: Option<usize>,
     pub term: i64,
-    pub detail: Option<Arc<BoundConfig>>,
+    pub bound_config: Option<Arc<BoundConfig>>,
 }
 
 impl LocalStatus {
     /// Returns the parts of the status that `hello` exposes, for change detection.
-    fn shown(&self) -> impl PartialEq {
-        let detail = self.detail.as_ref();
-        let version = detail.map(|detail| (detail.config.version, detail.config.term));
+    fn hello_fields(&self) -> impl PartialEq {
+        let bound_config = self.bound_config.as_ref();
+        let version = bound_config
+            .map(|bound_config| (bound_config.config.version, bound_config.config.term));
         (self.state, self.is_writable, self.primary, self.own, version)
     }
 
     /// Returns this node's member configuration.
     pub fn own_member(&self) -> Option<&MemberConfig> {
-        self.detail.as_ref()?.config.members.get(self.own?)
+        self.bound_config.as_ref()?.config.members.get(self.own?)
     }
 
     pub fn primary_host(&self) -> Option<&HostPort> {
-        Some(&self.detail.as_ref()?.config.members.get(self.primary?)?.host)
+        Some(&self.bound_config.as_ref()?.config.members.get(self.primary?)?.host)
     }
 }
 
@@ -42,9 +43,9 @@ impl Inner {
     pub(super) fn local_status(&self, node: u64) -> LocalStatus {
         let view = &self.view;
         let position = |node: u64| {
-            let detail = self.detail.as_ref()?;
-            let member = detail.member_of(node)?.id;
-            detail.config.members.iter().position(|m| m.id == member)
+            let bound_config = self.bound_config.as_ref()?;
+            let member = bound_config.member_of(node)?.id;
+            bound_config.config.members.iter().position(|m| m.id == member)
         };
         let own = position(node);
         let is_writable = self.may_lead(own) && view.writable && !self.stepping_down;
@@ -60,19 +61,19 @@ impl Inner {
             primary,
             own,
             term: i64::try_from(view.term.0).unwrap_or(i64::MAX),
-            detail: self.detail.clone(),
+            bound_config: self.bound_config.clone(),
         }
     }
 
     fn state(&self, own: Option<usize>) -> MemberState {
         let view = &self.view;
-        let Some(detail) = &self.detail else {
+        let Some(bound_config) = &self.bound_config else {
             return if view.partial { MemberState::Startup2 } else { MemberState::Startup };
         };
-        let Some(member) = own.and_then(|own| detail.config.members.get(own)) else {
+        let Some(member) = own.and_then(|own| bound_config.config.members.get(own)) else {
             return MemberState::Removed;
         };
-        if self.known_detail().is_none() {
+        if self.logged_config().is_none() {
             return MemberState::Startup2;
         }
         if member.arbiter_only {
@@ -81,7 +82,7 @@ impl Inner {
         if view.partial {
             return MemberState::Startup2;
         }
-        let lacks_entries = view.missing.is_some() || view.contradicted;
+        let lacks_entries = view.missing.is_some() || view.diverged;
         if lacks_entries || view.stalled || view.corruption.is_some() || self.maintenance > 0 {
             return MemberState::Recovering;
         }
@@ -92,19 +93,22 @@ impl Inner {
     }
 
     /// Returns the configuration if it came from the log rather than from gossip.
-    pub(super) fn known_detail(&self) -> Option<&Arc<BoundConfig>> {
-        self.detail.as_ref().filter(|_| !self.view.membership.detail.is_empty())
+    pub(super) fn logged_config(&self) -> Option<&Arc<BoundConfig>> {
+        self.bound_config.as_ref().filter(|_| !self.view.membership.detail.is_empty())
     }
 
     /// Returns whether the member may appear as primary. Unelectable members lead only to hand
     /// over, invisibly to clients.
     pub(super) fn may_lead(&self, position: Option<usize>) -> bool {
-        let member = self.detail.as_ref().and_then(|detail| detail.config.members.get(position?));
+        let member = self
+            .bound_config
+            .as_ref()
+            .and_then(|bound_config| bound_config.config.members.get(position?));
         member.is_some_and(MemberConfig::is_electable)
     }
 
     pub(super) fn own_member(&self, node: u64) -> Option<&MemberConfig> {
-        self.detail.as_ref()?.member_of(node)
+        self.bound_config.as_ref()?.member_of(node)
     }
 
     pub(super) fn is_frozen(&self) -> bool {
@@ -114,12 +118,12 @@ impl Inner {
 
 impl ReplicaSet {
     pub fn local_status(&self) -> LocalStatus {
-        self.inner.lock().local_status(self.founding.node)
+        self.inner.lock().local_status(self.startup.node)
     }
 
     /// Reports that a peer's process has exited.
     pub fn peer_is_dead(&self, node: u64) {
-        self.inner.lock().heard.remove(&node);
+        self.inner.lock().peer_gossip.remove(&node);
         if let Some(parts) = self.parts.get() {
             parts.replica.peer_is_dead(node);
         }
@@ -127,38 +131,39 @@ impl ReplicaSet {
 
     /// Refreshes the cached Raft status and publishes changes. The replica is read under the lock,
     /// so that a delayed thread cannot store a stale view.
-    pub(super) fn note_view(&self) {
+    pub(super) fn refresh_view(&self) {
         let Some(parts) = self.parts.get() else { return };
-        let node = self.founding.node;
+        let node = self.startup.node;
         let (before, now, membership_changed, new_leader) = {
             let mut inner = self.inner.lock();
             let view = parts.replica.view();
             let before = inner.local_status(node);
             let new_leader = view.leader.filter(|leader| inner.view.leader != Some(*leader));
             let membership_changed =
-                inner.detail.is_none() || *inner.view.membership != *view.membership;
+                inner.bound_config.is_none() || *inner.view.membership != *view.membership;
             if view.role != Role::Leader {
-                inner.newest_before = super::time::op_time(parts.replica.applied());
+                inner.newest_before = super::cluster_time::op_time(parts.replica.applied());
             }
             inner.view = view;
             if membership_changed {
                 // Gossip immediately, to learn the state of new members.
                 inner.last_gossip = None;
-                inner.detail = detail_of(&inner.view.membership).or_else(|| inner.detail.take());
+                inner.bound_config =
+                    decode_config(&inner.view.membership).or_else(|| inner.bound_config.take());
             }
             let now = inner.local_status(node);
             self.note_election(&mut inner, &before, &now);
-            self.note_copy(&mut inner);
-            let new_leader = new_leader.filter(|_| inner.known_detail().is_none());
+            self.track_initial_sync(&mut inner);
+            let new_leader = new_leader.filter(|_| inner.logged_config().is_none());
             (before, now, membership_changed, new_leader)
         };
         if membership_changed {
-            self.tell_addresses(&now);
+            self.apply_member_config(&now);
         }
         self.refresh_candidacy();
         self.announce(&before, &now);
         if let Some(leader) = new_leader {
-            self.ask_for_configuration(leader);
+            self.request_configuration(leader);
         }
     }
 
@@ -172,7 +177,7 @@ impl ReplicaSet {
         let is_new = now.state == MemberState::Primary
             && (before.state != MemberState::Primary || before.term != now.term);
         if is_new {
-            let at_millis = self.outside.now_millis();
+            let at_millis = self.host_env.now_millis();
             let newest = inner.newest_before;
             inner.elected = Some(Elected { term: now.term, at_millis, newest });
             tracing::info!(
@@ -184,19 +189,19 @@ impl ReplicaSet {
         }
     }
 
-    fn note_copy(&self, inner: &mut Inner) {
-        match (inner.view.partial, inner.copy_began) {
+    fn track_initial_sync(&self, inner: &mut Inner) {
+        match (inner.view.partial, inner.initial_sync_start) {
             (true, None) => {
-                inner.copy_began = Some((Instant::now(), self.outside.now_millis()));
+                inner.initial_sync_start = Some((Instant::now(), self.host_env.now_millis()));
             }
-            (false, Some(_)) => inner.copy_began = None,
+            (false, Some(_)) => inner.initial_sync_start = None,
             _ => {}
         }
     }
 
     /// Logs a status change and notifies the listener and waiting tasks.
     pub(super) fn announce(&self, before: &LocalStatus, now: &LocalStatus) {
-        if before.shown() == now.shown() {
+        if before.hello_fields() == now.hello_fields() {
             self.progressed.notify();
             return;
         }
@@ -210,7 +215,7 @@ impl ReplicaSet {
                 "Replica set state transition"
             );
         }
-        let is_ordered = {
+        let is_requested = {
             let mut inner = self.inner.lock();
             inner.gossip_is_due = true;
             inner.stepping_down
@@ -221,31 +226,31 @@ impl ReplicaSet {
             if before.is_writable && !now.is_writable {
                 listener.stepped_down();
             }
-            if lost && !is_ordered {
+            if lost && !is_requested {
                 listener.deposed();
             }
         }
         self.progressed.notify();
     }
 
-    pub(super) fn tell_addresses(&self, now: &LocalStatus) {
-        let Some(detail) = &now.detail else { return };
+    pub(super) fn apply_member_config(&self, now: &LocalStatus) {
+        let Some(bound_config) = &now.bound_config else { return };
         let own = now.own_member().map(|member| member.host.clone());
-        let others = detail.nodes.iter().filter(|(_, node)| **node != self.founding.node);
+        let others = bound_config.nodes.iter().filter(|(_, node)| **node != self.startup.node);
         let others = others.filter_map(|(member, node)| {
-            Some((*node, detail.config.member(*member)?.host.clone()))
+            Some((*node, bound_config.config.member(*member)?.host.clone()))
         });
         // A new member replays configurations from before it was added. Their addresses may be
         // dead, or belong to the replica set that a backup was taken from, so it only answers the
         // members that contact it.
         let others = if own.is_some() { others.collect() } else { Vec::new() };
-        self.outside.set_members(own.as_ref(), others);
+        self.host_env.set_members(own.as_ref(), others);
         if let Some(parts) = self.parts.get() {
-            parts.replica.set_tick(tick(detail.config.settings.election_timeout_millis));
+            parts.replica.set_tick(tick(bound_config.config.settings.election_timeout_millis));
             let delay = now.own_member().map_or(0, |member| member.delay_secs);
             parts.replica.set_delay(u32::try_from(delay).unwrap_or(0));
             let own = now.own_member().map(|own| own.arbiter_only);
-            parts.replica.set_witnesses(detail.arbiters().collect(), own);
+            parts.replica.set_witnesses(bound_config.arbiters().collect(), own);
         }
     }
 
@@ -270,11 +275,11 @@ impl ReplicaSet {
     /// Returns whether a freeze or the host environment prevents this member from standing for
     /// election.
     pub(super) fn is_kept_from_standing(&self, inner: &Inner) -> bool {
-        inner.is_frozen() || !self.outside.allows_standing()
+        inner.is_frozen() || !self.host_env.allows_standing()
     }
 
     fn candidacy(&self, inner: &Inner) -> Candidacy {
-        let node = self.founding.node;
+        let node = self.startup.node;
         let never = Candidacy { stands: false, delay_ticks: 0 };
         let Some(own) = inner.own_member(node) else { return never };
         let state = inner.local_status(node).state;
@@ -286,9 +291,12 @@ impl ReplicaSet {
             in_maintenance: inner.maintenance > 0,
             failed_elections: inner.failed_elections,
         };
-        let Some(config) = inner.detail.as_ref().map(|detail| &detail.config) else { return never };
+        let Some(config) = inner.bound_config.as_ref().map(|bound_config| &bound_config.config)
+        else {
+            return never;
+        };
         match local_status.decide() {
-            Ok(Stand::Openly | Stand::Silently) => {
+            Ok(CandidacyMode::AsPrimary | CandidacyMode::ForHandover) => {
                 let is_up = |member| inner.is_up(member);
                 let order = inner.candidate_order;
                 let among_equals = order.map_or(0, |order| order.rank(config, own, is_up));
@@ -310,12 +318,12 @@ pub(super) fn tick(timeout_millis: i64) -> Duration {
     (timeout / ticks).max(Duration::from_millis(1))
 }
 
-fn detail_of(membership: &Membership) -> Option<Arc<BoundConfig>> {
+fn decode_config(membership: &Membership) -> Option<Arc<BoundConfig>> {
     if membership.detail.is_empty() {
         return None;
     }
     match BoundConfig::decode(&membership.detail) {
-        Ok(detail) => Some(Arc::new(detail)),
+        Ok(bound_config) => Some(Arc::new(bound_config)),
         Err(error) => {
             tracing::error!(
                 target: "REPL",
@@ -330,7 +338,7 @@ fn detail_of(membership: &Membership) -> Option<Arc<BoundConfig>> {
 
 impl Observer for ReplicaSet {
     fn changed(&self) {
-        self.note_view();
+        self.refresh_view();
     }
 
     fn progressed(&self) {
@@ -343,10 +351,10 @@ impl Observer for ReplicaSet {
     }
 
     fn gossip(&self, from: u64, bytes: &[u8]) {
-        self.hear(from, bytes);
+        self.receive_gossip(from, bytes);
     }
 
     fn wall_seconds(&self) -> u32 {
-        u32::try_from(self.outside.now_millis().max(0) / 1000).unwrap_or(u32::MAX)
+        u32::try_from(self.host_env.now_millis().max(0) / 1000).unwrap_or(u32::MAX)
     }
 }

@@ -9,7 +9,7 @@ use quire_documents::SessionKey;
 use std::time::{Duration, Instant};
 
 /// Minimum interval between notices of ongoing snapshot reads.
-const REPEAT_EVERY: Duration = Duration::from_secs(1);
+const SNAPSHOT_NOTICE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// After this long without a notice of snapshot reads, other members may have stopped retaining every state.
 const SNAPSHOT_NOTICE_LIFETIME: Duration = Duration::from_secs(5);
@@ -19,7 +19,7 @@ const SNAPSHOT_NOTICE_DELAY: Duration = Duration::from_millis(25);
 
 /// A best-effort notice to other members.
 #[derive(Clone, Debug, PartialEq)]
-pub enum Notice {
+pub enum PeerNotice {
     /// A client is doing snapshot reads on the sender and may continue on another member.
     SnapshotReads,
     /// A client has read the state at this time, and its session may continue on another member.
@@ -99,33 +99,33 @@ fn key_of(bytes: &[u8]) -> Option<SessionKey> {
     Some(SessionKey { id: id.try_into().ok()?, user: user.try_into().ok()? })
 }
 
-impl Notice {
+impl PeerNotice {
     fn encode(&self, set_name: &str) -> Vec<u8> {
         let body = match self {
-            Notice::SnapshotReads => doc! { "set": set_name, "notice": SNAPSHOT_READS },
-            Notice::SnapshotPinned(at) => {
+            PeerNotice::SnapshotReads => doc! { "set": set_name, "notice": SNAPSHOT_READS },
+            PeerNotice::SnapshotPinned(at) => {
                 doc! { "set": set_name, "notice": SNAPSHOT_PINNED, "at": *at }
             }
-            Notice::Sessions(uses) => uses.encode(set_name),
+            PeerNotice::Sessions(uses) => uses.encode(set_name),
         };
         DocBuf::from(&body).into_bytes()
     }
 
     /// Decodes a notice. Returns `None` if it is malformed or from another replica set.
-    pub(super) fn decode(bytes: &[u8], set_name: &str) -> Option<Notice> {
+    pub(super) fn decode(bytes: &[u8], set_name: &str) -> Option<PeerNotice> {
         let doc = quire_bson::validate(bytes, DocumentLimits::default()).ok()?;
         if doc.get("set").and_then(RawValue::as_str) != Some(set_name) {
             return None;
         }
         match doc.get("notice").and_then(RawValue::as_str)? {
-            SNAPSHOT_READS => Some(Notice::SnapshotReads),
+            SNAPSHOT_READS => Some(PeerNotice::SnapshotReads),
             SNAPSHOT_PINNED => match doc.get("at")? {
                 RawValue::Timestamp { time, increment } => {
-                    Some(Notice::SnapshotPinned(Timestamp { time, increment }))
+                    Some(PeerNotice::SnapshotPinned(Timestamp { time, increment }))
                 }
                 _ => None,
             },
-            SESSIONS => SessionUses::decode(doc).map(Notice::Sessions),
+            SESSIONS => SessionUses::decode(doc).map(PeerNotice::Sessions),
             _ => None,
         }
     }
@@ -134,45 +134,46 @@ impl Notice {
 impl ReplicaSet {
     /// Asks the other members to retain their recent states. The first read after a pause waits briefly, or they
     /// could discard the state that it is about to choose.
-    pub async fn tell_of_snapshot_reads(&self) {
+    pub async fn announce_snapshot_reads(&self) {
         let previous = {
             let mut inner = self.inner.lock();
-            if inner.told_of_reads.is_some_and(|at| at.elapsed() < REPEAT_EVERY) {
+            if inner.last_snapshot_notice.is_some_and(|at| at.elapsed() < SNAPSHOT_NOTICE_INTERVAL)
+            {
                 return;
             }
-            inner.told_of_reads.replace(Instant::now())
+            inner.last_snapshot_notice.replace(Instant::now())
         };
-        let has_others = self.broadcast(&Notice::SnapshotReads);
+        let has_others = self.broadcast(&PeerNotice::SnapshotReads);
         if has_others && previous.is_none_or(|at| at.elapsed() > SNAPSHOT_NOTICE_LIFETIME) {
-            self.outside.sleep(SNAPSHOT_NOTICE_DELAY).await;
+            self.host_env.sleep(SNAPSHOT_NOTICE_DELAY).await;
         }
     }
 
     /// Sends a notice to all other members. Returns false if there are none.
-    pub fn broadcast(&self, notice: &Notice) -> bool {
-        let nodes = self.inner.lock().other_nodes(self.founding.node);
-        let bytes = notice.encode(&self.founding.name);
+    pub fn broadcast(&self, notice: &PeerNotice) -> bool {
+        let nodes = self.inner.lock().other_nodes(self.startup.node);
+        let bytes = notice.encode(&self.startup.name);
         for node in &nodes {
-            self.outside.tell(*node, bytes.clone());
+            self.host_env.send_gossip(*node, bytes.clone());
         }
         !nodes.is_empty()
     }
 
     /// Reports local session activity to the primary. Returns false if no other member is known to
     /// be primary.
-    pub fn tell_of_sessions(&self, uses: &SessionUses) -> bool {
+    pub fn report_sessions(&self, uses: &SessionUses) -> bool {
         let local_status = self.local_status();
         let member = local_status.primary.and_then(|position| {
-            let detail = local_status.detail.as_ref()?;
+            let detail = local_status.bound_config.as_ref()?;
             detail.node_of(detail.config.members.get(position)?.id)
         });
-        let Some(node) = member.filter(|node| *node != self.founding.node) else { return false };
+        let Some(node) = member.filter(|node| *node != self.startup.node) else { return false };
         let used = uses.used.chunks(SESSIONS_MAX);
         let used = used.map(|used| SessionUses { used: used.to_vec(), ended: Vec::new() });
         let ended = uses.ended.chunks(SESSIONS_MAX);
         let ended = ended.map(|ended| SessionUses { used: Vec::new(), ended: ended.to_vec() });
         for part in used.chain(ended) {
-            self.outside.tell(node, Notice::Sessions(part).encode(&self.founding.name));
+            self.host_env.send_gossip(node, PeerNotice::Sessions(part).encode(&self.startup.name));
         }
         true
     }
@@ -181,14 +182,14 @@ impl ReplicaSet {
 impl super::Inner {
     /// Returns the Raft ids of all other members.
     pub(super) fn other_nodes(&self, own: RaftId) -> Vec<RaftId> {
-        let Some(detail) = &self.detail else { return Vec::new() };
+        let Some(detail) = &self.bound_config else { return Vec::new() };
         detail.nodes.values().copied().filter(|node| *node != own).collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Notice, SessionUse, SessionUses};
+    use super::{PeerNotice, SessionUse, SessionUses};
     use quire_documents::SessionKey;
 
     #[test]
@@ -201,12 +202,12 @@ mod tests {
             ],
             ended: vec![key(3)],
         };
-        let pinned = Notice::SnapshotPinned(quire_bson::Timestamp { time: 3, increment: 4 });
-        for notice in [Notice::SnapshotReads, pinned, Notice::Sessions(uses)] {
+        let pinned = PeerNotice::SnapshotPinned(quire_bson::Timestamp { time: 3, increment: 4 });
+        for notice in [PeerNotice::SnapshotReads, pinned, PeerNotice::Sessions(uses)] {
             let bytes = notice.encode("rs");
-            assert_eq!(Notice::decode(&bytes, "rs"), Some(notice));
-            assert_eq!(Notice::decode(&bytes, "other"), None);
+            assert_eq!(PeerNotice::decode(&bytes, "rs"), Some(notice));
+            assert_eq!(PeerNotice::decode(&bytes, "other"), None);
         }
-        assert_eq!(Notice::decode(b"nothing", "rs"), None);
+        assert_eq!(PeerNotice::decode(b"nothing", "rs"), None);
     }
 }

@@ -7,10 +7,10 @@ use quire_errors::{Code, CommandError, Result};
 use std::time::Duration;
 
 /// Timeout for probes that other operations wait on.
-pub(super) const ANSWER_PATIENCE: Duration = Duration::from_secs(2);
+pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Timeout for probes that every host must answer. Equals MongoDB's heartbeat timeout.
-pub(super) const QUORUM_PATIENCE: Duration = Duration::from_secs(10);
+pub(super) const QUORUM_CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The probe results for the hosts of a configuration.
 pub(super) struct QuorumAnswers {
@@ -21,24 +21,24 @@ pub(super) struct QuorumAnswers {
 
 impl ReplicaSet {
     /// Probes each distinct host for its identity.
-    pub(super) async fn look_up(
+    pub(super) async fn probe_hosts(
         &self,
         hosts: impl IntoIterator<Item = HostPort>,
-        patience: Duration,
+        timeout: Duration,
     ) -> QuorumAnswers {
-        let mut asked = Vec::new();
+        let mut probes = Vec::new();
         for host in hosts {
-            if !asked.iter().any(|(known, _)| *known == host) {
-                let probe = self.outside.probe(&host, patience);
-                asked.push((host, probe));
+            if !probes.iter().any(|(known, _)| *known == host) {
+                let probe = self.host_env.probe(&host, timeout);
+                probes.push((host, probe));
             }
         }
         let mut answers = Vec::new();
-        for (host, probe) in asked {
+        for (host, probe) in probes {
             let answer = probe.await;
             answers.push((host, answer));
         }
-        let (process, address) = (self.founding.process, self.founding.address.clone());
+        let (process, address) = (self.startup.process, self.startup.address.clone());
         QuorumAnswers { answers, process, address }
     }
 }
@@ -65,19 +65,19 @@ impl QuorumAnswers {
 
     /// Checks that every other member responded, has the same replica set name, and has neither a
     /// configuration nor data.
-    pub(super) fn all_are_new(&self, config: &ReplicaSetConfig) -> Result<()> {
-        let mut silent = Vec::new();
+    pub(super) fn check_all_new(&self, config: &ReplicaSetConfig) -> Result<()> {
+        let mut unreachable_hosts = Vec::new();
         for member in config.members.iter().filter(|member| !self.is_self(&member.host)) {
             let host = &member.host;
             let answer = self.answers.iter().find(|(known, _)| known == host);
             match answer.map(|(_, answer)| answer) {
                 // An incompatible member is reported in preference to unreachable ones.
                 Some(Ok(identity)) => is_new(identity, host, config)?,
-                Some(Err(reason)) => silent.push(format!("{host} failed with {reason}")),
-                None => silent.push(format!("{host} failed with no probe result")),
+                Some(Err(reason)) => unreachable_hosts.push(format!("{host} failed with {reason}")),
+                None => unreachable_hosts.push(format!("{host} failed with no probe result")),
             }
         }
-        if silent.is_empty() {
+        if unreachable_hosts.is_empty() {
             return Ok(());
         }
         Err(CommandError::new(
@@ -85,7 +85,7 @@ impl QuorumAnswers {
             format!(
                 "replSetInitiate quorum check failed because not all proposed set members \
                  responded affirmatively: {}",
-                silent.join(", ")
+                unreachable_hosts.join(", ")
             ),
         ))
     }

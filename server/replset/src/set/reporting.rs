@@ -1,9 +1,10 @@
 //! Builds the `replSetGetStatus` reply and related status for operators.
 
-use super::{Heard, Inner, ReplicaSet};
+use super::{Inner, PeerGossip, ReplicaSet};
 use crate::election::ElectionReason;
 use crate::status::{
-    self, CandidateMetrics, InitialSync, MemberPositions, MemberStatus, Own, Status, TimedPosition,
+    self, CandidateMetrics, InitialSync, MemberPositions, MemberStatus, SelfStatus, Status,
+    TimedPosition,
 };
 use crate::{HostPort, MemberConfig, MemberId, MemberState, OpTime};
 use quire_bson::{Document, Timestamp};
@@ -13,29 +14,29 @@ impl ReplicaSet {
     /// Returns the `replSetGetStatus` reply.
     pub fn status(&self) -> Result<Document> {
         let parts = self.parts()?;
-        let applied = super::time::op_time(parts.replica.applied());
+        let applied = super::cluster_time::op_time(parts.replica.applied());
         let inner = self.inner.lock();
-        let local_status = inner.local_status(self.founding.node);
-        let Some(detail) = local_status.detail.clone() else {
+        let local_status = inner.local_status(self.startup.node);
+        let Some(detail) = local_status.bound_config.clone() else {
             return Err(status::not_initialized());
         };
         let Some(own) = local_status.own_member() else { return Err(status::not_a_member()) };
         let point = point(applied);
         let members = detail.config.members.iter().map(|member| {
             if member.id == own.id {
-                return MemberStatus::Own(Own {
+                return MemberStatus::SelfStatus(SelfStatus {
                     member,
                     uptime_secs: seconds(self.started.elapsed()),
                     elected: inner.elected_at(local_status.state),
-                    info: super::advice::advice(&inner.view),
+                    info: super::info_message::info_message(&inner.view),
                 });
             }
             let node = detail.node_of(member.id);
-            let heard = node.and_then(|node| inner.heard.get(&node));
-            let mut shown = inner.heard_of(member, heard);
-            let trouble = node.and_then(|node| self.outside.trouble_with(node));
-            shown.message = trouble.unwrap_or_default();
-            MemberStatus::Other(shown)
+            let heard = node.and_then(|node| inner.peer_gossip.get(&node));
+            let mut peer_status = inner.last_heard_status(member, heard);
+            let connection_error = node.and_then(|node| self.host_env.connection_error(node));
+            peer_status.message = connection_error.unwrap_or_default();
+            MemberStatus::Other(peer_status)
         });
         let voters = &inner.view.membership.voters;
         let counts =
@@ -46,7 +47,7 @@ impl ReplicaSet {
         let status = Status {
             config: &detail.config,
             state: local_status.state,
-            now_millis: self.outside.now_millis(),
+            now_millis: self.host_env.now_millis(),
             term: local_status.term,
             source,
             points: MemberPositions {
@@ -91,38 +92,38 @@ impl Inner {
         Some(Timestamp { time, increment: 1 })
     }
 
-    fn heard_of<'a>(
+    fn last_heard_status<'a>(
         &self,
         member: &'a MemberConfig,
-        heard: Option<&Heard>,
+        heard: Option<&PeerGossip>,
     ) -> status::LastHeard<'a> {
-        let mut shown = status::LastHeard::silent(member);
-        let Some(heard) = heard else { return shown };
+        let mut peer_status = status::LastHeard::unreachable_peer(member);
+        let Some(heard) = heard else { return peer_status };
         let gossip = &heard.gossip;
-        shown.is_up = self.is_up(member.id);
-        shown.state = gossip.state;
-        shown.uptime_secs = seconds(heard.since.elapsed());
-        shown.applied = point(gossip.applied);
-        shown.durable = point(gossip.applied);
-        shown.answered_millis = Some(heard.at_millis);
-        shown.asked_millis = Some(heard.at_millis);
-        shown.config_version = gossip.config_version;
-        shown.config_term = gossip.config_term;
+        peer_status.is_up = self.is_up(member.id);
+        peer_status.state = gossip.state;
+        peer_status.uptime_secs = seconds(heard.since.elapsed());
+        peer_status.applied = point(gossip.applied);
+        peer_status.durable = point(gossip.applied);
+        peer_status.last_heartbeat_millis = Some(heard.at_millis);
+        peer_status.last_heartbeat_recv_millis = Some(heard.at_millis);
+        peer_status.config_version = gossip.config_version;
+        peer_status.config_term = gossip.config_term;
         if gossip.state == MemberState::Primary {
             let time = u32::try_from(gossip.elected_millis / 1000).unwrap_or(0);
-            shown.elected = Some(Timestamp { time, increment: 1 });
+            peer_status.elected = Some(Timestamp { time, increment: 1 });
         }
-        shown
+        peer_status
     }
 
     fn initial_sync(&self, applied: OpTime) -> Option<InitialSync> {
-        let (began, start_millis) = self.copy_began?;
-        let arriving = self.view.arriving;
+        let (began, start_millis) = self.initial_sync_start?;
+        let progress = self.view.installing;
         Some(InitialSync {
             start_millis,
             elapsed_millis: i64::try_from(began.elapsed().as_millis()).unwrap_or(i64::MAX),
             bytes_total: None,
-            bytes_copied: arriving.map_or(0, |arriving| arriving.bytes),
+            bytes_copied: progress.map_or(0, |progress| progress.bytes),
             begins_at: applied,
             applied_entries: 0,
             failed_attempts: Vec::new(),
@@ -133,7 +134,7 @@ impl Inner {
 /// Returns `electionCandidateMetrics` if this member is primary.
 fn candidate(inner: &Inner, state: MemberState, own: &MemberConfig) -> Option<CandidateMetrics> {
     let elected = inner.elected.filter(|_| state == MemberState::Primary)?;
-    let votes_needed = inner.detail.as_ref()?.config.majority_vote_count();
+    let votes_needed = inner.bound_config.as_ref()?.config.majority_vote_count();
     Some(CandidateMetrics {
         reason: ElectionReason::ElectionTimeout,
         date_millis: elected.at_millis,

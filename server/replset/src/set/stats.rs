@@ -45,12 +45,12 @@ impl ReplicaSetStats {
 }
 
 impl ReplicaSet {
-    pub fn figures(&self) -> ReplicaSetStats {
+    pub fn stats(&self) -> ReplicaSetStats {
         let (last, committed) = self.log_position();
         let applied = self.parts.get().map(|parts| parts.replica.applied()).unwrap_or_default();
         let inner = self.inner.lock();
         let local_status = inner.local_status(self.node());
-        let members = local_status.detail.iter().flat_map(|detail| {
+        let members = local_status.bound_config.iter().flat_map(|detail| {
             detail.config.members.iter().map(|member| (member, detail.node_of(member.id)))
         });
         let members = members.map(|(member, node)| {
@@ -61,13 +61,13 @@ impl ReplicaSet {
                     is_self: true,
                     is_up: true,
                     state: local_status.state,
-                    op_time: super::time::op_time(applied),
+                    op_time: super::cluster_time::op_time(applied),
                     durable: Some(last.0),
                     applied: Some(applied.index.0),
                 };
             }
             let is_up = inner.is_up(member.id);
-            let heard = node.and_then(|node| inner.heard.get(&node));
+            let heard = node.and_then(|node| inner.peer_gossip.get(&node));
             let heard = heard.filter(|_| is_up).map(|heard| &heard.gossip);
             let leads = inner.view.role == Role::Leader;
             let progress = inner.view.peers.iter().find(|peer| leads && Some(peer.node) == node);

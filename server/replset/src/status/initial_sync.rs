@@ -6,7 +6,7 @@ use crate::optime::OpTime;
 use quire_bson::{Bson, Document, doc};
 
 /// Reported as `maxFailedInitialSyncAttempts` for compatibility. Quire retries indefinitely.
-const ATTEMPTS_MAX_SHOWN: i32 = 10;
+const REPORTED_MAX_ATTEMPTS: i32 = 10;
 
 /// A failed initial sync attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -37,25 +37,25 @@ pub struct InitialSync {
 impl InitialSync {
     pub(super) fn to_document(&self) -> Document {
         let attempts = self.failed_attempts.iter().map(|attempt| Bson::from(attempt.to_document()));
-        let mut shown = doc! {
+        let mut reply = doc! {
             "failedInitialSyncAttempts": i32::try_from(self.failed_attempts.len()).unwrap_or(i32::MAX),
-            "maxFailedInitialSyncAttempts": ATTEMPTS_MAX_SHOWN,
+            "maxFailedInitialSyncAttempts": REPORTED_MAX_ATTEMPTS,
             "initialSyncStart": date(self.start_millis),
             "totalInitialSyncElapsedMillis": self.elapsed_millis,
         };
         if let Some(remaining) = self.remaining_millis() {
-            shown.insert("remainingInitialSyncEstimatedMillis", remaining);
+            reply.insert("remainingInitialSyncEstimatedMillis", remaining);
         }
         if let Some(total) = self.bytes_total {
-            shown.insert("approxTotalDataSize", signed(total));
+            reply.insert("approxTotalDataSize", signed(total));
         }
-        shown.insert("approxTotalBytesCopied", signed(self.bytes_copied));
-        shown.insert("initialSyncAttempts", attempts.collect::<Vec<Bson>>());
-        shown.insert("appliedOps", signed(self.applied_entries));
+        reply.insert("approxTotalBytesCopied", signed(self.bytes_copied));
+        reply.insert("initialSyncAttempts", attempts.collect::<Vec<Bson>>());
+        reply.insert("appliedOps", signed(self.applied_entries));
         if !self.begins_at.is_null() {
-            shown.insert("initialSyncOplogStart", self.begins_at.ts);
+            reply.insert("initialSyncOplogStart", self.begins_at.ts);
         }
-        shown
+        reply
     }
 
     /// Estimates the remaining time from the average copy rate so far.

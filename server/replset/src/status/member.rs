@@ -9,13 +9,13 @@ use quire_bson::{Bson, Document, Timestamp, doc};
 #[derive(Clone, Debug)]
 pub enum MemberStatus<'a> {
     /// The member that is answering the command.
-    Own(Own<'a>),
+    SelfStatus(SelfStatus<'a>),
     Other(LastHeard<'a>),
 }
 
 /// Status fields specific to the local member.
 #[derive(Clone, Debug)]
-pub struct Own<'a> {
+pub struct SelfStatus<'a> {
     pub member: &'a MemberConfig,
     pub uptime_secs: i64,
     /// When the member became primary.
@@ -37,9 +37,9 @@ pub struct LastHeard<'a> {
     pub applied: TimedPosition,
     pub durable: TimedPosition,
     /// `lastHeartbeat`: the peer's last response, in milliseconds since the Unix epoch.
-    pub answered_millis: Option<i64>,
+    pub last_heartbeat_millis: Option<i64>,
     /// `lastHeartbeatRecv`: the peer's last request, in milliseconds since the Unix epoch.
-    pub asked_millis: Option<i64>,
+    pub last_heartbeat_recv_millis: Option<i64>,
     pub ping_millis: i64,
     /// `lastHeartbeatMessage`: why the peer is unreachable.
     pub message: String,
@@ -55,7 +55,7 @@ const UNREACHABLE: &str = "(not reachable/healthy)";
 impl MemberStatus<'_> {
     pub(super) fn to_document(&self, status: &Status<'_>) -> Document {
         match self {
-            MemberStatus::Own(own) => own.to_document(status),
+            MemberStatus::SelfStatus(own) => own.to_document(status),
             MemberStatus::Other(heard) => heard.to_document(),
         }
     }
@@ -79,19 +79,19 @@ fn int(n: i64) -> Bson {
     i32::try_from(n).map_or(Bson::Int64(n), Bson::Int32)
 }
 
-fn append_election(shown: &mut Document, elected: Option<Timestamp>) {
+fn append_election(reply: &mut Document, elected: Option<Timestamp>) {
     if let Some(when) = elected {
-        shown.insert("electionTime", when);
-        shown.insert("electionDate", date(i64::from(when.time).saturating_mul(1000)));
+        reply.insert("electionTime", when);
+        reply.insert("electionDate", date(i64::from(when.time).saturating_mul(1000)));
     }
 }
 
-impl Own<'_> {
+impl SelfStatus<'_> {
     fn to_document(&self, status: &Status<'_>) -> Document {
-        let mut shown = head(self.member, true, status.state, self.uptime_secs);
+        let mut reply = head(self.member, true, status.state, self.uptime_secs);
         if self.member.is_data_bearing() {
             let (applied, durable) = (status.points.applied, status.points.durable);
-            shown.extend(doc! {
+            reply.extend(doc! {
                 "optime": applied.op_time,
                 "optimeDate": date(applied.op_time.millis()),
                 "optimeWritten": durable.op_time,
@@ -101,20 +101,20 @@ impl Own<'_> {
                 "lastWrittenWallTime": date(durable.wall_millis),
             });
         }
-        append_source(&mut shown, status.source);
-        shown.insert("infoMessage", self.info.as_str());
-        append_election(&mut shown, self.elected);
-        shown.insert("configVersion", int(status.config.version));
-        shown.insert("configTerm", int(status.config.term));
-        shown.insert("self", true);
-        shown.insert("lastHeartbeatMessage", "");
-        shown
+        append_source(&mut reply, status.source);
+        reply.insert("infoMessage", self.info.as_str());
+        append_election(&mut reply, self.elected);
+        reply.insert("configVersion", int(status.config.version));
+        reply.insert("configTerm", int(status.config.term));
+        reply.insert("self", true);
+        reply.insert("lastHeartbeatMessage", "");
+        reply
     }
 }
 
 impl<'a> LastHeard<'a> {
     /// Returns the status of a peer that has never responded.
-    pub fn silent(member: &'a MemberConfig) -> LastHeard<'a> {
+    pub fn unreachable_peer(member: &'a MemberConfig) -> LastHeard<'a> {
         LastHeard {
             member,
             is_up: false,
@@ -122,8 +122,8 @@ impl<'a> LastHeard<'a> {
             uptime_secs: 0,
             applied: TimedPosition::NULL,
             durable: TimedPosition::NULL,
-            answered_millis: None,
-            asked_millis: None,
+            last_heartbeat_millis: None,
+            last_heartbeat_recv_millis: None,
             ping_millis: 0,
             message: String::new(),
             source: None,
@@ -134,12 +134,12 @@ impl<'a> LastHeard<'a> {
     }
 
     fn to_document(&self) -> Document {
-        let mut shown = head(self.member, self.is_up, self.state, self.uptime_secs);
+        let mut reply = head(self.member, self.is_up, self.state, self.uptime_secs);
         if self.member.is_data_bearing() {
             // Report null optimes for an unreachable peer rather than stale ones.
             let known = |point| if self.is_up { point } else { TimedPosition::NULL };
             let (applied, durable) = (known(self.applied), known(self.durable));
-            shown.extend(doc! {
+            reply.extend(doc! {
                 "optime": applied.op_time,
                 "optimeDurable": durable.op_time,
                 "optimeWritten": durable.op_time,
@@ -151,17 +151,17 @@ impl<'a> LastHeard<'a> {
                 "lastWrittenWallTime": date(self.durable.wall_millis),
             });
         }
-        shown.insert("lastHeartbeat", date(self.answered_millis.unwrap_or(0)));
-        shown.insert("lastHeartbeatRecv", date(self.asked_millis.unwrap_or(0)));
-        shown.insert("pingMs", self.ping_millis);
-        shown.insert("lastHeartbeatMessage", self.message.as_str());
-        append_source(&mut shown, self.source.filter(|_| self.is_up));
-        shown.insert("infoMessage", "");
+        reply.insert("lastHeartbeat", date(self.last_heartbeat_millis.unwrap_or(0)));
+        reply.insert("lastHeartbeatRecv", date(self.last_heartbeat_recv_millis.unwrap_or(0)));
+        reply.insert("pingMs", self.ping_millis);
+        reply.insert("lastHeartbeatMessage", self.message.as_str());
+        append_source(&mut reply, self.source.filter(|_| self.is_up));
+        reply.insert("infoMessage", "");
         if self.is_up && self.state == MemberState::Primary {
-            append_election(&mut shown, self.elected);
+            append_election(&mut reply, self.elected);
         }
-        shown.insert("configVersion", int(self.config_version));
-        shown.insert("configTerm", int(self.config_term));
-        shown
+        reply.insert("configVersion", int(self.config_version));
+        reply.insert("configTerm", int(self.config_term));
+        reply
     }
 }

@@ -27,7 +27,7 @@ pub struct CandidateMetrics {
 
 impl CandidateMetrics {
     pub(super) fn to_document(self, config: &ReplicaSetConfig) -> Document {
-        let mut shown = doc! {
+        let mut reply = doc! {
             "lastElectionReason": self.reason.to_string(),
             "lastElectionDate": date(self.date_millis),
             "electionTerm": self.term,
@@ -39,17 +39,17 @@ impl CandidateMetrics {
             "electionTimeoutMillis": config.settings.election_timeout_millis,
         };
         if let Some(member) = self.prior_primary {
-            shown.insert("priorPrimaryMemberId", member);
+            reply.insert("priorPrimaryMemberId", member);
         }
         // There is no catch-up phase: a Raft leader already has all committed entries.
-        shown.insert("numCatchUpOps", 0_i64);
+        reply.insert("numCatchUpOps", 0_i64);
         if let Some(millis) = self.term_start_millis {
-            shown.insert("newTermStartDate", date(millis));
+            reply.insert("newTermStartDate", date(millis));
         }
         if let Some(millis) = self.majority_available_millis {
-            shown.insert("wMajorityWriteAvailabilityDate", date(millis));
+            reply.insert("wMajorityWriteAvailabilityDate", date(millis));
         }
-        shown
+        reply
     }
 }
 

@@ -1,6 +1,7 @@
 use super::{
-    Attempt, CandidateMetrics, InitialSync, LastHeard, MemberPositions, MemberStatus, Own,
-    ParticipantMetrics, Status, TimedPosition, not_a_member, not_initialized, not_replicated,
+    Attempt, CandidateMetrics, InitialSync, LastHeard, MemberPositions, MemberStatus,
+    ParticipantMetrics, SelfStatus, Status, TimedPosition, not_a_member, not_initialized,
+    not_replicated,
 };
 use crate::config::ReplicaSetConfig;
 use crate::config::tests::{parsed, with_members};
@@ -25,32 +26,32 @@ fn config() -> ReplicaSetConfig {
 }
 
 fn status(config: &ReplicaSetConfig) -> Status<'_> {
-    let own = Own {
+    let own = SelfStatus {
         member: &config.members[0],
         uptime_secs: 77,
         elected: Some(Timestamp { time: 20, increment: 3 }),
         info: String::new(),
     };
     let members = vec![
-        MemberStatus::Own(own),
+        MemberStatus::SelfStatus(own),
         MemberStatus::Other(LastHeard {
             is_up: true,
             state: MemberState::Secondary,
             uptime_secs: 60,
             applied: at(30),
             durable: at(40),
-            answered_millis: Some(90_000),
-            asked_millis: Some(91_000),
+            last_heartbeat_millis: Some(90_000),
+            last_heartbeat_recv_millis: Some(91_000),
             ping_millis: 2,
             source: config.members.first(),
             config_version: 1,
             config_term: 2,
-            ..LastHeard::silent(&config.members[1])
+            ..LastHeard::unreachable_peer(&config.members[1])
         }),
         MemberStatus::Other(LastHeard {
             message: "Connection refused".to_owned(),
             applied: at(30),
-            ..LastHeard::silent(&config.members[2])
+            ..LastHeard::unreachable_peer(&config.members[2])
         }),
     ];
     let points = MemberPositions {
@@ -74,15 +75,15 @@ fn status(config: &ReplicaSetConfig) -> Status<'_> {
     }
 }
 
-fn member(shown: &Document, position: usize) -> &Document {
-    shown.get_array("members").unwrap()[position].as_document().unwrap()
+fn member(reply: &Document, position: usize) -> &Document {
+    reply.get_array("members").unwrap()[position].as_document().unwrap()
 }
 
 #[test]
 fn top_level_fields_describe_set_and_self() {
     let config = config();
-    let mut shown = status(&config).to_document();
-    shown.remove("members");
+    let mut reply = status(&config).to_document();
+    reply.remove("members");
     let wanted = doc! {
         "set": "rs0",
         "date": date(99_000),
@@ -109,13 +110,13 @@ fn top_level_fields_describe_set_and_self() {
         "lastStableRecoveryTimestamp": Timestamp { time: 39, increment: 1 },
         "quire": { "voters": [0] },
     };
-    assert_eq!(shown, wanted);
+    assert_eq!(reply, wanted);
 }
 
 #[test]
 fn local_member_is_marked_self() {
     let config = config();
-    let shown = status(&config).to_document();
+    let reply = status(&config).to_document();
     let wanted = doc! {
         "_id": 0,
         "name": "h0:1",
@@ -140,13 +141,13 @@ fn local_member_is_marked_self() {
         "self": true,
         "lastHeartbeatMessage": "",
     };
-    assert_eq!(member(&shown, 0), &wanted);
+    assert_eq!(member(&reply, 0), &wanted);
 }
 
 #[test]
 fn reachable_peer_shows_reported_state() {
     let config = config();
-    let shown = status(&config).to_document();
+    let reply = status(&config).to_document();
     let wanted = doc! {
         "_id": 1,
         "name": "h1:1",
@@ -173,7 +174,7 @@ fn reachable_peer_shows_reported_state() {
         "configVersion": 1,
         "configTerm": 2,
     };
-    assert_eq!(member(&shown, 1), &wanted);
+    assert_eq!(member(&reply, 1), &wanted);
 }
 
 #[test]
@@ -187,10 +188,10 @@ fn unreachable_peer_is_reported_down() {
         elected: Some(Timestamp { time: 1, increment: 1 }),
         source: config.members.first(),
         message: "Connection refused".to_owned(),
-        ..LastHeard::silent(&config.members[1])
+        ..LastHeard::unreachable_peer(&config.members[1])
     });
-    let shown = status.to_document();
-    let shown = member(&shown, 1);
+    let reply = status.to_document();
+    let reply = member(&reply, 1);
     let wanted = doc! {
         "health": 0.0,
         "state": 8,
@@ -204,16 +205,16 @@ fn unreachable_peer_is_reported_down() {
         "configVersion": -1,
     };
     for (name, value) in &wanted {
-        assert_eq!(shown.get(name), Some(value), "{name}");
+        assert_eq!(reply.get(name), Some(value), "{name}");
     }
-    assert!(!shown.contains_key("electionTime") && !shown.contains_key("self"));
+    assert!(!reply.contains_key("electionTime") && !reply.contains_key("self"));
 }
 
 #[test]
 fn arbiter_has_no_optime() {
     let config = config();
-    let shown = status(&config).to_document();
-    let arbiter = member(&shown, 2);
+    let reply = status(&config).to_document();
+    let arbiter = member(&reply, 2);
     assert!(arbiter.keys().all(|name| !name.starts_with("optime")));
     assert_eq!(arbiter.get("lastHeartbeatMessage"), Some(&Bson::from("Connection refused")));
 }
@@ -233,7 +234,7 @@ fn primary_reports_candidate_metrics() {
         term_start_millis: Some(20_010),
         majority_available_millis: Some(20_020),
     };
-    let shown = Status { candidate: Some(candidate), ..status(&config) }.to_document();
+    let reply = Status { candidate: Some(candidate), ..status(&config) }.to_document();
     let wanted = doc! {
         "lastElectionReason": "electionTimeout",
         "lastElectionDate": date(20_000),
@@ -249,17 +250,17 @@ fn primary_reports_candidate_metrics() {
         "newTermStartDate": date(20_010),
         "wMajorityWriteAvailabilityDate": date(20_020),
     };
-    assert_eq!(shown.get_document("electionCandidateMetrics").unwrap(), &wanted);
+    assert_eq!(reply.get_document("electionCandidateMetrics").unwrap(), &wanted);
     let fresh = CandidateMetrics {
         prior_primary: None,
         term_start_millis: None,
         majority_available_millis: None,
         ..candidate
     };
-    let shown = Status { candidate: Some(fresh), ..status(&config) }.to_document();
-    let shown = shown.get_document("electionCandidateMetrics").unwrap();
+    let reply = Status { candidate: Some(fresh), ..status(&config) }.to_document();
+    let reply = reply.get_document("electionCandidateMetrics").unwrap();
     for name in ["priorPrimaryMemberId", "newTermStartDate", "wMajorityWriteAvailabilityDate"] {
-        assert!(!shown.contains_key(name), "{name}");
+        assert!(!reply.contains_key(name), "{name}");
     }
 }
 
@@ -276,11 +277,11 @@ fn voter_reports_participant_metrics() {
         max_applied_in_set: at(10).op_time,
         priority: 1.0,
     };
-    let shown = Status { participant: Some(participant), ..status(&config) }.to_document();
-    let shown = shown.get_document("electionParticipantMetrics").unwrap();
-    assert_eq!(shown.get("votedForCandidate"), Some(&Bson::Boolean(true)));
-    assert_eq!(shown.get("electionCandidateMemberId"), Some(&Bson::Int32(1)));
-    assert_eq!(shown.get("maxAppliedOpTimeInSet"), Some(&Bson::from(at(10).op_time)));
+    let reply = Status { participant: Some(participant), ..status(&config) }.to_document();
+    let reply = reply.get_document("electionParticipantMetrics").unwrap();
+    assert_eq!(reply.get("votedForCandidate"), Some(&Bson::Boolean(true)));
+    assert_eq!(reply.get("electionCandidateMemberId"), Some(&Bson::Int32(1)));
+    assert_eq!(reply.get("maxAppliedOpTimeInSet"), Some(&Bson::from(at(10).op_time)));
 }
 
 #[test]
@@ -300,9 +301,9 @@ fn initial_sync_progress_is_reported() {
             bytes: 7,
         }],
     };
-    let shown = |initial_sync| {
-        let shown = Status { initial_sync: Some(initial_sync), ..status(&config) }.to_document();
-        shown.get_document("initialSyncStatus").unwrap().clone()
+    let reply = |initial_sync| {
+        let reply = Status { initial_sync: Some(initial_sync), ..status(&config) }.to_document();
+        reply.get_document("initialSyncStatus").unwrap().clone()
     };
     let wanted = doc! {
         "failedInitialSyncAttempts": 1,
@@ -321,13 +322,13 @@ fn initial_sync_progress_is_reported() {
         "appliedOps": 3_i64,
         "initialSyncOplogStart": Timestamp { time: 5, increment: 1 },
     };
-    assert_eq!(shown(initial_sync.clone()), wanted);
+    assert_eq!(reply(initial_sync.clone()), wanted);
     // There is no estimate if nothing has been copied or the total size is unknown.
     for odd in [
         InitialSync { bytes_copied: 0, ..initial_sync.clone() },
         InitialSync { bytes_total: None, ..initial_sync.clone() },
     ] {
-        assert!(!shown(odd).contains_key("remainingInitialSyncEstimatedMillis"));
+        assert!(!reply(odd).contains_key("remainingInitialSyncEstimatedMillis"));
     }
 }
 

@@ -9,7 +9,7 @@ use quire_errors::Result;
 use quire_protocol::Request;
 use quire_query::Vocabulary;
 
-pub use quire_access::{AccessTarget, Demands, PrivilegeAction};
+pub use quire_access::{AccessTarget, PrivilegeAction, RequiredPrivileges};
 
 /// The authorisation that a command requires.
 #[derive(Clone, Copy)]
@@ -24,15 +24,15 @@ pub enum Authorization {
     OnAll(&'static [(Resource, &'static [PrivilegeAction])]),
     /// The function computes all required privileges. The resource and actions only document the
     /// typical case.
-    ByRequest(Resource, &'static [PrivilegeAction], RequestDemands),
+    ByRequest(Resource, &'static [PrivilegeAction], PrivilegeResolver),
     /// The privileges of the nested commands that this one explains or executes.
-    OfParts(RequestDemands),
+    OfNested(PrivilegeResolver),
 }
 
 /// Computes the privileges that a request requires. Validation is left to the command, but an
 /// ambiguous request must require the privileges of every interpretation. Null counts as absent, as
 /// in argument parsing.
-pub type RequestDemands = fn(&AccessRequest<'_>, &mut Demands) -> Result<()>;
+pub type PrivilegeResolver = fn(&AccessRequest<'_>, &mut RequiredPrivileges) -> Result<()>;
 
 /// The resource that a privilege action applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,17 +62,23 @@ pub struct AccessRequest<'a> {
 
 impl Authorization {
     /// Adds the privileges that a request requires.
-    pub fn demand(self, asked: &AccessRequest<'_>, demands: &mut Demands) -> Result<()> {
+    pub fn add_required(
+        self,
+        access: &AccessRequest<'_>,
+        required: &mut RequiredPrivileges,
+    ) -> Result<()> {
         match self {
             Authorization::Anyone | Authorization::AnyUser => {}
-            Authorization::On(resource, actions) => demands.add(asked.resource(resource), actions),
+            Authorization::On(resource, actions) => {
+                required.add(access.resource(resource), actions)
+            }
             Authorization::OnAll(all) => {
                 for (resource, actions) in all {
-                    demands.add(asked.resource(*resource), actions);
+                    required.add(access.resource(*resource), actions);
                 }
             }
-            Authorization::ByRequest(_, _, say) | Authorization::OfParts(say) => {
-                say(asked, demands)?;
+            Authorization::ByRequest(_, _, resolve) | Authorization::OfNested(resolve) => {
+                resolve(access, required)?;
             }
         }
         Ok(())
@@ -116,7 +122,7 @@ impl<'a> AccessRequest<'a> {
     }
 
     /// Returns whether an option has a truthy value.
-    pub fn asks_for(&self, option: &str) -> bool {
+    pub fn has_flag(&self, option: &str) -> bool {
         self.body().get(option).is_some_and(crate::arguments::is_true)
     }
 
@@ -135,13 +141,13 @@ impl<'a> AccessRequest<'a> {
     }
 
     /// Returns the access request for a nested command run by the same user.
-    pub fn at_part<'p>(&'p self, part: &'p Request) -> AccessRequest<'p> {
+    pub fn for_nested<'p>(&'p self, part: &'p Request) -> AccessRequest<'p> {
         AccessRequest { request: part, ..*self }
     }
 }
 
 /// Requires no privileges, for commands on the user's own resources. The command itself checks
 /// access to other users' resources, since only it knows the owner.
-pub fn own_things(_: &AccessRequest<'_>, _: &mut Demands) -> Result<()> {
+pub fn own_resources(_: &AccessRequest<'_>, _: &mut RequiredPrivileges) -> Result<()> {
     Ok(())
 }

@@ -2,7 +2,7 @@
 
 use super::classes::LatencyClass;
 use quire_bson::RawDoc;
-use quire_replset::read_preference::CommandPlace;
+use quire_replset::read_preference::MemberRequirement;
 
 /// How a command accesses data. Determines which members run it, whether it is a write, which read
 /// and write concerns it accepts, and its latency class.
@@ -25,7 +25,7 @@ pub enum DataUse {
     Explains,
     /// Continues a cursor on the member that owns it, with the read concern of the originating
     /// command.
-    ReadsOn,
+    ContinuesCursor,
     /// Writes documents, on the primary only. Supports retryable writes.
     Writes,
     /// Changes collections, indexes or cluster-wide settings, on the primary only.
@@ -44,15 +44,15 @@ pub enum ReadLevels {
 
 impl DataUse {
     /// Returns which replica set members may run the command.
-    pub fn place(self) -> CommandPlace {
+    pub fn placement(self) -> MemberRequirement {
         match self {
-            DataUse::None => CommandPlace::Anywhere,
-            DataUse::Inspects | DataUse::ReadsOn => CommandPlace::DataBearing,
+            DataUse::None => MemberRequirement::Anywhere,
+            DataUse::Inspects | DataUse::ContinuesCursor => MemberRequirement::DataBearing,
             DataUse::Lists | DataUse::Reads(_) | DataUse::ReadsOrWrites(..) | DataUse::Explains => {
-                CommandPlace::SecondaryIfAllowed
+                MemberRequirement::SecondaryIfAllowed
             }
             DataUse::Writes | DataUse::Alters | DataUse::AltersWithoutConcern => {
-                CommandPlace::Primary
+                MemberRequirement::Primary
             }
         }
     }
@@ -61,7 +61,7 @@ impl DataUse {
     pub fn is_write(self, body: RawDoc<'_>) -> bool {
         match self {
             DataUse::ReadsOrWrites(_, writes) => writes(body),
-            _ => self.place() == CommandPlace::Primary,
+            _ => self.placement() == MemberRequirement::Primary,
         }
     }
 
@@ -88,7 +88,7 @@ impl DataUse {
 
     pub fn latency(self) -> LatencyClass {
         match self {
-            DataUse::Reads(_) | DataUse::ReadsOrWrites(..) | DataUse::ReadsOn => {
+            DataUse::Reads(_) | DataUse::ReadsOrWrites(..) | DataUse::ContinuesCursor => {
                 LatencyClass::Reads
             }
             DataUse::Writes => LatencyClass::Writes,

@@ -5,8 +5,8 @@ use super::classes::OperationClass;
 use super::data_use::DataUse;
 use crate::command::ReadConcernLevel;
 use quire_bson::RawDoc;
+use quire_compat::emulated_version::{Behaviour, EmulatedVersion};
 use quire_compat::parameters::Parameters;
-use quire_compat::persona::{Behaviour, Persona};
 use quire_compat::stable_api::Api;
 use quire_errors::Result;
 use std::fmt;
@@ -62,7 +62,7 @@ pub struct CommandProperties {
     pub admission: Admission,
     pub audience: Audience,
     /// If set, the command exists only in emulated versions with this behaviour.
-    pub known: Option<Behaviour>,
+    pub required_behaviour: Option<Behaviour>,
     /// Whether the command is allowed in multi-document transactions.
     pub in_transactions: bool,
 }
@@ -87,20 +87,20 @@ impl CommandProperties {
             api: Api::NONE,
             admission: Admission::Ordinary,
             audience: Audience::Everybody,
-            known: None,
+            required_behaviour: None,
             in_transactions: false,
         }
     }
 
-    pub fn is_called(&self, name: &str) -> bool {
+    pub fn has_name(&self, name: &str) -> bool {
         self.name == name || self.aliases.contains(&name)
     }
 
     /// Returns whether the command is available with this emulated version and these server
     /// parameters.
-    pub fn is_offered(&self, persona: Persona, parameters: &Parameters) -> bool {
+    pub fn is_offered(&self, version: EmulatedVersion, parameters: &Parameters) -> bool {
         (self.audience == Audience::Everybody || parameters.test_commands_enabled())
-            && self.known.is_none_or(|behaviour| persona.has(behaviour))
+            && self.required_behaviour.is_none_or(|behaviour| version.has(behaviour))
     }
 }
 

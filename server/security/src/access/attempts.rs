@@ -14,14 +14,14 @@ use std::time::{Duration, Instant};
 
 /// Number of failed logins answered without delay for one user at one address. The next constant
 /// applies to all users at an address.
-const FREE_FOR_ONE: u32 = 10;
-const FREE_FOR_ALL: u32 = 100;
+const UNDELAYED_PER_USER: u32 = 10;
+const UNDELAYED_PER_ADDRESS: u32 = 100;
 
 /// The interval between two delayed replies.
-const EVERY: Duration = Duration::from_millis(200);
+const DELAY_STEP: Duration = Duration::from_millis(200);
 
 /// The failure count resets after this long without another failure.
-const MEMORY: Duration = Duration::from_secs(60);
+const FAILURE_TTL: Duration = Duration::from_secs(60);
 
 /// Maximum delay. It is below the drivers' connection timeout, so that a client still learns that
 /// its password is wrong.
@@ -64,20 +64,20 @@ impl LoginAttempts {
         let (address, digest) = (address.map(network), digest_of(&user.user, &user.database));
         let mut sources = self.sources.lock();
         let mut delay = Duration::ZERO;
-        for (user, free) in [(Some(digest), FREE_FOR_ONE), (None, FREE_FOR_ALL)] {
+        for (user, free) in [(Some(digest), UNDELAYED_PER_USER), (None, UNDELAYED_PER_ADDRESS)] {
             let source = Source { address, user };
             if sources.len() >= SOURCES_MAX && !sources.contains_key(&source) {
                 evict(&mut sources, now);
             }
             let failures =
                 sources.entry(source).or_insert(Failures { count: 0, last: now, answered: now });
-            if now.saturating_duration_since(failures.last) > MEMORY {
+            if now.saturating_duration_since(failures.last) > FAILURE_TTL {
                 failures.count = 0;
             }
             failures.count = failures.count.saturating_add(1);
             failures.last = now;
             if failures.count > free {
-                failures.answered = (failures.answered.max(now) + EVERY).min(now + DELAY_MAX);
+                failures.answered = (failures.answered.max(now) + DELAY_STEP).min(now + DELAY_MAX);
                 delay = delay.max(failures.answered.saturating_duration_since(now));
             }
         }
@@ -97,7 +97,7 @@ fn network(address: IpAddr) -> IpAddr {
 
 /// Evicts expired sources or, if there are none, the older half.
 fn evict(sources: &mut HashMap<Source, Failures>, now: Instant) {
-    sources.retain(|_, known| now.saturating_duration_since(known.last) <= MEMORY);
+    sources.retain(|_, known| now.saturating_duration_since(known.last) <= FAILURE_TTL);
     if sources.len() < SOURCES_MAX {
         return;
     }
@@ -109,7 +109,7 @@ fn evict(sources: &mut HashMap<Source, Failures>, now: Instant) {
 
 #[cfg(test)]
 mod tests {
-    use super::{DELAY_MAX, EVERY, Failures, LoginAttempts, MEMORY, SOURCES_MAX, Source};
+    use super::{DELAY_MAX, DELAY_STEP, FAILURE_TTL, Failures, LoginAttempts, SOURCES_MAX, Source};
     use quire_access::UserName;
     use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
     use std::time::{Duration, Instant};
@@ -127,11 +127,14 @@ mod tests {
         for _ in 0..10 {
             assert_eq!(fail("a", HERE), Duration::ZERO);
         }
-        assert_eq!(fail("a", HERE), EVERY);
-        assert_eq!(fail("a", HERE), EVERY * 2);
+        assert_eq!(fail("a", HERE), DELAY_STEP);
+        assert_eq!(fail("a", HERE), DELAY_STEP * 2);
         assert_eq!(fail("b", HERE), Duration::ZERO);
         assert_eq!(fail("a", None), Duration::ZERO);
-        assert_eq!(attempts.failed(HERE, &user("a"), now + MEMORY + EVERY), Duration::ZERO);
+        assert_eq!(
+            attempts.failed(HERE, &user("a"), now + FAILURE_TTL + DELAY_STEP),
+            Duration::ZERO
+        );
     }
 
     #[test]
@@ -147,7 +150,7 @@ mod tests {
         for n in 0..100 {
             assert_eq!(attempts.failed(HERE, &user(&n.to_string()), now), Duration::ZERO);
         }
-        assert_eq!(attempts.failed(HERE, &user("new"), now), EVERY);
+        assert_eq!(attempts.failed(HERE, &user("new"), now), DELAY_STEP);
     }
 
     /// A `Copy` type owns no heap memory.

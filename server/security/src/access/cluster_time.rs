@@ -8,7 +8,7 @@
 //! not advance. No signature is needed, because all of a replica set's timestamps come from its one
 //! log.
 
-use super::authorizing::rights_of;
+use super::authorization::rights_of;
 use crate::SecurityState;
 use quire_access::{AccessTarget, ActionSet, PrivilegeAction};
 use quire_bson::Timestamp;
@@ -17,7 +17,7 @@ use quire_replset::ReplicaSet;
 use quire_request::client::Client;
 
 /// Processes the `$clusterTime` that a client sent.
-pub fn hear_time(
+pub fn observe_cluster_time(
     security: &SecurityState,
     client: &Client,
     set: &ReplicaSet,
@@ -34,6 +34,6 @@ pub fn hear_time(
     let rights = rights_of(security, client)?;
     match rights.is_some_and(|rights| rights.privileges.allow(&AccessTarget::Cluster, actions)) {
         true => set.advance_cluster_time(time),
-        false => set.hear_rumour(time),
+        false => set.note_unverified_time(time),
     }
 }

@@ -2,7 +2,7 @@
 
 use super::attempts::LoginAttempts;
 use super::provider_keys::ProviderKeys;
-use super::rights::{KnownRights, any_exist};
+use super::rights::{RightsCache, any_exist};
 use parking_lot::Mutex;
 use quire_access::{MemberKeys, UserName, UserRecord};
 use quire_compat::parameters::Parameters;
@@ -18,7 +18,7 @@ pub struct AccessControl {
     is_enforced: bool,
     pub(super) members: MemberKeys,
     pub(super) expected: ExpectedUser,
-    pub(super) rights: KnownRights,
+    pub(super) rights: RightsCache,
     pub(super) attempts: LoginAttempts,
     /// The signing keys of the OIDC identity providers, which are fixed at startup.
     provider_keys: OnceLock<ProviderKeys>,
@@ -33,14 +33,14 @@ pub(super) struct ExpectedUser {
     pub(super) record: Mutex<Option<UserRecord>>,
     /// True if this member was primary while no user existed. It then creates the initial user,
     /// even if other users have been created since.
-    pub(super) is_made_here: AtomicBool,
+    pub(super) is_created_here: AtomicBool,
 }
 
 impl ExpectedUser {
     /// Returns whether this member creates the initial user. If not, a stored user of that name may
     /// have a different password.
-    pub(super) fn is_made_here(&self) -> bool {
-        self.is_made_here.load(Ordering::SeqCst)
+    pub(super) fn is_created_here(&self) -> bool {
+        self.is_created_here.load(Ordering::SeqCst)
     }
 }
 

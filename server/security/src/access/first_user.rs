@@ -22,7 +22,7 @@ pub fn expect_first_user(security: &SecurityState, name: &str, password: &str) -
     for mechanism in ScramMechanism::ALL {
         let (salt, iterations) =
             (salt(security, mechanism), security.parameters.scram_iterations(mechanism));
-        let made = ScramCredentials::of_password(mechanism, (name, password), &salt, iterations);
+        let made = ScramCredentials::from_password(mechanism, (name, password), &salt, iterations);
         credentials.push(made.map_err(|fault| CommandError::bad_value(fault.to_string()))?);
     }
     let record = UserRecord {
@@ -41,14 +41,14 @@ pub fn expect_first_user(security: &SecurityState, name: &str, password: &str) -
 pub fn lacks_first_user(security: &SecurityState) -> Result<bool> {
     let (documents, expected) = (&security.groups.metadata().documents, &security.access.expected);
     // Check leadership first: a primary has applied all existing users.
-    let leads = security.groups.takes_writes();
+    let leads = security.groups.accepts_writes();
     if security.access.awaits_first_user(documents)? {
-        expected.is_made_here.fetch_or(leads, Ordering::SeqCst);
+        expected.is_created_here.fetch_or(leads, Ordering::SeqCst);
         return Ok(true);
     }
     let mut record = expected.record.lock();
     if let Some(UserRecord { name, .. }) = &*record
-        && (!expected.is_made_here() || read_user(documents, name)?.is_some())
+        && (!expected.is_created_here() || read_user(documents, name)?.is_some())
     {
         *record = None;
     }
@@ -62,10 +62,10 @@ pub(super) fn expected_record(
     name: &UserName,
 ) -> Result<Option<UserRecord>> {
     let Some(record) = security.access.expected.record.lock().clone() else { return Ok(None) };
-    let is_he = record.name == *name
-        && security.groups.metadata().documents.completeness() == Completeness::Whole
+    let is_initial_user = record.name == *name
+        && security.groups.metadata().documents.completeness() == Completeness::Complete
         && lacks_first_user(security)?;
-    Ok(is_he.then_some(record))
+    Ok(is_initial_user.then_some(record))
 }
 
 /// Returns a user's current rights and their data version, from the initial user's provisional
@@ -79,7 +79,7 @@ pub(super) fn current_rights(
     // Read the version first, so that any later change triggers another lookup.
     let version = documents.server_data_version();
     let Some(record) = expected_record(security, name)? else {
-        return security.access.rights.look(documents, name, granted);
+        return security.access.rights.lookup(documents, name, granted);
     };
     let expected = AccessRights { is_expected: true, ..rights(documents, record)? };
     Ok((version, Some(Arc::new(expected))))

@@ -39,7 +39,7 @@ pub struct Impersonation<'a> {
 
 impl Drop for Impersonation<'_> {
     fn drop(&mut self) {
-        self.client.login.enter(self.member.clone());
+        self.client.login.log_in(self.member.clone());
     }
 }
 
@@ -72,7 +72,7 @@ pub fn impersonate<'a>(
             (None, Some(role_names(roles, &name.database)?))
         }
     };
-    let (_, rights) = security.access.rights.look(
+    let (_, rights) = security.access.rights.lookup(
         &security.groups.metadata().documents,
         &name,
         granted.as_deref(),
@@ -82,7 +82,7 @@ pub fn impersonate<'a>(
     })?;
     // Never refreshed: that would check the user's address restrictions against the member's address.
     let user = LoggedIn::new(name, member.mechanism, granted, (u64::MAX, rights));
-    client.login.enter(Arc::new(user));
+    client.login.log_in(Arc::new(user));
     Ok(Some(Impersonation { client, member }))
 }
 

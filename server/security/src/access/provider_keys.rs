@@ -14,14 +14,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Retry interval after a failed fetch.
-const AGAIN_AFTER: Duration = Duration::from_secs(10);
+const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// How long cached keys stay valid while their provider is unreachable, since it may have revoked
 /// one.
-const KEPT_WITHOUT_ANSWER: Duration = Duration::from_secs(24 * 3600);
+const STALE_KEYS_TTL: Duration = Duration::from_secs(24 * 3600);
 
 /// Maximum time that a client waits for a key fetch.
-const PATIENCE: Duration = Duration::from_secs(15);
+const FETCH_WAIT_MAX: Duration = Duration::from_secs(15);
 
 /// The OIDC identity providers and their cached signing keys.
 pub struct ProviderKeys {
@@ -33,21 +33,21 @@ pub struct ProviderKeys {
 /// The cached keys and refresh state of one issuer.
 struct IssuerKeys {
     issuer: String,
-    asked_every: Duration,
+    refresh_interval: Duration,
     published: Mutex<PublishedKeys>,
     /// Signalled to request an early refresh, such as for a token with an unknown key.
-    wanted: Signal,
+    refresh_requested: Signal,
     /// Signalled when a fetch finishes, successfully or not.
-    answered: Signal,
+    fetch_finished: Signal,
 }
 
 #[derive(Default)]
 struct PublishedKeys {
     keys: Arc<TokenKeys>,
-    came: Option<Instant>,
+    fetched_at: Option<Instant>,
     /// When the last fetch finished.
-    asked: Option<Instant>,
-    is_asking: bool,
+    attempted_at: Option<Instant>,
+    is_fetching: bool,
     /// The error of the last fetch, if it failed.
     failure: Option<String>,
 }
@@ -75,9 +75,14 @@ impl ProviderKeys {
 
     /// Waits for a refresh if the token's key is unknown. No refresh is triggered within `cooldown`
     /// of the previous one.
-    pub(super) async fn await_key(&self, host: &dyn Host, rest: Duration, origin: &TokenOrigin) {
+    pub(super) async fn await_key(
+        &self,
+        host: &dyn Host,
+        cooldown: Duration,
+        origin: &TokenOrigin,
+    ) {
         if let Some(issuer) = self.providers.of(origin).and_then(|one| self.issuer(&one.issuer)) {
-            issuer.await_key(host, rest, origin.key.as_deref()).await;
+            issuer.await_key(host, cooldown, origin.key.as_deref()).await;
         }
     }
 
@@ -89,15 +94,17 @@ impl ProviderKeys {
     /// Refreshes all issuers concurrently and waits for them. Returns the issuers that failed, with
     /// the reasons.
     pub async fn refresh(&self, host: &dyn Host) -> Vec<(&str, String)> {
-        let awaited: Vec<u64> = self.issuers.iter().map(IssuerKeys::want).collect();
-        let deadline = Instant::now() + PATIENCE;
+        let awaited: Vec<u64> = self.issuers.iter().map(IssuerKeys::request_refresh).collect();
+        let deadline = Instant::now() + FETCH_WAIT_MAX;
         let mut failed = Vec::new();
         for (issuer, awaited) in self.issuers.iter().zip(awaited) {
             let left = deadline.saturating_duration_since(Instant::now());
-            let answered = issuer.answered.changed_since(awaited);
-            let failure = match race(answered, host.sleep(left)).await {
+            let fetch_finished = issuer.fetch_finished.changed_since(awaited);
+            let failure = match race(fetch_finished, host.sleep(left)).await {
                 Either::First(()) => issuer.published.lock().failure.clone(),
-                Either::Second(()) => Some("timed out waiting for the identity provider".to_owned()),
+                Either::Second(()) => {
+                    Some("timed out waiting for the identity provider".to_owned())
+                }
             };
             failed.extend(failure.map(|why| (&*issuer.issuer, why)));
         }
@@ -105,9 +112,9 @@ impl ProviderKeys {
     }
 
     /// Fetches the keys of every issuer once.
-    pub async fn ask_all(&self, host: &dyn Host) {
+    pub async fn fetch_all(&self, host: &dyn Host) {
         for issuer in &self.issuers {
-            issuer.ask(host).await;
+            issuer.fetch(host).await;
         }
     }
 
@@ -117,74 +124,77 @@ impl ProviderKeys {
     }
 
     /// Runs the endless refresh loop for the issuer at the given list index.
-    pub(super) async fn keep(&self, place: usize, host: &dyn Host) {
-        let Some(issuer) = self.issuers.get(place) else { return };
+    pub(super) async fn run_refresh_loop(&self, location: usize, host: &dyn Host) {
+        let Some(issuer) = self.issuers.get(location) else { return };
         loop {
-            let (wanted, pause) = issuer.ask(host).await;
-            race(host.sleep(pause), issuer.wanted.changed_since(wanted)).await;
+            let (refresh_requested, pause) = issuer.fetch(host).await;
+            race(host.sleep(pause), issuer.refresh_requested.changed_since(refresh_requested))
+                .await;
         }
     }
 }
 
 impl IssuerKeys {
     fn of(provider: &IdentityProvider) -> IssuerKeys {
-        let seconds = u64::try_from(provider.keys_kept_seconds).unwrap_or(u64::MAX);
+        let seconds = u64::try_from(provider.key_cache_seconds).unwrap_or(u64::MAX);
         IssuerKeys {
             issuer: provider.issuer.clone(),
-            asked_every: Duration::from_secs(seconds).min(KEPT_WITHOUT_ANSWER),
+            refresh_interval: Duration::from_secs(seconds).min(STALE_KEYS_TTL),
             published: Mutex::default(),
-            wanted: Signal::default(),
-            answered: Signal::default(),
+            refresh_requested: Signal::default(),
+            fetch_finished: Signal::default(),
         }
     }
 
     /// Requests a refresh. Returns the fetch generation that precedes its result.
-    fn want(&self) -> u64 {
+    fn request_refresh(&self) -> u64 {
         let published = self.published.lock();
         // A fetch already in flight may predate a key rotation, so wait for the next one.
-        let before = self.answered.generation() + u64::from(published.is_asking);
-        self.wanted.notify();
+        let before = self.fetch_finished.generation() + u64::from(published.is_fetching);
+        self.refresh_requested.notify();
         before
     }
 
-    async fn await_key(&self, host: &dyn Host, rest: Duration, key: Option<&str>) {
+    async fn await_key(&self, host: &dyn Host, cooldown: Duration, key: Option<&str>) {
         let answers = {
             let published = self.published.lock();
-            let is_resting = published.asked.is_some_and(|asked| asked.elapsed() < rest);
-            if published.keys.has(key) || is_resting && !published.is_asking {
+            let is_cooling_down = published
+                .attempted_at
+                .is_some_and(|attempted_at| attempted_at.elapsed() < cooldown);
+            if published.keys.has(key) || is_cooling_down && !published.is_fetching {
                 return;
             }
-            if !published.is_asking {
-                self.wanted.notify();
+            if !published.is_fetching {
+                self.refresh_requested.notify();
             }
-            self.answered.generation()
+            self.fetch_finished.generation()
         };
-        race(self.answered.changed_since(answers), host.sleep(PATIENCE)).await;
+        race(self.fetch_finished.changed_since(answers), host.sleep(FETCH_WAIT_MAX)).await;
     }
 
     /// Fetches the keys. Returns the refresh request generation at the start, and the delay until
     /// the next fetch.
-    async fn ask(&self, host: &dyn Host) -> (u64, Duration) {
-        let wanted = {
+    async fn fetch(&self, host: &dyn Host) -> (u64, Duration) {
+        let refresh_requested = {
             let mut published = self.published.lock();
-            published.is_asking = true;
-            self.wanted.generation()
+            published.is_fetching = true;
+            self.refresh_requested.generation()
         };
-        let answer = keys_of(host, &self.issuer).await;
-        (wanted, self.take(answer))
+        let answer = fetch_keys(host, &self.issuer).await;
+        (refresh_requested, self.record_result(answer))
     }
 
-    fn take(&self, answer: Result<TokenKeys, String>) -> Duration {
+    fn record_result(&self, answer: Result<TokenKeys, String>) -> Duration {
         let now = Instant::now();
         let mut published = self.published.lock();
-        (published.is_asking, published.asked) = (false, Some(now));
+        (published.is_fetching, published.attempted_at) = (false, Some(now));
         published.failure = answer.as_ref().err().cloned();
         // Notifying first is safe, because woken waiters block on the lock.
-        self.answered.notify();
+        self.fetch_finished.notify();
         match answer {
             Ok(keys) => {
-                (published.keys, published.came) = (Arc::new(keys), Some(now));
-                self.asked_every
+                (published.keys, published.fetched_at) = (Arc::new(keys), Some(now));
+                self.refresh_interval
             }
             Err(why) => {
                 tracing::warn!(
@@ -194,29 +204,32 @@ impl IssuerKeys {
                     error = why,
                     "Failed to fetch an identity provider's signing keys"
                 );
-                if published.came.is_some_and(|came| came.elapsed() > KEPT_WITHOUT_ANSWER) {
-                    (published.keys, published.came) = (Arc::default(), None);
+                if published
+                    .fetched_at
+                    .is_some_and(|fetched_at| fetched_at.elapsed() > STALE_KEYS_TTL)
+                {
+                    (published.keys, published.fetched_at) = (Arc::default(), None);
                 }
-                AGAIN_AFTER
+                RETRY_INTERVAL
             }
         }
     }
 }
 
 /// Fetches an issuer's keys through OpenID Connect Discovery.
-async fn keys_of(host: &dyn Host, issuer: &str) -> Result<TokenKeys, String> {
-    let about = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
-    let about = host.fetch(about).await?;
-    let about: Value = serde_json::from_slice(&about).map_err(|error| error.to_string())?;
-    let text = |name: &str| about.get(name).and_then(Value::as_str);
+async fn fetch_keys(host: &dyn Host, issuer: &str) -> Result<TokenKeys, String> {
+    let discovery = format!("{}/.well-known/openid-configuration", issuer.trim_end_matches('/'));
+    let discovery = host.fetch(discovery).await?;
+    let discovery: Value = serde_json::from_slice(&discovery).map_err(|error| error.to_string())?;
+    let text = |name: &str| discovery.get(name).and_then(Value::as_str);
     if text("issuer") != Some(issuer) {
         return Err("the discovery document names a different issuer".to_owned());
     }
-    let place = text("jwks_uri").ok_or("the discovery document has no jwks_uri")?;
-    if issuer.starts_with("https://") && !place.starts_with("https://") {
+    let location = text("jwks_uri").ok_or("the discovery document has no jwks_uri")?;
+    if issuer.starts_with("https://") && !location.starts_with("https://") {
         return Err("jwks_uri must be an https:// URL".to_owned());
     }
-    let keys = host.fetch(place.to_owned()).await?;
+    let keys = host.fetch(location.to_owned()).await?;
     let keys = std::str::from_utf8(&keys).ok().and_then(TokenKeys::read);
     keys.ok_or_else(|| "the jwks_uri response is not a valid JSON Web Key Set".to_owned())
 }

@@ -19,21 +19,21 @@ const USERS: &str = "system.users";
 const ROLES: &str = "system.roles";
 
 /// Maximum number of cached users. When it is reached, the cache is cleared.
-const KEPT_MAX: usize = 1000;
+const CACHED_USERS_MAX: usize = 1000;
 
 /// Cached rights by user name; `None` for users that do not exist.
 type RightsByName = HashMap<UserName, Option<Arc<AccessRights>>>;
 
 /// A cache of user rights, valid for one data version.
 #[derive(Debug, Default)]
-pub(super) struct KnownRights {
-    kept: Mutex<(u64, RightsByName)>,
+pub(super) struct RightsCache {
+    cache: Mutex<(u64, RightsByName)>,
 }
 
-impl KnownRights {
+impl RightsCache {
     /// Returns a user's current rights and their data version, or `None` if the user does not
     /// exist. A user with externally `granted` roles needs no document.
-    pub(super) fn look(
+    pub(super) fn lookup(
         &self,
         documents: &Documents,
         name: &UserName,
@@ -52,19 +52,19 @@ impl KnownRights {
             return Ok((version, Some(Arc::new(rights(documents, user)?))));
         }
         {
-            let mut kept = self.kept.lock();
-            if kept.0 != version || kept.1.len() >= KEPT_MAX {
-                *kept = (version, HashMap::new());
+            let mut cache = self.cache.lock();
+            if cache.0 != version || cache.1.len() >= CACHED_USERS_MAX {
+                *cache = (version, HashMap::new());
             }
-            if let Some(known) = kept.1.get(name) {
+            if let Some(known) = cache.1.get(name) {
                 return Ok((version, known.clone()));
             }
         }
         let found = read_user(documents, name)?.map(|user| rights(documents, user)).transpose()?;
         let found = found.map(Arc::new);
-        let mut kept = self.kept.lock();
-        if kept.0 == version {
-            kept.1.insert(name.clone(), found.clone());
+        let mut cache = self.cache.lock();
+        if cache.0 == version {
+            cache.1.insert(name.clone(), found.clone());
         }
         Ok((version, found))
     }

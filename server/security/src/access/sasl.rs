@@ -5,8 +5,8 @@
 //! one until the last step.
 
 use super::first_user::{current_rights, expected_record};
+use super::oidc;
 use super::rights::read_user;
-use super::tokens;
 use crate::SecurityState;
 use crate::audit::AuditEvent;
 use base64::Engine;
@@ -15,7 +15,7 @@ use quire_access::{
     AccessRights, EXTERNAL, LoggedIn, MemberKeys, PeerAddresses, RoleName, SaslConversation,
     SaslStep, UserName,
 };
-use quire_auth::{OIDC, ScramCredentials, ScramMechanism, ScramOpening};
+use quire_auth::{OIDC, ScramCredentials, ScramMechanism, ScramServerStart};
 use quire_bson::{Document, doc};
 use quire_compat::json;
 use quire_errors::{Code, CommandError, Result};
@@ -25,7 +25,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 /// The `conversationId` of every SASL conversation. A connection has at most one at a time.
-pub(super) const CONVERSATION: i32 = 1;
+pub(super) const CONVERSATION_ID: i32 = 1;
 
 /// The client's first SASL message (`saslStart`).
 #[derive(Clone, Copy, Debug)]
@@ -34,7 +34,7 @@ pub struct SaslMessage<'a> {
     pub mechanism: &'a str,
     pub payload: &'a [u8],
     /// `skipEmptyExchange`: the client omits the final empty message.
-    pub skips_last: bool,
+    pub skip_empty_exchange: bool,
     /// Whether this is speculative authentication, sent with the handshake.
     pub is_speculative: bool,
 }
@@ -52,7 +52,7 @@ fn failed() -> CommandError {
 }
 
 /// Returns the SCRAM mechanism with this name, or an error if it is unknown or disabled.
-fn offered(security: &SecurityState, name: &str) -> Result<ScramMechanism> {
+fn enabled_mechanism(security: &SecurityState, name: &str) -> Result<ScramMechanism> {
     let known = ScramMechanism::named(name);
     known.filter(|known| security.parameters.offers_mechanism(known.name())).ok_or_else(|| {
         CommandError::new(
@@ -84,33 +84,33 @@ pub fn begin(
 ) -> Result<SaslReply> {
     *client.login.conversation.lock() = None;
     if message.mechanism == OIDC && security.parameters.offers_mechanism(OIDC) {
-        return tokens::begin(security, client, message);
+        return oidc::begin(security, client, message);
     }
-    let mechanism = offered(security, message.mechanism)?;
-    let opening = ScramOpening::read(message.payload);
+    let mechanism = enabled_mechanism(security, message.mechanism)?;
+    let opening = ScramServerStart::read(message.payload);
     let opening = opening.map_err(|fault| {
         let user = UserName::new("", message.database);
-        refuse((security, client), &user, mechanism.name(), &fault.to_string())
+        reject_login((security, client), &user, mechanism.name(), &fault.to_string())
     })?;
     let user = UserName::new(opening.user(), message.database);
     // Drivers assume that a speculative reply is for the mechanism that they negotiate, so reject
     // one that the user does not have.
     if message.is_speculative && !mechanisms_of(security, &user)?.contains(&mechanism.name()) {
-        let why = format!("Unable to use {} based authentication for user", mechanism.name());
-        return Err(CommandError::new(Code::MechanismUnavailable, why));
+        let reason = format!("Unable to use {} based authentication for user", mechanism.name());
+        return Err(CommandError::new(Code::MechanismUnavailable, reason));
     }
     let credentials = credentials(security, mechanism, &user)?;
-    let (answered, payload) = opening
-        .answer(credentials, &nonce(security))
-        .map_err(|fault| refuse((security, client), &user, mechanism.name(), &fault.to_string()))?;
+    let (answered, payload) = opening.answer(credentials, &nonce(security)).map_err(|fault| {
+        reject_login((security, client), &user, mechanism.name(), &fault.to_string())
+    })?;
     *client.login.conversation.lock() = Some(Box::new(SaslConversation {
         user,
         mechanism: mechanism.name(),
         step: SaslStep::Proof(answered),
-        skips_last: message.skips_last,
+        skips_last: message.skip_empty_exchange,
         is_speculative: message.is_speculative,
     }));
-    Ok(SaslReply { conversation: CONVERSATION, done: false, payload })
+    Ok(SaslReply { conversation: CONVERSATION_ID, done: false, payload })
 }
 
 /// Handles `saslContinue`. The client is authenticated only after the last step.
@@ -122,26 +122,27 @@ pub async fn proceed(
 ) -> Result<SaslReply> {
     let begun = client.login.conversation.lock().take();
     let begun = begun.ok_or_else(|| protocol_error("No SASL session state found"))?;
-    if conversation != CONVERSATION {
+    if conversation != CONVERSATION_ID {
         return Err(protocol_error("sasl: Mismatched conversation id"));
     }
-    let SaslConversation { user, mechanism, step, skips_last, is_speculative } = *begun;
+    let SaslConversation { user, mechanism, step, skips_last: skip_empty_exchange, is_speculative } =
+        *begun;
     let answered = match step {
         SaslStep::Proof(answered) => answered,
         SaslStep::Last(logged_in) => {
-            enter(security, client, logged_in, is_speculative)?;
+            log_in(security, client, logged_in, is_speculative)?;
             return Ok(SaslReply { conversation, done: true, payload: Vec::new() });
         }
         SaslStep::Token => {
-            tokens::await_keys(security, mechanism, payload).await;
-            return tokens::finish(security, client, payload, is_speculative);
+            oidc::await_keys(security, mechanism, payload).await;
+            return oidc::finish(security, client, payload, is_speculative);
         }
     };
-    let signature = match answered.judge(payload) {
+    let signature = match answered.verify(payload) {
         Ok(signature) => signature,
         Err(fault) => {
             // Logged first, because the client may disconnect during the delay.
-            let error = refuse((security, client), &user, mechanism, &fault.to_string());
+            let error = reject_login((security, client), &user, mechanism, &fault.to_string());
             let address = client.remote.map(|remote| remote.ip());
             let delay = security.access.attempts.failed(address, &user, Instant::now());
             if !delay.is_zero() {
@@ -150,20 +151,26 @@ pub async fn proceed(
             return Err(error);
         }
     };
-    let rights = look_up(security, client, (&user, None), mechanism)?;
+    let rights = resolve_rights(security, client, (&user, None), mechanism)?;
     let logged_in = Arc::new(LoggedIn::new(user.clone(), mechanism, None, rights));
-    if skips_last {
-        enter(security, client, logged_in, is_speculative)?;
+    if skip_empty_exchange {
+        log_in(security, client, logged_in, is_speculative)?;
     } else {
         let step = SaslStep::Last(logged_in);
-        let last = SaslConversation { user, mechanism, step, skips_last, is_speculative };
+        let last = SaslConversation {
+            user,
+            mechanism,
+            step,
+            skips_last: skip_empty_exchange,
+            is_speculative,
+        };
         *client.login.conversation.lock() = Some(Box::new(last));
     }
-    Ok(SaslReply { conversation, done: skips_last, payload: signature })
+    Ok(SaslReply { conversation, done: skip_empty_exchange, payload: signature })
 }
 
-fn protocol_error(words: &str) -> CommandError {
-    CommandError::new(Code::ProtocolError, words)
+fn protocol_error(text: &str) -> CommandError {
+    CommandError::new(Code::ProtocolError, text)
 }
 
 /// Returns the SCRAM credentials to verify a proof against. An unknown user gets fake credentials
@@ -184,9 +191,13 @@ pub(super) fn credentials(
         return Ok(vec![own.clone()]);
     }
     let iterations = security.parameters.scram_iterations(mechanism);
-    let nobody =
-        ScramCredentials::of_nobody(mechanism, &user.to_string(), &secret(security), iterations);
-    nobody.map(|nobody| vec![nobody]).map_err(|fault| CommandError::internal(fault.to_string()))
+    let fake = ScramCredentials::for_unknown_user(
+        mechanism,
+        &user.to_string(),
+        &secret(security),
+        iterations,
+    );
+    fake.map(|fake| vec![fake]).map_err(|fault| CommandError::internal(fault.to_string()))
 }
 
 /// Returns the secret from which fake credentials are derived. It is the same on all members and
@@ -214,7 +225,7 @@ fn nonce(security: &SecurityState) -> String {
 
 /// Returns an authenticated user's privileges and their version. Fails if the user no longer exists
 /// or the `authenticationRestrictions` are not met.
-pub(super) fn look_up(
+pub(super) fn resolve_rights(
     security: &SecurityState,
     client: &Client,
     (user, granted): (&UserName, Option<&[RoleName]>),
@@ -224,32 +235,32 @@ pub(super) fn look_up(
         return Ok((u64::MAX, MemberKeys::rights()));
     }
     let (version, rights) = current_rights(security, user, granted)?;
-    let rights = rights.filter(|rights| rights.admit(ends(client)));
-    let why = "user not found, or authenticationRestrictions not met";
-    Ok((version, rights.ok_or_else(|| refuse((security, client), user, mechanism, why))?))
+    let rights = rights.filter(|rights| rights.admit(peer_addresses(client)));
+    let reason = "user not found, or authenticationRestrictions not met";
+    Ok((version, rights.ok_or_else(|| reject_login((security, client), user, mechanism, reason))?))
 }
 
-pub(super) fn ends(client: &Client) -> PeerAddresses {
+pub(super) fn peer_addresses(client: &Client) -> PeerAddresses {
     PeerAddresses {
         client: client.remote.map(|remote| remote.ip()),
-        server: client.reached.map(|reached| reached.ip()),
+        server: client.local_address.map(|reached| reached.ip()),
     }
 }
 
 /// Marks the connection as authenticated by `user`. No other user can authenticate on it before a
 /// logout.
-pub(super) fn enter(
+pub(super) fn log_in(
     security: &SecurityState,
     client: &Client,
     user: Arc<LoggedIn>,
     is_speculative: bool,
 ) -> Result<()> {
-    enter_telling((security, client), user, is_speculative, Document::new())
+    log_in_with_info((security, client), user, is_speculative, Document::new())
 }
 
 /// Marks the connection as authenticated by `user`, and adds the fields in `more` to the log and
 /// audit records.
-pub(super) fn enter_telling(
+pub(super) fn log_in_with_info(
     (security, client): (&SecurityState, &Client),
     user: Arc<LoggedIn>,
     is_speculative: bool,
@@ -286,13 +297,13 @@ pub(super) fn enter_telling(
     if is_member {
         client.note_internal();
     }
-    client.login.enter(user.clone());
-    tell((security, client), &user.name, user.mechanism, more, 0);
+    client.login.log_in(user.clone());
+    audit_login((security, client), &user.name, user.mechanism, more, 0);
     Ok(())
 }
 
 /// Records an authentication attempt in the audit log.
-fn tell(
+fn audit_login(
     (security, client): (&SecurityState, &Client),
     user: &UserName,
     mechanism: &str,
@@ -306,11 +317,11 @@ fn tell(
 
 /// Logs and audits the reason for a failed authentication, and returns a generic error that does
 /// not reveal it.
-pub(super) fn refuse(
+pub(super) fn reject_login(
     (security, client): (&SecurityState, &Client),
     user: &UserName,
     mechanism: &str,
-    why: &str,
+    reason: &str,
 ) -> CommandError {
     tracing::info!(
         target: "ACCESS",
@@ -320,11 +331,11 @@ pub(super) fn refuse(
         mechanism,
         user = user.user,
         db = user.database,
-        error = why,
+        error = reason,
         result = Code::AuthenticationFailed.number(),
         "Failed to authenticate"
     );
     let result = Code::AuthenticationFailed.number();
-    tell((security, client), user, mechanism, Document::new(), result);
+    audit_login((security, client), user, mechanism, Document::new(), result);
     failed()
 }

@@ -5,8 +5,8 @@
 //! effect. Otherwise a client could avoid the audit log by disconnecting or by setting a tiny
 //! `maxTimeMS`.
 
-use super::telling::named;
-use super::{AuditEvent, by_hand, replaced};
+use super::record::user_document;
+use super::{AuditEvent, database_replacement, direct_auth_mutation};
 use crate::SecurityState;
 use quire_bson::{Bson, Document, RawDoc, RawValue, doc, shell_value};
 use quire_documents::{Catalog, Namespace};
@@ -16,7 +16,7 @@ use quire_protocol::Request;
 use quire_replset::config::NewlyAdded;
 use quire_request::client::Client;
 use quire_request::command::{Authorization, CommandProperties, OperationClass};
-use quire_request::generic::GenericArguments;
+use quire_request::generic_arguments::GenericArguments;
 use quire_request::namespaces::namespace;
 use quire_request::operations::Operation;
 use quire_request::redaction;
@@ -26,7 +26,7 @@ use std::sync::Arc;
 const COMMAND_BYTES_MAX: usize = 50_000;
 
 /// User management commands. The audit event has the same name as the command.
-const OF_USERS: &[&str] = &[
+const USER_COMMANDS: &[&str] = &[
     "createUser",
     "dropAllUsersFromDatabase",
     "dropUser",
@@ -34,7 +34,7 @@ const OF_USERS: &[&str] = &[
     "revokeRolesFromUser",
     "updateUser",
 ];
-const OF_ROLES: &[&str] = &[
+const ROLE_COMMANDS: &[&str] = &[
     "createRole",
     "dropAllRolesFromDatabase",
     "dropRole",
@@ -47,7 +47,8 @@ const OF_ROLES: &[&str] = &[
 
 /// Arguments of user and role management commands that are copied to the audit record. Passwords
 /// are excluded.
-const GRANTED: &[&str] = &["customData", "roles", "privileges", "authenticationRestrictions"];
+const AUDITED_FIELDS: &[&str] =
+    &["customData", "roles", "privileges", "authenticationRestrictions"];
 
 /// The parts of a running command that audit events describe.
 #[derive(Clone, Copy)]
@@ -80,7 +81,7 @@ struct BeforeCommand {
     missing: Vec<Namespace>,
     /// The catalog, if the command can replace whole databases.
     replaced: Option<Arc<Catalog>>,
-    set_config: Option<Document>,
+    replica_set_config: Option<Document>,
     /// For `logout`, the users authenticated on the connection.
     users: Vec<Document>,
 }
@@ -92,20 +93,20 @@ impl<'a> AuditedCommand<'a> {
         let (command, is_write) = (context.operation.command.name, context.operation.is_write);
         // Reads cannot create collections, so skip the catalog lookup for them.
         let mut missing = if is_write { named_collections(context) } else { Vec::new() };
-        missing.retain(|namespace| !is_there(context, namespace));
+        missing.retain(|namespace| !collection_exists(context, namespace));
         let users = if command == "logout" { users(context) } else { Vec::new() };
-        let set_config = set_config(context);
-        let replaces = replaced::replaces_databases(command);
+        let replica_set_config = replica_set_config(context);
+        let replaces = database_replacement::replaces_databases(command);
         let replaced = replaces
             .then(|| context.security.groups.of(context.request.database()).documents.catalog());
-        let before = Box::new(BeforeCommand { missing, replaced, set_config, users });
+        let before = Box::new(BeforeCommand { missing, replaced, replica_set_config, users });
         Some(AuditedCommand { context: *context, before: Some(before) })
     }
 
     /// Writes the audit events of the finished command.
     pub fn end(mut self, error: Option<&CommandError>) {
         if let Some(before) = self.before.take() {
-            before.tell(&self.context, error);
+            before.record(&self.context, error);
         }
     }
 }
@@ -115,30 +116,28 @@ impl Drop for AuditedCommand<'_> {
     fn drop(&mut self) {
         if let Some(before) = self.before.take() {
             let left = CommandError::new(Code::ClientDisconnect, "client disconnected");
-            before.tell(&self.context, Some(&left));
+            before.record(&self.context, Some(&left));
         }
     }
 }
 
 impl BeforeCommand {
-    fn tell(&self, context: &AuditContext<'_>, error: Option<&CommandError>) {
+    fn record(&self, context: &AuditContext<'_>, error: Option<&CommandError>) {
         let security = context.security;
-        let tell = |event| security.audit(Some(context.client), event);
-        let is_refused = error.is_some_and(|error| error.code() == Code::Unauthorized);
-        let is_for_everybody =
-            matches!(context.operation.command.authorization, Authorization::Anyone);
-        let is_allowed =
-            error.is_none() && !is_for_everybody && security.parameters.audits_successes();
-        if is_refused || is_allowed {
-            let result = if is_refused { Code::Unauthorized.number() } else { 0 };
-            tell(AuditEvent { kind: "authCheck", param: checked(context), result });
+        let record = |event| security.audit(Some(context.client), event);
+        let is_denied = error.is_some_and(|error| error.code() == Code::Unauthorized);
+        let is_public = matches!(context.operation.command.authorization, Authorization::Anyone);
+        let is_allowed = error.is_none() && !is_public && security.parameters.audits_successes();
+        if is_denied || is_allowed {
+            let result = if is_denied { Code::Unauthorized.number() } else { 0 };
+            record(AuditEvent { kind: "authCheck", param: auth_check_param(context), result });
         }
         if error.is_none_or(ends_command) {
             let changes = self.changes(context).into_iter();
             let outcome = |own| error.map_or(own, |error| error.code().number());
             changes
                 .map(|event| AuditEvent { result: outcome(event.result), ..event })
-                .for_each(tell);
+                .for_each(record);
         }
     }
 
@@ -170,9 +169,12 @@ impl BeforeCommand {
             }
             "replSetInitiate" | "replSetReconfig" => {
                 let mut param = Document::new();
-                let old = self.set_config.clone().map(|old| ("old".to_owned(), Bson::from(old)));
+                let old =
+                    self.replica_set_config.clone().map(|old| ("old".to_owned(), Bson::from(old)));
                 param.extend(old);
-                param.extend(set_config(context).map(|new| ("new".to_owned(), Bson::from(new))));
+                param.extend(
+                    replica_set_config(context).map(|new| ("new".to_owned(), Bson::from(new))),
+                );
                 one("replSetReconfig", param)
             }
             "logApplicationMessage" => {
@@ -187,30 +189,36 @@ impl BeforeCommand {
                 },
             ),
             "shutdown" => one("shutdown", Document::new()),
-            _ => match about_logins(command, database, body) {
+            _ => match user_management_event(command, database, body) {
                 Some(event) => vec![event],
-                None => {
-                    [self.replaced(context), self.made(context), by_hand::changes(context)].concat()
-                }
+                None => [
+                    self.replaced(context),
+                    self.created(context),
+                    direct_auth_mutation::changes(context),
+                ]
+                .concat(),
             },
         }
     }
 
     fn replaced(&self, context: &AuditContext<'_>) -> Vec<AuditEvent> {
         let after = || context.security.groups.of(context.request.database()).documents.catalog();
-        self.replaced.as_ref().map_or_else(Vec::new, |before| replaced::changes(before, &after()))
+        self.replaced
+            .as_ref()
+            .map_or_else(Vec::new, |before| database_replacement::changes(before, &after()))
     }
 
     /// Returns events for collections created implicitly by a write, or by the transaction that the
     /// command committed.
-    fn made(&self, context: &AuditContext<'_>) -> Vec<AuditEvent> {
-        let transaction = context.operation.figures.transaction.get();
-        let committed = transaction.map_or(&[][..], |facts| facts.made_collections());
+    fn created(&self, context: &AuditContext<'_>) -> Vec<AuditEvent> {
+        let transaction = context.operation.stats.transaction.get();
+        let committed = transaction.map_or(&[][..], |summary| summary.created_collections());
         if !context.operation.is_write || self.missing.is_empty() && committed.is_empty() {
             return Vec::new();
         }
-        let made = self.missing.iter().filter(|namespace| is_there(context, namespace));
-        made.chain(committed)
+        let created = self.missing.iter().filter(|namespace| collection_exists(context, namespace));
+        created
+            .chain(committed)
             .map(|namespace| AuditEvent {
                 kind: "createCollection",
                 param: doc! { "ns": namespace.to_string() },
@@ -221,13 +229,13 @@ impl BeforeCommand {
 }
 
 /// Returns whether a collection exists. It may be in a different database from the command's.
-fn is_there(context: &AuditContext<'_>, namespace: &Namespace) -> bool {
+fn collection_exists(context: &AuditContext<'_>, namespace: &Namespace) -> bool {
     let documents = &context.security.groups.of(namespace.database()).documents;
-    documents.look_in_catalog(|catalog| catalog.find(namespace).is_some())
+    documents.with_catalog(|catalog| catalog.find(namespace).is_some())
 }
 
 fn users(context: &AuditContext<'_>) -> Vec<Document> {
-    context.client.login.current().iter().map(|user| named(&user.name)).collect()
+    context.client.login.current().iter().map(|user| user_document(&user.name)).collect()
 }
 
 pub(super) fn named_collections(context: &AuditContext<'_>) -> Vec<Namespace> {
@@ -236,12 +244,12 @@ pub(super) fn named_collections(context: &AuditContext<'_>) -> Vec<Namespace> {
             .target()
             .as_str()
             .and_then(|name| namespace(context.request.database(), name).ok());
-        return named.into_iter().chain(filled_collection(context)).collect();
+        return named.into_iter().chain(output_collection(context)).collect();
     }
-    let Some(RawValue::Array(places)) = context.request.body().get("nsInfo") else {
+    let Some(RawValue::Array(entries)) = context.request.body().get("nsInfo") else {
         return Vec::new();
     };
-    let full = places.iter().filter_map(|place| place.value().as_document()?.get("ns")?.as_str());
+    let full = entries.iter().filter_map(|entry| entry.value().as_document()?.get("ns")?.as_str());
     full.filter_map(|full| {
         let (database, collection) = full.split_once('.')?;
         namespace(database, collection).ok()
@@ -250,7 +258,7 @@ pub(super) fn named_collections(context: &AuditContext<'_>) -> Vec<Namespace> {
 }
 
 /// Returns the target collection of a pipeline's `$out` or `$merge` stage.
-fn filled_collection(context: &AuditContext<'_>) -> Option<Namespace> {
+fn output_collection(context: &AuditContext<'_>) -> Option<Namespace> {
     let stages = context.request.body().get("pipeline").filter(|_| context.operation.is_write)?;
     let last = stages.as_array()?.iter().last()?.value().as_document()?.nth(0)?;
     let options = last.value();
@@ -270,17 +278,17 @@ fn filled_collection(context: &AuditContext<'_>) -> Option<Namespace> {
 }
 
 /// Returns the current replica set configuration if the command is one that changes it.
-fn set_config(context: &AuditContext<'_>) -> Option<Document> {
+fn replica_set_config(context: &AuditContext<'_>) -> Option<Document> {
     if !matches!(context.operation.command.name, "replSetInitiate" | "replSetReconfig") {
         return None;
     }
-    let detail = context.security.groups.replica_set()?.detail()?;
+    let detail = context.security.groups.replica_set()?.bound_config()?;
     Some(detail.config.to_document(NewlyAdded::Hidden))
 }
 
 /// Returns the `param` of an `authCheck` event: the command, its namespace and its redacted
 /// arguments.
-fn checked(context: &AuditContext<'_>) -> Document {
+fn auth_check_param(context: &AuditContext<'_>) -> Document {
     let ns = context.operation.namespace.as_str();
     doc! {
         "command": context.operation.command.name,
@@ -299,18 +307,19 @@ fn with(mut param: Document, body: RawDoc<'_>, fields: &[&str]) -> Document {
 
 fn indexes(ns: &str, body: RawDoc<'_>) -> Vec<AuditEvent> {
     let Some(RawValue::Array(specs)) = body.get("indexes") else { return Vec::new() };
-    let made = specs.iter().filter_map(|spec| spec.value().as_document());
-    made.map(|spec| AuditEvent {
-        kind: "createIndex",
-        param: doc! {
-            "ns": ns,
-            "indexName": spec.get("name").map(|name| name.to_bson()),
-            "indexSpec": spec.to_document(),
-            "indexBuildState": "IndexBuildSucceeded",
-        },
-        result: 0,
-    })
-    .collect()
+    let created = specs.iter().filter_map(|spec| spec.value().as_document());
+    created
+        .map(|spec| AuditEvent {
+            kind: "createIndex",
+            param: doc! {
+                "ns": ns,
+                "indexName": spec.get("name").map(|name| name.to_bson()),
+                "indexSpec": spec.to_document(),
+                "indexBuildState": "IndexBuildSucceeded",
+            },
+            result: 0,
+        })
+        .collect()
 }
 
 fn dropped_indexes(ns: &str, body: RawDoc<'_>) -> Vec<AuditEvent> {
@@ -331,23 +340,23 @@ fn dropped_indexes(ns: &str, body: RawDoc<'_>) -> Vec<AuditEvent> {
 }
 
 /// Returns the audit event for a user or role management command, or `None` for other commands.
-pub(super) fn about_logins(
+pub(super) fn user_management_event(
     command: &CommandProperties,
     database: &str,
     body: RawDoc<'_>,
 ) -> Option<AuditEvent> {
-    let who = match command.name {
-        name if OF_USERS.contains(&name) => "user",
-        name if OF_ROLES.contains(&name) => "role",
+    let name_field = match command.name {
+        name if USER_COMMANDS.contains(&name) => "user",
+        name if ROLE_COMMANDS.contains(&name) => "role",
         _ => return None,
     };
     let mut param = Document::new();
     if let Some(RawValue::String(name)) = body.nth(0).map(|element| element.value()) {
-        param.insert(who, name);
+        param.insert(name_field, name);
     }
     param.insert("db", database);
     if command.name == "updateUser" {
         param.insert("passwordChanged", body.get("pwd").is_some());
     }
-    Some(AuditEvent { kind: command.name, param: with(param, body, GRANTED), result: 0 })
+    Some(AuditEvent { kind: command.name, param: with(param, body, AUDITED_FIELDS), result: 0 })
 }

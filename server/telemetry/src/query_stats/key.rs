@@ -1,6 +1,6 @@
 //! The query statistics key: query shape, client metadata and collection type.
 
-use super::Disguise;
+use super::IdentifierHasher;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use quire_bson::{Bson, DocBuf, Document, RawDoc, doc};
@@ -8,7 +8,7 @@ use quire_query::QueryShape;
 use sha2::{Digest, Sha256};
 
 /// The client metadata fields included in the key.
-const OF_CLIENT: [&str; 4] = ["application", "driver", "os", "platform"];
+const CLIENT_FIELDS: [&str; 4] = ["application", "driver", "os", "platform"];
 
 /// Queries with a larger key are not recorded.
 const BYTES_MAX: usize = 16 << 10;
@@ -31,8 +31,8 @@ impl QueryKey {
     ) -> Option<QueryKey> {
         let shape = QueryShape::of(command, database)?;
         let client = client.unwrap_or(RawDoc::EMPTY);
-        let told = |name: &str| Some((name.to_owned(), client.get(name)?.to_bson()));
-        let client = OF_CLIENT.into_iter().filter_map(told).collect();
+        let field = |name: &str| Some((name.to_owned(), client.get(name)?.to_bson()));
+        let client = CLIENT_FIELDS.into_iter().filter_map(field).collect();
         let mut key = QueryKey { shape, client, collection_type, hash: String::new() };
         let document = DocBuf::from(&key.document(None));
         if document.as_bytes().len() > BYTES_MAX {
@@ -50,17 +50,17 @@ impl QueryKey {
         self.shape.hash()
     }
 
-    pub(super) fn document(&self, disguise: Option<&Disguise>) -> Document {
+    pub(super) fn document(&self, hasher: Option<&IdentifierHasher>) -> Document {
         let mut client = self.client.clone();
-        let shape = match disguise {
+        let shape = match hasher {
             None => self.shape.document().clone(),
-            Some(disguise) => {
+            Some(hasher) => {
                 if let Ok(application) = client.get_document_mut("application")
                     && let Some(Bson::String(name)) = application.get_mut("name")
                 {
-                    *name = disguise.word(name);
+                    *name = hasher.hash_name(name);
                 }
-                self.shape.renamed(&|name: &str| disguise.word(name))
+                self.shape.renamed(&|name: &str| hasher.hash_name(name))
             }
         };
         let mut document = doc! { "queryShape": shape };

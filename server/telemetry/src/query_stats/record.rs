@@ -1,6 +1,6 @@
 //! Accumulates the metrics of one running query for `$queryStats`.
 
-use super::figures::QueryExecution;
+use super::metrics::QueryExecution;
 use super::{QueryKey, QueryRun, QueryStats};
 use parking_lot::Mutex;
 use std::sync::Arc;
@@ -12,28 +12,28 @@ pub struct QueryRecord {
     stats: Arc<QueryStats>,
     key: Arc<QueryKey>,
     /// `None` until a request has succeeded.
-    taken: Mutex<Option<QueryExecution>>,
+    execution: Mutex<Option<QueryExecution>>,
 }
 
 impl QueryRecord {
     pub fn new(stats: Arc<QueryStats>, key: QueryKey) -> QueryRecord {
-        QueryRecord { stats, key: Arc::new(key), taken: Mutex::new(None) }
+        QueryRecord { stats, key: Arc::new(key), execution: Mutex::new(None) }
     }
 
     /// Adds the metrics of a successful request.
     pub fn add(&self, run: QueryRun) {
-        let mut taken = self.taken.lock();
-        match taken.as_mut() {
-            Some(taken) => taken.go_on(run),
-            None => *taken = Some(QueryExecution::begin(run)),
+        let mut execution = self.execution.lock();
+        match execution.as_mut() {
+            Some(execution) => execution.add_run(run),
+            None => *execution = Some(QueryExecution::begin(run)),
         }
     }
 }
 
 impl Drop for QueryRecord {
     fn drop(&mut self) {
-        if let Some(taken) = self.taken.get_mut() {
-            self.stats.note(&self.key, taken);
+        if let Some(execution) = self.execution.get_mut() {
+            self.stats.note(&self.key, execution);
         }
     }
 }

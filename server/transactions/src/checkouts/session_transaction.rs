@@ -4,7 +4,7 @@ use super::CheckedOutSession;
 use quire_cursors::CursorOwner;
 use quire_execution::OpenTransaction;
 use quire_request::client::Client;
-use quire_request::transaction_facts::TransactionFacts;
+use quire_request::transaction_info::TransactionInfo;
 use quire_telemetry::counters::Latency;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -26,7 +26,7 @@ pub struct TransactionStats {
 pub struct SessionTransaction {
     pub number: i64,
     pub open: OpenTransaction,
-    pub facts: Arc<TransactionFacts>,
+    pub info: Arc<TransactionInfo>,
     /// The connection that sent the transaction's latest command.
     pub client: Arc<Client>,
     /// Liveness token: the transaction's cursors hold weak references to it.
@@ -37,26 +37,26 @@ pub struct SessionTransaction {
 impl SessionTransaction {
     pub fn new(
         (number, open): (i64, OpenTransaction),
-        facts: TransactionFacts,
+        info: TransactionInfo,
         client: &Arc<Client>,
         stats: &Arc<TransactionStats>,
     ) -> SessionTransaction {
         stats.started.fetch_add(1, Ordering::Relaxed);
         stats.open.fetch_add(1, Ordering::Relaxed);
         let (life, stats) = (Arc::default(), stats.clone());
-        let (facts, client) = (Arc::new(facts), client.clone());
-        SessionTransaction { number, open, facts, client, life, stats }
+        let (info, client) = (Arc::new(info), client.clone());
+        SessionTransaction { number, open, info, client, life, stats }
     }
 
     /// Returns whether the transaction has expired or its epoch has ended.
     pub fn is_over(&self, now_millis: i64) -> bool {
-        self.facts.time_left(now_millis).is_zero() || !self.open.is_alive()
+        self.info.time_left(now_millis).is_zero() || !self.open.is_alive()
     }
 }
 
 impl Drop for SessionTransaction {
     fn drop(&mut self) {
-        self.stats.latency.add(self.facts.open());
+        self.stats.latency.add(self.info.open());
         self.stats.open.fetch_sub(1, Ordering::Relaxed);
     }
 }
@@ -99,7 +99,7 @@ impl<'a> TransactionStatement<'a> {
 
     /// Returns the time until the transaction expires.
     pub fn time_left(&self, now_millis: i64) -> Duration {
-        self.transaction.facts.time_left(now_millis)
+        self.transaction.info.time_left(now_millis)
     }
 
     /// Returns the transaction state that commands read and write.
@@ -125,7 +125,7 @@ impl<'a> TransactionStatement<'a> {
     pub fn end(self) {
         if !self.has_failed.load(Ordering::Relaxed) {
             let TransactionStatement { transaction, session, began, .. } = self;
-            transaction.facts.ran(began.elapsed());
+            transaction.info.add_active_time(began.elapsed());
             session.keep(transaction);
         }
     }

@@ -5,7 +5,7 @@
 
 use crate::TransactionManager;
 use quire_bson::{DocBuf, Document, RawDoc, RawValue};
-use quire_compat::persona::{Behaviour, Persona};
+use quire_compat::emulated_version::{Behaviour, EmulatedVersion};
 use quire_errors::Result;
 use quire_groups::GroupRouter;
 use quire_groups::shared_settings::SharedSetting;
@@ -54,7 +54,7 @@ pub struct Defaults {
 impl Defaults {
     /// Loads the stored defaults, which are empty unless an operator has set them.
     pub fn stored(groups: &GroupRouter) -> Result<Defaults> {
-        SETTING.look(groups, Defaults::parse)?.unwrap_or_else(|| Ok(Defaults::default()))
+        SETTING.read_with(groups, Defaults::parse)?.unwrap_or_else(|| Ok(Defaults::default()))
     }
 
     fn parse(doc: RawDoc<'_>) -> Result<Defaults> {
@@ -94,13 +94,14 @@ pub fn write_concern(
     let stored = Defaults::stored(&manager.groups)?;
     Ok(match stored.write {
         Some(concern) => (concern, Provenance::Global),
-        None => {
-            (implicit_write_concern(manager.parameters.persona(), config), Provenance::Implicit)
-        }
+        None => (
+            implicit_write_concern(manager.parameters.emulated_version(), config),
+            Provenance::Implicit,
+        ),
     })
 }
 
-pub fn implicit_write_concern(persona: Persona, config: &ReplicaSetConfig) -> WriteConcern {
+pub fn implicit_write_concern(persona: EmulatedVersion, config: &ReplicaSetConfig) -> WriteConcern {
     let is_majority =
         config.implicit_default_is_majority() && persona.has(Behaviour::MajorityByDefault);
     let w = if is_majority { W::Majority } else { W::Count(1) };

@@ -8,7 +8,7 @@ use super::defaults;
 use crate::TransactionManager;
 use quire_bson::fields::is_absent;
 use quire_bson::{RawDoc, RawValue, Timestamp, fields};
-use quire_compat::persona::Behaviour;
+use quire_compat::emulated_version::Behaviour;
 use quire_errors::{Code, CommandError, Result};
 use quire_replset::ReplicaSet;
 use quire_replset::write_concern::check_provenance;
@@ -35,7 +35,7 @@ impl ReadConcern {
         if let (Some(check), Some(level)) = (command.check_read_level, read.level) {
             check(body, level)?;
         }
-        if !reads_on(command) {
+        if !continues_cursor(command) {
             read.check(command)?;
         }
         Ok(read)
@@ -48,13 +48,15 @@ impl ReadConcern {
         command: &CommandProperties,
     ) -> Result<ReadConcern> {
         let mut read = self;
-        if reads_on(command) && read.after.is_some() {
+        if continues_cursor(command) && read.after.is_some() {
             return Err(invalid("afterClusterTime is not allowed for this command"));
         }
-        if read.is_of_snapshot() && !manager.parameters.persona().has(Behaviour::SnapshotReads) {
+        if read.is_snapshot()
+            && !manager.parameters.emulated_version().has(Behaviour::SnapshotReads)
+        {
             return Err(invalid("readConcern level snapshot is only valid in a transaction"));
         }
-        if reads_on(command) {
+        if continues_cursor(command) {
             // Drivers send a snapshot session's read concern with every command; `getMore` uses the
             // cursor's instead.
             return Ok(ReadConcern::default());
@@ -107,14 +109,14 @@ impl ReadConcern {
                  snapshot",
             ));
         }
-        let is_given = match level {
+        let is_supported = match level {
             ReadConcernLevel::Local => true,
             ReadConcernLevel::Available
             | ReadConcernLevel::Majority
             | ReadConcernLevel::Linearizable => is_read,
             ReadConcernLevel::Snapshot => command.data_use.reads_at_snapshot(),
         };
-        if is_given {
+        if is_supported {
             return Ok(());
         }
         let why = match level {
@@ -150,7 +152,7 @@ impl ReadConcern {
         Ok(ReadConcern { level: self.at.and(self.level), ..self })
     }
 
-    pub(super) fn is_of_snapshot(self) -> bool {
+    pub(super) fn is_snapshot(self) -> bool {
         self.level == Some(ReadConcernLevel::Snapshot)
     }
 
@@ -160,7 +162,7 @@ impl ReadConcern {
     }
 
     /// Returns the name of the cluster time field that is set, if any.
-    pub(super) fn names_time(self) -> Option<&'static str> {
+    pub(super) fn cluster_time_field(self) -> Option<&'static str> {
         let after = self.after.map(|_| "afterClusterTime");
         after.or(self.at.map(|_| "atClusterTime"))
     }
@@ -184,8 +186,8 @@ impl ReadConcern {
 }
 
 /// Returns whether the command continues a cursor, which has its own read concern.
-fn reads_on(command: &CommandProperties) -> bool {
-    matches!(command.data_use, DataUse::ReadsOn)
+fn continues_cursor(command: &CommandProperties) -> bool {
+    matches!(command.data_use, DataUse::ContinuesCursor)
 }
 
 fn time(name: &str, value: RawValue<'_>) -> Result<Timestamp> {

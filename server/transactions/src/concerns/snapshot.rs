@@ -9,7 +9,7 @@ use quire_bson::Timestamp;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{ReadSnapshot, SnapshotUnavailable, local_failure};
 use quire_replset::ReplicaSet;
-use quire_replset::set::Notice;
+use quire_replset::set::PeerNotice;
 use std::sync::Arc;
 
 /// Returns the snapshot to read, waiting if `at` has not been applied yet.
@@ -20,7 +20,7 @@ pub(super) async fn choose(
 ) -> Result<Arc<ReadSnapshot>> {
     manager.groups.replicated().history.set_window(manager.parameters.snapshot_window_seconds());
     // The client may later read the same timestamp from another member.
-    set.tell_of_snapshot_reads().await;
+    set.announce_snapshot_reads().await;
     if set.operation_time().time == 0 {
         return Err(CommandError::new(
             Code::SnapshotUnavailable,
@@ -34,7 +34,7 @@ pub(super) async fn choose(
     };
     if snapshot.mark_announced() {
         let (time, increment) = (snapshot.at().seconds(), snapshot.at().increment());
-        set.broadcast(&Notice::SnapshotPinned(Timestamp { time, increment }));
+        set.broadcast(&PeerNotice::SnapshotPinned(Timestamp { time, increment }));
     }
     Ok(snapshot)
 }
@@ -48,7 +48,7 @@ async fn pin_at(
     manager.groups.replicated().history.is_read().map_err(local_failure)?;
     set.await_time("atClusterTime", at).await?;
     let wanted = quire_log::Timestamp::new(at.time, at.increment);
-    manager.groups.replicated().history.at(wanted).map_err(|unkept| match unkept {
+    manager.groups.replicated().history.at(wanted).map_err(|unavailable| match unavailable {
         SnapshotUnavailable::Gone => too_old(at),
         SnapshotUnavailable::Engine(error) => local_failure(error),
     })

@@ -21,7 +21,7 @@ pub(super) fn check_write_concern(concern: &WriteConcern) -> Result<()> {
 }
 
 pub(super) fn check_read_concern(concern: ReadConcern) -> Result<()> {
-    if let Some(name) = concern.names_time() {
+    if let Some(name) = concern.cluster_time_field() {
         return Err(CommandError::new(
             Code::IllegalOperation,
             format!("Cannot specify {name} readConcern without replication enabled"),

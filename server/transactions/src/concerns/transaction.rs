@@ -6,13 +6,13 @@ use super::read::ReadConcern;
 use crate::TransactionManager;
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::CommitDeadline;
-use quire_request::generic::GenericArguments;
+use quire_request::generic_arguments::GenericArguments;
 
 /// Parses the concerns of one statement in a transaction.
 pub(super) fn read(manager: &TransactionManager, generic: &GenericArguments) -> Result<Concerns> {
-    let refuse = |why: &str| Err(CommandError::new(Code::InvalidOptions, why));
+    let reject = |why: &str| Err(CommandError::new(Code::InvalidOptions, why));
     if generic.write_concern.as_ref().is_some_and(|concern| !concern.as_raw().is_empty()) {
-        return refuse("writeConcern is not allowed within a multi-statement transaction");
+        return reject("writeConcern is not allowed within a multi-statement transaction");
     }
     let deadline = lock_deadline(manager);
     let concern = generic.read_concern.as_ref().map(|concern| concern.as_raw());
@@ -20,7 +20,7 @@ pub(super) fn read(manager: &TransactionManager, generic: &GenericArguments) -> 
         return Ok(Concerns { deadline, ..Concerns::default() });
     };
     if !generic.starts_transaction {
-        return refuse("Only the first command in a transaction may specify a readConcern");
+        return reject("Only the first command in a transaction may specify a readConcern");
     }
     let read = ReadConcern::parse(concern)?.of_transaction()?;
     Ok(Concerns { deadline, read, ..Concerns::default() })
@@ -28,9 +28,9 @@ pub(super) fn read(manager: &TransactionManager, generic: &GenericArguments) -> 
 
 /// Returns how long a statement may wait for a concurrent catalog change to its collection.
 fn lock_deadline(manager: &TransactionManager) -> CommitDeadline {
-    let Some(patience) = manager.parameters.transaction_lock_patience() else {
-        return CommitDeadline::endless();
+    let Some(timeout) = manager.parameters.transaction_lock_timeout() else {
+        return CommitDeadline::unlimited();
     };
     let host = manager.host.clone();
-    CommitDeadline::of(patience, Box::new(move |limit| host.sleep(limit)))
+    CommitDeadline::of(timeout, Box::new(move |limit| host.sleep(limit)))
 }

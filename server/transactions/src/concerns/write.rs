@@ -4,7 +4,7 @@
 //! requires beyond the commit. `wtimeout` starts at the first wait for a commit, so an uncommitted
 //! write reports the same timeout error.
 
-use super::Left;
+use super::WriteActivity;
 use super::defaults::{self, Provenance};
 use crate::TransactionManager;
 use quire_bson::{DocBuf, doc};
@@ -16,10 +16,10 @@ use std::time::Duration;
 
 /// Minimum time that a write may wait before it can execute, for example while its collection is
 /// created.
-const BEGINNING_MIN: Duration = Duration::from_secs(1);
+const START_WAIT_MIN: Duration = Duration::from_secs(1);
 
 /// The effective write concern and its provenance.
-pub(super) struct Chosen {
+pub(super) struct EffectiveWriteConcern {
     concern: WriteConcern,
     origin: Provenance,
 }
@@ -29,38 +29,39 @@ pub(super) struct Chosen {
 pub(super) fn choose(
     manager: &TransactionManager,
     set: &ReplicaSet,
-    given: Option<WriteConcern>,
-) -> Result<Option<Chosen>> {
-    let partial = match given {
+    requested: Option<WriteConcern>,
+) -> Result<Option<EffectiveWriteConcern>> {
+    let partial = match requested {
         Some(concern) if concern.w.is_some() => {
-            return Ok(Some(Chosen { concern, origin: Provenance::Client }));
+            return Ok(Some(EffectiveWriteConcern { concern, origin: Provenance::Client }));
         }
         partial => partial,
     };
-    let Some(detail) = set.detail() else { return Ok(None) };
+    let Some(detail) = set.bound_config() else { return Ok(None) };
     let (mut concern, origin) = defaults::write_concern(manager, &detail.config)?;
     if let Some(partial) = partial {
         concern.journal = partial.journal;
         concern.timeout_millis = partial.timeout_millis;
     }
-    Ok(Some(Chosen { concern, origin }))
+    Ok(Some(EffectiveWriteConcern { concern, origin }))
 }
 
-impl Chosen {
+impl EffectiveWriteConcern {
     /// Returns the commit deadline derived from `wtimeout`.
     pub(super) fn deadline(&self, manager: &TransactionManager) -> CommitDeadline {
         let millis = u64::from(self.concern.timeout_millis);
         if millis == 0 {
-            return CommitDeadline::endless();
+            return CommitDeadline::unlimited();
         }
         let host = manager.host.clone();
         let timer = Box::new(move |limit| host.sleep(limit));
-        CommitDeadline::of(Duration::from_millis(millis), timer).patient(BEGINNING_MIN)
+        CommitDeadline::of(Duration::from_millis(millis), timer)
+            .with_prerequisite_timeout(START_WAIT_MIN)
     }
 
     /// Returns whether a further wait or a timeout error is possible after the commit.
-    pub(super) fn asks_for_more_than_commit(&self, set: &ReplicaSet) -> bool {
-        self.concern.timeout_millis > 0 || !set.gives_by_commit(&self.concern)
+    pub(super) fn needs_more_than_commit(&self, set: &ReplicaSet) -> bool {
+        self.concern.timeout_millis > 0 || !set.is_satisfied_by_commit(&self.concern)
     }
 
     /// Waits until the write concern is satisfied.
@@ -68,23 +69,23 @@ impl Chosen {
         &self,
         set: &ReplicaSet,
         deadline: &CommitDeadline,
-        left: Left,
+        left: WriteActivity,
     ) -> Result<()> {
-        if set.gives_by_commit(&self.concern) && !deadline.is_over() {
+        if set.is_satisfied_by_commit(&self.concern) && !deadline.has_expired() {
             return Ok(());
         }
-        let Some(detail) = set.detail() else { return Ok(()) };
+        let Some(detail) = set.bound_config() else { return Ok(()) };
         let waited = match self.concern.check_satisfiable(&detail.config) {
-            Ok(()) if deadline.is_over() => Err(timed_out()),
-            Ok(()) if left == Left::Nothing => Ok(()),
+            Ok(()) if deadline.has_expired() => Err(timed_out()),
+            Ok(()) if left == WriteActivity::Nothing => Ok(()),
             Ok(()) => set.await_replication(&self.concern, deadline.left()).await,
             Err(error) => Err(error),
         };
-        waited.map_err(|error| self.shown_with(error))
+        waited.map_err(|error| self.with_err_info(error))
     }
 
     /// Attaches the write concern and its provenance to an error as `errInfo`.
-    fn shown_with(&self, error: CommandError) -> CommandError {
+    fn with_err_info(&self, error: CommandError) -> CommandError {
         let mut shown = self.concern.to_document();
         shown.insert("provenance", self.origin.provenance());
         let timed_out = error.code() == Code::WriteConcernFailed;

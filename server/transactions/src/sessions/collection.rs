@@ -3,13 +3,13 @@
 //! The primary creates it and its TTL index on demand, and writes session changes in batches.
 
 use super::SessionUpkeep;
-use super::{Changes, SessionEntry};
+use super::{SessionChanges, SessionEntry};
 use quire_bson::{DocBuf, RawValue, doc};
 use quire_documents::{Catalog, Collection, Effect, Layout, Namespace, SessionKey, id_row_key};
 use quire_errors::{Code, CommandError, Result};
-use quire_execution::index_build::{self, Build};
-use quire_execution::{BatchRefusal, NewCollection, RowChange, create_collection, local_failure};
-use quire_request::lsid::whole_of;
+use quire_execution::index_build::{self, IndexBuildGuard};
+use quire_execution::{BatchRejection, NewCollection, RowChange, create_collection, local_failure};
+use quire_request::lsid::full_lsid;
 use std::sync::Arc;
 
 const DATABASE: &str = "config";
@@ -26,7 +26,7 @@ pub fn namespace() -> Result<Namespace> {
 }
 
 /// Writes session changes to the collection.
-pub(super) async fn write(upkeep: &SessionUpkeep<'_>, changes: &Changes) -> Result<()> {
+pub(super) async fn write(upkeep: &SessionUpkeep<'_>, changes: &SessionChanges) -> Result<()> {
     for used in changes.used.chunks(BATCH) {
         let put = |collection: &Collection| puts(upkeep, collection, used);
         write_batch(upkeep, &put).await?;
@@ -55,7 +55,7 @@ pub(super) fn last_use(upkeep: &SessionUpkeep<'_>, key: &SessionKey) -> Result<O
 }
 
 fn row_key(key: &SessionKey) -> Vec<u8> {
-    let id = DocBuf::from(&whole_of(key));
+    let id = DocBuf::from(&full_lsid(key));
     id_row_key(RawValue::Document(id.as_raw()))
 }
 
@@ -115,12 +115,12 @@ async fn write_batch(
         }
         match sequencer.sequence_all(&collection, changes).await {
             Ok(_) => return Ok(()),
-            Err(BatchRefusal::CatalogChanged) => {}
-            Err(BatchRefusal::CatalogBusy { generation }) => {
+            Err(BatchRejection::CatalogChanged) => {}
+            Err(BatchRejection::CatalogBusy { generation }) => {
                 sequencer.applied_signal().changed_since(generation).await;
             }
-            Err(BatchRefusal::Claimed { by, .. }) => sequencer.transaction_over(by).await,
-            Err(BatchRefusal::Error(error)) => return Err(error),
+            Err(BatchRejection::Locked { by, .. }) => sequencer.wait_for_transaction(by).await,
+            Err(BatchRejection::Error(error)) => return Err(error),
         }
     }
 }
@@ -143,8 +143,10 @@ async fn set_up(upkeep: &SessionUpkeep<'_>) -> Result<Arc<Collection>> {
         if collection.layout != Layout::ById {
             return Err(CommandError::new(
                 Code::InvalidOptions,
-                format!("cannot store sessions: {namespace} exists with incompatible options; drop it \
-                     so that it is recreated"),
+                format!(
+                    "cannot store sessions: {namespace} exists with incompatible options; drop it \
+                     so that it is recreated"
+                ),
             ));
         }
         if expires_after(collection) == Some(wanted_seconds(upkeep)) {
@@ -170,7 +172,7 @@ fn plan_index<'a>(
     upkeep: &'a SessionUpkeep<'_>,
     catalog: &Catalog,
     namespace: &Namespace,
-) -> Result<(Vec<Effect>, Option<Build<'a>>)> {
+) -> Result<(Vec<Effect>, Option<IndexBuildGuard<'a>>)> {
     let Some(collection) = catalog.find(namespace) else { return Ok((Vec::new(), None)) };
     let seconds = wanted_seconds(upkeep);
     if expires_after(collection) == Some(seconds) {
@@ -188,8 +190,10 @@ fn plan_index<'a>(
         return Ok((vec![modify], None));
     }
     let index = catalog.next_ids().index;
-    let Some(build) = upkeep.index_builds.claim(id, vec![index], upkeep.watch.as_ref()) else {
-        return Err(CommandError::internal("the new sessions TTL index is already claimed by another build"));
+    let Some(build) = upkeep.index_builds.register(id, vec![index], upkeep.watch.as_ref()) else {
+        return Err(CommandError::internal(
+            "the new sessions TTL index is already claimed by another build",
+        ));
     };
     Ok((vec![Effect::CreateIndex { collection: id, id: index, spec }], Some(build)))
 }

@@ -6,7 +6,7 @@ use quire_bson::{
 };
 use quire_documents::SessionKey;
 use quire_errors::{Code, CommandError, Result};
-use quire_request::lsid::whole_of;
+use quire_request::lsid::full_lsid;
 
 /// A session and its last use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -19,7 +19,7 @@ impl SessionEntry {
     /// Returns the session's document, as stored in the collection and listed.
     pub fn document(&self) -> DocBuf {
         DocBuf::from(&doc! {
-            "_id": whole_of(&self.key),
+            "_id": full_lsid(&self.key),
             "lastUse": DateTime::from_millis(self.last_use_millis),
         })
     }
@@ -27,15 +27,15 @@ impl SessionEntry {
 
 /// Selects the users whose sessions are listed.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Listing {
-    Everybodys,
+pub enum SessionListing {
+    AllUsers,
     /// The users with these digests.
-    Of(Vec<[u8; 32]>),
+    Users(Vec<[u8; 32]>),
 }
 
-impl Listing {
+impl SessionListing {
     /// Parses the stage's options. The default is the current user, whose digest is `own`.
-    pub fn parse(stage: &str, options: RawValue<'_>, own: [u8; 32]) -> Result<Listing> {
+    pub fn parse(stage: &str, options: RawValue<'_>, own: [u8; 32]) -> Result<SessionListing> {
         let RawValue::Document(options) = options else {
             return Err(CommandError::type_mismatch(format!(
                 "{stage} options must be specified in an object, but found: {}",
@@ -45,8 +45,8 @@ impl Listing {
         let (mut all, mut users) = (false, Vec::new());
         for element in options {
             match (element.key(), element.value()) {
-                ("allUsers", RawValue::Boolean(given)) => all = given,
-                ("users", RawValue::Array(given)) => users = digests(stage, given)?,
+                ("allUsers", RawValue::Boolean(value)) => all = value,
+                ("users", RawValue::Array(value)) => users = digests(stage, value)?,
                 (name @ ("allUsers" | "users"), wrong) => {
                     let expected = if name == "users" { "array" } else { "bool" };
                     return Err(wrong_type(stage, name, wrong, expected));
@@ -57,30 +57,30 @@ impl Listing {
             }
         }
         match (all, users.is_empty()) {
-            (true, true) => Ok(Listing::Everybodys),
+            (true, true) => Ok(SessionListing::AllUsers),
             (true, false) => Err(CommandError::new(
                 Code::UnsupportedFormat,
                 format!(
                     "{stage} may not specify {{allUsers:true}} and {{users:[...]}} at the same time"
                 ),
             )),
-            (false, true) => Ok(Listing::Of(vec![own])),
-            (false, false) => Ok(Listing::Of(users)),
+            (false, true) => Ok(SessionListing::Users(vec![own])),
+            (false, false) => Ok(SessionListing::Users(users)),
         }
     }
 
-    pub fn shows(&self, key: &SessionKey) -> bool {
+    pub fn includes(&self, key: &SessionKey) -> bool {
         match self {
-            Listing::Everybodys => true,
-            Listing::Of(users) => users.contains(&key.user),
+            SessionListing::AllUsers => true,
+            SessionListing::Users(users) => users.contains(&key.user),
         }
     }
 
     /// Returns the equivalent query filter on `config.system.sessions`.
     pub fn filter(&self) -> Document {
         match self {
-            Listing::Everybodys => doc! {},
-            Listing::Of(users) => {
+            SessionListing::AllUsers => doc! {},
+            SessionListing::Users(users) => {
                 let binary = |digest: &[u8; 32]| Binary {
                     subtype: BinarySubtype::Generic,
                     bytes: digest.to_vec(),

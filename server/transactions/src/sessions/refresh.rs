@@ -4,14 +4,14 @@
 //! cursors are closed.
 
 use super::Sessions;
-use super::stats::Job;
-use super::{Changes, collection};
+use super::stats::SessionJobStats;
+use super::{SessionChanges, collection};
 use quire_bson::DocBuf;
 use quire_compat::parameters::Parameters;
 use quire_cursors::Cursors;
 use quire_documents::SessionKey;
 use quire_errors::{Code, CommandError, Result};
-use quire_execution::index_build::Builders;
+use quire_execution::index_build::IndexBuildRegistry;
 use quire_execution::{IdentitySource, Watch};
 use quire_groups::GroupRouter;
 use quire_replset::set::{SessionUse, SessionUses};
@@ -31,7 +31,7 @@ pub struct SessionUpkeep<'a> {
     pub host: &'a dyn Host,
     /// These three create `config.system.sessions` and its TTL index.
     pub identities: &'a dyn IdentitySource,
-    pub index_builds: &'a Builders,
+    pub index_builds: &'a IndexBuildRegistry,
     pub watch: Box<dyn Watch + 'a>,
 }
 
@@ -40,7 +40,7 @@ impl SessionUpkeep<'_> {
     /// send them to it. Called every `logicalSessionRefreshMillis` and when a member reports its
     /// sessions.
     pub async fn refresh_sessions(&self) -> Result<()> {
-        let _turn = self.sessions.turn.take().await;
+        let _guard = self.sessions.refresh_lock.lock().await;
         let began = Instant::now();
         let sessions_max = self.parameters.sessions_max();
         let now = self.host.now_millis();
@@ -52,17 +52,17 @@ impl SessionUpkeep<'_> {
             Err(_) => self.sessions.put_back(changes, sessions_max),
             // Evict stored sessions, so that clients that never end theirs cannot fill the cache.
             Ok(()) if self.sessions.count() > sessions_max / 2 => {
-                self.sessions.forget_stored(&self.sessions_with_cursors());
+                self.sessions.evict_stored(&self.sessions_with_cursors());
             }
             Ok(()) => {}
         }
         let took = began.elapsed();
-        self.sessions.figures.refreshed(Job {
+        self.sessions.stats.refreshed(SessionJobStats {
             took,
             at_millis: now,
             used,
             ended,
-            ..Job::default()
+            ..SessionJobStats::default()
         });
         outcome
     }
@@ -77,11 +77,11 @@ impl SessionUpkeep<'_> {
         }
     }
 
-    async fn store(&self, changes: &Changes) -> Result<()> {
+    async fn store(&self, changes: &SessionChanges) -> Result<()> {
         if changes.used.is_empty() && changes.ended.is_empty() {
             return Ok(());
         }
-        if self.groups.takes_writes() {
+        if self.groups.accepts_writes() {
             return collection::write(self, changes).await;
         }
         let used = changes
@@ -90,7 +90,7 @@ impl SessionUpkeep<'_> {
             .map(|used| SessionUse { session: used.key, at_millis: used.last_use_millis });
         let uses = SessionUses { used: used.collect(), ended: changes.ended.clone() };
         let set = self.groups.replica_set();
-        if set.is_some_and(|set| set.tell_of_sessions(&uses)) {
+        if set.is_some_and(|set| set.report_sessions(&uses)) {
             return Ok(());
         }
         Err(CommandError::new(
@@ -105,16 +105,16 @@ impl SessionUpkeep<'_> {
         let before = self.host.now_millis().saturating_sub(timeout.unwrap_or(i64::MAX));
         let idle = self.sessions.idle_since(before);
         if !idle.is_empty() {
-            self.look_elsewhere(&idle);
+            self.check_remote_use(&idle);
         }
         for key in &idle {
-            self.sessions.forget_idle(key, before);
+            self.sessions.evict_idle(key, before);
         }
         let is_over = |lsid: &DocBuf| {
-            session_key(lsid.as_raw()).is_ok_and(|key| !self.sessions.is_known(&key))
+            session_key(lsid.as_raw()).is_ok_and(|key| !self.sessions.contains(&key))
         };
         let closed = self.cursors.kill_where(|_, lsid| lsid.is_some_and(is_over));
-        self.sessions.figures.closed_cursors(closed);
+        self.sessions.stats.closed_cursors(closed);
     }
 
     fn sessions_with_cursors(&self) -> HashSet<SessionKey> {
@@ -126,7 +126,7 @@ impl SessionUpkeep<'_> {
     }
 
     /// Checks the collection for use on other members of the idle sessions that have cursors here.
-    fn look_elsewhere(&self, idle: &[SessionKey]) {
+    fn check_remote_use(&self, idle: &[SessionKey]) {
         let with_cursors = self.sessions_with_cursors();
         for key in idle.iter().filter(|key| with_cursors.contains(key)) {
             if let Ok(Some(at_millis)) = collection::last_use(self, key) {

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 /// Statistics of a periodic session job: its run count and the results of its last run.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Job {
+pub struct SessionJobStats {
     pub count: usize,
     pub took: Duration,
     pub at_millis: i64,
@@ -20,9 +20,9 @@ pub struct Job {
 #[derive(Default)]
 pub struct SessionStats {
     /// The job that writes `config.system.sessions`.
-    refreshes: Mutex<Job>,
+    refreshes: Mutex<SessionJobStats>,
     /// The job that deletes expired retryable write records.
-    reaps: Mutex<Job>,
+    reaps: Mutex<SessionJobStats>,
     /// Cursors closed with their sessions since the last refresh.
     cursors_closed: AtomicUsize,
 }
@@ -32,25 +32,25 @@ impl SessionStats {
         self.cursors_closed.fetch_add(count, Ordering::Relaxed);
     }
 
-    pub fn refreshed(&self, run: Job) {
+    pub fn refreshed(&self, run: SessionJobStats) {
         let cursors_closed = self.cursors_closed.swap(0, Ordering::Relaxed);
-        note(&self.refreshes, Job { cursors_closed, ..run });
+        note(&self.refreshes, SessionJobStats { cursors_closed, ..run });
     }
 
-    pub fn reaped(&self, run: Job) {
+    pub fn reaped(&self, run: SessionJobStats) {
         note(&self.reaps, run);
     }
 
-    pub fn refreshes(&self) -> Job {
+    pub fn refreshes(&self) -> SessionJobStats {
         *self.refreshes.lock()
     }
 
-    pub fn reaps(&self) -> Job {
+    pub fn reaps(&self) -> SessionJobStats {
         *self.reaps.lock()
     }
 }
 
-fn note(job: &Mutex<Job>, run: Job) {
+fn note(job: &Mutex<SessionJobStats>, run: SessionJobStats) {
     let mut job = job.lock();
-    *job = Job { count: job.count.saturating_add(1), ..run };
+    *job = SessionJobStats { count: job.count.saturating_add(1), ..run };
 }

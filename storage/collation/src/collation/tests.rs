@@ -114,13 +114,13 @@ fn nested_strings_use_collation() {
 
 #[test]
 fn unknown_and_unsupported_locales_differ() {
-    let refused = |change: fn(&mut CollationSettings)| {
+    let error_for = |change: fn(&mut CollationSettings)| {
         let mut settings = settings("sv");
         change(&mut settings);
         Collation::new(settings).unwrap_err()
     };
-    assert_eq!(refused(|s| s.locale = "xx".into()), CollationError::Locale("xx".into()));
-    let search = refused(|s| s.locale = "sv@collation=search".into());
+    assert_eq!(error_for(|s| s.locale = "xx".into()), CollationError::Locale("xx".into()));
+    let search = error_for(|s| s.locale = "sv@collation=search".into());
     assert_eq!(search, CollationError::Variant("sv@collation=search".into()));
-    assert_eq!(refused(|s| s.backwards = true), CollationError::Backwards("sv".into()));
+    assert_eq!(error_for(|s| s.backwards = true), CollationError::Backwards("sv".into()));
 }

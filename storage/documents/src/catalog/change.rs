@@ -4,8 +4,8 @@
 //! Deterministic: an invalid effect is rejected and changes nothing.
 
 use super::{
-    Arrivals, Catalog, Collection, Derived, Index, IndexPlace, IndexState, IndexUses, Layout,
-    TimeSeries,
+    Catalog, Collection, DerivedCache, Index, IndexState, IndexStorage, IndexUses,
+    InsertionOrderState, Layout, TimeSeries,
 };
 use crate::effect::Effect;
 use crate::layers::{KeyLayer, Layers};
@@ -29,13 +29,11 @@ pub enum CatalogError {
     #[error("invalid index specification")]
     Spec,
     #[error("the insertion-order index already exists or does not apply to this collection")]
-    Arrivals,
+    InsertionOrder,
     #[error("named snapshot not found")]
-    NoState,
+    NoSnapshot,
     /// Only [`Catalog::check`] reports this.
-    #[error(
-        "a collection's options and index specifications must not exceed 16 MiB in total"
-    )]
+    #[error("a collection's options and index specifications must not exceed 16 MiB in total")]
     TooLarge,
 }
 
@@ -46,13 +44,13 @@ impl Catalog {
         effects.iter().try_for_each(|effect| match effect {
             // Unwritten layers and document counts do not affect whether the snapshot can be
             // created.
-            Effect::SaveState { name, collections, free } => {
-                copy.save(name, (collections, *free), &BTreeSet::new(), |_| {
+            Effect::CreateSnapshot { name, collections, free } => {
+                copy.create_snapshot(name, (collections, *free), &BTreeSet::new(), |_| {
                     CollectionCounts::default()
                 })
             }
             Effect::ForkCollection(forked) => copy.fork(forked).map(drop),
-            Effect::ForgetState { name } => copy.forget_state(name),
+            Effect::DropSnapshot { name } => copy.drop_snapshot(name),
             Effect::CreateIndex { collection: id, .. }
             | Effect::ModifyIndex { collection: id, .. }
             | Effect::ModifyCollection { id, .. } => {
@@ -96,7 +94,7 @@ impl Catalog {
                 self.remove(*id);
                 let renamed = Arc::make_mut(&mut collection);
                 renamed.namespace = to.clone();
-                renamed.begin_version();
+                renamed.bump_version();
                 self.insert(collection);
                 Ok(())
             }
@@ -104,9 +102,9 @@ impl Catalog {
                 collection.options = options.clone();
                 Ok(())
             }),
-            Effect::NoteArrivals { collection, since, unnoted, .. } => {
-                let arrivals = Arrivals { since: *since, unnoted: unnoted.clone() };
-                self.note_arrivals(*collection, arrivals)
+            Effect::IndexInsertionOrder { collection, since, unindexed, .. } => {
+                let insertion_order = InsertionOrderState { since: *since, unindexed: unindexed.clone() };
+                self.set_insertion_order(*collection, insertion_order)
             }
             Effect::CreateIndex { collection, id, spec } => {
                 let spec = IndexSpec::parse(spec.clone()).map_err(|_| CatalogError::Spec)?;
@@ -144,17 +142,17 @@ impl Catalog {
             | Effect::ReplaceRow { .. }
             | Effect::UpdateRow { .. }
             | Effect::DeleteRow { .. }
-            | Effect::KeepImage { .. }
+            | Effect::PreImage { .. }
             | Effect::DropDatabase { .. }
             // Named snapshot effects depend on stored data, so the state machine handles them.
-            | Effect::SaveState { .. }
+            | Effect::CreateSnapshot { .. }
             | Effect::ForkCollection(_)
-            | Effect::ForgetState { .. }
+            | Effect::DropSnapshot { .. }
             | Effect::IndexRows { .. }
             | Effect::RecordStatements { .. }
             | Effect::StagePart(_)
             | Effect::PublishParts { .. }
-            | Effect::ForgetSession { .. }
+            | Effect::RemoveSession { .. }
             | Effect::Noop { .. } => Ok(()),
         }
     }
@@ -174,21 +172,21 @@ impl Catalog {
             return Ok(());
         };
         let taken = self.by_id.contains_key(id) || self.find(namespace).is_some();
-        if taken || !has_end(id.0) || !has_end(id_index.0) {
+        if taken || !has_upper_bound(id.0) || !has_upper_bound(id_index.0) {
             return Err(CatalogError::Taken);
         }
-        let place = match layout {
-            Layout::ById => Some(IndexPlace::Rows),
-            Layout::ByRevision => Some(IndexPlace::Entries),
+        let storage = match layout {
+            Layout::ById => Some(IndexStorage::Rows),
+            Layout::ByRevision => Some(IndexStorage::Entries),
             Layout::View => None,
         };
-        let spec = first_index(options.as_raw(), *layout)?;
-        let first = place.map(|place| Index {
+        let spec = builtin_index_spec(options.as_raw(), *layout)?;
+        let first = storage.map(|storage| Index {
             id: *id_index,
             collection: *id,
             spec: Arc::new(spec),
             state: IndexState::Ready,
-            place,
+            storage,
             multikey: 0,
             uses: IndexUses::default(),
         });
@@ -202,25 +200,32 @@ impl Catalog {
             options: options.clone(),
             layout: *layout,
             version: 1,
-            arrivals: None,
+            insertion_order: None,
             layers: Layers::new(),
             indexes: first.into_iter().map(Arc::new).collect(),
-            derived: Derived::default(),
-            lasting: Derived::default(),
+            derived: DerivedCache::default(),
+            local_state: DerivedCache::default(),
         }));
         Ok(())
     }
 
     /// Creates or advances the insertion-order index. Keeps the collection version, since existing
     /// plans remain valid.
-    fn note_arrivals(&mut self, id: CollectionId, arrivals: Arrivals) -> Result<(), CatalogError> {
+    fn set_insertion_order(
+        &mut self,
+        id: CollectionId,
+        insertion_order: InsertionOrderState,
+    ) -> Result<(), CatalogError> {
         let mut collection = self.collection(id).ok_or(CatalogError::NoCollection)?.clone();
-        let goes_on =
-            |before: &Arrivals| before.since == arrivals.since && before.unnoted.is_some();
-        if collection.layout != Layout::ById || !collection.arrivals.as_ref().is_none_or(goes_on) {
-            return Err(CatalogError::Arrivals);
+        let is_backfill = |before: &InsertionOrderState| {
+            before.since == insertion_order.since && before.unindexed.is_some()
+        };
+        if collection.layout != Layout::ById
+            || !collection.insertion_order.as_ref().is_none_or(is_backfill)
+        {
+            return Err(CatalogError::InsertionOrder);
         }
-        Arc::make_mut(&mut collection).arrivals = Some(arrivals);
+        Arc::make_mut(&mut collection).insertion_order = Some(insertion_order);
         self.insert(collection);
         Ok(())
     }
@@ -237,7 +242,7 @@ impl Catalog {
         let mut collection = self.collection(id).ok_or(CatalogError::NoCollection)?.clone();
         let edited = Arc::make_mut(&mut collection);
         edit(edited)?;
-        edited.begin_version();
+        edited.bump_version();
         self.insert(collection);
         Ok(())
     }
@@ -257,13 +262,13 @@ impl Catalog {
 
 /// Returns the specification of a collection's built-in index: on `_id`, or on the time field of a
 /// time series.
-fn first_index(options: RawDoc<'_>, layout: Layout) -> Result<IndexSpec, CatalogError> {
+fn builtin_index_spec(options: RawDoc<'_>, layout: Layout) -> Result<IndexSpec, CatalogError> {
     let collation = options.get("collation").and_then(RawValue::as_document);
     let spec = match (TimeSeries::of(options), collation) {
         // Keying rows by `_id` requires unique ids that compare without a collation.
         (Some(_), _) | (_, Some(_)) if layout == Layout::ById => return Err(CatalogError::Spec),
         (Some(series), _) => IndexSpec::parse(series.time_index(options.get("expireAfterSeconds"))),
-        (None, Some(collation)) => IndexSpec::on_id_by(collation),
+        (None, Some(collation)) => IndexSpec::on_id_with_collation(collation),
         (None, None) => Ok(IndexSpec::on_id()),
     };
     spec.map_err(|_| CatalogError::Spec)
@@ -278,23 +283,23 @@ fn add_index(
         return Err(CatalogError::NoCollection);
     }
     let taken = |other: &Arc<Index>| other.id == id || other.spec.name == spec.name;
-    if collection.indexes.iter().any(taken) || !has_end(id.0) {
+    if collection.indexes.iter().any(taken) || !has_upper_bound(id.0) {
         return Err(CatalogError::Taken);
     }
-    let place = match spec.kind {
-        IndexKind::Unknown => IndexPlace::Nowhere,
+    let storage = match spec.kind {
+        IndexKind::Unknown => IndexStorage::NotStored,
         IndexKind::Plain
         | IndexKind::Wildcard(_)
         | IndexKind::Text(_)
         | IndexKind::Sphere
-        | IndexKind::Plane(_) => IndexPlace::Entries,
+        | IndexKind::Plane(_) => IndexStorage::Entries,
     };
     collection.indexes.push(Arc::new(Index {
         id,
         collection: collection.id,
         spec: Arc::new(spec),
         state: IndexState::Building,
-        place,
+        storage,
         multikey: 0,
         uses: IndexUses::default(),
     }));
@@ -303,6 +308,6 @@ fn add_index(
 
 /// Returns false for the maximum id, whose key range has no upper bound and so could not be
 /// dropped.
-pub(super) fn has_end(id: u32) -> bool {
+pub(super) fn has_upper_bound(id: u32) -> bool {
     id != u32::MAX
 }

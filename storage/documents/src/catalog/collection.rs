@@ -1,7 +1,7 @@
 //! The catalog entry of a collection or view.
 
-use super::{Arrivals, Derived, Index, IndexState, TimeSeries};
-use crate::codec::Malformed;
+use super::{DerivedCache, Index, IndexState, InsertionOrderState, TimeSeries};
+use crate::codec::MalformedRecord;
 use crate::layers::Layers;
 use crate::{CollectionId, IndexId, Namespace};
 use quire_bson::{DocBuf, RawDoc, RawValue};
@@ -32,12 +32,12 @@ impl Layout {
         }
     }
 
-    pub(crate) fn from_tag(tag: u8) -> Result<Layout, Malformed> {
+    pub(crate) fn from_tag(tag: u8) -> Result<Layout, MalformedRecord> {
         match tag {
             0 => Ok(Layout::ById),
             1 => Ok(Layout::ByRevision),
             2 => Ok(Layout::View),
-            unknown => Err(Malformed::Tag(unknown)),
+            unknown => Err(MalformedRecord::Tag(unknown)),
         }
     }
 }
@@ -61,16 +61,16 @@ pub struct Collection {
     pub version: u64,
     /// The insertion-order index, created when a row is first inserted out of key order. Changing
     /// it does not increment `version`.
-    pub arrivals: Option<Arrivals>,
+    pub insertion_order: Option<InsertionOrderState>,
     /// The built-in index (on `_id`, or on the time field of a time series), then the others in
     /// creation order.
     pub indexes: Vec<Arc<Index>>,
     /// The layer stacks. Empty unless the collection shares data with a named snapshot.
     pub(crate) layers: Layers,
     /// A cache of values computed from this entry, cleared when `version` changes.
-    pub derived: Derived,
+    pub derived: DerivedCache,
     /// Member-local state for the collection, which survives version changes.
-    pub lasting: Derived,
+    pub local_state: DerivedCache,
 }
 
 impl Collection {
@@ -79,9 +79,9 @@ impl Collection {
 
     /// Increments the version and clears the derived cache. Call on every change that can affect a
     /// plan.
-    pub(super) fn begin_version(&mut self) {
+    pub(super) fn bump_version(&mut self) {
         self.version = self.version.saturating_add(1);
-        self.derived = Derived::default();
+        self.derived = DerivedCache::default();
     }
 
     pub fn is_view(&self) -> bool {
@@ -108,13 +108,13 @@ impl Collection {
     }
 
     /// Returns all indexes except the built-in one.
-    pub fn added_indexes(&self) -> &[Arc<Index>] {
+    pub fn secondary_indexes(&self) -> &[Arc<Index>] {
         self.indexes.get(1..).unwrap_or_default()
     }
 
     /// Returns the indexes visible to clients: all except a time series' internal time index.
-    pub fn shown_indexes(&self) -> &[Arc<Index>] {
-        if self.time_series().is_some() { self.added_indexes() } else { &self.indexes }
+    pub fn visible_indexes(&self) -> &[Arc<Index>] {
+        if self.time_series().is_some() { self.secondary_indexes() } else { &self.indexes }
     }
 
     /// Returns the size limits, if this is a capped collection.
@@ -127,7 +127,7 @@ impl Collection {
 
     /// Returns whether pre-images are stored in the log. Time series always need them, so that the
     /// oplog can report the bucket of an updated or deleted measurement.
-    pub fn keeps_images(&self) -> bool {
+    pub fn stores_pre_images(&self) -> bool {
         let images = self.option(Collection::IMAGES).and_then(RawValue::as_document);
         images.and_then(|images| images.get("enabled")?.as_bool()) == Some(true)
             || self.option("timeseries").is_some()

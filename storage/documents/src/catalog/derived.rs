@@ -9,23 +9,23 @@ use std::sync::{Arc, OnceLock};
 
 /// A type-erased slot for one cached value. Not part of the replicated state.
 #[derive(Clone, Debug, Default)]
-pub struct Derived {
+pub struct DerivedCache {
     value: OnceLock<Arc<dyn Any + Send + Sync>>,
 }
 
-impl Derived {
+impl DerivedCache {
     /// Returns the cached value, initialised to its default. The first caller fixes the type;
     /// requesting another type returns an uncached default.
     pub fn value<T: Any + Default + Send + Sync>(&self) -> Arc<T> {
-        let kept = self.value.get_or_init(|| Arc::new(T::default()));
-        Arc::clone(kept).downcast().unwrap_or_default()
+        let cached = self.value.get_or_init(|| Arc::new(T::default()));
+        Arc::clone(cached).downcast().unwrap_or_default()
     }
 }
 
-impl PartialEq for Derived {
-    fn eq(&self, _: &Derived) -> bool {
+impl PartialEq for DerivedCache {
+    fn eq(&self, _: &DerivedCache) -> bool {
         true
     }
 }
 
-impl Eq for Derived {}
+impl Eq for DerivedCache {}

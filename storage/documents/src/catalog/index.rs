@@ -16,13 +16,13 @@ pub enum IndexState {
 
 /// Where the entries of an index are stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum IndexPlace {
+pub enum IndexStorage {
     /// The rows serve as the index, because they are keyed by `_id`.
     Rows,
     /// In the index's own key range.
     Entries,
     /// Not stored: see [`quire_keys::IndexKind::Unknown`].
-    Nowhere,
+    NotStored,
 }
 
 /// An index of a collection.
@@ -33,7 +33,7 @@ pub struct Index {
     /// Shared with the query planner.
     pub spec: Arc<IndexSpec>,
     pub state: IndexState,
-    pub place: IndexPlace,
+    pub storage: IndexStorage,
     /// One bit per key field, set once a document has an array on that field's path and never
     /// cleared.
     pub multikey: u32,
@@ -56,11 +56,13 @@ impl Index {
 
     /// Returns whether queries may use the index: it is ready, not hidden, and stored.
     pub fn is_usable(&self) -> bool {
-        self.state == IndexState::Ready && !self.spec.hidden && self.place != IndexPlace::Nowhere
+        self.state == IndexState::Ready
+            && !self.spec.hidden
+            && self.storage != IndexStorage::NotStored
     }
 
     /// Returns whether the index has its own entries, which writes must maintain.
     pub(crate) fn is_maintained(&self) -> bool {
-        self.place == IndexPlace::Entries
+        self.storage == IndexStorage::Entries
     }
 }

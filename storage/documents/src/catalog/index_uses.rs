@@ -16,20 +16,20 @@ pub struct IndexUses {
 struct Shared {
     count: AtomicU64,
     /// The index's creation time in seconds since the Unix epoch, or zero if it predates startup.
-    made_at: OnceLock<u32>,
+    created_at: OnceLock<u32>,
 }
 
 impl IndexUses {
     /// Returns a counter for an index loaded at startup.
-    pub(crate) fn of_stored() -> IndexUses {
+    pub(crate) fn for_loaded_index() -> IndexUses {
         let uses = IndexUses::default();
-        uses.note_made(0);
+        uses.record_creation(0);
         uses
     }
 
     /// Records the creation time. Only the first call has an effect.
-    pub(crate) fn note_made(&self, seconds: u32) {
-        let _ = self.shared.made_at.set(seconds);
+    pub(crate) fn record_creation(&self, seconds: u32) {
+        let _ = self.shared.created_at.set(seconds);
     }
 
     /// Counts one operation that uses the index, regardless of how many lookups it does.
@@ -43,7 +43,7 @@ impl IndexUses {
 
     /// Returns when counting began, or `None` if it began at startup.
     pub fn since_seconds(&self) -> Option<u32> {
-        self.shared.made_at.get().copied().filter(|seconds| *seconds > 0)
+        self.shared.created_at.get().copied().filter(|seconds| *seconds > 0)
     }
 }
 

@@ -16,25 +16,25 @@
 //! The record of the next free ids is a format byte and two u32.
 
 use super::{
-    Arrivals, Catalog, Collection, Derived, Index, IndexPlace, IndexState, IndexUses, Layout,
-    NextIds, SavedState,
+    Catalog, Collection, DerivedCache, Index, IndexState, IndexStorage, IndexUses,
+    InsertionOrderState, Layout, NamedSnapshot, NextIds,
 };
-use crate::codec::{Malformed, ShapeReader, ShapeWriter};
+use crate::codec::{BinaryReader, BinaryWriter, MalformedRecord};
 use crate::layers::{KeyLayer, Layers};
 use quire_keys::IndexSpec;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 const FORMAT: u8 = 1;
-const FORMAT_WITH_ARRIVALS: u8 = 2;
+const FORMAT_WITH_INSERTION_ORDER: u8 = 2;
 const FORMAT_WITH_LAYERS: u8 = 3;
 
 impl Collection {
     pub(crate) fn encode(&self) -> Vec<u8> {
-        let mut out = ShapeWriter::with_capacity(256);
-        out.u8(match &self.arrivals {
+        let mut out = BinaryWriter::with_capacity(256);
+        out.u8(match &self.insertion_order {
             _ if !self.layers.is_empty() => FORMAT_WITH_LAYERS,
-            Some(_) => FORMAT_WITH_ARRIVALS,
+            Some(_) => FORMAT_WITH_INSERTION_ORDER,
             None => FORMAT,
         });
         out.collection(self.id);
@@ -47,15 +47,15 @@ impl Collection {
         for index in &self.indexes {
             out.index(index.id);
             out.u8(state_tag(index.state));
-            out.u8(place_tag(index.place));
+            out.u8(storage_tag(index.storage));
             out.u32(index.multikey);
             out.doc(&index.spec.document);
         }
         if !self.layers.is_empty() {
-            out.flag(self.arrivals.is_some());
+            out.flag(self.insertion_order.is_some());
         }
-        if let Some(arrivals) = &self.arrivals {
-            write_arrivals(&mut out, arrivals);
+        if let Some(arrivals) = &self.insertion_order {
+            write_insertion_order(&mut out, arrivals);
         }
         if !self.layers.is_empty() {
             write_layers(&mut out, &self.layers);
@@ -63,11 +63,11 @@ impl Collection {
         out.finish()
     }
 
-    pub(crate) fn decode(bytes: &[u8]) -> Result<Collection, Malformed> {
-        let mut input = ShapeReader::new(bytes);
+    pub(crate) fn decode(bytes: &[u8]) -> Result<Collection, MalformedRecord> {
+        let mut input = BinaryReader::new(bytes);
         let format = input.u8()?;
-        if ![FORMAT, FORMAT_WITH_ARRIVALS, FORMAT_WITH_LAYERS].contains(&format) {
-            return Err(Malformed::Format(format));
+        if ![FORMAT, FORMAT_WITH_INSERTION_ORDER, FORMAT_WITH_LAYERS].contains(&format) {
+            return Err(MalformedRecord::Format(format));
         }
         let id = input.collection()?;
         let mut collection = Collection {
@@ -76,28 +76,28 @@ impl Collection {
             uuid: input.array()?,
             layout: Layout::from_tag(input.u8()?)?,
             version: input.u64()?,
-            arrivals: None,
+            insertion_order: None,
             layers: Layers::new(),
             options: input.doc()?,
             indexes: Vec::new(),
-            derived: Derived::default(),
-            lasting: Derived::default(),
+            derived: DerivedCache::default(),
+            local_state: DerivedCache::default(),
         };
         for _ in 0..input.count(15)? {
             let index = Index {
                 id: input.index()?,
                 collection: id,
                 state: state_from(input.u8()?)?,
-                place: place_from(input.u8()?)?,
+                storage: storage_from(input.u8()?)?,
                 multikey: input.u32()?,
                 spec: Arc::new(read_spec(&mut input)?),
-                uses: IndexUses::of_stored(),
+                uses: IndexUses::for_loaded_index(),
             };
             collection.indexes.push(Arc::new(index));
         }
         let has_layers = format == FORMAT_WITH_LAYERS;
-        if format == FORMAT_WITH_ARRIVALS || has_layers && input.flag()? {
-            collection.arrivals = Some(read_arrivals(&mut input)?);
+        if format == FORMAT_WITH_INSERTION_ORDER || has_layers && input.flag()? {
+            collection.insertion_order = Some(read_insertion_order(&mut input)?);
         }
         if has_layers {
             collection.layers = read_layers(&mut input)?;
@@ -109,15 +109,15 @@ impl Collection {
 
 impl NextIds {
     pub(crate) fn encode(self) -> Vec<u8> {
-        let mut out = ShapeWriter::with_capacity(9);
+        let mut out = BinaryWriter::with_capacity(9);
         out.u8(FORMAT);
         out.collection(self.collection);
         out.index(self.index);
         out.finish()
     }
 
-    pub(crate) fn decode(bytes: &[u8]) -> Result<NextIds, Malformed> {
-        let mut input = ShapeReader::new(bytes);
+    pub(crate) fn decode(bytes: &[u8]) -> Result<NextIds, MalformedRecord> {
+        let mut input = BinaryReader::new(bytes);
         check_format(&mut input)?;
         let ids = NextIds { collection: input.collection()?, index: input.index()? };
         input.end()?;
@@ -130,43 +130,48 @@ impl Catalog {
     pub(crate) fn from_records(
         ids: NextIds,
         collections: Vec<Collection>,
-        saved: BTreeMap<Arc<str>, Arc<SavedState>>,
+        snapshots: BTreeMap<Arc<str>, Arc<NamedSnapshot>>,
     ) -> Catalog {
-        let mut catalog = Catalog { ids, saved, ..Catalog::default() };
+        let mut catalog = Catalog { ids, snapshots, ..Catalog::default() };
         for collection in collections {
             catalog.insert(Arc::new(collection));
         }
-        catalog.find_layers();
+        catalog.rebuild_layer_map();
         catalog
     }
 }
 
-fn check_format(input: &mut ShapeReader<'_>) -> Result<(), Malformed> {
+fn check_format(input: &mut BinaryReader<'_>) -> Result<(), MalformedRecord> {
     match input.u8()? {
         FORMAT => Ok(()),
-        unknown => Err(Malformed::Format(unknown)),
+        unknown => Err(MalformedRecord::Format(unknown)),
     }
 }
 
-fn write_arrivals(out: &mut ShapeWriter, Arrivals { since, unnoted }: &Arrivals) {
+fn write_insertion_order(
+    out: &mut BinaryWriter,
+    InsertionOrderState { since, unindexed }: &InsertionOrderState,
+) {
     out.revision(*since);
-    out.flag(unnoted.is_some());
-    if let Some((first, last)) = unnoted {
+    out.flag(unindexed.is_some());
+    if let Some((first, last)) = unindexed {
         out.bytes(first);
         out.bytes(last);
     }
 }
 
-fn read_arrivals(input: &mut ShapeReader<'_>) -> Result<Arrivals, Malformed> {
+fn read_insertion_order(
+    input: &mut BinaryReader<'_>,
+) -> Result<InsertionOrderState, MalformedRecord> {
     let since = input.revision()?;
-    let unnoted = match input.flag()? {
+    let unindexed = match input.flag()? {
         true => Some((input.bytes()?.to_vec(), input.bytes()?.to_vec())),
         false => None,
     };
-    Ok(Arrivals { since, unnoted })
+    Ok(InsertionOrderState { since, unindexed })
 }
 
-fn write_layers(out: &mut ShapeWriter, layers: &Layers) {
+fn write_layers(out: &mut BinaryWriter, layers: &Layers) {
     out.len(layers.len());
     for (own, all) in layers {
         out.flag(matches!(own, KeyLayer::Entries(_)));
@@ -176,7 +181,7 @@ fn write_layers(out: &mut ShapeWriter, layers: &Layers) {
     }
 }
 
-fn read_layers(input: &mut ShapeReader<'_>) -> Result<Layers, Malformed> {
+fn read_layers(input: &mut BinaryReader<'_>) -> Result<Layers, MalformedRecord> {
     let mut layers = Layers::new();
     for _ in 0..input.count(6)? {
         let is_index = input.flag()?;
@@ -184,20 +189,20 @@ fn read_layers(input: &mut ShapeReader<'_>) -> Result<Layers, Malformed> {
         let own = if is_index { KeyLayer::Entries(id) } else { KeyLayer::Rows(id) };
         let count = input.count(4)?;
         let all = (0..count).map(|_| input.u32().map(|id| own.with_id(id)));
-        layers.insert(own, all.collect::<Result<_, Malformed>>()?);
+        layers.insert(own, all.collect::<Result<_, MalformedRecord>>()?);
     }
     Ok(layers)
 }
 
 /// Reads an index specification. The `_id` index is a special case, because it has options that its
 /// document omits.
-fn read_spec(input: &mut ShapeReader<'_>) -> Result<IndexSpec, Malformed> {
+fn read_spec(input: &mut BinaryReader<'_>) -> Result<IndexSpec, MalformedRecord> {
     let document = input.doc()?;
     let on_id = IndexSpec::on_id();
     if document == on_id.document {
         return Ok(on_id);
     }
-    IndexSpec::parse(document).map_err(|_| Malformed::IndexSpec)
+    IndexSpec::parse(document).map_err(|_| MalformedRecord::IndexSpec)
 }
 
 fn state_tag(state: IndexState) -> u8 {
@@ -207,27 +212,27 @@ fn state_tag(state: IndexState) -> u8 {
     }
 }
 
-fn state_from(tag: u8) -> Result<IndexState, Malformed> {
+fn state_from(tag: u8) -> Result<IndexState, MalformedRecord> {
     match tag {
         0 => Ok(IndexState::Building),
         1 => Ok(IndexState::Ready),
-        unknown => Err(Malformed::Tag(unknown)),
+        unknown => Err(MalformedRecord::Tag(unknown)),
     }
 }
 
-fn place_tag(place: IndexPlace) -> u8 {
-    match place {
-        IndexPlace::Rows => 0,
-        IndexPlace::Entries => 1,
-        IndexPlace::Nowhere => 2,
+fn storage_tag(storage: IndexStorage) -> u8 {
+    match storage {
+        IndexStorage::Rows => 0,
+        IndexStorage::Entries => 1,
+        IndexStorage::NotStored => 2,
     }
 }
 
-fn place_from(tag: u8) -> Result<IndexPlace, Malformed> {
+fn storage_from(tag: u8) -> Result<IndexStorage, MalformedRecord> {
     match tag {
-        0 => Ok(IndexPlace::Rows),
-        1 => Ok(IndexPlace::Entries),
-        2 => Ok(IndexPlace::Nowhere),
-        unknown => Err(Malformed::Tag(unknown)),
+        0 => Ok(IndexStorage::Rows),
+        1 => Ok(IndexStorage::Entries),
+        2 => Ok(IndexStorage::NotStored),
+        unknown => Err(MalformedRecord::Tag(unknown)),
     }
 }

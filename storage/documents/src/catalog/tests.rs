@@ -1,4 +1,4 @@
-use super::{Catalog, CatalogError, Collection, IndexPlace, IndexState, Layout};
+use super::{Catalog, CatalogError, Collection, IndexState, IndexStorage, Layout};
 use crate::{CollectionId, Effect, IndexId, Namespace};
 use quire_bson::{DocBuf, doc};
 use std::sync::OnceLock;
@@ -48,13 +48,13 @@ fn collections_have_id_index_views_do_not() {
         create(2, "a.capped", Layout::ByRevision),
         create(3, "a.view", Layout::View),
     ]);
-    let place = |name: &str| {
+    let probe = |name: &str| {
         let collection = catalog.find(&namespace(name)).unwrap();
-        collection.id_index().map(|index| (index.place, index.state, index.spec.unique))
+        collection.id_index().map(|index| (index.storage, index.state, index.spec.unique))
     };
-    assert_eq!(place("a.rows"), Some((IndexPlace::Rows, IndexState::Ready, true)));
-    assert_eq!(place("a.capped"), Some((IndexPlace::Entries, IndexState::Ready, true)));
-    assert_eq!(place("a.view"), None);
+    assert_eq!(probe("a.rows"), Some((IndexStorage::Rows, IndexState::Ready, true)));
+    assert_eq!(probe("a.capped"), Some((IndexStorage::Entries, IndexState::Ready, true)));
+    assert_eq!(probe("a.view"), None);
 }
 
 #[test]

@@ -16,7 +16,7 @@ pub struct TimeSeries<'a> {
 
 /// The name of the internal time index.
 const TIME_INDEX: &str = "_time_";
-const IS_OWN: &str = "ofTimeSeries";
+const INTERNAL_MARKER: &str = "ofTimeSeries";
 
 impl<'a> TimeSeries<'a> {
     /// Parses collection options. Returns `None` if they do not describe a time series.
@@ -31,7 +31,7 @@ impl<'a> TimeSeries<'a> {
     /// `expireAfterSeconds`.
     pub fn time_index(self, expire_after: Option<RawValue<'_>>) -> DocBuf {
         let mut spec = index(TIME_INDEX, &[self.time_field]);
-        spec.append_bool(IS_OWN, true);
+        spec.append_bool(INTERNAL_MARKER, true);
         if let Some(seconds) = expire_after {
             spec.append("expireAfterSeconds", seconds);
         }
@@ -39,8 +39,8 @@ impl<'a> TimeSeries<'a> {
     }
 
     /// Returns whether `spec` is the internal time index.
-    pub fn has_made(spec: RawDoc<'_>) -> bool {
-        spec.get(IS_OWN).is_some()
+    pub fn is_internal_index(spec: RawDoc<'_>) -> bool {
+        spec.get(INTERNAL_MARKER).is_some()
     }
 
     /// Returns the specification of the default index on the meta and time fields, if there is a
@@ -79,7 +79,7 @@ mod tests {
         let expire = series.time_index(Some(RawValue::Int64(60)));
         let expire = IndexSpec::parse(expire).unwrap();
         assert_eq!((&*expire.name, expire.expire_after_seconds), ("_time_", Some(60)));
-        assert!(TimeSeries::has_made(expire.document.as_raw()));
+        assert!(TimeSeries::is_internal_index(expire.document.as_raw()));
         let expected = doc! {"v": 2, "key": {"of": 1, "at": 1}, "name": "of_1_at_1"};
         assert_eq!(series.meta_index(), Some(DocBuf::from(&expected)));
         let plain = DocBuf::from(&doc! {"timeseries": {"timeField": "at"}});

@@ -2,10 +2,10 @@
 
 use super::encode::{VERSION, tag};
 use super::{
-    Effect, Effects, EntryNames, ForkedCollection, Malformed, PriorRow, SharedDoc, TransactionPart,
-    UpdatedRow,
+    Effect, Effects, EntryNames, ForkedCollection, MalformedRecord, PriorRow, SharedDoc,
+    TransactionPart, UpdatedRow,
 };
-use crate::codec::ShapeReader;
+use crate::codec::BinaryReader;
 use crate::session::{SessionKey, read_statements};
 use crate::{IndexId, IndexSpec, Layout, NextIds, check_database};
 use quire_bson::DocBuf;
@@ -14,12 +14,12 @@ use std::sync::Arc;
 
 impl Effects {
     /// Decodes the payload of a log entry.
-    pub fn decode(bytes: &Bytes) -> Result<Effects, Malformed> {
-        let version = *bytes.first().ok_or(Malformed::Short)?;
+    pub fn decode(bytes: &Bytes) -> Result<Effects, MalformedRecord> {
+        let version = *bytes.first().ok_or(MalformedRecord::Truncated)?;
         if version != VERSION {
-            return Err(Malformed::Format(version));
+            return Err(MalformedRecord::Format(version));
         }
-        let mut input = ShapeReader::of_sealed(bytes)?;
+        let mut input = BinaryReader::with_checksum(bytes)?;
         input.u8()?;
         let wall_millis = input.i64()?;
         let names = EntryNames::read(&mut input)?;
@@ -31,26 +31,26 @@ impl Effects {
     }
 }
 
-fn read(input: &mut ShapeReader<'_>, payload: &Bytes) -> Result<Effect, Malformed> {
+fn read(input: &mut BinaryReader<'_>, payload: &Bytes) -> Result<Effect, MalformedRecord> {
     let tag = input.u8()?;
     match tag {
         tag::INSERT_ROW | tag::REPLACE_ROW | tag::UPDATE_ROW | tag::DELETE_ROW => {
             read_row_effect(tag, input, payload)
         }
-        tag::KEEP_IMAGE => Ok(Effect::KeepImage {
+        tag::PRE_IMAGE => Ok(Effect::PreImage {
             collection: input.collection()?,
             doc: read_shared(input, payload)?,
         }),
         tag::DROP_DATABASE => {
             let name = input.text()?;
-            check_database(name).map_err(|_| Malformed::Namespace)?;
+            check_database(name).map_err(|_| MalformedRecord::Namespace)?;
             Ok(Effect::DropDatabase { name: name.into() })
         }
-        tag::NOTE_ARRIVALS => Ok(Effect::NoteArrivals {
+        tag::INDEX_INSERTION_ORDER => Ok(Effect::IndexInsertionOrder {
             collection: input.collection()?,
             since: input.revision()?,
             earlier: read_rows(input)?,
-            unnoted: match input.flag()? {
+            unindexed: match input.flag()? {
                 true => Some((input.bytes()?.to_vec(), input.bytes()?.to_vec())),
                 false => None,
             },
@@ -66,40 +66,45 @@ fn read(input: &mut ShapeReader<'_>, payload: &Bytes) -> Result<Effect, Malforme
         | tag::MODIFY_INDEX => read_index_effect(tag, input),
         tag::RECORD_STATEMENTS => Ok(Effect::RecordStatements {
             session: SessionKey::from_bytes(&input.array()?),
-            number: input.i64()?,
+            txn_number: input.i64()?,
             revision: input.revision()?,
             statements: read_statements(input)?,
         }),
         tag::STAGE_PART => Ok(Effect::StagePart(read_part(input)?)),
         tag::PUBLISH_PARTS => Ok(Effect::PublishParts { parts: input.u32()? }),
-        tag::FORGET_SESSION => Ok(Effect::ForgetSession {
+        tag::REMOVE_SESSION => Ok(Effect::RemoveSession {
             session: SessionKey::from_bytes(&input.array()?),
             revision: input.revision()?,
         }),
-        tag::SAVE_STATE | tag::FORK_COLLECTION | tag::FORGET_STATE => read_state_effect(tag, input),
+        tag::CREATE_SNAPSHOT | tag::FORK_COLLECTION | tag::DROP_SNAPSHOT => {
+            read_snapshot_effect(tag, input)
+        }
         tag::NOOP => Ok(Effect::Noop { note: input.doc()? }),
-        unknown => Err(Malformed::Tag(unknown)),
+        unknown => Err(MalformedRecord::Tag(unknown)),
     }
 }
 
 /// Reads a document without copying it out of the payload.
-fn read_shared(input: &mut ShapeReader<'_>, payload: &Bytes) -> Result<SharedDoc, Malformed> {
+fn read_shared(
+    input: &mut BinaryReader<'_>,
+    payload: &Bytes,
+) -> Result<SharedDoc, MalformedRecord> {
     Ok(SharedDoc::Read(payload.slice_ref(input.doc_bytes()?)))
 }
 
-fn read_state_effect(tag: u8, input: &mut ShapeReader<'_>) -> Result<Effect, Malformed> {
+fn read_snapshot_effect(tag: u8, input: &mut BinaryReader<'_>) -> Result<Effect, MalformedRecord> {
     Ok(match tag {
-        tag::SAVE_STATE => {
-            let name = read_state(input)?;
+        tag::CREATE_SNAPSHOT => {
+            let name = read_snapshot_name(input)?;
             let count = input.count(4)?;
             let collections = (0..count).map(|_| input.collection()).collect::<Result<_, _>>()?;
             let free = NextIds { collection: input.collection()?, index: input.index()? };
-            Effect::SaveState { name, collections, free }
+            Effect::CreateSnapshot { name, collections, free }
         }
         tag::FORK_COLLECTION => {
             let id = input.collection()?;
             Effect::ForkCollection(ForkedCollection {
-                state: read_state(input)?,
+                snapshot: read_snapshot_name(input)?,
                 from: input.collection()?,
                 id,
                 namespace: input.namespace()?,
@@ -107,21 +112,21 @@ fn read_state_effect(tag: u8, input: &mut ShapeReader<'_>) -> Result<Effect, Mal
                 id_index: input.index()?,
             })
         }
-        tag::FORGET_STATE => Effect::ForgetState { name: read_state(input)? },
-        unknown => return Err(Malformed::Tag(unknown)),
+        tag::DROP_SNAPSHOT => Effect::DropSnapshot { name: read_snapshot_name(input)? },
+        unknown => return Err(MalformedRecord::Tag(unknown)),
     })
 }
 
 /// Reads the name of a named snapshot, which must not be empty.
-fn read_state(input: &mut ShapeReader<'_>) -> Result<Arc<str>, Malformed> {
+fn read_snapshot_name(input: &mut BinaryReader<'_>) -> Result<Arc<str>, MalformedRecord> {
     let name = input.text()?;
-    if name.is_empty() { Err(Malformed::Namespace) } else { Ok(name.into()) }
+    if name.is_empty() { Err(MalformedRecord::Namespace) } else { Ok(name.into()) }
 }
 
-fn read_part(input: &mut ShapeReader<'_>) -> Result<TransactionPart, Malformed> {
+fn read_part(input: &mut BinaryReader<'_>) -> Result<TransactionPart, MalformedRecord> {
     Ok(TransactionPart {
         session: SessionKey::from_bytes(&input.array()?),
-        number: input.i64()?,
+        txn_number: input.i64()?,
         commit: input.revision()?,
         effects_before: input.u64()?,
         operations_before: input.u64()?,
@@ -131,9 +136,9 @@ fn read_part(input: &mut ShapeReader<'_>) -> Result<TransactionPart, Malformed> 
 
 fn read_row_effect(
     tag: u8,
-    input: &mut ShapeReader<'_>,
+    input: &mut BinaryReader<'_>,
     payload: &Bytes,
-) -> Result<Effect, Malformed> {
+) -> Result<Effect, MalformedRecord> {
     let collection = input.collection()?;
     Ok(match tag {
         tag::INSERT_ROW => Effect::InsertRow {
@@ -168,29 +173,35 @@ fn read_row_effect(
             },
             before: read_prior(input)?,
         },
-        unknown => return Err(Malformed::Tag(unknown)),
+        unknown => return Err(MalformedRecord::Tag(unknown)),
     })
 }
 
-fn read_updated(input: &mut ShapeReader<'_>, payload: &Bytes) -> Result<UpdatedRow, Malformed> {
+fn read_updated(
+    input: &mut BinaryReader<'_>,
+    payload: &Bytes,
+) -> Result<UpdatedRow, MalformedRecord> {
     if !input.flag()? {
         let (seen, bytes) = (input.revision()?, input.len()?);
-        return Ok(UpdatedRow::Patched { seen, bytes, id: input.doc()?, made: None });
+        return Ok(UpdatedRow::Patched { seen, bytes, id: input.doc()?, result: None });
     }
     let doc = read_shared(input, payload)?;
-    let before = PriorRow { bytes: input.len()?, arrival: input.revision()? };
+    let before = PriorRow { bytes: input.len()?, inserted_at: input.revision()? };
     Ok(UpdatedRow::Whole { doc, before })
 }
 
-fn read_prior(input: &mut ShapeReader<'_>) -> Result<Option<PriorRow>, Malformed> {
+fn read_prior(input: &mut BinaryReader<'_>) -> Result<Option<PriorRow>, MalformedRecord> {
     if !input.flag()? {
         return Ok(None);
     }
     let bytes = input.len()?;
-    Ok(Some(PriorRow { bytes, arrival: input.revision()? }))
+    Ok(Some(PriorRow { bytes, inserted_at: input.revision()? }))
 }
 
-fn read_collection_effect(tag: u8, input: &mut ShapeReader<'_>) -> Result<Effect, Malformed> {
+fn read_collection_effect(
+    tag: u8,
+    input: &mut BinaryReader<'_>,
+) -> Result<Effect, MalformedRecord> {
     let id = input.collection()?;
     Ok(match tag {
         tag::CREATE_COLLECTION => Effect::CreateCollection {
@@ -211,11 +222,11 @@ fn read_collection_effect(tag: u8, input: &mut ShapeReader<'_>) -> Result<Effect
             },
         },
         tag::MODIFY_COLLECTION => Effect::ModifyCollection { id, options: input.doc()? },
-        unknown => return Err(Malformed::Tag(unknown)),
+        unknown => return Err(MalformedRecord::Tag(unknown)),
     })
 }
 
-fn read_index_effect(tag: u8, input: &mut ShapeReader<'_>) -> Result<Effect, Malformed> {
+fn read_index_effect(tag: u8, input: &mut BinaryReader<'_>) -> Result<Effect, MalformedRecord> {
     let collection = input.collection()?;
     let index = input.index()?;
     Ok(match tag {
@@ -224,23 +235,23 @@ fn read_index_effect(tag: u8, input: &mut ShapeReader<'_>) -> Result<Effect, Mal
         tag::INDEX_READY => Effect::IndexReady { collection, index },
         tag::DROP_INDEX => Effect::DropIndex { collection, index },
         tag::MODIFY_INDEX => Effect::ModifyIndex { collection, index, spec: read_spec(input)? },
-        unknown => return Err(Malformed::Tag(unknown)),
+        unknown => return Err(MalformedRecord::Tag(unknown)),
     })
 }
 
 /// Reads and validates an index specification, so that applying it cannot fail.
-fn read_spec(input: &mut ShapeReader<'_>) -> Result<DocBuf, Malformed> {
+fn read_spec(input: &mut BinaryReader<'_>) -> Result<DocBuf, MalformedRecord> {
     let spec = input.doc()?;
-    IndexSpec::parse(spec.clone()).map_err(|_| Malformed::IndexSpec)?;
+    IndexSpec::parse(spec.clone()).map_err(|_| MalformedRecord::IndexSpec)?;
     Ok(spec)
 }
 
-fn read_rows(input: &mut ShapeReader<'_>) -> Result<Vec<(Vec<u8>, Timestamp)>, Malformed> {
+fn read_rows(input: &mut BinaryReader<'_>) -> Result<Vec<(Vec<u8>, Timestamp)>, MalformedRecord> {
     let count = input.count(9)?;
     (0..count).map(|_| Ok((input.bytes()?.to_vec(), input.revision()?))).collect()
 }
 
-fn read_indexes(input: &mut ShapeReader<'_>) -> Result<Vec<IndexId>, Malformed> {
+fn read_indexes(input: &mut BinaryReader<'_>) -> Result<Vec<IndexId>, MalformedRecord> {
     let count = input.count(4)?;
     (0..count).map(|_| input.index()).collect()
 }

@@ -17,7 +17,7 @@
 //! The shapes are those of [`crate::codec`]. Tags are listed in [`tag`].
 
 use super::{Effect, Effects, ForkedCollection, PriorRow, TransactionPart, UpdatedRow};
-use crate::codec::ShapeWriter;
+use crate::codec::BinaryWriter;
 use crate::session::{SessionKey, Statements, write_statements};
 use crate::{CollectionId, IndexId};
 use quire_bson::RawDoc;
@@ -45,16 +45,16 @@ pub(super) mod tag {
     // 13 is unused.
     pub(in crate::effect) const NOOP: u8 = 14;
     pub(in crate::effect) const RECORD_STATEMENTS: u8 = 15;
-    pub(in crate::effect) const FORGET_SESSION: u8 = 16;
-    pub(in crate::effect) const NOTE_ARRIVALS: u8 = 17;
+    pub(in crate::effect) const REMOVE_SESSION: u8 = 16;
+    pub(in crate::effect) const INDEX_INSERTION_ORDER: u8 = 17;
     pub(in crate::effect) const UPDATE_ROW: u8 = 18;
-    pub(in crate::effect) const KEEP_IMAGE: u8 = 19;
+    pub(in crate::effect) const PRE_IMAGE: u8 = 19;
     pub(in crate::effect) const DROP_DATABASE: u8 = 20;
     pub(in crate::effect) const STAGE_PART: u8 = 21;
     pub(in crate::effect) const PUBLISH_PARTS: u8 = 22;
-    pub(in crate::effect) const SAVE_STATE: u8 = 23;
+    pub(in crate::effect) const CREATE_SNAPSHOT: u8 = 23;
     pub(in crate::effect) const FORK_COLLECTION: u8 = 24;
-    pub(in crate::effect) const FORGET_STATE: u8 = 25;
+    pub(in crate::effect) const DROP_SNAPSHOT: u8 = 25;
 }
 
 impl Effects {
@@ -62,7 +62,7 @@ impl Effects {
     pub fn encode(&self) -> Bytes {
         let bytes: usize = self.effects.iter().map(Effect::encoded_bytes).sum();
         let bytes = bytes.saturating_add(self.names.encoded_bytes());
-        let mut out = ShapeWriter::with_capacity(32_usize.saturating_add(bytes));
+        let mut out = BinaryWriter::with_capacity(32_usize.saturating_add(bytes));
         out.u8(VERSION);
         out.i64(self.wall_millis);
         self.names.write(&mut out);
@@ -70,18 +70,18 @@ impl Effects {
         for effect in &self.effects {
             write(&mut out, effect);
         }
-        out.seal().into()
+        out.finish_with_checksum().into()
     }
 
     /// Returns the total size of the updated documents that the entry omits in favour of diffs.
-    pub fn left_out_bytes(&self) -> usize {
-        self.effects.iter().map(Effect::left_out_bytes).fold(0, usize::saturating_add)
+    pub fn omitted_bytes(&self) -> usize {
+        self.effects.iter().map(Effect::omitted_bytes).fold(0, usize::saturating_add)
     }
 }
 
 impl Effect {
     /// Returns the size of the updated document if the effect logs only a diff, and zero otherwise.
-    pub fn left_out_bytes(&self) -> usize {
+    pub fn omitted_bytes(&self) -> usize {
         match self {
             Effect::UpdateRow { row: UpdatedRow::Patched { bytes, .. }, .. } => *bytes,
             _ => 0,
@@ -107,28 +107,28 @@ impl Effect {
             Effect::DeleteRow { row_key, id, .. } => {
                 row_key.len() + id.as_ref().map_or(0, |id| id.as_bytes().len())
             }
-            Effect::KeepImage { doc, .. } => doc.as_bytes().len(),
+            Effect::PreImage { doc, .. } => doc.as_bytes().len(),
             Effect::DropDatabase { name } => name.len(),
             Effect::CreateCollection { options, .. } => 256 + options.as_bytes().len(),
             Effect::RenameCollection { .. } => 256,
-            Effect::SaveState { name, collections, .. } => name.len() + 4 * collections.len(),
-            Effect::ForkCollection(forked) => 256 + forked.state.len(),
-            Effect::ForgetState { name } => name.len(),
+            Effect::CreateSnapshot { name, collections, .. } => name.len() + 4 * collections.len(),
+            Effect::ForkCollection(forked) => 256 + forked.snapshot.len(),
+            Effect::DropSnapshot { name } => name.len(),
             Effect::ModifyCollection { options: doc, .. }
             | Effect::CreateIndex { spec: doc, .. }
             | Effect::ModifyIndex { spec: doc, .. }
             | Effect::Noop { note: doc } => doc.as_bytes().len(),
             Effect::IndexRows { rows, .. } => rows_bytes(rows),
-            Effect::NoteArrivals { earlier, unnoted, .. } => {
+            Effect::IndexInsertionOrder { earlier, unindexed, .. } => {
                 let keys =
-                    unnoted.as_ref().map_or(0, |(first, last)| 10 + first.len() + last.len());
+                    unindexed.as_ref().map_or(0, |(first, last)| 10 + first.len() + last.len());
                 rows_bytes(earlier) + keys
             }
             Effect::RecordStatements { statements, .. } => {
                 SESSION_BYTES + statements.iter().map(Statements::encoded_bytes).sum::<usize>()
             }
             Effect::StagePart(_) => SESSION_BYTES + 5 * 8,
-            Effect::ForgetSession { .. } => SESSION_BYTES,
+            Effect::RemoveSession { .. } => SESSION_BYTES,
             Effect::PublishParts { .. }
             | Effect::DropCollection { .. }
             | Effect::IndexReady { .. }
@@ -142,7 +142,7 @@ fn rows_bytes(rows: &[(Vec<u8>, Timestamp)]) -> usize {
     rows.iter().map(|(key, _)| key.len() + 13).sum()
 }
 
-fn write(out: &mut ShapeWriter, effect: &Effect) {
+fn write(out: &mut BinaryWriter, effect: &Effect) {
     match effect {
         Effect::InsertRow { collection, revision, doc, partial } => {
             head(out, tag::INSERT_ROW, *collection);
@@ -164,18 +164,18 @@ fn write(out: &mut ShapeWriter, effect: &Effect) {
             head(out, tag::DELETE_ROW, *collection);
             out.bytes(row_key);
             out.revision(*revision);
-            write_optional(out, id.as_ref(), ShapeWriter::doc);
+            write_optional(out, id.as_ref(), BinaryWriter::doc);
             write_optional(out, *before, write_prior);
         }
-        Effect::KeepImage { collection, doc } => {
-            head(out, tag::KEEP_IMAGE, *collection);
+        Effect::PreImage { collection, doc } => {
+            head(out, tag::PRE_IMAGE, *collection);
             out.raw(doc.as_bytes());
         }
-        Effect::NoteArrivals { collection, since, earlier, unnoted } => {
-            head(out, tag::NOTE_ARRIVALS, *collection);
+        Effect::IndexInsertionOrder { collection, since, earlier, unindexed } => {
+            head(out, tag::INDEX_INSERTION_ORDER, *collection);
             out.revision(*since);
             write_rows(out, earlier);
-            write_optional(out, unnoted.as_ref(), |out, (first, last)| {
+            write_optional(out, unindexed.as_ref(), |out, (first, last)| {
                 out.bytes(first);
                 out.bytes(last);
             });
@@ -196,7 +196,7 @@ fn write(out: &mut ShapeWriter, effect: &Effect) {
         Effect::RenameCollection { id, to, drop_target } => {
             head(out, tag::RENAME_COLLECTION, *id);
             out.namespace(to);
-            write_optional(out, *drop_target, ShapeWriter::collection);
+            write_optional(out, *drop_target, BinaryWriter::collection);
         }
         Effect::ModifyCollection { id, options } => {
             head(out, tag::MODIFY_COLLECTION, *id);
@@ -220,9 +220,9 @@ fn write(out: &mut ShapeWriter, effect: &Effect) {
             index_head(out, tag::MODIFY_INDEX, *collection, *index);
             out.doc(spec);
         }
-        Effect::RecordStatements { session, number, revision, statements } => {
+        Effect::RecordStatements { session, txn_number, revision, statements } => {
             session_head(out, tag::RECORD_STATEMENTS, session);
-            out.i64(*number);
+            out.i64(*txn_number);
             out.revision(*revision);
             write_statements(out, statements);
         }
@@ -231,28 +231,35 @@ fn write(out: &mut ShapeWriter, effect: &Effect) {
             out.u8(tag::PUBLISH_PARTS);
             out.u32(*parts);
         }
-        Effect::ForgetSession { session, revision } => {
-            session_head(out, tag::FORGET_SESSION, session);
+        Effect::RemoveSession { session, revision } => {
+            session_head(out, tag::REMOVE_SESSION, session);
             out.revision(*revision);
         }
-        Effect::SaveState { name, collections, free } => {
-            out.u8(tag::SAVE_STATE);
+        Effect::CreateSnapshot { name, collections, free } => {
+            out.u8(tag::CREATE_SNAPSHOT);
             out.text(name);
             out.len(collections.len());
             collections.iter().for_each(|id| out.collection(*id));
             out.collection(free.collection);
             out.index(free.index);
         }
-        Effect::ForkCollection(ForkedCollection { state, from, id, namespace, uuid, id_index }) => {
+        Effect::ForkCollection(ForkedCollection {
+            snapshot,
+            from,
+            id,
+            namespace,
+            uuid,
+            id_index,
+        }) => {
             head(out, tag::FORK_COLLECTION, *id);
-            out.text(state);
+            out.text(snapshot);
             out.collection(*from);
             out.namespace(namespace);
             out.raw(uuid);
             out.index(*id_index);
         }
-        Effect::ForgetState { name } => {
-            out.u8(tag::FORGET_STATE);
+        Effect::DropSnapshot { name } => {
+            out.u8(tag::DROP_SNAPSHOT);
             out.text(name);
         }
         Effect::Noop { note } => {
@@ -262,24 +269,24 @@ fn write(out: &mut ShapeWriter, effect: &Effect) {
     }
 }
 
-fn head(out: &mut ShapeWriter, tag: u8, collection: CollectionId) {
+fn head(out: &mut BinaryWriter, tag: u8, collection: CollectionId) {
     out.u8(tag);
     out.collection(collection);
 }
 
-fn index_head(out: &mut ShapeWriter, tag: u8, collection: CollectionId, index: IndexId) {
+fn index_head(out: &mut BinaryWriter, tag: u8, collection: CollectionId, index: IndexId) {
     head(out, tag, collection);
     out.index(index);
 }
 
-fn session_head(out: &mut ShapeWriter, tag: u8, session: &SessionKey) {
+fn session_head(out: &mut BinaryWriter, tag: u8, session: &SessionKey) {
     out.u8(tag);
     out.raw(&session.to_bytes());
 }
 
-fn write_part(out: &mut ShapeWriter, part: &TransactionPart) {
+fn write_part(out: &mut BinaryWriter, part: &TransactionPart) {
     session_head(out, tag::STAGE_PART, &part.session);
-    out.i64(part.number);
+    out.i64(part.txn_number);
     out.revision(part.commit);
     out.u64(part.effects_before);
     out.u64(part.operations_before);
@@ -287,7 +294,7 @@ fn write_part(out: &mut ShapeWriter, part: &TransactionPart) {
 }
 
 /// Writes a flag for whether the full document is included, then the variant's fields.
-fn write_updated(out: &mut ShapeWriter, row: &UpdatedRow) {
+fn write_updated(out: &mut BinaryWriter, row: &UpdatedRow) {
     match row {
         UpdatedRow::Whole { doc, before } => {
             out.flag(true);
@@ -305,7 +312,7 @@ fn write_updated(out: &mut ShapeWriter, row: &UpdatedRow) {
 
 /// Writes a revision, a document or diff, and the partial indexes that the document matches.
 fn write_document(
-    out: &mut ShapeWriter,
+    out: &mut BinaryWriter,
     revision: Timestamp,
     doc: RawDoc<'_>,
     partial: &[IndexId],
@@ -315,15 +322,15 @@ fn write_document(
     write_indexes(out, partial);
 }
 
-fn write_prior(out: &mut ShapeWriter, PriorRow { bytes, arrival }: PriorRow) {
+fn write_prior(out: &mut BinaryWriter, PriorRow { bytes, inserted_at }: PriorRow) {
     out.len(bytes);
-    out.revision(arrival);
+    out.revision(inserted_at);
 }
 
 fn write_optional<T>(
-    out: &mut ShapeWriter,
+    out: &mut BinaryWriter,
     value: Option<T>,
-    write: impl FnOnce(&mut ShapeWriter, T),
+    write: impl FnOnce(&mut BinaryWriter, T),
 ) {
     out.flag(value.is_some());
     if let Some(value) = value {
@@ -331,7 +338,7 @@ fn write_optional<T>(
     }
 }
 
-fn write_rows(out: &mut ShapeWriter, rows: &[(Vec<u8>, Timestamp)]) {
+fn write_rows(out: &mut BinaryWriter, rows: &[(Vec<u8>, Timestamp)]) {
     out.len(rows.len());
     for (row_key, revision) in rows {
         out.bytes(row_key);
@@ -339,7 +346,7 @@ fn write_rows(out: &mut ShapeWriter, rows: &[(Vec<u8>, Timestamp)]) {
     }
 }
 
-fn write_indexes(out: &mut ShapeWriter, indexes: &[IndexId]) {
+fn write_indexes(out: &mut BinaryWriter, indexes: &[IndexId]) {
     out.len(indexes.len());
     for index in indexes {
         out.index(*index);

@@ -3,8 +3,8 @@
 //! Effects refer to ids, which a later reader could not resolve after a rename or drop. Applying
 //! ignores this section.
 
-use super::Malformed;
-use crate::codec::{ShapeReader, ShapeWriter};
+use super::MalformedRecord;
+use crate::codec::{BinaryReader, BinaryWriter};
 use crate::{Catalog, CollectionId, Effect, IndexId, Namespace, TimeSeries};
 use quire_bson::DocBuf;
 
@@ -30,7 +30,7 @@ impl CollectionName {
     }
 
     /// Returns the UUID, or `None` for a view or time series.
-    pub fn shown_uuid(&self) -> Option<&[u8; 16]> {
+    pub fn visible_uuid(&self) -> Option<&[u8; 16]> {
         Some(&self.uuid).filter(|uuid| **uuid != NO_UUID)
     }
 }
@@ -45,8 +45,8 @@ pub struct EntryNames {
 }
 
 /// Minimum encoded size of a collection name: id, UUID and two lengths.
-const COLLECTION_BYTES_LEAST: usize = 22;
-const INDEX_BYTES_LEAST: usize = 9;
+const COLLECTION_BYTES_MIN: usize = 22;
+const INDEX_BYTES_MIN: usize = 9;
 
 impl EntryNames {
     /// Looks up the names for `effects` in the catalog.
@@ -96,7 +96,7 @@ impl EntryNames {
     }
 
     /// Returns only the collection names that the given row effects refer to.
-    pub fn only_of(&self, effects: &[Effect]) -> EntryNames {
+    pub fn subset_for(&self, effects: &[Effect]) -> EntryNames {
         let mut names = EntryNames::default();
         for id in effects.iter().filter_map(Effect::collection) {
             if names.collection(id).is_none() {
@@ -120,14 +120,14 @@ impl EntryNames {
             let fields = known.time_series().map_or(0, |series| {
                 series.time_field.len() + series.meta_field.map_or(0, str::len) + 4
             });
-            COLLECTION_BYTES_LEAST + text + fields
+            COLLECTION_BYTES_MIN + text + fields
         };
         let index = |(_, spec): &(IndexId, DocBuf)| 4 + spec.as_bytes().len();
         let collections: usize = self.collections.iter().map(collection).sum();
         2 + collections + self.indexes.iter().map(index).sum::<usize>()
     }
 
-    pub(super) fn write(&self, out: &mut ShapeWriter) {
+    pub(super) fn write(&self, out: &mut BinaryWriter) {
         out.len(self.collections.len());
         for CollectionName { id, uuid, namespace, series_fields } in &self.collections {
             out.collection(*id);
@@ -144,24 +144,25 @@ impl EntryNames {
         }
     }
 
-    pub(super) fn read(input: &mut ShapeReader<'_>) -> Result<EntryNames, Malformed> {
-        let count = input.count(COLLECTION_BYTES_LEAST)?;
-        let collection = |input: &mut ShapeReader<'_>| {
+    pub(super) fn read(input: &mut BinaryReader<'_>) -> Result<EntryNames, MalformedRecord> {
+        let count = input.count(COLLECTION_BYTES_MIN)?;
+        let collection = |input: &mut BinaryReader<'_>| {
             let (id, uuid) = (input.collection()?, input.array()?);
             let namespace = input.namespace()?;
             let series_fields = if uuid == NO_UUID { read_series_fields(input)? } else { None };
             Ok(CollectionName { id, uuid, namespace, series_fields })
         };
         let collections =
-            (0..count).map(|_| collection(input)).collect::<Result<Vec<_>, Malformed>>()?;
-        let count = input.count(INDEX_BYTES_LEAST)?;
-        let index = |input: &mut ShapeReader<'_>| Ok((input.index()?, input.doc()?));
-        let indexes = (0..count).map(|_| index(input)).collect::<Result<Vec<_>, Malformed>>()?;
+            (0..count).map(|_| collection(input)).collect::<Result<Vec<_>, MalformedRecord>>()?;
+        let count = input.count(INDEX_BYTES_MIN)?;
+        let index = |input: &mut BinaryReader<'_>| Ok((input.index()?, input.doc()?));
+        let indexes =
+            (0..count).map(|_| index(input)).collect::<Result<Vec<_>, MalformedRecord>>()?;
         Ok(EntryNames { collections, indexes })
     }
 }
 
-fn write_series_fields(out: &mut ShapeWriter, fields: Option<&(String, Option<String>)>) {
+fn write_series_fields(out: &mut BinaryWriter, fields: Option<&(String, Option<String>)>) {
     out.flag(fields.is_some());
     let Some((time_field, meta_field)) = fields else { return };
     out.text(time_field);
@@ -172,8 +173,8 @@ fn write_series_fields(out: &mut ShapeWriter, fields: Option<&(String, Option<St
 }
 
 fn read_series_fields(
-    input: &mut ShapeReader<'_>,
-) -> Result<Option<(String, Option<String>)>, Malformed> {
+    input: &mut BinaryReader<'_>,
+) -> Result<Option<(String, Option<String>)>, MalformedRecord> {
     if !input.flag()? {
         return Ok(None);
     }

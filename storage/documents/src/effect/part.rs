@@ -8,7 +8,7 @@ use quire_log::Timestamp;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TransactionPart {
     pub session: SessionKey,
-    pub number: i64,
+    pub txn_number: i64,
     /// The timestamp of the commit entry.
     pub commit: Timestamp,
     /// The number of effects in earlier parts.

@@ -1,10 +1,10 @@
 use super::{
-    CollectionName, Effect, Effects, EntryNames, ForkedCollection, Malformed, PriorRow, SharedDoc,
-    UpdatedRow,
+    CollectionName, Effect, Effects, EntryNames, ForkedCollection, MalformedRecord, PriorRow,
+    SharedDoc, UpdatedRow,
 };
 use crate::{
-    CollectionId, IndexId, Layout, Namespace, NextIds, SessionKey, ShownChange, StatementResult,
-    Statements, TransactionPart,
+    CollectionId, FindAndModifyChange, IndexId, Layout, Namespace, NextIds, SessionKey,
+    StatementResult, Statements, TransactionPart,
 };
 use proptest::prelude::*;
 use quire_bson::{DocBuf, doc};
@@ -54,17 +54,17 @@ fn partial() -> impl Strategy<Value = Vec<IndexId>> {
 
 fn before() -> impl Strategy<Value = Option<PriorRow>> {
     let row = (0..20_000_usize, revision());
-    proptest::option::of(row.prop_map(|(bytes, arrival)| PriorRow { bytes, arrival }))
+    proptest::option::of(row.prop_map(|(bytes, inserted_at)| PriorRow { bytes, inserted_at }))
 }
 
 fn updated_row() -> impl Strategy<Value = UpdatedRow> {
     let before = (0..20_000_usize, revision());
     prop_oneof![
-        (shared(), before).prop_map(|(doc, (bytes, arrival))| {
-            UpdatedRow::Whole { doc, before: PriorRow { bytes, arrival } }
+        (shared(), before).prop_map(|(doc, (bytes, inserted_at))| {
+            UpdatedRow::Whole { doc, before: PriorRow { bytes, inserted_at } }
         }),
         (revision(), 0..20_000_usize, document())
-            .prop_map(|(seen, bytes, id)| UpdatedRow::Patched { seen, bytes, id, made: None }),
+            .prop_map(|(seen, bytes, id)| UpdatedRow::Patched { seen, bytes, id, result: None }),
     ]
 }
 
@@ -94,16 +94,15 @@ fn row_effect() -> impl Strategy<Value = Effect> {
                 Effect::DeleteRow { collection, row_key, revision, id, before }
             }
         ),
-        (collection(), shared())
-            .prop_map(|(collection, doc)| Effect::KeepImage { collection, doc }),
+        (collection(), shared()).prop_map(|(collection, doc)| Effect::PreImage { collection, doc }),
         (collection(), index(), rows()).prop_map(|(collection, index, rows)| Effect::IndexRows {
             collection,
             index,
             rows
         }),
         (collection(), revision(), rows(), proptest::option::of((bytes(), bytes()))).prop_map(
-            |(collection, since, earlier, unnoted)| {
-                Effect::NoteArrivals { collection, since, earlier, unnoted }
+            |(collection, since, earlier, unindexed)| {
+                Effect::IndexInsertionOrder { collection, since, earlier, unindexed }
             }
         ),
     ]
@@ -145,24 +144,24 @@ fn catalog_effect() -> impl Strategy<Value = Effect> {
     ]
 }
 
-fn state_effect() -> impl Strategy<Value = Effect> {
+fn snapshot_effect() -> impl Strategy<Value = Effect> {
     let name = || "[a-z]{1,8}".prop_map(Arc::<str>::from);
     let free = (collection(), index());
     let free = free.prop_map(|(collection, index)| NextIds { collection, index });
     let collections = proptest::collection::vec(collection(), 0..4);
     prop_oneof![
-        (name(), collections, free).prop_map(|(name, collections, free)| Effect::SaveState {
+        (name(), collections, free).prop_map(|(name, collections, free)| Effect::CreateSnapshot {
             name,
             collections,
             free
         }),
         (name(), (collection(), collection()), namespace(), any::<[u8; 16]>(), index()).prop_map(
-            |(state, (from, id), namespace, uuid, id_index)| {
-                let forked = ForkedCollection { state, from, id, namespace, uuid, id_index };
+            |(snapshot, (from, id), namespace, uuid, id_index)| {
+                let forked = ForkedCollection { snapshot, from, id, namespace, uuid, id_index };
                 Effect::ForkCollection(forked)
             }
         ),
-        name().prop_map(|name| Effect::ForgetState { name }),
+        name().prop_map(|name| Effect::DropSnapshot { name }),
     ]
 }
 
@@ -172,17 +171,18 @@ fn session() -> impl Strategy<Value = SessionKey> {
 
 fn result() -> impl Strategy<Value = StatementResult> {
     let change = prop_oneof![
-        Just(ShownChange::Updated),
-        Just(ShownChange::Upserted),
-        Just(ShownChange::Deleted)
+        Just(FindAndModifyChange::Updated),
+        Just(FindAndModifyChange::Upserted),
+        Just(FindAndModifyChange::Deleted)
     ];
     prop_oneof![
         Just(StatementResult::Inserted),
         Just(StatementResult::Updated),
         document().prop_map(StatementResult::Upserted),
         Just(StatementResult::Deleted),
-        (change, any::<bool>(), document())
-            .prop_map(|(change, after, reply)| { StatementResult::Shown { change, after, reply } }),
+        (change, any::<bool>(), document()).prop_map(|(change, after, reply)| {
+            StatementResult::FindAndModify { change, after, reply }
+        }),
     ]
 }
 
@@ -192,17 +192,17 @@ fn session_effect() -> impl Strategy<Value = Effect> {
     let statements = proptest::collection::vec(one, 0..4);
     prop_oneof![
         (session(), any::<i64>(), revision(), statements).prop_map(
-            |(session, number, revision, statements)| {
-                Effect::RecordStatements { session, number, revision, statements }
+            |(session, txn_number, revision, statements)| {
+                Effect::RecordStatements { session, txn_number, revision, statements }
             }
         ),
         (session(), revision())
-            .prop_map(|(session, revision)| Effect::ForgetSession { session, revision }),
+            .prop_map(|(session, revision)| Effect::RemoveSession { session, revision }),
         (session(), any::<i64>(), any::<(u64, u64)>(), (revision(), revision())).prop_map(
             |(session, number, (effects_before, operations_before), (commit, time_before))| {
                 Effect::StagePart(TransactionPart {
                     session,
-                    number,
+                    txn_number: number,
                     commit,
                     effects_before,
                     operations_before,
@@ -218,7 +218,7 @@ fn effect() -> impl Strategy<Value = Effect> {
     prop_oneof![
         row_effect(),
         catalog_effect(),
-        state_effect(),
+        snapshot_effect(),
         session_effect(),
         document().prop_map(|note| Effect::Noop { note }),
     ]
@@ -291,7 +291,7 @@ fn sealed(body: &[u8]) -> Bytes {
 fn unknown_version_is_reported() {
     let mut bytes = Effects::default().encode().to_vec();
     bytes[0] = 9;
-    assert_eq!(Effects::decode(&bytes.into()), Err(Malformed::Format(9)));
+    assert_eq!(Effects::decode(&bytes.into()), Err(MalformedRecord::Format(9)));
 }
 
 #[test]
@@ -300,7 +300,7 @@ fn oversized_count_is_rejected_before_allocating() {
     // Version, wall clock, then a count of four billion collections, indexes or effects.
     for before in [&[][..], &[0], &[0, 0]] {
         let bytes = [&[8][..], &[0; 8], before, MANY].concat();
-        assert_eq!(Effects::decode(&sealed(&bytes)), Err(Malformed::Short));
+        assert_eq!(Effects::decode(&sealed(&bytes)), Err(MalformedRecord::Truncated));
     }
 }
 
@@ -318,7 +318,7 @@ fn encoding_matches_documented_format() {
         namespace: Namespace::new("d", "cc").unwrap(),
     };
     let id = DocBuf::from(&doc! { "_id": 5_i32 });
-    let before = PriorRow { bytes: 300, arrival: Timestamp::new(2, 9) };
+    let before = PriorRow { bytes: 300, inserted_at: Timestamp::new(2, 9) };
     let effects = Effects {
         wall_millis: 1,
         names: EntryNames { collections: vec![collection], indexes: Vec::new() },

@@ -12,7 +12,7 @@
 //! raised for documents that are already stored.
 
 use super::{IndexKeys, KeyError, add_keys};
-use crate::{Index, IndexPlace};
+use crate::{Index, IndexStorage};
 use quire_bson::{RawDoc, RawValue};
 use quire_collation::ValueOrder;
 
@@ -137,13 +137,13 @@ impl<'d> KeyGenerator<'d> {
     /// catalog order.
     pub fn keys(&mut self, index: &Index) -> Result<IndexKeys, KeyError> {
         let mut keys = IndexKeys::default();
-        match index.place {
-            IndexPlace::Nowhere => {}
-            IndexPlace::Rows => {
+        match index.storage {
+            IndexStorage::NotStored => {}
+            IndexStorage::Rows => {
                 let id = self.doc.get("_id").unwrap_or(RawValue::Null);
                 keys.push(&mut KeyBudget::default(), |out| quire_keys::encode_value(out, id))?;
             }
-            IndexPlace::Entries => {
+            IndexStorage::Entries => {
                 let is_first = self.budget.spent == 0;
                 let read = if is_first { self.doc.as_bytes().len() } else { 0 };
                 self.budget.charge(1 + read / READ_BYTES_PER_UNIT)?;

@@ -1,5 +1,5 @@
 use super::{IndexKeys, KeyError, RowReference, keys_of, split_entry};
-use crate::{CollectionId, Index, IndexId, IndexPlace, IndexSpec, IndexState};
+use crate::{CollectionId, Index, IndexId, IndexSpec, IndexState, IndexStorage};
 use quire_bson::{Bson, DocBuf, Document, RawDoc, doc};
 use quire_keys::encode_field;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ fn index(pattern: &Document, options: &Document) -> Index {
         collection: CollectionId(1),
         spec: Arc::new(IndexSpec::parse(DocBuf::from(&spec)).unwrap()),
         state: IndexState::Ready,
-        place: IndexPlace::Entries,
+        storage: IndexStorage::Entries,
         uses: Default::default(),
         multikey: 0,
     }
@@ -215,10 +215,10 @@ fn text_index_has_key_per_term() {
             ),
         ],
     );
-    let beside = index(&doc! {"a": 1, "_fts": "text", "_ftsx": 1}, &spec);
-    let refused = |doc: Document| keys(&beside, &doc).unwrap_err().to_string();
-    assert!(refused(doc! {"a": [1], "t": "x"}).contains("contains an array"));
-    assert!(refused(doc! {"language": "klingon"}).contains("override unsupported"));
+    let compound = index(&doc! {"a": 1, "_fts": "text", "_ftsx": 1}, &spec);
+    let rejected = |doc: Document| keys(&compound, &doc).unwrap_err().to_string();
+    assert!(rejected(doc! {"a": [1], "t": "x"}).contains("contains an array"));
+    assert!(rejected(doc! {"language": "klingon"}).contains("override unsupported"));
 }
 
 #[test]
@@ -264,8 +264,8 @@ fn wildcard_index_has_key_per_field() {
 #[test]
 fn oversized_wildcard_keys_are_rejected_early() {
     let numbers: Vec<i32> = (0..10_000).collect();
-    let refused = keys(&index(&doc! {"$**": 1}, &doc! {}), &doc! {"x".repeat(1 << 20): numbers});
-    assert_eq!(refused, Err(KeyError::TooLarge));
+    let rejected = keys(&index(&doc! {"$**": 1}, &doc! {}), &doc! {"x".repeat(1 << 20): numbers});
+    assert_eq!(rejected, Err(KeyError::TooLarge));
 }
 
 #[test]
@@ -292,7 +292,7 @@ fn entry_splits_into_fields_and_reference() {
     let entry = [fields.as_slice(), b"row"].concat();
     assert_eq!(
         split_entry(&index, &entry),
-        Some((fields.as_slice(), RowReference { arrival: None, row_key: b"row" }))
+        Some((fields.as_slice(), RowReference { inserted_at: None, row_key: b"row" }))
     );
     assert_eq!(split_entry(&index, &fields[..fields.len() - 1]), None);
 }

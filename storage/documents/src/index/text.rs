@@ -17,17 +17,18 @@ pub(super) fn add(
     keys: &mut IndexKeys,
     budget: &mut KeyBudget,
 ) -> Result<(), KeyError> {
-    let words = spec.fields.iter().take_while(|field| field.order != FieldOrder::Words).count();
-    let before = encoded(spec.fields.iter().take(words), doc, budget)?;
+    let term_position =
+        spec.fields.iter().take_while(|field| field.order != FieldOrder::Terms).count();
+    let before = encoded(spec.fields.iter().take(term_position), doc, budget)?;
     // Skip the term field and the score field.
-    let after = encoded(spec.fields.iter().skip(words + 2), doc, budget)?;
+    let after = encoded(spec.fields.iter().skip(term_position + 2), doc, budget)?;
     // Tokenising is linear in the document, but each field is also compared with the weighted paths.
     let passes = 1 + spec.document.as_bytes().len() / 4096;
     budget.charge(doc.as_bytes().len().saturating_mul(passes))?;
-    for (word, score) in rules.scores(doc)? {
+    for (term, score) in rules.scores(doc)? {
         keys.push(budget, |out| {
             out.extend_from_slice(&before);
-            encode_field(out, FieldOrder::Words, RawValue::String(&word));
+            encode_field(out, FieldOrder::Terms, RawValue::String(&term));
             encode_field(out, FieldOrder::Ascending, RawValue::Double(score));
             out.extend_from_slice(&after);
         })?;
@@ -44,7 +45,7 @@ fn encoded<'f>(
     for field in fields {
         let value = match follow(doc, &field.path, budget)? {
             Some(PathEnd { value: RawValue::Array(_), .. }) => {
-                return Err(KeyError::ArrayBesideText { path: field.path.to_string() });
+                return Err(KeyError::ArrayInTextIndex { path: field.path.to_string() });
             }
             found => found.map_or(RawValue::Null, |found| found.value),
         };

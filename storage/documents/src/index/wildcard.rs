@@ -3,7 +3,7 @@
 //! Documents and arrays are traversed, but empty ones and directly nested arrays are leaves. Paths
 //! do not include array positions.
 
-use super::beside::{bit, keys_beside, split_values};
+use super::compound::{bit, ordinary_field_keys, split_values};
 use super::{IndexKeys, KeyBudget, KeyError};
 use quire_bson::{RawDoc, RawValue};
 use quire_keys::{FieldOrder, IndexSpec, WildcardScope, encode_field};
@@ -32,7 +32,8 @@ pub(super) fn add(
         // other fields.
         entries.push(budget, |out| encode_entry(out, "", RawValue::Null, FieldOrder::Ascending))?;
     }
-    let others = keys_beside(spec, |n| n == at || n == at + 1, doc, &mut keys.multikey, budget)?;
+    let others =
+        ordinary_field_keys(spec, |n| n == at || n == at + 1, doc, &mut keys.multikey, budget)?;
     for other in others.iter() {
         let (before, after) = split_values(other, at);
         for entry in entries.iter() {
@@ -81,7 +82,7 @@ impl<'s> FieldWalk<'s> {
             }
             self.path.push_str(element.key());
             self.charge_scope_lookup()?;
-            if self.scope.leads_through(&self.path) {
+            if self.scope.may_include_under(&self.path) {
                 self.field(element.value())?;
             }
             self.path.truncate(above);
@@ -107,7 +108,7 @@ impl<'s> FieldWalk<'s> {
 
     fn add(&mut self, value: RawValue<'_>) -> Result<(), KeyError> {
         self.charge_scope_lookup()?;
-        if !self.scope.has(&self.path) {
+        if !self.scope.includes(&self.path) {
             return Ok(());
         }
         self.budget.before_encoding(&self.spec.order, [value])?;

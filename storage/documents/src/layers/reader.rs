@@ -1,8 +1,10 @@
 //! Reads through layer stacks: for each key, the newest layer wins.
 
-use super::walk::{LayerWalk, merge};
-use super::{DELETED, KeyLayer, LayerMap};
-use quire_engine::{Direction, EngineResult, EntryVisitor, KeyRange, PassingVisitor, Read, Space};
+use super::merge_scan::{LayerCursor, merge};
+use super::{KeyLayer, LayerMap, TOMBSTONE};
+use quire_engine::{
+    Direction, EngineResult, EntryVisitor, KeyRange, Read, ScanProgressVisitor, Space,
+};
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
@@ -32,7 +34,7 @@ impl Read for LayeredReader {
         for layer in layers {
             let mut is_deleted = false;
             let found = self.below.get_with(space, &layer.key(rest), &mut |value| {
-                is_deleted = value == DELETED;
+                is_deleted = value == TOMBSTONE;
                 if !is_deleted {
                     visit(value);
                 }
@@ -68,18 +70,18 @@ impl Read for LayeredReader {
         direction: Direction,
         visit: &mut EntryVisitor<'_>,
     ) -> EngineResult<()> {
-        self.scan_past(space, range, direction, visit, &mut |_| ControlFlow::Continue(()))
+        self.scan_with_progress(space, range, direction, visit, &mut |_| ControlFlow::Continue(()))
     }
 
     /// On live state the top layer is read in batches, which may see different states. Lower layers
     /// are immutable.
-    fn scan_past(
+    fn scan_with_progress(
         &self,
         space: Space,
         range: KeyRange<'_>,
         direction: Direction,
         visit: &mut EntryVisitor<'_>,
-        pass: &mut PassingVisitor<'_>,
+        pass: &mut ScanProgressVisitor<'_>,
     ) -> EngineResult<()> {
         let found = match range.lower {
             Bound::Included(key) | Bound::Excluded(key) => {
@@ -93,9 +95,9 @@ impl Read for LayeredReader {
         };
         let walk = |layer: &KeyLayer| {
             let all = layer.range();
-            let lower = in_layer(*layer, own, range.lower, all.lower);
-            let upper = in_layer(*layer, own, range.upper, all.upper);
-            LayerWalk::new(self.below.as_ref(), space, (lower, upper), direction)
+            let lower = translate_bound(*layer, own, range.lower, all.lower);
+            let upper = translate_bound(*layer, own, range.upper, all.upper);
+            LayerCursor::new(self.below.as_ref(), space, (lower, upper), direction)
         };
         merge(layers.iter().map(walk).collect(), *own, direction, visit, pass)
     }
@@ -103,7 +105,7 @@ impl Read for LayeredReader {
 
 /// Translates a range bound from a logical id to a layer. Returns `open` if the bound lies outside
 /// that id.
-fn in_layer(
+fn translate_bound(
     layer: KeyLayer,
     own: &[u8; 4],
     bound: Bound<&[u8]>,

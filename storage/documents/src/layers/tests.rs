@@ -1,4 +1,4 @@
-use super::{KeyLayer, LayerMap, LayeredReader, place};
+use super::{KeyLayer, LayerMap, LayeredReader, route_to_layers};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use quire_engine::{
@@ -78,7 +78,7 @@ proptest! {
             let (batch, map) = (batch(changes), map(&layers));
             write(&plain, &batch);
             let stored = (&*layered as &dyn Read, false);
-            write(&layered, &place(batch, (Some(&map), Some(&map)), stored).unwrap());
+            write(&layered, &route_to_layers(batch, (Some(&map), Some(&map)), stored).unwrap());
         }
         let layered = LayeredReader::new(layered, map(&layers));
         for direction in [Direction::Forward, Direction::Backward] {
@@ -134,17 +134,18 @@ fn only_unreferenced_layers_are_deleted() {
     }
     write(&stored, &filled);
     let (before, after) = (map(&LAYERS), map(&LAYERS[2..]));
-    for is_apart in [true, false] {
+    for is_isolated in [true, false] {
         let layers = (Some(&before), Some(&after));
-        let placed = place(Batch::new(), layers, (&*stored as &dyn Read, is_apart)).unwrap();
-        let ranges = placed
+        let routed =
+            route_to_layers(Batch::new(), layers, (&*stored as &dyn Read, is_isolated)).unwrap();
+        let ranges = routed
             .iter()
             .filter(|(_, operation)| matches!(operation, BatchOperation::DeleteRange { .. }));
         // Ten point deletes, and one range delete for the layer with twenty rows.
-        assert_eq!((placed.len(), ranges.count()), if is_apart { (11, 1) } else { (2, 2) });
+        assert_eq!((routed.len(), ranges.count()), if is_isolated { (11, 1) } else { (2, 2) });
         let copy = engine();
         write(&copy, &filled);
-        write(&copy, &placed);
+        write(&copy, &routed);
         let mut left = 0;
         copy.scan(OWN.space(), KeyRange::ALL, Direction::Forward, &mut |key, _| {
             assert!(key.starts_with(&OWN.id().to_be_bytes()));

@@ -16,17 +16,17 @@ const ENTRY_BYTES: usize = 512;
 
 #[derive(Default)]
 pub(super) struct ProposedEffects {
-    kept: Mutex<Kept>,
+    cache: Mutex<ProposalCache>,
 }
 
 #[derive(Default)]
-struct Kept {
+struct ProposalCache {
     /// Cached entries in log order.
     entries: VecDeque<(Timestamp, Bytes, Effects)>,
     bytes: usize,
 }
 
-impl Kept {
+impl ProposalCache {
     fn pop(&mut self) -> Option<Effects> {
         let (_, payload, effects) = self.entries.pop_front()?;
         self.bytes = self.bytes.saturating_sub(bytes_of(&payload, &effects));
@@ -36,28 +36,28 @@ impl Kept {
 
 /// Returns an entry's memory cost, including the documents that its payload omits.
 fn bytes_of(payload: &Bytes, effects: &Effects) -> usize {
-    payload.len().saturating_add(effects.left_out_bytes()).saturating_add(ENTRY_BYTES)
+    payload.len().saturating_add(effects.omitted_bytes()).saturating_add(ENTRY_BYTES)
 }
 
 impl ProposedEffects {
-    pub(super) fn keep(&self, timestamp: Timestamp, payload: Bytes, effects: Effects) {
-        let mut kept = self.kept.lock();
-        let bytes = kept.bytes.saturating_add(bytes_of(&payload, &effects));
+    pub(super) fn insert(&self, timestamp: Timestamp, payload: Bytes, effects: Effects) {
+        let mut cache = self.cache.lock();
+        let bytes = cache.bytes.saturating_add(bytes_of(&payload, &effects));
         if bytes <= BYTES_MAX {
-            kept.bytes = bytes;
-            kept.entries.push_back((timestamp, payload, effects));
+            cache.bytes = bytes;
+            cache.entries.push_back((timestamp, payload, effects));
         }
     }
 
     /// Removes and returns an entry's effects, if this member proposed and cached it.
     pub(super) fn take(&self, entry: &Entry) -> Option<Effects> {
-        let mut kept = self.kept.lock();
-        while kept.entries.front()?.0 < entry.timestamp {
-            kept.pop();
+        let mut cache = self.cache.lock();
+        while cache.entries.front()?.0 < entry.timestamp {
+            cache.pop();
         }
-        let (_, payload, _) = kept.entries.front()?;
+        let (_, payload, _) = cache.entries.front()?;
         let is_same = std::ptr::eq(payload.as_ptr(), entry.payload.as_ptr())
             && payload.len() == entry.payload.len();
-        if is_same { kept.pop() } else { None }
+        if is_same { cache.pop() } else { None }
     }
 }

@@ -7,8 +7,8 @@
 use super::Documents;
 use crate::engine_keys::key_range;
 use crate::layers::KeyLayer;
-use crate::read::within;
-use crate::{Collection, CollectionCounts, Index, IndexPlace};
+use crate::read::prefixed_range;
+use crate::{Collection, CollectionCounts, Index, IndexStorage};
 use quire_engine::Direction;
 use quire_keys::Range;
 use std::ops::ControlFlow;
@@ -48,7 +48,7 @@ impl Documents {
         let row_bytes =
             counts.documents.saturating_mul(REVISION_BYTES).saturating_add(counts.bytes);
         let plain = row_bytes.saturating_add(keys);
-        let occupied = self.guess(own);
+        let occupied = self.estimate(own);
         let stored = occupied.min(plain);
         let keys = share(stored, keys, plain);
         let mut rows = stored;
@@ -60,16 +60,16 @@ impl Documents {
             stored
         };
         for index in &collection.indexes {
-            indexes.push(match index.place {
-                IndexPlace::Rows => {
+            indexes.push(match index.storage {
+                IndexStorage::Rows => {
                     rows = rows.saturating_sub(keys);
                     // The insertion-order index, if any, is stored under the same id.
-                    let noted = collection.arrivals.is_some();
-                    let order = noted.then(|| entries(index));
+                    let extra = collection.insertion_order.is_some();
+                    let order = extra.then(|| entries(index));
                     keys.saturating_add(order.unwrap_or(0))
                 }
-                IndexPlace::Entries => entries(index),
-                IndexPlace::Nowhere => 0,
+                IndexStorage::Entries => entries(index),
+                IndexStorage::NotStored => 0,
             });
         }
         StoredBytes { rows, indexes, free_rows: occupied.saturating_sub(stored), free_entries }
@@ -77,21 +77,21 @@ impl Documents {
 
     /// Estimates a collection's total disk use, including deleted data that awaits compaction.
     pub fn occupied_bytes(&self, collection: &Collection) -> u64 {
-        let entries = |index: &Index| self.guess(KeyLayer::Entries(index.id.0));
+        let entries = |index: &Index| self.estimate(KeyLayer::Entries(index.id.0));
         let indexes = collection.indexes.iter().map(|index| entries(index));
-        let rows = self.guess(KeyLayer::Rows(collection.id.0));
+        let rows = self.estimate(KeyLayer::Rows(collection.id.0));
         indexes.fold(rows, u64::saturating_add)
     }
 
     /// Estimates the fraction of an index that lies in the given key ranges, extrapolating from the
     /// first few.
-    pub fn part_in(&self, index: &Index, ranges: &[Range]) -> f64 {
-        let own = match index.place {
-            IndexPlace::Rows => KeyLayer::Rows(index.collection.0),
-            IndexPlace::Entries | IndexPlace::Nowhere => KeyLayer::Entries(index.id.0),
+    pub fn fraction_in(&self, index: &Index, ranges: &[Range]) -> f64 {
+        let own = match index.storage {
+            IndexStorage::Rows => KeyLayer::Rows(index.collection.0),
+            IndexStorage::Entries | IndexStorage::NotStored => KeyLayer::Entries(index.id.0),
         };
-        let whole = self.guess(own);
-        let bytes = ranges.iter().take(RANGES_SIZED).map(|range| self.guess_in(own, range));
+        let whole = self.estimate(own);
+        let bytes = ranges.iter().take(RANGES_SIZED).map(|range| self.estimate_range(own, range));
         let bytes = bytes.fold(0, u64::saturating_add);
         if bytes == 0 || whole == 0 {
             return 0.0;
@@ -103,26 +103,26 @@ impl Documents {
     /// Estimates an index's live and reclaimable bytes.
     fn stored_entries(&self, index: &Index, documents: u64) -> (u64, u64) {
         let own = KeyLayer::Entries(index.id.0);
-        let guess = self.guess(own);
+        let estimate = self.estimate(own);
         // The number of entries in a multikey index is unknown, so the estimate cannot be capped.
         if index.is_multikey() {
-            return (guess, 0);
+            return (estimate, 0);
         }
         let key_bytes = self.key_length(own, ENTRIES_SAMPLED);
-        let stored = guess.min(documents.saturating_mul(key_bytes));
-        (stored, guess.saturating_sub(stored))
+        let stored = estimate.min(documents.saturating_mul(key_bytes));
+        (stored, estimate.saturating_sub(stored))
     }
 
-    fn guess(&self, own: KeyLayer) -> u64 {
-        self.guess_in(own, &Range::ALL)
+    fn estimate(&self, own: KeyLayer) -> u64 {
+        self.estimate_range(own, &Range::ALL)
     }
 
     /// Returns the engine's size estimate for a key range. A shared layer counts fully for each
     /// collection that uses it.
-    fn guess_in(&self, own: KeyLayer, range: &Range) -> u64 {
-        let layers = self.layers_behind(own).into_iter();
+    fn estimate_range(&self, own: KeyLayer, range: &Range) -> u64 {
+        let layers = self.layer_stack(own).into_iter();
         let bytes = |layer: KeyLayer| {
-            let full = within(layer.range(), layer.id(), range);
+            let full = prefixed_range(layer.range(), layer.id(), range);
             self.engine.approximate_bytes(layer.space(), key_range(&full))
         };
         layers.map(bytes).fold(0, u64::saturating_add)
@@ -134,8 +134,8 @@ impl Documents {
         let (mut count, mut bytes) = (0_u64, 0_u64);
         let mut look = |key: &[u8], value: &[u8]| {
             count += 1;
-            let noted = if matches!(own, KeyLayer::Entries(_)) { value.len() } else { 0 };
-            bytes = bytes.saturating_add(key.len() as u64 + noted as u64);
+            let extra = if matches!(own, KeyLayer::Entries(_)) { value.len() } else { 0 };
+            bytes = bytes.saturating_add(key.len() as u64 + extra as u64);
             if count < sampled { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         };
         // Ignore read errors: this is only an estimate.

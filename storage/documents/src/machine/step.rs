@@ -4,23 +4,23 @@
 //! and catalog left by earlier ones. An effect that does not match the state is a corruption error,
 //! and then nothing is written.
 
-mod entries;
-mod recording;
+mod index_entries;
+mod named_snapshots;
 mod rows;
+mod sessions;
 mod staging;
-mod states;
 
-pub(super) use recording::EntryOrigin;
+pub(super) use sessions::EntryOrigin;
 
 use crate::CollectionId;
 use crate::catalog::{Catalog, Collection};
-use crate::codec::ShapeWriter;
+use crate::codec::BinaryWriter;
 use crate::counts::CollectionCounts;
 use crate::effect::{Effect, SharedDoc, UpdatedRow};
 use crate::engine_keys::space;
 use crate::open::put_applied;
 use crate::row::Row;
-use crate::session::{RecentSessions, WrittenSessions};
+use crate::session::{SessionHeaderCache, WrittenSessions};
 use quire_engine::{Batch, EngineError, Read};
 use quire_keys::{Key, KeySpace, Range};
 use quire_log::{AppliedPosition, Timestamp};
@@ -46,16 +46,16 @@ pub(super) struct Step<'a> {
     /// The session records written by this step.
     sessions: WrittenSessions,
     /// The cache of session records, if available.
-    recent_sessions: Option<&'a RecentSessions>,
+    recent_sessions: Option<&'a SessionHeaderCache>,
     /// Names of the snapshots created, changed or dropped.
-    states: BTreeSet<Arc<str>>,
+    snapshots: BTreeSet<Arc<str>>,
     /// Whether the step holds a single entry, as named snapshot effects require.
-    is_apart: bool,
+    is_isolated: bool,
     /// The entry being applied.
     origin: EntryOrigin,
     configuration: Option<Arc<[u8]>>,
     /// Whether this step is the first to skip effects.
-    left_out: bool,
+    skips_effects: bool,
     /// A scratch buffer for keys.
     key: Vec<u8>,
 }
@@ -93,18 +93,18 @@ impl<'a> Step<'a> {
             rows: WrittenRows::default(),
             sessions: WrittenSessions::new(),
             recent_sessions: None,
-            states: BTreeSet::new(),
-            is_apart: false,
+            snapshots: BTreeSet::new(),
+            is_isolated: false,
             origin: EntryOrigin::default(),
             configuration: None,
-            left_out: false,
+            skips_effects: false,
             key: Vec::new(),
         }
     }
 
     /// Records that the store has skipped effects and so holds no valid data.
-    pub(super) fn leave_out(&mut self) {
-        self.left_out = true;
+    pub(super) fn mark_effects_skipped(&mut self) {
+        self.skips_effects = true;
     }
 
     /// Sets the replica set configuration to persist.
@@ -129,7 +129,7 @@ impl<'a> Step<'a> {
             Effect::UpdateRow { collection, row_key, revision, difference, partial, row } => {
                 match row {
                     UpdatedRow::Whole { doc, before }
-                    | UpdatedRow::Patched { made: Some((doc, before)), .. } => {
+                    | UpdatedRow::Patched { result: Some((doc, before)), .. } => {
                         let new = new_row(*revision, doc);
                         self.replace(*collection, row_key, new, partial, Some(*before))
                     }
@@ -145,25 +145,25 @@ impl<'a> Step<'a> {
             Effect::IndexRows { collection, index, rows } => {
                 self.index_rows(*collection, *index, rows)
             }
-            Effect::RecordStatements { session, number, revision, statements } => {
-                self.record(*session, *number, *revision, statements)
+            Effect::RecordStatements { session, txn_number, revision, statements } => {
+                self.record_statements(*session, *txn_number, *revision, statements)
             }
-            Effect::ForgetSession { session, revision } => self.forget(*session, *revision),
-            Effect::SaveState { .. } | Effect::ForkCollection(_) | Effect::ForgetState { .. } => {
-                self.change_states(effect)
-            }
+            Effect::RemoveSession { session, revision } => self.remove_session(*session, *revision),
+            Effect::CreateSnapshot { .. }
+            | Effect::ForkCollection(_)
+            | Effect::DropSnapshot { .. } => self.apply_snapshot_effect(effect),
             // These change no data here. Staging and committing transaction parts is handled per
             // entry.
             Effect::StagePart(_)
             | Effect::PublishParts { .. }
-            | Effect::KeepImage { .. }
+            | Effect::PreImage { .. }
             | Effect::DropDatabase { .. }
             | Effect::Noop { .. } => Ok(()),
             Effect::CreateCollection { .. }
             | Effect::DropCollection { .. }
             | Effect::RenameCollection { .. }
             | Effect::ModifyCollection { .. }
-            | Effect::NoteArrivals { .. }
+            | Effect::IndexInsertionOrder { .. }
             | Effect::CreateIndex { .. }
             | Effect::IndexReady { .. }
             | Effect::DropIndex { .. }
@@ -174,13 +174,13 @@ impl<'a> Step<'a> {
     /// Writes the changed metadata and the applied position, and returns the outcome.
     pub(super) fn finish(mut self, position: AppliedPosition) -> StepOutcome {
         let meta = space(KeySpace::Meta);
-        let is_layered = self.before.layers().is_some() || !self.states.is_empty();
+        let is_layered = self.before.layers().is_some() || !self.snapshots.is_empty();
         if is_layered && !Arc::ptr_eq(&self.catalog, &self.before) {
-            Arc::make_mut(&mut self.catalog).find_layers();
+            Arc::make_mut(&mut self.catalog).rebuild_layer_map();
         }
-        for name in &self.states {
-            let key = Key::SavedState { name: name.as_bytes() }.encode();
-            match self.catalog.saved_state(name) {
+        for name in &self.snapshots {
+            let key = Key::NamedSnapshot { name: name.as_bytes() }.encode();
+            match self.catalog.named_snapshot(name) {
                 Some(state) => self.batch.put(meta, &key, &state.encode()),
                 None => self.batch.delete(meta, &key),
             }
@@ -190,7 +190,7 @@ impl<'a> Step<'a> {
             match self.catalog.collection(*id) {
                 Some(collection) => {
                     let made_at = position.timestamp.seconds();
-                    collection.indexes.iter().for_each(|index| index.uses.note_made(made_at));
+                    collection.indexes.iter().for_each(|index| index.uses.record_creation(made_at));
                     self.batch.put(meta, &key, &collection.encode());
                 }
                 None => self.batch.delete(meta, &key),
@@ -205,7 +205,7 @@ impl<'a> Step<'a> {
             match counts {
                 Some(counts) => {
                     let value =
-                        |out: &mut Vec<u8>| ShapeWriter::append(out, |out| counts.write(out));
+                        |out: &mut Vec<u8>| BinaryWriter::append(out, |out| counts.write(out));
                     self.batch.put_with(meta, |out| key.encode_into(out), value);
                 }
                 None => self.batch.delete(meta, &key.encode()),
@@ -218,7 +218,7 @@ impl<'a> Step<'a> {
         if let Some(payload) = &self.configuration {
             self.batch.put(meta, &Key::Configuration.encode(), payload);
         }
-        if self.left_out {
+        if self.skips_effects {
             self.batch.put(meta, &Key::NoData.encode(), &[]);
         }
         put_applied(&mut self.batch, position);
@@ -243,7 +243,8 @@ impl<'a> Step<'a> {
         };
         let dropped = dropped.and_then(|id| self.catalog.collection(id)).cloned();
         let known = effect.collection().and_then(|id| self.catalog.collection(id));
-        let was_noted = known.is_some_and(|collection| collection.arrivals.is_some());
+        let had_insertion_index =
+            known.is_some_and(|collection| collection.insertion_order.is_some());
         Arc::make_mut(&mut self.catalog).change(effect).map_err(catalog_mismatch)?;
         self.edited.extend(effect.collection());
         if let Some(dropped) = dropped {
@@ -253,10 +254,10 @@ impl<'a> Step<'a> {
         if let Effect::CreateCollection { id, .. } = effect {
             self.count(*id, |_| {});
         }
-        if let Effect::NoteArrivals { collection, earlier, .. } = effect
+        if let Effect::IndexInsertionOrder { collection, earlier, .. } = effect
             && let Some(collection) = self.catalog.collection(*collection).cloned()
         {
-            self.note_earlier(&collection, earlier, was_noted);
+            self.backfill_insertion_order(&collection, earlier, had_insertion_index);
         }
         if let Effect::DropIndex { index, .. } = effect {
             self.delete_range(KeySpace::Index, &Key::entries_of(index.0));
@@ -275,7 +276,7 @@ impl<'a> Step<'a> {
         for index in collection.indexes.iter().filter(|index| index.is_maintained()) {
             self.delete_range(KeySpace::Index, &Key::entries_of(index.id.0));
         }
-        if let Some(index) = collection.arrival_index() {
+        if let Some(index) = collection.insertion_order_index() {
             self.delete_range(KeySpace::Index, &Key::entries_of(index.id.0));
         }
     }
@@ -295,7 +296,7 @@ impl<'a> Step<'a> {
     }
 
     /// Removes a document of `bytes` bytes from the counts of its collection.
-    fn uncount(&mut self, id: CollectionId, bytes: usize) -> Result<(), EngineError> {
+    fn subtract_count(&mut self, id: CollectionId, bytes: usize) -> Result<(), EngineError> {
         let subtracted = self.count(id, |counts| counts.subtract(bytes));
         subtracted
             .ok_or_else(|| mismatch(format!("the counts of collection {id} would be negative")))
@@ -324,10 +325,10 @@ fn catalog_mismatch(error: crate::CatalogError) -> EngineError {
 fn has_no_keys(collection: &Collection, counts: Option<CollectionCounts>) -> bool {
     counts.is_some_and(|counts| counts.documents == 0)
         && collection.layers.is_empty()
-        && collection.arrivals.is_none()
+        && collection.insertion_order.is_none()
 }
 
 /// Returns a row whose insertion timestamp is its revision.
 fn new_row(revision: Timestamp, doc: &SharedDoc) -> Row<'_> {
-    Row { revision, arrival: revision, doc: doc.as_raw() }
+    Row { revision, inserted_at: revision, doc: doc.as_raw() }
 }

@@ -1,6 +1,6 @@
-mod measurements;
+mod named_snapshots;
 mod staging;
-mod states;
+mod time_series;
 
 use super::step::Step;
 use crate::{
@@ -80,7 +80,7 @@ fn replace(revision: u64, doc: Document) -> Effect {
 /// Builds a diff-only update from `before` to `after`.
 fn patch((seen, before): (u64, Document), revision: u64, after: Document) -> Effect {
     let (before, after) = (buf(before), buf(after));
-    let id = crate::id_alone(after.as_raw()).unwrap();
+    let id = crate::id_document(after.as_raw()).unwrap();
     Effect::UpdateRow {
         collection: COLLECTION,
         row_key: id_key(&after),
@@ -91,7 +91,7 @@ fn patch((seen, before): (u64, Document), revision: u64, after: Document) -> Eff
             seen: Timestamp(seen),
             bytes: after.as_bytes().len(),
             id,
-            made: None,
+            result: None,
         },
     }
 }
@@ -159,7 +159,7 @@ fn assert_corrupt(documents: &Documents, entry: Entry) {
     assert_eq!((documents.applied(), documents.state_hash().unwrap()), before);
 }
 
-fn is_sound(documents: &Documents) {
+fn assert_valid(documents: &Documents) {
     let view = documents.view();
     for collection in view.catalog().collections() {
         let report = view.validate(collection, None).unwrap();
@@ -187,7 +187,7 @@ fn rows_are_inserted_replaced_and_deleted() {
     let key = id_key(&buf(doc! { "_id": 2 }));
     view.get_row(COLLECTION, &key, &mut |row| revision = Some(row.revision)).unwrap();
     assert_eq!(revision, Some(Timestamp(4)));
-    is_sound(&documents);
+    assert_valid(&documents);
 }
 
 #[test]
@@ -214,7 +214,7 @@ fn diff_requires_matching_row_revision() {
     let both = vec![patch((2, second), 4, third.clone()), patch((4, third), 5, fourth.clone())];
     documents.apply(&[entry(6, both)]).unwrap();
     assert_eq!((rows(&documents.view()), ids(&documents.view())), (vec![fourth], vec![1]));
-    is_sound(&documents);
+    assert_valid(&documents);
 }
 
 /// A cached proposal is matched by the address of its payload, not by its content.
@@ -227,11 +227,11 @@ fn own_proposal_is_not_decoded_again() {
         Effects { effects, ..Effects::default() }
     };
     let own = entry(2, vec![insert(1, doc! { "_id": 1 })]);
-    documents.keep_proposed(own.timestamp, own.payload.clone(), kept(-1));
+    documents.cache_proposed(own.timestamp, own.payload.clone(), kept(-1));
     documents.apply(&[own]).unwrap();
     let another = entry(3, vec![insert(2, doc! { "_id": 2 })]);
     let same_bytes = another.payload.to_vec().into();
-    documents.keep_proposed(another.timestamp, same_bytes, kept(-2));
+    documents.cache_proposed(another.timestamp, same_bytes, kept(-2));
     documents.apply(&[another]).unwrap();
     assert_eq!(rows(&documents.view()), [doc! { "_id": -1 }, doc! { "_id": 2 }]);
 }
@@ -244,14 +244,14 @@ fn proposer_does_not_reapply_diff() {
         applied(vec![create(COLLECTION, "c", Layout::ById), insert(1, before.clone())]);
     let mut update = patch((1, before.clone()), 2, after);
     let own = entry(3, vec![update.clone()]);
-    let Effect::UpdateRow { row: UpdatedRow::Patched { made, .. }, .. } = &mut update else {
+    let Effect::UpdateRow { row: UpdatedRow::Patched { result, .. }, .. } = &mut update else {
         panic!("{update:?}")
     };
     let known = doc! { "_id": 1, "n": -2 };
-    let prior = crate::PriorRow { bytes: buf(before).as_bytes().len(), arrival: Timestamp(1) };
-    *made = Some((buf(known.clone()).into(), prior));
+    let prior = crate::PriorRow { bytes: buf(before).as_bytes().len(), inserted_at: Timestamp(1) };
+    *result = Some((buf(known.clone()).into(), prior));
     let effects = Effects { effects: vec![update], ..Effects::default() };
-    documents.keep_proposed(own.timestamp, own.payload.clone(), effects);
+    documents.cache_proposed(own.timestamp, own.payload.clone(), effects);
     documents.apply(&[own]).unwrap();
     assert_eq!(rows(&documents.view()), [known]);
 }
@@ -279,7 +279,7 @@ fn multi_batch_apply_is_exactly_once() {
         documents.apply(&entries).unwrap();
         assert_eq!(documents.applied().index, LogIndex(8));
         assert_eq!(rows(&documents.view()), [large(8)]);
-        is_sound(&documents);
+        assert_valid(&documents);
     }
 }
 
@@ -296,7 +296,7 @@ fn index_entries_track_row_changes() {
         delete(2),
     ]);
     assert_eq!(ids(&documents.view()), [3, 1]);
-    is_sound(&documents);
+    assert_valid(&documents);
 }
 
 #[test]
@@ -322,7 +322,7 @@ fn single_key_entries_record_value_types() {
     .unwrap();
     let missing = quire_keys::MISSING_TYPE;
     assert_eq!(types, [vec![0x01, missing, 0x10], vec![0x10, 0x0A, 0x12], vec![]]);
-    is_sound(&documents);
+    assert_valid(&documents);
 }
 
 #[test]
@@ -343,7 +343,7 @@ fn batch_sees_its_own_earlier_effects() {
     let view = documents.view();
     assert_eq!(ids(&view), [2, 1, 1]);
     assert!(view.catalog().collection(COLLECTION).unwrap().index(INDEX).unwrap().is_multikey());
-    is_sound(&documents);
+    assert_valid(&documents);
 }
 
 #[test]
@@ -387,7 +387,7 @@ fn ranges_to_drop(engine: &MemoryEngine, documents: &Documents) -> usize {
 fn counts_are_written_only_when_changed() {
     let (engine, documents) =
         applied(vec![create(COLLECTION, "c", Layout::ById), insert(1, doc! { "_id": 1, "a": 10 })]);
-    let written_beside_rows = |effect: Effect| {
+    let metadata_writes = |effect: Effect| {
         let counts = documents.counts.lock();
         let mut step = Step::new(&*engine, documents.catalog(), &counts, 0);
         step.apply(&effect).unwrap();
@@ -396,9 +396,9 @@ fn counts_are_written_only_when_changed() {
         batch.iter().filter(|(space, _)| *space == meta).count()
     };
     // The applied position is always written.
-    assert_eq!(written_beside_rows(replace(2, doc! { "_id": 1, "a": 11 })), 1);
-    assert_eq!(written_beside_rows(replace(2, doc! { "_id": 1, "a": "longer" })), 2);
-    assert_eq!(written_beside_rows(insert(2, doc! { "_id": 2 })), 2);
+    assert_eq!(metadata_writes(replace(2, doc! { "_id": 1, "a": 11 })), 1);
+    assert_eq!(metadata_writes(replace(2, doc! { "_id": 1, "a": "longer" })), 2);
+    assert_eq!(metadata_writes(insert(2, doc! { "_id": 2 })), 2);
 }
 
 #[test]
@@ -449,7 +449,7 @@ fn index_build_skips_concurrently_changed_rows() {
         ready(),
     ]);
     assert_eq!(ids(&documents.view()), [4, 1, 3]);
-    is_sound(&documents);
+    assert_valid(&documents);
 }
 
 #[test]
@@ -514,10 +514,13 @@ fn capped_rows_are_in_insertion_order() {
     let on_id = catalog.collection(COLLECTION).unwrap().id_index().unwrap();
     let key = id_key(&buf(doc! { "_id": 5 }));
     let holder = 3_u64.to_be_bytes().to_vec();
-    assert_eq!(view.holder_of(on_id, &key, None).unwrap(), Some(holder.clone()));
-    assert_eq!(view.holder_of(on_id, &key, Some(&holder)).unwrap(), None);
-    assert_eq!(view.holder_of(on_id, &id_key(&buf(doc! { "_id": 9 })), None).unwrap(), None);
-    is_sound(&documents);
+    assert_eq!(view.find_row_with_key(on_id, &key, None).unwrap(), Some(holder.clone()));
+    assert_eq!(view.find_row_with_key(on_id, &key, Some(&holder)).unwrap(), None);
+    assert_eq!(
+        view.find_row_with_key(on_id, &id_key(&buf(doc! { "_id": 9 })), None).unwrap(),
+        None
+    );
+    assert_valid(&documents);
 }
 
 #[test]
@@ -528,8 +531,8 @@ fn rows_serve_as_id_index() {
     let catalog = view.catalog();
     let on_id = catalog.collection(COLLECTION).unwrap().id_index().unwrap();
     let key = id_key(&buf(doc! { "_id": 7.0 }));
-    assert_eq!(view.holder_of(on_id, &key, None).unwrap(), Some(key.clone()));
-    assert_eq!(view.holder_of(on_id, &key, Some(&key)).unwrap(), None);
+    assert_eq!(view.find_row_with_key(on_id, &key, None).unwrap(), Some(key.clone()));
+    assert_eq!(view.find_row_with_key(on_id, &key, Some(&key)).unwrap(), None);
     let mut seen = 0;
     view.scan_index(on_id, &Range::of_prefix(&key), Direction::Backward, &mut |entry| {
         assert_eq!((entry.fields, entry.row_key), (key.as_slice(), key.as_slice()));
@@ -575,7 +578,7 @@ fn mismatched_effects_report_corruption() {
     ] {
         assert_corrupt(&documents, entry(3, vec![insert(1, doc! { "_id": 7 }), effect]));
     }
-    is_sound(&documents);
+    assert_valid(&documents);
 }
 
 #[test]
@@ -645,7 +648,7 @@ fn retry_after_failed_write_applies_once() {
         engine.fail(EngineFault {
             call: EngineCall::Write,
             nth: 1,
-            lasting: false,
+            persistent: false,
             error: EngineError::NoSpace("full".to_owned()),
             effect: done,
         });
@@ -653,7 +656,7 @@ fn retry_after_failed_write_applies_once() {
         assert_eq!(documents.applied().index, LogIndex(1));
         documents.apply(&entries[1..]).unwrap();
         assert_eq!(documents.applied().index, LogIndex(3));
-        is_sound(&documents);
+        assert_valid(&documents);
     }
 }
 
@@ -677,7 +680,7 @@ fn repeated_failures_apply_entries_once() {
     documents.apply(&entries[1..]).unwrap();
     assert_eq!(documents.applied().index, LogIndex(3));
     assert_eq!(documents.view().counts(COLLECTION).unwrap().documents, 2);
-    is_sound(&documents);
+    assert_valid(&documents);
 }
 
 #[test]
@@ -746,7 +749,7 @@ fn validation_detects_each_inconsistency() {
             insert(1, doc! { "_id": 1, "a": 10 }),
             insert(2, doc! { "_id": 2, "a": 20 }),
         ]);
-        is_sound(&documents);
+        assert_valid(&documents);
         damage(&engine);
         let view = documents.view();
         let collection = view.catalog().collection(COLLECTION).unwrap();
@@ -787,9 +790,9 @@ fn dump(engine: &MemoryEngine, space: KeySpace) -> Vec<(Vec<u8>, Vec<u8>)> {
 
 #[test]
 fn counts_use_prior_row_metadata() {
-    let told = |effect: Effect, before: &Document| {
-        let (bytes, arrival) = (buf(before.clone()).as_bytes().len(), Timestamp(1));
-        let before = Some(PriorRow { bytes, arrival });
+    let with_prior_row = |effect: Effect, before: &Document| {
+        let (bytes, inserted_at) = (buf(before.clone()).as_bytes().len(), Timestamp(1));
+        let before = Some(PriorRow { bytes, inserted_at });
         match effect {
             Effect::ReplaceRow { collection, row_key, revision, doc, partial, .. } => {
                 Effect::ReplaceRow { collection, row_key, revision, doc, partial, before }
@@ -805,12 +808,12 @@ fn counts_use_prior_row_metadata() {
         create(COLLECTION, "c", Layout::ById),
         insert(1, first.clone()),
         insert(2, doc! { "_id": 2 }),
-        told(replace(3, longer.clone()), &first),
-        told(delete(2), &doc! { "_id": 2 }),
+        with_prior_row(replace(3, longer.clone()), &first),
+        with_prior_row(delete(2), &doc! { "_id": 2 }),
     ]);
     assert_eq!(rows(&documents.view()), [longer]);
     // Validation recounts the rows and compares.
-    is_sound(&documents);
+    assert_valid(&documents);
 }
 
 #[test]

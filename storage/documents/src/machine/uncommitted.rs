@@ -25,12 +25,12 @@ pub struct UncommittedState {
 impl UncommittedState {
     /// Creates an empty overlay on `view`, which must be a snapshot.
     pub fn over(view: &ReadView) -> Result<UncommittedState, EngineError> {
-        Ok(UncommittedState::over_all_through(view.applied()?, view))
+        Ok(UncommittedState::at_position(view.applied()?, view))
     }
 
     /// Creates an empty overlay on a view that is known to include at least everything up to
     /// `position`.
-    pub fn over_all_through(position: AppliedPosition, view: &ReadView) -> UncommittedState {
+    pub fn at_position(position: AppliedPosition, view: &ReadView) -> UncommittedState {
         UncommittedState {
             rows: Overlay::over(view.shared_reader()),
             catalog: Arc::clone(view.catalog()),
@@ -59,8 +59,8 @@ impl UncommittedState {
     }
 
     /// Discards the row changes, once nothing will read them.
-    pub fn forget(&mut self) {
-        self.rows.forget();
+    pub fn discard_rows(&mut self) {
+        self.rows.clear();
     }
 
     /// Applies effects to the overlay. They must be valid for the state, as in a log entry.

@@ -1,7 +1,7 @@
 //! Reading session records.
 
 use super::ReadView;
-use crate::codec::Malformed;
+use crate::codec::MalformedRecord;
 use crate::engine_keys::{key_range, space};
 use crate::session::{SessionHeader, SessionKey, StatementResult, Statements, decode_part};
 use quire_engine::{Direction, EngineError};
@@ -11,7 +11,7 @@ use std::ops::{Bound, ControlFlow};
 /// The complete record of a session's latest transaction number.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionRecord {
-    pub number: i64,
+    pub txn_number: i64,
     /// Whether all parts were found, so that an unlisted statement is known not to have executed.
     pub is_complete: bool,
     /// Sorted by statement id.
@@ -21,8 +21,8 @@ pub struct SessionRecord {
 impl SessionRecord {
     /// Returns a statement's result, if it executed and changed something.
     pub fn result(&self, id: i32) -> Option<&StatementResult> {
-        let behind = self.statements.partition_point(|range| range.first <= id);
-        let range = self.statements.get(behind.checked_sub(1)?)?;
+        let end = self.statements.partition_point(|range| range.first <= id);
+        let range = self.statements.get(end.checked_sub(1)?)?;
         range.contains(id).then_some(&range.result)
     }
 }
@@ -46,7 +46,11 @@ impl ReadView {
     ) -> Result<SessionRecord, EngineError> {
         let mut statements = header.first;
         if header.parts == 0 {
-            return Ok(SessionRecord { number: header.number, is_complete: true, statements });
+            return Ok(SessionRecord {
+                txn_number: header.txn_number,
+                is_complete: true,
+                statements,
+            });
         }
         let bytes = session.to_bytes();
         let part = |part| Key::SessionPart { session: &bytes, part }.encode();
@@ -58,7 +62,7 @@ impl ReadView {
             match decode_part(value) {
                 Ok(more) => statements.extend(more),
                 Err(why) => {
-                    outcome = Err(damaged(session, why));
+                    outcome = Err(corrupt_record(session, why));
                     return ControlFlow::Break(());
                 }
             }
@@ -68,7 +72,7 @@ impl ReadView {
         outcome?;
         statements.sort_by_key(|range| range.first);
         let is_complete = found == header.parts;
-        Ok(SessionRecord { number: header.number, is_complete, statements })
+        Ok(SessionRecord { txn_number: header.txn_number, is_complete, statements })
     }
 
     /// Visits the session headers after `after` in key order, examining about `keys_max` keys.
@@ -124,9 +128,9 @@ impl ReadView {
 }
 
 fn header(session: &SessionKey, bytes: &[u8]) -> Result<SessionHeader, EngineError> {
-    SessionHeader::decode(bytes).map_err(|why| damaged(session, why))
+    SessionHeader::decode(bytes).map_err(|why| corrupt_record(session, why))
 }
 
-fn damaged(session: &SessionKey, why: Malformed) -> EngineError {
+fn corrupt_record(session: &SessionKey, why: MalformedRecord) -> EngineError {
     EngineError::Corruption(format!("corrupt record for session {:02x?}: {why}", session.id))
 }

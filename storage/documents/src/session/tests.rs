@@ -1,4 +1,4 @@
-use super::{SessionHeader, SessionKey, ShownChange, StatementResult, Statements};
+use super::{FindAndModifyChange, SessionHeader, SessionKey, StatementResult, Statements};
 use crate::{Documents, Effect, Effects, ReadView, SessionRecord};
 use quire_bson::{DocBuf, doc};
 use quire_engine::{
@@ -17,17 +17,23 @@ fn session(n: u8) -> SessionKey {
 }
 
 /// Builds an effect that records `count` statements from `first` on, all with the same result.
-fn recorded(number: i64, revision: u64, first: i32, count: u32, result: StatementResult) -> Effect {
+fn recorded(
+    txn_number: i64,
+    revision: u64,
+    first: i32,
+    count: u32,
+    result: StatementResult,
+) -> Effect {
     Effect::RecordStatements {
         session: session(1),
-        number,
+        txn_number,
         revision: Timestamp(revision),
         statements: vec![Statements { first, count, result }],
     }
 }
 
-fn forgotten(revision: u64) -> Effect {
-    Effect::ForgetSession { session: session(1), revision: Timestamp(revision) }
+fn removal(revision: u64) -> Effect {
+    Effect::RemoveSession { session: session(1), revision: Timestamp(revision) }
 }
 
 fn entries(effects: Vec<Vec<Effect>>) -> Vec<Entry> {
@@ -68,9 +74,9 @@ fn upserted() -> StatementResult {
 }
 
 /// Returns a `findAndModify` result too large to be inlined in the header.
-fn shown() -> StatementResult {
+fn large_result() -> StatementResult {
     let reply = DocBuf::from(&doc! { "value": { "_id": 1, "text": "x".repeat(5000) } });
-    StatementResult::Shown { change: ShownChange::Updated, after: true, reply }
+    StatementResult::FindAndModify { change: FindAndModifyChange::Updated, after: true, reply }
 }
 
 #[test]
@@ -78,11 +84,11 @@ fn results_are_found_across_parts() {
     let documents = applied(vec![
         vec![recorded(5, 10, 0, 3, StatementResult::Inserted)],
         vec![recorded(5, 11, 3, 1, StatementResult::Updated)],
-        vec![recorded(5, 12, 7, 1, shown())],
+        vec![recorded(5, 12, 7, 1, large_result())],
         vec![recorded(5, 13, 9, 2, upserted())],
     ]);
     let record = record(&documents.view()).unwrap();
-    assert_eq!(record.number, 5);
+    assert_eq!(record.txn_number, 5);
     assert!(record.is_complete);
     let expected = [
         (-1, None),
@@ -90,7 +96,7 @@ fn results_are_found_across_parts() {
         (2, Some(StatementResult::Inserted)),
         (3, Some(StatementResult::Updated)),
         (4, None),
-        (7, Some(shown())),
+        (7, Some(large_result())),
         (8, None),
         (10, Some(upserted())),
         (11, None),
@@ -107,7 +113,7 @@ fn header_describes_last_write() {
         vec![recorded(5, 12, 1, 1, StatementResult::Deleted)],
     ]);
     let header = documents.view().session_header(&session(1)).unwrap().unwrap();
-    assert_eq!((header.number, header.revision), (5, Timestamp(12)));
+    assert_eq!((header.txn_number, header.revision), (5, Timestamp(12)));
     assert_eq!((header.term, header.wall_millis), (TERM, WALL));
     assert_eq!(documents.view().session_header(&session(2)).unwrap(), None);
 }
@@ -121,7 +127,7 @@ fn higher_txn_number_replaces_record() {
         effects.push(vec![recorded(6, 90, 0, 1, StatementResult::Deleted)]);
         let documents = applied(effects);
         let record = record(&documents.view()).unwrap();
-        assert_eq!(record.number, 6);
+        assert_eq!(record.txn_number, 6);
         assert_eq!(record.result(0), Some(&StatementResult::Deleted));
         assert_eq!(record.result(1), None);
         let alone = applied(vec![vec![recorded(6, 90, 0, 1, StatementResult::Deleted)]]);
@@ -135,7 +141,7 @@ fn lower_txn_number_is_ignored() {
         vec![recorded(5, 10, 0, 1, StatementResult::Inserted)],
         vec![recorded(4, 11, 1, 1, StatementResult::Inserted)],
     ]);
-    assert_eq!(record(&documents.view()).unwrap().number, 5);
+    assert_eq!(record(&documents.view()).unwrap().txn_number, 5);
 }
 
 #[test]
@@ -143,14 +149,17 @@ fn removal_skips_recently_written_record() {
     let twice = || {
         vec![
             vec![recorded(5, 10, 0, 1, StatementResult::Inserted)],
-            vec![recorded(5, 11, 1, 1, shown())],
+            vec![recorded(5, 11, 1, 1, large_result())],
         ]
     };
     let mut effects = twice();
-    effects.push(vec![forgotten(10)]);
-    assert!(record(&applied(effects).view()).is_some(), "a record written after the expiry check must survive");
+    effects.push(vec![removal(10)]);
+    assert!(
+        record(&applied(effects).view()).is_some(),
+        "a record written after the expiry check must survive"
+    );
     let mut effects = twice();
-    effects.push(vec![forgotten(11)]);
+    effects.push(vec![removal(11)]);
     let documents = applied(effects);
     assert_eq!(record(&documents.view()), None);
     assert_eq!(keys(&documents), 0, "all parts must be deleted");
@@ -161,16 +170,16 @@ fn session_cache_matches_store() {
     let engine = Arc::new(FaultyEngine::new(Arc::new(MemoryEngine::new(KeySpace::ALL.len()))));
     let documents = Documents::open(Arc::clone(&engine) as _).unwrap();
     let check = |number: Option<i64>| {
-        let known = documents.session_header(&session(1)).unwrap();
-        assert_eq!(known, documents.view().session_header(&session(1)).unwrap());
-        assert_eq!(known.map(|header| header.number), number);
+        let recorded_state = documents.session_header(&session(1)).unwrap();
+        assert_eq!(recorded_state, documents.view().session_header(&session(1)).unwrap());
+        assert_eq!(recorded_state.map(|header| header.txn_number), number);
     };
     let entries = entries(vec![
         vec![recorded(5, 10, 0, 1, StatementResult::Updated)],
-        vec![recorded(5, 11, 1, 1, shown())],
+        vec![recorded(5, 11, 1, 1, large_result())],
         vec![recorded(6, 12, 0, 1, upserted())],
         vec![recorded(7, 13, 0, 1, StatementResult::Updated)],
-        vec![forgotten(13)],
+        vec![removal(13)],
     ]);
     check(None);
     for (entry, number) in entries.iter().zip([5, 5, 6]) {
@@ -205,7 +214,7 @@ fn keys(documents: &Documents) -> usize {
 fn session_scan_resumes_in_batches() {
     let of = |n: u8, id: i32| Effect::RecordStatements {
         session: session(n),
-        number: i64::from(n),
+        txn_number: i64::from(n),
         revision: Timestamp(1),
         statements: vec![Statements { first: id, count: 1, result: StatementResult::Updated }],
     };
@@ -218,7 +227,7 @@ fn session_scan_resumes_in_batches() {
         loop {
             let view = documents.view();
             let mut visit = |key: SessionKey, header: SessionHeader| {
-                assert_eq!(i64::from(key.id[0]), header.number);
+                assert_eq!(i64::from(key.id[0]), header.txn_number);
                 found.push(key.id[0]);
                 ControlFlow::Continue(())
             };
@@ -285,7 +294,7 @@ fn record_and_write_are_atomic_across_crashes() {
     };
     let mut effects = vec![vec![create]];
     effects.extend((0..8).map(|id| {
-        let result = if id == 4 { shown() } else { StatementResult::Inserted };
+        let result = if id == 4 { large_result() } else { StatementResult::Inserted };
         vec![insert(id), recorded(1, id as u64, id, 1, result)]
     }));
     let engine = Arc::new(MemoryEngine::new(KeySpace::ALL.len()));
@@ -299,19 +308,19 @@ fn record_and_write_are_atomic_across_crashes() {
         let rows = view.counts(crate::CollectionId(1)).unwrap().documents as i32;
         let record = record(&view);
         for id in 0..8 {
-            let known = record.as_ref().is_some_and(|record| record.result(id).is_some());
-            assert_eq!(known, id < rows, "statement {id} with {rows} rows");
+            let recorded_state = record.as_ref().is_some_and(|record| record.result(id).is_some());
+            assert_eq!(recorded_state, id < rows, "statement {id} with {rows} rows");
         }
     }
 }
 
 #[test]
 fn commit_entry_identifies_its_transaction() {
-    let commit = |number| Effect::RecordStatements {
+    let commit = |txn_number| Effect::RecordStatements {
         session: session(1),
-        number,
+        txn_number,
         revision: Timestamp(100),
-        statements: Statements::of_commit(),
+        statements: Statements::commit_marker(),
     };
     let noop = Effect::Noop { note: DocBuf::new() };
     let effects = Effects { effects: vec![noop, commit(7)], ..Effects::default() };
@@ -322,9 +331,9 @@ fn commit_entry_identifies_its_transaction() {
 
     let view = applied(vec![vec![commit(7)]]).view();
     let header = view.session_header(&session(1)).unwrap().unwrap();
-    assert!(header.is_of_transaction());
+    assert!(header.is_transaction());
     assert_eq!(record(&view).unwrap().result(0), Some(&StatementResult::Committed));
     let later = recorded(8, 200, 0, 1, StatementResult::Inserted);
     let view = applied(vec![vec![commit(7)], vec![later]]).view();
-    assert!(!view.session_header(&session(1)).unwrap().unwrap().is_of_transaction());
+    assert!(!view.session_header(&session(1)).unwrap().unwrap().is_transaction());
 }

@@ -13,7 +13,7 @@
 //!
 //! Every chunk carries the position, so chunks of different snapshots cannot be mixed.
 
-use crate::codec::{Malformed, ShapeReader, ShapeWriter};
+use crate::codec::{BinaryReader, BinaryWriter, MalformedRecord};
 use crate::open::FORMAT_VERSION;
 use quire_keys::KeySpace;
 use quire_log::{AppliedPosition, LogIndex, Term, Timestamp};
@@ -28,13 +28,15 @@ pub(super) const PAIR_OVERHEAD_BYTES: usize = 11;
 
 /// Why a snapshot chunk could not be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub(super) enum Unusable {
+pub(super) enum ChunkDecodeError {
     #[error("checksum mismatch")]
     Checksum,
-    #[error("the source store has format version {0}, but this server supports up to {FORMAT_VERSION}")]
+    #[error(
+        "the source store has format version {0}, but this server supports up to {FORMAT_VERSION}"
+    )]
     StoreFormat(u32),
     #[error(transparent)]
-    Malformed(#[from] Malformed),
+    Malformed(#[from] MalformedRecord),
 }
 
 /// Running totals of the snapshot data sent or received.
@@ -74,15 +76,15 @@ pub(super) struct SnapshotChunk<'a> {
 pub(super) type Pair<'a> = (KeySpace, &'a [u8], &'a [u8]);
 
 /// Appends a pair to a chunk body.
-pub(super) fn put_pair((space, key, value): Pair<'_>, body: &mut ShapeWriter) {
+pub(super) fn put_pair((space, key, value): Pair<'_>, body: &mut BinaryWriter) {
     body.u8(space.number());
     body.bytes(key);
     body.bytes(value);
 }
 
 /// Iterates over the pairs in a chunk body.
-pub(super) fn pairs(body: &[u8]) -> impl Iterator<Item = Result<Pair<'_>, Malformed>> {
-    let mut input = ShapeReader::new(body);
+pub(super) fn pairs(body: &[u8]) -> impl Iterator<Item = Result<Pair<'_>, MalformedRecord>> {
+    let mut input = BinaryReader::new(body);
     let mut failed = false;
     std::iter::from_fn(move || {
         if failed || input.end().is_ok() {
@@ -94,19 +96,19 @@ pub(super) fn pairs(body: &[u8]) -> impl Iterator<Item = Result<Pair<'_>, Malfor
     })
 }
 
-fn read_pair<'a>(input: &mut ShapeReader<'a>) -> Result<Pair<'a>, Malformed> {
+fn read_pair<'a>(input: &mut BinaryReader<'a>) -> Result<Pair<'a>, MalformedRecord> {
     let number = input.u8()?;
     let space = KeySpace::ALL.into_iter().find(|space| space.number() == number);
-    Ok((space.ok_or(Malformed::Tag(number))?, input.bytes()?, input.bytes()?))
+    Ok((space.ok_or(MalformedRecord::Tag(number))?, input.bytes()?, input.bytes()?))
 }
 
 impl<'a> SnapshotChunk<'a> {
     pub(super) fn encode(&self) -> Vec<u8> {
-        let room = match self.content {
+        let body_bytes = match self.content {
             Content::Pairs(body) => body.len(),
             Content::End(_) => 0,
         };
-        let mut out = ShapeWriter::with_capacity(room.saturating_add(64));
+        let mut out = BinaryWriter::with_capacity(body_bytes.saturating_add(64));
         out.u8(FORMAT);
         out.u32(FORMAT_VERSION);
         out.u64(self.applied.index.0);
@@ -133,22 +135,22 @@ impl<'a> SnapshotChunk<'a> {
 
     /// Decodes a chunk. The format byte is checked before the checksum, because a newer format may
     /// store the checksum elsewhere.
-    pub(super) fn decode(bytes: &'a [u8]) -> Result<SnapshotChunk<'a>, Unusable> {
+    pub(super) fn decode(bytes: &'a [u8]) -> Result<SnapshotChunk<'a>, ChunkDecodeError> {
         match bytes.first() {
             Some(&FORMAT) => {}
-            Some(&other) => return Err(Malformed::Format(other).into()),
-            None => return Err(Malformed::Short.into()),
+            Some(&other) => return Err(MalformedRecord::Format(other).into()),
+            None => return Err(MalformedRecord::Truncated.into()),
         }
         let (body, checksum) =
-            bytes.split_last_chunk::<CHECKSUM_BYTES>().ok_or(Malformed::Short)?;
+            bytes.split_last_chunk::<CHECKSUM_BYTES>().ok_or(MalformedRecord::Truncated)?;
         if u32::from_le_bytes(*checksum) != crc32c::crc32c(body) {
-            return Err(Unusable::Checksum);
+            return Err(ChunkDecodeError::Checksum);
         }
-        let mut input = ShapeReader::new(body);
+        let mut input = BinaryReader::new(body);
         input.u8()?;
         let store_format = input.u32()?;
         if store_format != FORMAT_VERSION {
-            return Err(Unusable::StoreFormat(store_format));
+            return Err(ChunkDecodeError::StoreFormat(store_format));
         }
         let applied = AppliedPosition {
             index: LogIndex(input.u64()?),
@@ -164,7 +166,7 @@ impl<'a> SnapshotChunk<'a> {
                 input.end()?;
                 Content::End(totals)
             }
-            other => return Err(Malformed::Tag(other).into()),
+            other => return Err(MalformedRecord::Tag(other).into()),
         };
         Ok(SnapshotChunk { applied, number, content })
     }

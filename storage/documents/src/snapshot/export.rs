@@ -4,11 +4,11 @@
 //! only a resume key is held, not an open iterator.
 
 use super::chunk::{Content, PAIR_OVERHEAD_BYTES, SnapshotChunk, Totals, put_pair};
-use super::travels;
+use super::is_snapshot_key;
 use crate::Documents;
-use crate::codec::ShapeWriter;
+use crate::codec::BinaryWriter;
 use crate::engine_keys::space;
-use crate::machine::{fatal, stopped};
+use crate::machine::{fatal, retryable_error};
 use crate::open::read_applied;
 use crate::snapshot_mark::read_mark;
 use quire_engine::{Direction, EngineError, KeyRange, Read};
@@ -22,21 +22,25 @@ impl Documents {
         let reader = self.engine().snapshot();
         // Check the marker in the snapshot itself, since an installation can start at any time.
         if read_mark(reader.as_ref()).map_err(fatal)? == Completeness::Partial {
-            return Err(stopped("cannot export a snapshot while one is being installed".to_owned()));
+            return Err(retryable_error(
+                "cannot export a snapshot while one is being installed".to_owned(),
+            ));
         }
         let applied = read_applied(reader.as_ref()).map_err(fatal)?;
-        let (place, totals) = (Place::default(), Totals::default());
-        Ok(SnapshotExporter { reader, applied, place, number: 0, totals, ended: false })
+        let (cursor, totals) = (ExportCursor::default(), Totals::default());
+        Ok(SnapshotExporter { reader, applied, cursor, number: 0, totals, ended: false })
     }
 }
 
 impl Documents {
     /// Starts an export for an arbiter: only the log position, the configuration and the no-data
     /// marker.
-    pub(crate) fn start_export_of_position(&self) -> Result<PositionExporter, Fatal> {
+    pub(crate) fn start_position_export(&self) -> Result<PositionExporter, Fatal> {
         let reader = self.engine().snapshot();
         if read_mark(reader.as_ref()).map_err(fatal)? == Completeness::Partial {
-            return Err(stopped("cannot export a snapshot while one is being installed".to_owned()));
+            return Err(retryable_error(
+                "cannot export a snapshot while one is being installed".to_owned(),
+            ));
         }
         let applied = read_applied(reader.as_ref()).map_err(fatal)?;
         let key = Key::Configuration.encode();
@@ -88,7 +92,7 @@ impl SnapshotExport for PositionExporter {
 pub(crate) struct SnapshotExporter {
     reader: Arc<dyn Read>,
     applied: AppliedPosition,
-    place: Place,
+    cursor: ExportCursor,
     number: u64,
     totals: Totals,
     ended: bool,
@@ -96,7 +100,7 @@ pub(crate) struct SnapshotExporter {
 
 /// The position at which the next chunk starts.
 #[derive(Clone, Default)]
-struct Place {
+struct ExportCursor {
     /// The index of the key space in [`KeySpace::ALL`].
     space: usize,
     /// The last key exported from that key space.
@@ -106,7 +110,7 @@ struct Place {
 /// A chunk body under construction.
 #[derive(Default)]
 struct Body {
-    out: ShapeWriter,
+    out: BinaryWriter,
     bytes: usize,
     pairs: u64,
     /// The last key added from the current key space.
@@ -135,14 +139,14 @@ fn size(key: &[u8], value: &[u8]) -> usize {
 
 impl SnapshotExporter {
     /// Reads pairs from the cursor, advancing it, until the body is full or the state is exhausted.
-    fn read(&self, place: &mut Place, bytes_max: usize) -> Result<Body, EngineError> {
+    fn read(&self, cursor: &mut ExportCursor, bytes_max: usize) -> Result<Body, EngineError> {
         let mut body = Body::default();
-        while let Some(&key_space) = KeySpace::ALL.get(place.space) {
-            let lower = place.after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
+        while let Some(&key_space) = KeySpace::ALL.get(cursor.space) {
+            let lower = cursor.after.as_deref().map_or(Bound::Unbounded, Bound::Excluded);
             let range = KeyRange { lower, upper: Bound::Unbounded };
             let mut full = false;
             self.reader.scan(space(key_space), range, Direction::Forward, &mut |key, value| {
-                if !travels(key_space, key) {
+                if !is_snapshot_key(key_space, key) {
                     return ControlFlow::Continue(());
                 }
                 full = body.is_full(key, value, bytes_max);
@@ -154,10 +158,10 @@ impl SnapshotExporter {
             })?;
             let last = body.last.take();
             if full {
-                place.after = last.or(place.after.take());
+                cursor.after = last.or(cursor.after.take());
                 break;
             }
-            *place = Place { space: place.space.saturating_add(1), after: None };
+            *cursor = ExportCursor { space: cursor.space.saturating_add(1), after: None };
         }
         Ok(body)
     }
@@ -173,8 +177,8 @@ impl SnapshotExport for SnapshotExporter {
             return Ok(None);
         }
         // Advance only after the reads succeed, so that a failed call can be retried.
-        let mut place = self.place.clone();
-        let body = self.read(&mut place, bytes_max).map_err(fatal)?;
+        let mut cursor = self.cursor.clone();
+        let body = self.read(&mut cursor, bytes_max).map_err(fatal)?;
         let pairs = body.pairs;
         let body = body.out.finish();
         let content = if pairs == 0 { Content::End(self.totals) } else { Content::Pairs(&body) };
@@ -182,7 +186,7 @@ impl SnapshotExport for SnapshotExporter {
         self.ended = pairs == 0;
         self.totals = self.totals.with(pairs, &body);
         self.number = self.number.saturating_add(1);
-        self.place = place;
+        self.cursor = cursor;
         Ok(Some(chunk))
     }
 }

@@ -5,11 +5,11 @@
 //! sequence; a missing, repeated or foreign one is rejected.
 
 use super::chunk::{Content, SnapshotChunk, Totals, pairs};
-use super::travels;
+use super::is_snapshot_key;
 use crate::Documents;
 use crate::engine_keys::space;
-use crate::machine::{fatal, stopped};
-use crate::open::{OpenError, Stored, put_applied};
+use crate::machine::{fatal, retryable_error};
+use crate::open::{OpenError, StoreMetadata, put_applied};
 use crate::snapshot_mark::put_mark;
 use quire_engine::{Batch, Direction, Durability, Engine, EngineError, KeyRange};
 use quire_keys::{Key, KeySpace};
@@ -18,7 +18,7 @@ use std::ops::ControlFlow;
 
 /// The progress of a snapshot installation.
 #[derive(Default)]
-pub(crate) struct InstalledSoFar {
+pub(crate) struct SnapshotInstallState {
     /// The snapshot's log position, known from the first chunk.
     applied: Option<AppliedPosition>,
     next_number: u64,
@@ -29,27 +29,27 @@ pub(crate) struct InstalledSoFar {
 }
 
 /// An accepted chunk: the batch to write, and the progress after writing it.
-struct Step {
+struct AcceptedChunk {
     batch: Batch,
-    after: InstalledSoFar,
+    after: SnapshotInstallState,
 }
 
-impl InstalledSoFar {
+impl SnapshotInstallState {
     /// Validates that the chunk is the next one of this snapshot.
-    fn accept(&self, chunk: &[u8]) -> Result<Step, Fatal> {
-        let refused = |why: String| stopped(format!("invalid snapshot chunk: {why}"));
-        let chunk = SnapshotChunk::decode(chunk).map_err(|why| refused(why.to_string()))?;
+    fn accept(&self, chunk: &[u8]) -> Result<AcceptedChunk, Fatal> {
+        let reject = |why: String| retryable_error(format!("invalid snapshot chunk: {why}"));
+        let chunk = SnapshotChunk::decode(chunk).map_err(|why| reject(why.to_string()))?;
         if self.complete {
-            return Err(refused("the snapshot is already complete".to_owned()));
+            return Err(reject("the snapshot is already complete".to_owned()));
         }
         if chunk.number != self.next_number {
             let (expected, found) = (self.next_number, chunk.number);
-            return Err(refused(format!("expected chunk {expected}, got {found}")));
+            return Err(reject(format!("expected chunk {expected}, got {found}")));
         }
         if self.applied.is_some_and(|applied| applied != chunk.applied) {
-            return Err(refused("it belongs to a different snapshot".to_owned()));
+            return Err(reject("it belongs to a different snapshot".to_owned()));
         }
-        let mut after = InstalledSoFar {
+        let mut after = SnapshotInstallState {
             applied: Some(chunk.applied),
             next_number: self.next_number.saturating_add(1),
             totals: self.totals,
@@ -58,13 +58,16 @@ impl InstalledSoFar {
         };
         let mut batch = Batch::new();
         match chunk.content {
-            Content::Pairs(body) => after.take(body, &mut batch).map_err(refused)?,
+            Content::Pairs(body) => after.take(body, &mut batch).map_err(reject)?,
             Content::End(totals) if totals == self.totals => after.complete = true,
             Content::End(totals) => {
-                return Err(refused(format!("totals mismatch: sent {totals:?}, received {:?}", self.totals)));
+                return Err(reject(format!(
+                    "totals mismatch: sent {totals:?}, received {:?}",
+                    self.totals
+                )));
             }
         }
-        Ok(Step { batch, after })
+        Ok(AcceptedChunk { batch, after })
     }
 
     fn take(&mut self, body: &[u8], batch: &mut Batch) -> Result<(), String> {
@@ -72,12 +75,12 @@ impl InstalledSoFar {
         for pair in pairs(body) {
             let (key_space, key, value) = pair.map_err(|why| why.to_string())?;
             let number = key_space.number();
-            let place = || format!("{} {key:02x?}", key_space.name());
+            let describe_key = || format!("{} {key:02x?}", key_space.name());
             if self.last.as_ref().is_some_and(|(space, last)| (*space, &**last) >= (number, key)) {
-                return Err(format!("key {} is out of order", place()));
+                return Err(format!("key {} is out of order", describe_key()));
             }
-            if Key::decode(key_space, key).is_none() || !travels(key_space, key) {
-                return Err(format!("key {} is not allowed in a snapshot", place()));
+            if Key::decode(key_space, key).is_none() || !is_snapshot_key(key_space, key) {
+                return Err(format!("key {} is not allowed in a snapshot", describe_key()));
             }
             batch.put(space(key_space), key, value);
             let (last_space, last_key) = self.last.get_or_insert_default();
@@ -93,39 +96,40 @@ impl InstalledSoFar {
 
 impl Documents {
     pub(crate) fn start_install(&self) -> Result<(), Fatal> {
-        let mut arrival = self.arrival().lock();
-        *arrival = None;
+        let mut installation = self.installation().lock();
+        *installation = None;
         let mut batch = drop_everything(self.engine()).map_err(fatal)?;
         put_mark(&mut batch, Completeness::Partial);
-        let begun = self.exchange(Stored::arriving(), &batch, Durability::Unsynced);
-        begun.inspect_err(|_| self.look_again())?;
+        let begun =
+            self.replace_state(StoreMetadata::while_installing(), &batch, Durability::Unsynced);
+        begun.inspect_err(|_| self.reload_after_failure())?;
         // The marker must be durable before any snapshot data is written.
         self.engine().flush().map_err(fatal)?;
-        *arrival = Some(InstalledSoFar::default());
+        *installation = Some(SnapshotInstallState::default());
         Ok(())
     }
 
-    pub(crate) fn take_chunk(&self, chunk: &[u8]) -> Result<(), Fatal> {
-        let mut arrival = self.arrival().lock();
-        let step = arrival.as_ref().ok_or_else(no_arrival)?.accept(chunk)?;
+    pub(crate) fn receive_chunk(&self, chunk: &[u8]) -> Result<(), Fatal> {
+        let mut installation = self.installation().lock();
+        let step = installation.as_ref().ok_or_else(no_installation)?.accept(chunk)?;
         // A failed write may have taken effect. Retrying is safe, since it writes the same pairs.
         self.engine().write(&step.batch, Durability::Unsynced).map_err(fatal)?;
-        *arrival = Some(step.after);
+        *installation = Some(step.after);
         Ok(())
     }
 
     pub(crate) fn end_install(&self) -> Result<AppliedPosition, Fatal> {
-        let mut arrival = self.arrival().lock();
-        let came = arrival.as_ref().ok_or_else(no_arrival)?;
-        let Some(applied) = came.applied.filter(|_| came.complete) else {
-            return Err(stopped("the snapshot is incomplete".to_owned()));
+        let mut installation = self.installation().lock();
+        let progress = installation.as_ref().ok_or_else(no_installation)?;
+        let Some(applied) = progress.applied.filter(|_| progress.complete) else {
+            return Err(retryable_error("the snapshot is incomplete".to_owned()));
         };
         self.engine().flush().map_err(fatal)?;
         // Load the metadata first, so that an unreadable snapshot never becomes the state.
-        let loaded = Stored::load_as(self.engine(), Completeness::Arrived);
+        let loaded = StoreMetadata::load_as(self.engine(), Completeness::Installed);
         let mut stored = loaded.map_err(|error| match error {
             OpenError::Engine(error) => fatal(error),
-            other => stopped(format!("the received snapshot is unreadable: {other}")),
+            other => retryable_error(format!("the received snapshot is unreadable: {other}")),
         })?;
         stored.store_state.applied = applied;
         let mut batch = Batch::new();
@@ -133,31 +137,31 @@ impl Documents {
         if applied != AppliedPosition::default() {
             put_applied(&mut batch, applied);
         }
-        put_mark(&mut batch, Completeness::Arrived);
-        self.exchange(stored, &batch, Durability::Synced)?;
-        *arrival = None;
+        put_mark(&mut batch, Completeness::Installed);
+        self.replace_state(stored, &batch, Durability::Synced)?;
+        *installation = None;
         Ok(applied)
     }
 
-    pub(crate) fn put_to_use(&self) -> Result<(), Fatal> {
+    pub(crate) fn activate_snapshot(&self) -> Result<(), Fatal> {
         match self.store_state().completeness {
-            Completeness::Whole => Ok(()),
-            Completeness::Partial => {
-                Err(stopped("cannot activate a snapshot that is still being installed".to_owned()))
-            }
-            Completeness::Arrived => {
+            Completeness::Complete => Ok(()),
+            Completeness::Partial => Err(retryable_error(
+                "cannot activate a snapshot that is still being installed".to_owned(),
+            )),
+            Completeness::Installed => {
                 let mut batch = Batch::new();
-                put_mark(&mut batch, Completeness::Whole);
+                put_mark(&mut batch, Completeness::Complete);
                 self.engine().write(&batch, Durability::Synced).map_err(fatal)?;
-                self.set_completeness(Completeness::Whole);
+                self.set_completeness(Completeness::Complete);
                 Ok(())
             }
         }
     }
 }
 
-fn no_arrival() -> Fatal {
-    stopped("no snapshot installation is in progress".to_owned())
+fn no_installation() -> Fatal {
+    retryable_error("no snapshot installation is in progress".to_owned())
 }
 
 /// Returns a batch that deletes every key except the format version.
@@ -165,13 +169,13 @@ fn drop_everything(engine: &dyn Engine) -> Result<Batch, EngineError> {
     let mut batch = Batch::new();
     for key_space in KeySpace::ALL {
         let first = match key_space {
-            KeySpace::Meta => behind(&Key::FormatVersion.encode()),
+            KeySpace::Meta => successor(&Key::FormatVersion.encode()),
             KeySpace::Rows | KeySpace::Index | KeySpace::Sessions => Vec::new(),
         };
         let mut end = None;
         let all = KeyRange::ALL;
         engine.scan(space(key_space), all, Direction::Backward, &mut |key, _| {
-            end = Some(behind(key));
+            end = Some(successor(key));
             ControlFlow::Break(())
         })?;
         if let Some(end) = end {
@@ -182,6 +186,6 @@ fn drop_everything(engine: &dyn Engine) -> Result<Batch, EngineError> {
 }
 
 /// Returns the smallest key greater than `key`.
-fn behind(key: &[u8]) -> Vec<u8> {
+fn successor(key: &[u8]) -> Vec<u8> {
     [key, &[0]].concat()
 }

@@ -1,12 +1,12 @@
 //! Tests of Raft snapshot export and installation.
 
 mod crashes;
+mod invalid_chunks;
 mod no_data;
-mod refusals;
 
 use crate::{
-    CollectionId, Direction, Documents, Effect, Effects, Fingerprint, IndexId, Layout, Namespace,
-    Range, SessionKey, StatementResult, Statements,
+    CollectionId, Direction, Documents, Effect, Effects, IndexId, Layout, Namespace, Range,
+    SessionKey, StateHash, StatementResult, Statements,
 };
 use quire_bson::{DocBuf, Document, doc};
 use quire_engine::{
@@ -56,7 +56,7 @@ fn insert(revision: u64, doc: &Document) -> Effect {
 fn recorded(id: i32, result: StatementResult) -> Effect {
     let statements = vec![Statements { first: id, count: 1, result }];
     let session = SessionKey { id: [0xFF; 16], user: [0xFF; 32] };
-    Effect::RecordStatements { session, number: 7, revision: Timestamp(300), statements }
+    Effect::RecordStatements { session, txn_number: 7, revision: Timestamp(300), statements }
 }
 
 /// Returns entries that populate every key space: an indexed collection with `rows` rows, a session
@@ -114,7 +114,7 @@ fn receive(to: &Documents, chunks: &[Vec<u8>]) -> Result<AppliedPosition, Fatal>
     to.finish_install()
 }
 
-fn hash(documents: &Documents) -> Fingerprint {
+fn hash(documents: &Documents) -> StateHash {
     documents.state_hash().unwrap()
 }
 
@@ -139,10 +139,10 @@ fn snapshot_replaces_existing_state() {
     let applied = receive(&target, &chunks(&source, SMALL)).unwrap();
     assert_eq!(applied, source.applied());
     assert_eq!(target.applied(), applied);
-    assert_eq!(target.completeness(), Completeness::Arrived);
+    assert_eq!(target.completeness(), Completeness::Installed);
     target.log_restarted().unwrap();
     target.log_restarted().unwrap();
-    assert_eq!(target.completeness(), Completeness::Whole);
+    assert_eq!(target.completeness(), Completeness::Complete);
     assert_eq!(names(&target), ["db.new"]);
     assert_eq!(target.configuration(), Some(b"members of new".to_vec()));
     assert_eq!(target.durable().unwrap(), applied.index);

@@ -25,7 +25,7 @@ pub(super) struct ExpectedEntries {
 
 impl ExpectedEntries {
     pub(super) fn of(collection: &Collection) -> ExpectedEntries {
-        ExpectedEntries { entries: Vec::new(), bytes: 0, order: collection.arrival_index() }
+        ExpectedEntries { entries: Vec::new(), bytes: 0, order: collection.insertion_order_index() }
     }
 
     pub(super) fn push(&mut self, index: IndexId, entry: &[u8], types: &[u8], is_required: bool) {
@@ -34,13 +34,13 @@ impl ExpectedEntries {
         self.entries.push(ExpectedEntry { index, key, types: types.into(), is_required });
     }
 
-    pub(super) fn is_arrival(&self, entry: &ExpectedEntry) -> bool {
+    pub(super) fn is_insertion_order(&self, entry: &ExpectedEntry) -> bool {
         self.order.as_ref().is_some_and(|order| order.id == entry.index)
     }
 
     /// Adds the row's insertion-order entry. Returns false if that index exists but does not cover
     /// the row.
-    pub(super) fn add_arrival(
+    pub(super) fn add_insertion_entry(
         &mut self,
         collection: &Collection,
         row_key: &[u8],
@@ -56,15 +56,15 @@ impl ExpectedEntries {
 }
 
 /// An owned copy of a scanned index entry.
-pub(super) struct Walked {
+pub(super) struct ScannedEntry {
     pub(super) key: Vec<u8>,
     pub(super) fields: Vec<u8>,
     pub(super) row_key: Vec<u8>,
 }
 
-impl From<IndexEntry<'_>> for Walked {
-    fn from(IndexEntry { key, fields, row_key, .. }: IndexEntry<'_>) -> Walked {
-        Walked { key: key.to_vec(), fields: fields.to_vec(), row_key: row_key.to_vec() }
+impl From<IndexEntry<'_>> for ScannedEntry {
+    fn from(IndexEntry { key, fields, row_key, .. }: IndexEntry<'_>) -> ScannedEntry {
+        ScannedEntry { key: key.to_vec(), fields: fields.to_vec(), row_key: row_key.to_vec() }
     }
 }
 
@@ -78,8 +78,8 @@ pub(super) fn key_of(
     row: Row<'_>,
 ) -> Option<Vec<u8>> {
     let reference = match index.spec.fields.is_empty() {
-        true => collection.note(row.arrival, row_key)?.1,
-        false => collection.reference(row.arrival, row_key),
+        true => collection.insertion_order_entry(row.inserted_at, row_key)?.1,
+        false => collection.reference(row.inserted_at, row_key),
     };
     let mut key = fields.to_vec();
     reference.encode_into(&mut key);

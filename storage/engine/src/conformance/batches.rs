@@ -1,10 +1,12 @@
 //! Conformance tests for write batches.
 
-use super::{Bed, Durability, FIRST, KeyRange, SECOND, SPACES, UNKNOWN, everything, put, scanned};
+use super::{
+    Durability, EngineFixture, FIRST, KeyRange, SECOND, SPACES, UNKNOWN, everything, put, scanned,
+};
 use crate::{Batch, Direction};
 
-pub(super) fn later_changes_of_a_batch_win(bed: &mut impl Bed) {
-    let engine = bed.open();
+pub(super) fn later_batch_operations_win(fixture: &mut impl EngineFixture) {
+    let engine = fixture.open();
     let mut batch = Batch::new();
     batch.put(FIRST, b"a", b"old");
     batch.put(FIRST, b"a", b"new");
@@ -22,8 +24,8 @@ pub(super) fn later_changes_of_a_batch_win(bed: &mut impl Bed) {
     assert_eq!(found, expected.map(|(key, value)| (key.into(), value.into())));
 }
 
-pub(super) fn a_batch_that_cannot_be_applied_changes_nothing(bed: &mut impl Bed) {
-    let engine = bed.open();
+pub(super) fn failed_batch_changes_nothing(fixture: &mut impl EngineFixture) {
+    let engine = fixture.open();
     put(&*engine, FIRST, b"a", b"1", Durability::Unsynced);
     let before = everything(&*engine);
     let mut batch = Batch::new();
@@ -34,9 +36,9 @@ pub(super) fn a_batch_that_cannot_be_applied_changes_nothing(bed: &mut impl Bed)
     assert_eq!(everything(&*engine), before);
 }
 
-pub(super) fn a_range_is_deleted_up_to_its_end(bed: &mut impl Bed) {
+pub(super) fn range_delete_excludes_end(fixture: &mut impl EngineFixture) {
     for flushed in [false, true] {
-        let engine = bed.open();
+        let engine = fixture.open();
         let mut batch = Batch::new();
         for key in [&b""[..], b"a", b"b", b"b\0", b"bb", b"c", b"d", b"\xff"] {
             batch.put(FIRST, key, b"v");
@@ -59,8 +61,8 @@ pub(super) fn a_range_is_deleted_up_to_its_end(bed: &mut impl Bed) {
     }
 }
 
-pub(super) fn a_range_whose_ends_are_out_of_order_deletes_nothing(bed: &mut impl Bed) {
-    let engine = bed.open();
+pub(super) fn inverted_range_deletes_nothing(fixture: &mut impl EngineFixture) {
+    let engine = fixture.open();
     put(&*engine, FIRST, b"b", b"v", Durability::Unsynced);
     let mut batch = Batch::new();
     batch.delete_range(FIRST, b"c", b"a");
@@ -70,8 +72,8 @@ pub(super) fn a_range_whose_ends_are_out_of_order_deletes_nothing(bed: &mut impl
     assert!(engine.get(FIRST, b"b").unwrap().is_some());
 }
 
-pub(super) fn spaces_are_independent(bed: &mut impl Bed) {
-    let engine = bed.open();
+pub(super) fn spaces_are_independent(fixture: &mut impl EngineFixture) {
+    let engine = fixture.open();
     for space in SPACES {
         put(&*engine, space, b"key", &[space.0], Durability::Unsynced);
     }
@@ -82,14 +84,14 @@ pub(super) fn spaces_are_independent(bed: &mut impl Bed) {
     assert_eq!(engine.get(SECOND, b"key").unwrap(), Some(vec![1]));
 }
 
-pub(super) fn empty_keys_and_values_are_kept(bed: &mut impl Bed) {
-    let engine = bed.open();
+pub(super) fn empty_keys_and_values_are_kept(fixture: &mut impl EngineFixture) {
+    let engine = fixture.open();
     put(&*engine, FIRST, b"", b"", Durability::Synced);
     put(&*engine, FIRST, b"x", b"", Durability::Synced);
     assert_eq!(engine.get(FIRST, b"").unwrap(), Some(Vec::new()));
     assert_eq!(engine.get(FIRST, b"x").unwrap(), Some(Vec::new()));
     assert_eq!(engine.get(SECOND, b"").unwrap(), None);
-    let engine = bed.reopen(engine);
+    let engine = fixture.reopen(engine);
     let found = scanned(&*engine, FIRST, KeyRange::ALL, Direction::Backward);
     assert_eq!(found, [(b"x".to_vec(), Vec::new()), (Vec::new(), Vec::new())]);
     let mut batch = Batch::new();
@@ -98,8 +100,8 @@ pub(super) fn empty_keys_and_values_are_kept(bed: &mut impl Bed) {
     assert_eq!(engine.get(FIRST, b"").unwrap(), None);
 }
 
-pub(super) fn an_empty_batch_is_accepted(bed: &mut impl Bed) {
-    let engine = bed.open();
+pub(super) fn empty_batch_is_accepted(fixture: &mut impl EngineFixture) {
+    let engine = fixture.open();
     engine.write(&Batch::new(), Durability::Unsynced).unwrap();
     engine.write(&Batch::new(), Durability::Synced).unwrap();
     assert!(everything(&*engine).iter().all(Vec::is_empty));

@@ -1,6 +1,6 @@
 //! Conformance tests for durability across clean closes and power loss.
 
-use super::{Bed, Durability, Engine, FIRST, SECOND, SPACES, everything, put};
+use super::{Durability, Engine, EngineFixture, FIRST, SECOND, SPACES, everything, put};
 use crate::Batch;
 
 /// Writes `number` to every key space in one batch.
@@ -27,37 +27,37 @@ fn reached(engine: &dyn Engine) -> u32 {
     found[0]
 }
 
-pub(super) fn a_clean_close_keeps_everything(bed: &mut impl Bed) {
-    let engine = bed.open();
+pub(super) fn clean_close_keeps_everything(fixture: &mut impl EngineFixture) {
+    let engine = fixture.open();
     step(&*engine, 1, Durability::Synced);
     step(&*engine, 2, Durability::Unsynced);
     let before = everything(&*engine);
-    let engine = bed.reopen(engine);
+    let engine = fixture.reopen(engine);
     assert_eq!(everything(&*engine), before);
     assert_eq!(reached(&*engine), 2);
 }
 
-pub(super) fn a_synced_batch_survives_a_crash_with_all_before_it(bed: &mut impl Bed) {
-    let engine = bed.open();
+pub(super) fn sync_makes_earlier_batches_durable(fixture: &mut impl EngineFixture) {
+    let engine = fixture.open();
     step(&*engine, 1, Durability::Unsynced);
     step(&*engine, 2, Durability::Synced);
     step(&*engine, 3, Durability::Unsynced);
-    let Some(engine) = bed.crash(engine, 1) else { return };
+    let Some(engine) = fixture.crash(engine, 1) else { return };
     assert!(reached(&*engine) >= 2);
 }
 
-pub(super) fn a_flush_makes_everything_survive_a_crash(bed: &mut impl Bed) {
-    let engine = bed.open();
+pub(super) fn flush_makes_everything_durable(fixture: &mut impl EngineFixture) {
+    let engine = fixture.open();
     step(&*engine, 1, Durability::Unsynced);
     step(&*engine, 2, Durability::Unsynced);
     engine.flush().unwrap();
-    let Some(engine) = bed.crash(engine, 2) else { return };
+    let Some(engine) = fixture.crash(engine, 2) else { return };
     assert_eq!(reached(&*engine), 2);
 }
 
-pub(super) fn a_crash_leaves_whole_batches_in_order(bed: &mut impl Bed) {
+pub(super) fn crash_leaves_prefix_of_whole_batches(fixture: &mut impl EngineFixture) {
     for seed in 0..4 {
-        let engine = bed.open();
+        let engine = fixture.open();
         for number in 1..=4 {
             step(&*engine, number, Durability::Unsynced);
         }
@@ -65,13 +65,13 @@ pub(super) fn a_crash_leaves_whole_batches_in_order(bed: &mut impl Bed) {
         for number in 5..=20 {
             step(&*engine, number, Durability::Unsynced);
         }
-        let Some(engine) = bed.crash(engine, seed) else { return };
+        let Some(engine) = fixture.crash(engine, seed) else { return };
         assert!((4..=20).contains(&reached(&*engine)));
     }
 }
 
-pub(super) fn the_durable_value_is_what_a_crash_leaves(bed: &mut impl Bed) {
-    let engine = bed.open();
+pub(super) fn durable_value_survives_crash(fixture: &mut impl EngineFixture) {
+    let engine = fixture.open();
     put(&*engine, FIRST, b"key", b"first", Durability::Unsynced);
     engine.flush().unwrap();
     assert_eq!(engine.get_durable(FIRST, b"key").unwrap(), Some(b"first".to_vec()));
@@ -81,23 +81,23 @@ pub(super) fn the_durable_value_is_what_a_crash_leaves(bed: &mut impl Bed) {
     put(&*engine, SECOND, b"key", b"third", Durability::Unsynced);
     assert_eq!(engine.get(FIRST, b"key").unwrap(), Some(b"third".to_vec()));
     let durable = engine.get_durable(FIRST, b"key").unwrap().unwrap();
-    let Some(engine) = bed.crash(engine, 0) else { return };
+    let Some(engine) = fixture.crash(engine, 0) else { return };
     let left = engine.get(FIRST, b"key").unwrap().unwrap();
     assert!(left == durable || durable == b"second", "a crash must not lose the durable value");
 }
 
-pub(super) fn a_store_works_on_after_a_crash(bed: &mut impl Bed) {
-    let engine = bed.open();
+pub(super) fn store_is_writable_after_crash(fixture: &mut impl EngineFixture) {
+    let engine = fixture.open();
     step(&*engine, 1, Durability::Synced);
-    let Some(engine) = bed.crash(engine, 0) else { return };
+    let Some(engine) = fixture.crash(engine, 0) else { return };
     step(&*engine, 2, Durability::Synced);
-    let Some(engine) = bed.crash(engine, 0) else { return };
+    let Some(engine) = fixture.crash(engine, 0) else { return };
     assert_eq!(reached(&*engine), 2);
 }
 
 /// Raft snapshot installation relies on this.
-pub(super) fn a_space_can_be_emptied_and_filled_anew(bed: &mut impl Bed) {
-    let engine = bed.open();
+pub(super) fn space_can_be_cleared_and_refilled(fixture: &mut impl EngineFixture) {
+    let engine = fixture.open();
     let key = |n: u16| n.to_be_bytes();
     let mut batch = Batch::new();
     for n in 0..2_000 {
@@ -129,7 +129,7 @@ pub(super) fn a_space_can_be_emptied_and_filled_anew(bed: &mut impl Bed) {
     assert_eq!(everything(&*engine), expected);
     assert_eq!(everything(&*snapshot), before);
     drop(snapshot);
-    if let Some(engine) = bed.crash(engine, 1) {
+    if let Some(engine) = fixture.crash(engine, 1) {
         assert_eq!(everything(&*engine), expected);
         assert_eq!(engine.get(FIRST, &key(8)).unwrap(), None);
     }

@@ -2,8 +2,8 @@
 //! implementation.
 
 mod batches;
-mod beds;
 mod durability;
+mod fixtures;
 mod model;
 mod reads;
 mod whole_store;
@@ -19,7 +19,7 @@ const SPACES: [Space; 3] = [FIRST, SECOND, Space(2)];
 const UNKNOWN: Space = Space(3);
 
 /// A test fixture that opens, reopens and crashes one engine implementation.
-trait Bed {
+trait EngineFixture {
     /// Opens a new, empty store.
     fn open(&mut self) -> Arc<dyn Engine>;
 
@@ -55,16 +55,16 @@ fn put(engine: &dyn Engine, space: Space, key: &[u8], value: &[u8], durability: 
 /// Generates a test for each conformance check on each engine.
 macro_rules! promises {
     ($($module:ident: $($promise:ident),+;)+) => {
-        promises!(@engine memory, beds::MemoryBed::new(), $($module: $($promise),+;)+);
-        promises!(@engine faulty, beds::FaultyBed::new(), $($module: $($promise),+;)+);
+        promises!(@engine memory, fixtures::MemoryFixture::new(), $($module: $($promise),+;)+);
+        promises!(@engine faulty, fixtures::FaultyFixture::new(), $($module: $($promise),+;)+);
         #[cfg(feature = "rocks")]
-        promises!(@engine rocks_data, beds::rocks::Disk::data(), $($module: $($promise),+;)+);
+        promises!(@engine rocks_data, fixtures::rocks::Disk::data(), $($module: $($promise),+;)+);
         #[cfg(feature = "rocks")]
-        promises!(@engine rocks_in_memory, beds::rocks::InMemory::new(), $($module: $($promise),+;)+);
+        promises!(@engine rocks_in_memory, fixtures::rocks::InMemory::new(), $($module: $($promise),+;)+);
     };
     (@engine $engine:ident, $bed:expr, $($module:ident: $($promise:ident),+;)+) => {
         mod $engine {
-            use super::{beds, $($module),+};
+            use super::{fixtures, $($module),+};
             $($(
                 #[test]
                 fn $promise() {
@@ -77,35 +77,35 @@ macro_rules! promises {
 
 promises! {
     batches:
-        later_changes_of_a_batch_win,
-        a_batch_that_cannot_be_applied_changes_nothing,
-        a_range_is_deleted_up_to_its_end,
-        a_range_whose_ends_are_out_of_order_deletes_nothing,
+        later_batch_operations_win,
+        failed_batch_changes_nothing,
+        range_delete_excludes_end,
+        inverted_range_deletes_nothing,
         spaces_are_independent,
         empty_keys_and_values_are_kept,
-        an_empty_batch_is_accepted;
+        empty_batch_is_accepted;
     reads:
-        scans_honour_every_kind_of_bound_in_both_directions,
-        a_scan_stops_when_its_visitor_breaks,
-        a_scan_does_not_see_what_its_visitor_writes,
-        several_ranges_are_scanned_as_one_after_the_other,
-        many_keys_are_answered_in_the_order_they_were_asked,
-        a_snapshot_stays_as_it_was_taken,
-        a_snapshot_outlives_its_engine,
-        an_unknown_space_is_an_error;
+        scans_honour_bounds_in_both_directions,
+        scan_stops_when_visitor_breaks,
+        scan_does_not_see_visitor_writes,
+        multi_range_scan_matches_single_scans,
+        get_many_preserves_key_order,
+        snapshot_is_isolated_from_writes,
+        snapshot_outlives_engine,
+        unknown_space_is_rejected;
     durability:
-        a_clean_close_keeps_everything,
-        a_synced_batch_survives_a_crash_with_all_before_it,
-        a_flush_makes_everything_survive_a_crash,
-        a_crash_leaves_whole_batches_in_order,
-        the_durable_value_is_what_a_crash_leaves,
-        a_space_can_be_emptied_and_filled_anew,
-        a_store_works_on_after_a_crash;
+        clean_close_keeps_everything,
+        sync_makes_earlier_batches_durable,
+        flush_makes_everything_durable,
+        crash_leaves_prefix_of_whole_batches,
+        durable_value_survives_crash,
+        space_can_be_cleared_and_refilled,
+        store_is_writable_after_crash;
     whole_store:
-        sizes_follow_the_data,
-        a_sound_store_passes_verification,
-        compacting_changes_nothing_that_is_read,
-        statistics_name_the_engine;
+        size_estimates_track_data,
+        intact_store_passes_verification,
+        compaction_preserves_contents,
+        stats_include_engine_name;
     model:
-        any_sequence_of_calls_agrees_with_a_sorted_map;
+        random_operations_match_sorted_map;
 }

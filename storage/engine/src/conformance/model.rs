@@ -1,6 +1,6 @@
 //! Model-based test: compares an engine with a sorted map.
 
-use super::{Bed, Durability, Entries, SPACES, everything, scanned};
+use super::{Durability, EngineFixture, Entries, SPACES, everything, scanned};
 use crate::{Batch, Direction, KeyRange, Read, Space};
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -112,7 +112,7 @@ fn borrowed(bound: &Bound<Vec<u8>>) -> Bound<&[u8]> {
     bound.as_ref().map(Vec::as_slice)
 }
 
-fn run(bed: &mut impl Bed, steps: &[Step]) {
+fn run(bed: &mut impl EngineFixture, steps: &[Step]) {
     let mut engine = bed.open();
     let mut model = Model::default();
     let mut snapshots: Vec<(Arc<dyn Read>, Model)> = Vec::new();
@@ -161,7 +161,7 @@ fn run(bed: &mut impl Bed, steps: &[Step]) {
     assert_eq!(everything(&*engine), entries_of(&model));
 }
 
-pub(super) fn any_sequence_of_calls_agrees_with_a_sorted_map(bed: &mut impl Bed) {
+pub(super) fn random_operations_match_sorted_map(bed: &mut impl EngineFixture) {
     let config = ProptestConfig { cases: 24, failure_persistence: None, ..Default::default() };
     let bed = std::cell::RefCell::new(bed);
     proptest!(config, |(steps in vec(step(), 1..40))| {

@@ -1,15 +1,15 @@
 //! Conformance tests for lookups, scans and snapshots.
 
-use super::{Bed, Durability, FIRST, SECOND, UNKNOWN, everything, put, scanned};
+use super::{Durability, EngineFixture, FIRST, SECOND, UNKNOWN, everything, put, scanned};
 use crate::{Batch, Direction, KeyRange, Read};
 use std::ops::{Bound, ControlFlow, RangeBounds};
 
-pub(super) fn scans_honour_every_kind_of_bound_in_both_directions(bed: &mut impl Bed) {
+pub(super) fn scans_honour_bounds_in_both_directions(bed: &mut impl EngineFixture) {
     let engine = bed.open();
     let keys: [&[u8]; 8] = [b"", b"\0", b"a", b"a\0", b"a\0\0", b"b", b"b\xff", b"\xff\xff"];
-    for (place, key) in keys.iter().enumerate() {
-        put(&*engine, FIRST, key, &[place as u8], Durability::Unsynced);
-        if place == 3 {
+    for (position, key) in keys.iter().enumerate() {
+        put(&*engine, FIRST, key, &[position as u8], Durability::Unsynced);
+        if position == 3 {
             // Flush midway, so that scans must merge SST files with the memtable.
             engine.flush().unwrap();
         }
@@ -40,7 +40,7 @@ pub(super) fn scans_honour_every_kind_of_bound_in_both_directions(bed: &mut impl
     }
 }
 
-pub(super) fn a_scan_stops_when_its_visitor_breaks(bed: &mut impl Bed) {
+pub(super) fn scan_stops_when_visitor_breaks(bed: &mut impl EngineFixture) {
     let engine = bed.open();
     for key in 0..10_u8 {
         put(&*engine, FIRST, &[key], &[key], Durability::Unsynced);
@@ -58,7 +58,7 @@ pub(super) fn a_scan_stops_when_its_visitor_breaks(bed: &mut impl Bed) {
     }
 }
 
-pub(super) fn a_scan_does_not_see_what_its_visitor_writes(bed: &mut impl Bed) {
+pub(super) fn scan_does_not_see_visitor_writes(bed: &mut impl EngineFixture) {
     let engine = bed.open();
     for key in [1, 3, 5] {
         put(&*engine, FIRST, &[key], b"before", Durability::Unsynced);
@@ -81,7 +81,7 @@ pub(super) fn a_scan_does_not_see_what_its_visitor_writes(bed: &mut impl Bed) {
 
 /// A multi-range scan equals consecutive single-range scans, regardless of range length or deleted
 /// keys.
-pub(super) fn several_ranges_are_scanned_as_one_after_the_other(bed: &mut impl Bed) {
+pub(super) fn multi_range_scan_matches_single_scans(bed: &mut impl EngineFixture) {
     let engine = bed.open();
     let mut batch = Batch::new();
     for number in 0..6000_u16 {
@@ -133,11 +133,11 @@ pub(super) fn several_ranges_are_scanned_as_one_after_the_other(bed: &mut impl B
                 }
                 let one_by_one = |range: &KeyRange<'_>| scanned(from, FIRST, *range, direction);
                 let expected: Vec<_> = ranges.iter().flat_map(one_by_one).collect();
-                for most in [1, 7, 300, usize::MAX] {
+                for limit in [1, 7, 300, usize::MAX] {
                     let mut found = Vec::new();
                     let visit = &mut |key: &[u8], value: &[u8]| {
                         found.push((key.to_vec(), value.to_vec()));
-                        if found.len() < most {
+                        if found.len() < limit {
                             ControlFlow::Continue(())
                         } else {
                             ControlFlow::Break(())
@@ -145,15 +145,15 @@ pub(super) fn several_ranges_are_scanned_as_one_after_the_other(bed: &mut impl B
                     };
                     let pass = &mut |_: &[u8]| ControlFlow::Continue(());
                     from.scan_ranges(FIRST, &ranges, direction, visit, pass).unwrap();
-                    let wanted = &expected[..expected.len().min(most)];
-                    assert!(found == wanted, "{direction:?} {most}: {} entries", found.len());
+                    let wanted = &expected[..expected.len().min(limit)];
+                    assert!(found == wanted, "{direction:?} {limit}: {} entries", found.len());
                 }
             }
         }
     }
 }
 
-pub(super) fn many_keys_are_answered_in_the_order_they_were_asked(bed: &mut impl Bed) {
+pub(super) fn get_many_preserves_key_order(bed: &mut impl EngineFixture) {
     let engine = bed.open();
     let mut batch = Batch::new();
     for number in (0..1000_u32).step_by(2) {
@@ -183,7 +183,7 @@ pub(super) fn many_keys_are_answered_in_the_order_they_were_asked(bed: &mut impl
     }
 }
 
-pub(super) fn a_snapshot_stays_as_it_was_taken(bed: &mut impl Bed) {
+pub(super) fn snapshot_is_isolated_from_writes(bed: &mut impl EngineFixture) {
     let engine = bed.open();
     for key in 0..200_u8 {
         put(&*engine, FIRST, &[key], b"old", Durability::Unsynced);
@@ -219,7 +219,7 @@ pub(super) fn a_snapshot_stays_as_it_was_taken(bed: &mut impl Bed) {
     assert_eq!(engine.get(FIRST, &[0]).unwrap(), Some(b"newest".to_vec()));
 }
 
-pub(super) fn a_snapshot_outlives_its_engine(bed: &mut impl Bed) {
+pub(super) fn snapshot_outlives_engine(bed: &mut impl EngineFixture) {
     let engine = bed.open();
     put(&*engine, FIRST, b"key", b"value", Durability::Unsynced);
     let snapshot = engine.snapshot();
@@ -228,7 +228,7 @@ pub(super) fn a_snapshot_outlives_its_engine(bed: &mut impl Bed) {
     assert_eq!(elsewhere.join().unwrap(), Some(b"value".to_vec()));
 }
 
-pub(super) fn an_unknown_space_is_an_error(bed: &mut impl Bed) {
+pub(super) fn unknown_space_is_rejected(bed: &mut impl EngineFixture) {
     let engine = bed.open();
     let all = KeyRange::ALL;
     assert!(engine.get(UNKNOWN, b"key").is_err());

@@ -1,10 +1,10 @@
 //! Conformance tests for whole-store operations: checkpoints, size estimates, compaction,
 //! verification and statistics.
 
-use super::{Bed, Durability, FIRST, SECOND, everything, put};
+use super::{Durability, EngineFixture, FIRST, SECOND, everything, put};
 use crate::{Batch, KeyRange};
 
-pub(super) fn sizes_follow_the_data(bed: &mut impl Bed) {
+pub(super) fn size_estimates_track_data(bed: &mut impl EngineFixture) {
     let engine = bed.open();
     let first_half = KeyRange::between(&[0], &[100]);
     assert_eq!(engine.approximate_bytes(FIRST, KeyRange::ALL), 0);
@@ -23,7 +23,7 @@ pub(super) fn sizes_follow_the_data(bed: &mut impl Bed) {
     assert_eq!(engine.approximate_bytes(SECOND, KeyRange::ALL), 0);
 }
 
-pub(super) fn compacting_changes_nothing_that_is_read(bed: &mut impl Bed) {
+pub(super) fn compaction_preserves_contents(bed: &mut impl EngineFixture) {
     let engine = bed.open();
     for key in 0..100_u8 {
         put(&*engine, FIRST, &[key], &[key; 500], Durability::Unsynced);
@@ -40,7 +40,7 @@ pub(super) fn compacting_changes_nothing_that_is_read(bed: &mut impl Bed) {
     assert_eq!(snapshot.get(FIRST, &[7]).unwrap(), Some(vec![7; 500]));
 }
 
-pub(super) fn a_sound_store_passes_verification(bed: &mut impl Bed) {
+pub(super) fn intact_store_passes_verification(bed: &mut impl EngineFixture) {
     let engine = bed.open();
     for key in 0..100_u8 {
         put(&*engine, FIRST, &[key], &[key; 50], Durability::Synced);
@@ -51,7 +51,7 @@ pub(super) fn a_sound_store_passes_verification(bed: &mut impl Bed) {
     engine.verify_checksums().unwrap();
 }
 
-pub(super) fn statistics_name_the_engine(bed: &mut impl Bed) {
+pub(super) fn stats_include_engine_name(bed: &mut impl EngineFixture) {
     let engine = bed.open();
     put(&*engine, FIRST, b"key", &[1; 1000], Durability::Unsynced);
     let stats = engine.stats();

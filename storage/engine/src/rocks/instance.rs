@@ -7,20 +7,20 @@ use rocksdb::{ColumnFamily, DB};
 use std::ops::Deref;
 
 /// Column family handles indexed by key space number; `None` if the family does not exist.
-struct KnownFamilies<'a>(Vec<Option<&'a ColumnFamily>>);
+struct FamilyHandles<'a>(Vec<Option<&'a ColumnFamily>>);
 
 self_cell::self_cell!(
     pub(super) struct RocksInstance {
         owner: DB,
         #[covariant]
-        dependent: KnownFamilies,
+        dependent: FamilyHandles,
     }
 );
 
 impl RocksInstance {
     pub(super) fn over(db: DB, spaces: &[&str]) -> RocksInstance {
         RocksInstance::new(db, |db| {
-            KnownFamilies(spaces.iter().map(|name| db.cf_handle(name)).collect())
+            FamilyHandles(spaces.iter().map(|name| db.cf_handle(name)).collect())
         })
     }
 

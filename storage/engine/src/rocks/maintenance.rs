@@ -1,6 +1,6 @@
 //! What is done to the store as a whole: sizes, verification, statistics.
 
-use super::failure::explain;
+use super::errors::to_engine_error;
 use super::{Store, families, tuning};
 use crate::{EngineResult, EngineStats, KeyRange, Space};
 use rocksdb::{
@@ -62,12 +62,12 @@ impl Store {
         if counted.is_ok() && entries < COUNTED_ENTRIES_MAX {
             return bytes;
         }
-        bytes.max(self.number(family, properties::CUR_SIZE_ALL_MEM_TABLES))
+        bytes.max(self.int_property(family, properties::CUR_SIZE_ALL_MEM_TABLES))
     }
 
     /// Compacts the range, including the bottommost level, where tombstones are dropped.
     pub(super) fn compact(&self, space: Space, range: KeyRange<'_>) -> EngineResult<()> {
-        let _alone = self.maintenance.lock();
+        let _guard = self.maintenance.lock();
         if range.is_empty() {
             return Ok(());
         }
@@ -88,8 +88,8 @@ impl Store {
     /// Scans every key space through a second, read-only instance with an empty cache, so that
     /// cached blocks cannot mask corruption on disk.
     pub(super) fn verify_checksums(&self) -> EngineResult<()> {
-        let _alone = self.maintenance.lock();
-        let _files_stay = FilesStay::begin(&self.db)?;
+        let _guard = self.maintenance.lock();
+        let _deletion_guard = FileDeletionGuard::begin(&self.db)?;
         let cache = Cache::new_hyper_clock_cache(INSPECTION_CACHE_BYTES, 0);
         let inspected = DB::open_cf_descriptors_read_only(
             &tuning::inspection(&self.options),
@@ -97,7 +97,7 @@ impl Store {
             families(&self.options, &cache)?,
             false,
         )
-        .map_err(explain)?;
+        .map_err(to_engine_error)?;
         for family in self.options.spaces.iter().filter_map(|name| inspected.cf_handle(name)) {
             let mut reads = ReadOptions::default();
             reads.set_verify_checksums(true);
@@ -108,14 +108,15 @@ impl Store {
             while entries.valid() {
                 entries.next();
             }
-            entries.status().map_err(explain)?;
+            entries.status().map_err(to_engine_error)?;
         }
         Ok(())
     }
 
     pub(super) fn stats(&self) -> EngineStats {
         let families = self.all_families();
-        let sum = |property| families.iter().map(|family| self.number(family, property)).sum();
+        let sum =
+            |property| families.iter().map(|family| self.int_property(family, property)).sum();
         let whole = |property| self.db.property_int_value(property).ok().flatten().unwrap_or(0);
         EngineStats {
             name: if self.options.memory_files.is_some() { "rocksdb in memory" } else { "rocksdb" },
@@ -132,24 +133,24 @@ impl Store {
         }
     }
 
-    fn number(&self, family: &ColumnFamily, property: &PropName) -> u64 {
+    fn int_property(&self, family: &ColumnFamily, property: &PropName) -> u64 {
         self.db.property_int_value_cf(family, property).ok().flatten().unwrap_or(0)
     }
 }
 
 /// Guard that disables RocksDB's file deletions until dropped.
-struct FilesStay<'a> {
+struct FileDeletionGuard<'a> {
     db: &'a DB,
 }
 
-impl<'a> FilesStay<'a> {
-    fn begin(db: &'a DB) -> EngineResult<FilesStay<'a>> {
-        db.disable_file_deletions().map_err(explain)?;
-        Ok(FilesStay { db })
+impl<'a> FileDeletionGuard<'a> {
+    fn begin(db: &'a DB) -> EngineResult<FileDeletionGuard<'a>> {
+        db.disable_file_deletions().map_err(to_engine_error)?;
+        Ok(FileDeletionGuard { db })
     }
 }
 
-impl Drop for FilesStay<'_> {
+impl Drop for FileDeletionGuard<'_> {
     fn drop(&mut self) {
         // On failure, obsolete files remain until the next startup removes them.
         let _ = self.db.enable_file_deletions();

@@ -8,13 +8,13 @@
 //! Key spaces are consistent with each other after a crash only because a flush covers all of them
 //! (`atomic_flush`). Nothing here may flush a single space.
 
-mod failure;
+mod errors;
 mod instance;
 mod maintenance;
+mod multi_range_scan;
 mod options;
-mod pages;
 mod read;
-mod seeking;
+mod scan_cache;
 #[cfg(test)]
 mod tests;
 mod tuning;
@@ -25,7 +25,7 @@ use crate::{
     Batch, BatchOperation, Durability, Engine, EngineError, EngineResult, EngineStats, KeyRange,
     Read, Space,
 };
-use failure::explain;
+use errors::to_engine_error;
 use instance::RocksInstance;
 use parking_lot::Mutex;
 use rocksdb::{
@@ -49,7 +49,7 @@ struct Store {
     db: RocksInstance,
     options: RocksOptions,
     cache: Cache,
-    pages: pages::PageCache,
+    pages: scan_cache::ScanCache,
     live_reads: ReadOptions,
     durable_reads: ReadOptions,
     unsynced_writes: WriteOptions,
@@ -63,9 +63,10 @@ impl RocksEngine {
         let cache = Cache::new_hyper_clock_cache(options.cache_capacity(), 0);
         let families = families(&options, &cache)?;
         let database = tuning::database(&options, &cache);
-        let db = DB::open_cf_descriptors(&database, &options.path, families).map_err(explain)?;
+        let db =
+            DB::open_cf_descriptors(&database, &options.path, families).map_err(to_engine_error)?;
 
-        let pages = pages::PageCache::new(
+        let pages = scan_cache::ScanCache::new(
             options.page_bytes,
             options.spaces.len(),
             cache.clone(),
@@ -95,7 +96,7 @@ fn families(options: &RocksOptions, cache: &Cache) -> EngineResult<Vec<ColumnFam
     std::iter::once(&rocksdb::DEFAULT_COLUMN_FAMILY_NAME)
         .chain(options.spaces)
         .map(|name| {
-            let space = tuning::space(name, options, cache).map_err(explain)?;
+            let space = tuning::space(name, options, cache).map_err(to_engine_error)?;
             Ok(ColumnFamilyDescriptor::new(*name, space))
         })
         .collect()
@@ -112,8 +113,8 @@ impl Store {
     }
 
     fn translate(&self, batch: &Batch) -> EngineResult<WriteBatch> {
-        let room = batch.bytes() + batch.len() * RECORD_OVERHEAD_BYTES;
-        let mut translated = WriteBatch::with_capacity_bytes(room);
+        let capacity = batch.bytes() + batch.len() * RECORD_OVERHEAD_BYTES;
+        let mut translated = WriteBatch::with_capacity_bytes(capacity);
         for (space, operation) in batch.iter() {
             let family = self.family(space)?;
             match operation {
@@ -136,7 +137,7 @@ impl Store {
         // End the write even if it failed: RocksDB accepts no writes after a partial batch, so the
         // visible state is final.
         self.pages.end_write(&touched, self.db.latest_sequence_number());
-        written.map_err(explain)?;
+        written.map_err(to_engine_error)?;
         if durability == Durability::Synced {
             self.flush()?;
         }
@@ -146,11 +147,11 @@ impl Store {
     fn flush(&self) -> EngineResult<()> {
         let mut wait = FlushOptions::default();
         wait.set_wait(true);
-        self.db.flush_cfs_opt(&self.all_families(), &wait).map_err(explain)
+        self.db.flush_cfs_opt(&self.all_families(), &wait).map_err(to_engine_error)
     }
 
     fn get_durable(&self, space: Space, key: &[u8]) -> EngineResult<Option<Vec<u8>>> {
-        self.db.get_cf_opt(self.family(space)?, key, &self.durable_reads).map_err(explain)
+        self.db.get_cf_opt(self.family(space)?, key, &self.durable_reads).map_err(to_engine_error)
     }
 }
 

@@ -6,10 +6,10 @@ use std::path::PathBuf;
 
 /// Bounds of the total memtable size. Larger memtables reduce flush and compaction work, but
 /// lengthen log replay after a crash (about 100 MB/s).
-const MEMTABLES_LEAST: usize = 64 << 20;
-const MEMTABLES_MOST: usize = 256 << 20;
+const MIN_MEMTABLE_BYTES: usize = 64 << 20;
+const MAX_MEMTABLE_BYTES: usize = 256 << 20;
 /// Memtables get one eighth of the memory setting; the rest is read cache.
-const MEMTABLES_PART: usize = 8;
+const MEMTABLE_DIVISOR: usize = 8;
 /// Size of a scan cache page, a few hundred documents: large enough to amortise the page lookup,
 /// small enough to rebuild cheaply after invalidation.
 const PAGE_BYTES: usize = 64 << 10;
@@ -24,9 +24,9 @@ pub struct RocksOptions {
     pub spaces: &'static [&'static str],
     /// Those of them in which single keys are looked up all the time, most of which are not there or
     /// rest on disk: their memory tables have a filter in front.
-    pub looked_up: &'static [&'static str],
+    pub point_lookup_spaces: &'static [&'static str],
     /// Key spaces in which a few keys are overwritten repeatedly. Their memtables use insert hints.
-    pub rewritten: &'static [&'static str],
+    pub hot_key_spaces: &'static [&'static str],
     /// Total memory budget for caches, memtables and their overhead.
     pub cache_bytes: usize,
     /// The part of `cache_bytes` available to the memtables of all key spaces.
@@ -46,10 +46,10 @@ impl RocksOptions {
         RocksOptions {
             path: path.into(),
             spaces,
-            looked_up: &[],
-            rewritten: &[],
+            point_lookup_spaces: &[],
+            hot_key_spaces: &[],
             cache_bytes: 256 << 20,
-            memtable_bytes: MEMTABLES_LEAST,
+            memtable_bytes: MIN_MEMTABLE_BYTES,
             page_bytes: PAGE_BYTES,
             open_files_max: 1000,
             background_jobs: background_jobs(),
@@ -59,7 +59,8 @@ impl RocksOptions {
 
     /// Sets the memory budget and derives the memtable size from it.
     pub fn with_memory(self, bytes: usize) -> RocksOptions {
-        let memtable_bytes = (bytes / MEMTABLES_PART).clamp(MEMTABLES_LEAST, MEMTABLES_MOST);
+        let memtable_bytes =
+            (bytes / MEMTABLE_DIVISOR).clamp(MIN_MEMTABLE_BYTES, MAX_MEMTABLE_BYTES);
         RocksOptions { cache_bytes: bytes, memtable_bytes, ..self }
     }
 

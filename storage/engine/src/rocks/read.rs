@@ -4,23 +4,23 @@
 //! find what they look for in [`super::pages`]. Values are shown to the caller where they are kept, in a
 //! block, memory table or page.
 
-use super::failure::explain;
-use super::pages::{PageAnswer, PageLookup};
-use super::seeking::ScanAlone;
+use super::errors::to_engine_error;
+use super::multi_range_scan::SingleRangeScanner;
+use super::scan_cache::{PageLookup, PageLookupResult};
 use super::{RocksEngine, Store};
-use crate::{Direction, EngineResult, EntryVisitor, KeyRange, PassingVisitor, Read, Space};
+use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Read, ScanProgressVisitor, Space};
 use rocksdb::{ColumnFamily, DB, DBPinnableSlice, ReadOptions, SnapshotWithThreadMode};
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
 /// Keys per `MultiGet` call: enough for RocksDB to read blocks in parallel, few enough that the
 /// pinned blocks are a small part of the cache.
-const LOOKUPS_AT_ONCE: usize = 128;
+const MULTI_GET_BATCH_SIZE: usize = 128;
 
 type RocksSnapshot<'a> = SnapshotWithThreadMode<'a, DB>;
 
 /// A RocksDB snapshot and the read options that refer to it.
-struct Moment<'a> {
+struct SnapshotHandle<'a> {
     snapshot: RocksSnapshot<'a>,
     reads: ReadOptions,
 }
@@ -30,7 +30,7 @@ self_cell::self_cell!(
     pub(super) struct Snapshot {
         owner: Arc<Store>,
         #[covariant]
-        dependent: Moment,
+        dependent: SnapshotHandle,
     }
 );
 
@@ -40,7 +40,7 @@ impl Snapshot {
             let snapshot = store.db.snapshot();
             let mut reads = ReadOptions::default();
             reads.set_snapshot(&snapshot);
-            Moment { snapshot, reads }
+            SnapshotHandle { snapshot, reads }
         })
     }
 
@@ -61,21 +61,23 @@ impl Snapshot {
     ) -> EngineResult<()> {
         let (store, reads) = (self.borrow_owner(), &self.borrow_dependent().reads);
         let family = store.family(space)?;
-        for (keys, first) in keys.chunks(LOOKUPS_AT_ONCE).zip((0..).step_by(LOOKUPS_AT_ONCE)) {
+        for (keys, first) in
+            keys.chunks(MULTI_GET_BATCH_SIZE).zip((0..).step_by(MULTI_GET_BATCH_SIZE))
+        {
             let pages = lookup.pages_of(keys);
             let answers = pages.answers(keys);
             let unknown =
-                keys.iter().zip(&answers).filter(|(_, it)| matches!(it, PageAnswer::Unknown));
+                keys.iter().zip(&answers).filter(|(_, it)| matches!(it, PageLookupResult::Unknown));
             let missed: Vec<&[u8]> = unknown.map(|(key, _)| *key).collect();
-            let mut stored = store.get_together(family, &missed, reads).into_iter();
+            let mut stored = store.multi_get(family, &missed, reads).into_iter();
             for (answer, position) in answers.into_iter().zip(first..) {
-                if let PageAnswer::Known(value) = answer {
+                if let PageLookupResult::Known(value) = answer {
                     visit(position, value);
                 } else if let Some(value) = stored.next() {
-                    visit(position, value.map_err(explain)?.as_deref());
+                    visit(position, value.map_err(to_engine_error)?.as_deref());
                 }
             }
-            lookup.missed(&missed, &|range, direction, visit| {
+            lookup.record_misses(&missed, &|range, direction, visit| {
                 store.scan(self.scan_options(), space, range, direction, visit)
             });
         }
@@ -92,7 +94,7 @@ impl Store {
         visit: &mut dyn FnMut(&[u8]),
     ) -> EngineResult<bool> {
         let stored = self.db.get_pinned_cf_opt(self.family(space)?, key, reads);
-        let Some(value) = stored.map_err(explain)? else { return Ok(false) };
+        let Some(value) = stored.map_err(to_engine_error)? else { return Ok(false) };
         visit(&value);
         Ok(true)
     }
@@ -106,9 +108,9 @@ impl Store {
     ) -> EngineResult<()> {
         let family = self.family(space)?;
         let mut position = 0;
-        for keys in keys.chunks(LOOKUPS_AT_ONCE) {
-            for value in self.get_together(family, keys, reads) {
-                visit(position, value.map_err(explain)?.as_deref());
+        for keys in keys.chunks(MULTI_GET_BATCH_SIZE) {
+            for value in self.multi_get(family, keys, reads) {
+                visit(position, value.map_err(to_engine_error)?.as_deref());
                 position += 1;
             }
         }
@@ -117,7 +119,7 @@ impl Store {
 
     /// Runs a `MultiGet` and returns the values in request order. Keys are sorted here because
     /// RocksDB's own sort follows several pointers per comparison.
-    fn get_together(
+    fn multi_get(
         &self,
         family: &ColumnFamily,
         keys: &[&[u8]],
@@ -136,8 +138,8 @@ impl Store {
         let found = self.db.batched_multi_get_cf_opt(family, in_order, true, reads);
         let mut values: Vec<_> = keys.iter().map(|_| Ok(None)).collect();
         for ((_, position), value) in sorted.iter().zip(found) {
-            if let Some(place) = values.get_mut(*position) {
-                *place = value;
+            if let Some(slot) = values.get_mut(*position) {
+                *slot = value;
             }
         }
         values
@@ -182,7 +184,7 @@ impl Store {
             }
         }
         // An iterator also becomes invalid on error, so check its status.
-        entries.status().map_err(explain)
+        entries.status().map_err(to_engine_error)
     }
 }
 
@@ -208,7 +210,7 @@ impl Read for RocksEngine {
         visit: &mut dyn FnMut(usize, Option<&[u8]>),
     ) -> EngineResult<()> {
         // Use a snapshot, so that all chunks of the lookup see the same state.
-        if keys.len() > LOOKUPS_AT_ONCE {
+        if keys.len() > MULTI_GET_BATCH_SIZE {
             return Snapshot::take(Arc::clone(&self.store)).get_many(space, keys, visit);
         }
         self.store.get_many(&self.store.live_reads, space, keys, visit)
@@ -220,13 +222,13 @@ impl Read for RocksEngine {
         ranges: &[KeyRange<'_>],
         direction: Direction,
         visit: &mut EntryVisitor<'_>,
-        pass: &mut PassingVisitor<'_>,
+        on_progress: &mut ScanProgressVisitor<'_>,
     ) -> EngineResult<()> {
         match ranges {
             [range] => self.scan(space, *range, direction, visit),
             _ => {
                 let snapshot = Snapshot::take(Arc::clone(&self.store));
-                snapshot.scan_ranges(space, ranges, direction, visit, pass)
+                snapshot.scan_ranges(space, ranges, direction, visit, on_progress)
             }
         }
     }
@@ -258,7 +260,8 @@ impl Read for Snapshot {
         keys: &[&[u8]],
         visit: &mut dyn FnMut(usize, Option<&[u8]>),
     ) -> EngineResult<()> {
-        let (store, Moment { snapshot, reads }) = (self.borrow_owner(), self.borrow_dependent());
+        let (store, SnapshotHandle { snapshot, reads }) =
+            (self.borrow_owner(), self.borrow_dependent());
         let now = snapshot.sequence_number();
         match keys.first().and_then(|key| store.pages.lookup(space, key, now)) {
             Some(lookup) => self.get_many_with_pages(&lookup, space, keys, visit),
@@ -272,17 +275,18 @@ impl Read for Snapshot {
         ranges: &[KeyRange<'_>],
         direction: Direction,
         visit: &mut EntryVisitor<'_>,
-        _: &mut PassingVisitor<'_>,
+        _: &mut ScanProgressVisitor<'_>,
     ) -> EngineResult<()> {
-        let alone: &ScanAlone<'_> = &|range, visit| self.scan(space, range, direction, visit);
+        let scan_single: &SingleRangeScanner<'_> =
+            &|range, visit| self.scan(space, range, direction, visit);
         if let [range] = ranges {
-            return alone(*range, visit);
+            return scan_single(*range, visit);
         }
         self.borrow_owner().scan_ranges(
             self.scan_options(),
             (space, ranges, direction),
             visit,
-            alone,
+            scan_single,
         )
     }
 

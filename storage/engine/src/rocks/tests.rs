@@ -26,7 +26,7 @@ fn put(engine: &RocksEngine, space: Space, key: &[u8], value: &[u8], durability:
 }
 
 /// Opens a store with enough memory to hold all test data.
-fn roomy(directory: &TempDir) -> RocksEngine {
+fn large_engine(directory: &TempDir) -> RocksEngine {
     let options = data(directory);
     let options = RocksOptions { memtable_bytes: 8 << 20, cache_bytes: 64 << 20, ..options };
     RocksEngine::open(options).unwrap()
@@ -93,7 +93,8 @@ fn automatic_flush_is_atomic_across_spaces() {
         batch.put(MARKS, b"reached", &number.to_be_bytes());
         engine.write(&batch, Durability::Unsynced).unwrap();
     }
-    let durable = engine.get_durable(MARKS, b"reached").unwrap().expect("expected an automatic flush");
+    let durable =
+        engine.get_durable(MARKS, b"reached").unwrap().expect("expected an automatic flush");
     let reached = u32::from_be_bytes(durable.try_into().unwrap());
     assert!(reached < 19_999, "the last writes must still be unflushed");
     let row = |number: u32| engine.get_durable(ROWS, &number.to_be_bytes()).unwrap();
@@ -103,7 +104,7 @@ fn automatic_flush_is_atomic_across_spaces() {
 #[test]
 fn range_tombstones_trigger_flush() {
     let directory = tempfile::tempdir().unwrap();
-    let engine = roomy(&directory);
+    let engine = large_engine(&directory);
     for number in 0..3000_u32 {
         let mut batch = Batch::new();
         batch.delete_range(ROWS, &number.to_be_bytes(), &(number + 1).to_be_bytes());
@@ -111,9 +112,12 @@ fn range_tombstones_trigger_flush() {
         engine.write(&batch, Durability::Unsynced).unwrap();
     }
     // The flush runs in the background, so poll for it.
-    let patience = Instant::now() + Duration::from_secs(60);
+    let deadline = Instant::now() + Duration::from_secs(60);
     while engine.get_durable(MARKS, b"reached").unwrap().is_none() {
-        assert!(Instant::now() < patience, "thousands of range tombstones are still in the memtable");
+        assert!(
+            Instant::now() < deadline,
+            "thousands of range tombstones are still in the memtable"
+        );
         std::thread::sleep(Duration::from_millis(10));
     }
 }
@@ -263,7 +267,7 @@ fn memtable_size_scales_with_memory() {
 #[test]
 fn memtables_are_charged_to_cache() {
     let directory = tempfile::tempdir().unwrap();
-    let engine = roomy(&directory);
+    let engine = large_engine(&directory);
     let before = engine.stats().cache_bytes;
     put_two_megabytes(&engine, 7);
     assert!(engine.stats().cache_bytes >= before + (2 << 20));
@@ -286,16 +290,16 @@ fn flush_prepopulates_block_cache() {
 #[test]
 fn compaction_evicts_obsolete_blocks() {
     let directory = tempfile::tempdir().unwrap();
-    let engine = roomy(&directory);
+    let engine = large_engine(&directory);
     for round in 0..16 {
         put_two_megabytes(&engine, round);
         engine.flush().unwrap();
     }
     // Wait for the compactions triggered by the flushes. A few files remain, below the compaction
     // trigger.
-    let patience = Instant::now() + Duration::from_secs(60);
+    let deadline = Instant::now() + Duration::from_secs(60);
     while engine.stats().cache_bytes > 16 << 20 {
-        assert!(Instant::now() < patience, "blocks of deleted SST files are still cached");
+        assert!(Instant::now() < deadline, "blocks of deleted SST files are still cached");
         std::thread::sleep(Duration::from_millis(10));
     }
 }
@@ -330,7 +334,7 @@ fn stats_track_data() {
 #[test]
 fn insert_hints_only_for_hot_key_spaces() {
     let directory = tempfile::tempdir().unwrap();
-    let options = RocksOptions { rewritten: &["marks"], ..data(&directory) };
+    let options = RocksOptions { hot_key_spaces: &["marks"], ..data(&directory) };
     drop(RocksEngine::open(options.clone()).unwrap());
     let files = std::fs::read_dir(&options.path).unwrap().map(|file| file.unwrap().path());
     let newest = files.filter(|path| name(path).starts_with("OPTIONS")).max().unwrap();

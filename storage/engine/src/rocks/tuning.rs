@@ -20,28 +20,28 @@ const INDEX_RESTART_INTERVAL: i32 = 32;
 const BLOOM_BITS_PER_KEY: f64 = 10.0;
 /// Memtable Bloom filter size as a fraction of the memtable: over ten bits per row for rows of 70
 /// bytes or more.
-const MEMTABLE_FILTER_PART: f64 = 0.02;
+const MEMTABLE_BLOOM_RATIO: f64 = 0.02;
 /// Prepopulates the block cache on flush and compaction, so that reads need not reload and
 /// decompress that data, and evicts the blocks of deleted files immediately. The `rocksdb` crate
 /// exposes this option and the next three only as strings.
-const KEEP_WHAT_IS_WRITTEN: &str = "uncache_aggressiveness=300;\
+const PREPOPULATE_BLOCK_CACHE: &str = "uncache_aggressiveness=300;\
     block_based_table_factory={prepopulate_block_cache=kFlushAndCompaction}";
 /// Delays bottommost compaction by ten minutes. Otherwise the first snapshot released after a bulk
 /// load would trigger a rewrite of all loaded files, competing with client requests.
-const REST_BEFORE_PACKING: &str = "bottommost_file_compaction_delay=600";
+const BOTTOMMOST_COMPACTION_DELAY: &str = "bottommost_file_compaction_delay=600";
 /// Flushes a memtable after 1000 range tombstones. Reads re-sort all in-memory range tombstones
 /// after each range deletion, and tombstones are too small to trigger a size-based flush, so
 /// repeated collection drops would slow reads.
-const DELETED_RANGES_IN_MEMORY: &str = "memtable_max_range_deletions=1000";
+const MEMTABLE_RANGE_DELETION_LIMIT: &str = "memtable_max_range_deletions=1000";
 /// Memtable insert hints: a new version of a key is inserted next to the previous one without a
 /// skip list search. Costs 250 bytes per key.
-const REMEMBER_PLACES_OF_KEYS: &str = "memtable_insert_with_hint_prefix_extractor=capped:64";
+const MEMTABLE_INSERT_HINTS: &str = "memtable_insert_with_hint_prefix_extractor=capped:64";
 /// The first SST format whose block checksums include the block's offset, which detects misdirected
 /// writes.
 const TABLE_FORMAT: i32 = 6;
 /// Retention limits for RocksDB's info log files.
-const REPORTS_KEPT: usize = 3;
-const REPORT_BYTES_MAX: usize = 4 << 20;
+const MAX_INFO_LOG_FILES: usize = 3;
+const MAX_INFO_LOG_BYTES: usize = 4 << 20;
 /// The manifest is read in full at startup, so it is rewritten when it reaches this size.
 const MANIFEST_BYTES_MAX: usize = 16 << 20;
 /// Background jobs sync incrementally, so that one large fsync does not delay the replicated log's
@@ -63,8 +63,8 @@ pub(super) fn database(options: &RocksOptions, cache: &Cache) -> Options {
     database.set_bytes_per_sync(BYTES_PER_SYNC);
     database.set_max_manifest_file_size(MANIFEST_BYTES_MAX);
     database.set_manifest_preallocation_size(64 << 10);
-    database.set_keep_log_file_num(REPORTS_KEPT);
-    database.set_max_log_file_size(REPORT_BYTES_MAX);
+    database.set_keep_log_file_num(MAX_INFO_LOG_FILES);
+    database.set_max_log_file_size(MAX_INFO_LOG_BYTES);
     database.set_log_level(LogLevel::Info);
     // Delete obsolete files in the background instead of on reader threads.
     database.set_avoid_unnecessary_blocking_io(true);
@@ -115,7 +115,7 @@ pub(super) fn space(
     blocks.set_block_cache(cache);
     blocks.set_block_size(BLOCK_BYTES);
     blocks.set_block_restart_interval(RESTART_INTERVAL);
-    if !options.looked_up.contains(&name) {
+    if !options.point_lookup_spaces.contains(&name) {
         blocks.set_index_block_restart_interval(INDEX_RESTART_INTERVAL);
     }
     blocks.set_format_version(TABLE_FORMAT);
@@ -129,19 +129,21 @@ pub(super) fn space(
 
     let mut space = Options::default();
     space.set_block_based_table_factory(&blocks);
-    let named = format!("{KEEP_WHAT_IS_WRITTEN};{REST_BEFORE_PACKING};{DELETED_RANGES_IN_MEMORY}");
+    let named = format!(
+        "{PREPOPULATE_BLOCK_CACHE};{BOTTOMMOST_COMPACTION_DELAY};{MEMTABLE_RANGE_DELETION_LIMIT}"
+    );
     space = space.get_options_from_string(named)?;
-    if options.rewritten.contains(&name) {
-        space = space.get_options_from_string(REMEMBER_PLACES_OF_KEYS)?;
+    if options.hot_key_spaces.contains(&name) {
+        space = space.get_options_from_string(MEMTABLE_INSERT_HINTS)?;
     }
     // Any one key space may use the whole memtable budget; the write buffer manager bounds the
     // total.
     space.set_write_buffer_size(options.memtable_bytes);
     space.set_arena_block_size(arena_bytes(options));
     space.set_max_write_buffer_number(4);
-    if options.looked_up.contains(&name) {
+    if options.point_lookup_spaces.contains(&name) {
         space.set_memtable_whole_key_filtering(true);
-        space.set_memtable_prefix_bloom_ratio(MEMTABLE_FILTER_PART);
+        space.set_memtable_prefix_bloom_ratio(MEMTABLE_BLOOM_RATIO);
     }
     space.set_level_compaction_dynamic_level_bytes(true);
     space.set_compression_type(DBCompressionType::Lz4);

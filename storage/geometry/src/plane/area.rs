@@ -43,7 +43,7 @@ impl FlatBounds {
         FlatBounds { low, high }
     }
 
-    fn has(self, point: FlatPoint) -> bool {
+    fn contains(self, point: FlatPoint) -> bool {
         self.low.x <= point.x
             && point.x <= self.high.x
             && self.low.y <= point.y
@@ -80,7 +80,7 @@ impl FlatArea {
 
     pub(crate) fn contains(&self, point: FlatPoint) -> bool {
         match self {
-            FlatArea::Box(bounds) => bounds.has(point),
+            FlatArea::Box(bounds) => bounds.contains(point),
             FlatArea::Circle { center, radius } => is_in_circle(*center, *radius, point),
             FlatArea::Polygon(corners) => is_in_polygon(corners, point),
         }
@@ -141,11 +141,11 @@ fn is_in_polygon(corners: &[FlatPoint], point: FlatPoint) -> bool {
     let mut crossings = 0_usize;
     let ends = corners.iter().skip(1).chain(corners.first());
     for (from, to) in corners.iter().zip(ends) {
-        if *from == point || is_on_level_edge(*from, *to, point) {
+        if *from == point || is_on_horizontal_edge(*from, *to, point) {
             return true;
         }
-        let is_beside = point.y > from.y.min(to.y) && point.y <= from.y.max(to.y);
-        if !is_beside || point.x > from.x.max(to.x) {
+        let spans_y = point.y > from.y.min(to.y) && point.y <= from.y.max(to.y);
+        if !spans_y || point.x > from.x.max(to.x) {
             continue;
         }
         if from.x == to.x {
@@ -161,7 +161,7 @@ fn is_in_polygon(corners: &[FlatPoint], point: FlatPoint) -> bool {
     crossings % 2 == 1
 }
 
-fn is_on_level_edge(from: FlatPoint, to: FlatPoint, point: FlatPoint) -> bool {
+fn is_on_horizontal_edge(from: FlatPoint, to: FlatPoint, point: FlatPoint) -> bool {
     from.y == to.y
         && point.y == from.y
         && point.x >= from.x.min(to.x)
@@ -204,9 +204,9 @@ mod tests {
         ];
         for (corners, within, outside) in cases {
             let polygon = area(FlatArea::parse_polygon, numbers(corners)).unwrap();
-            let has = |(x, y): &(f64, f64)| polygon.contains(FlatPoint { x: *x, y: *y });
-            assert!(within.iter().all(has), "{corners:?}");
-            assert!(!outside.iter().any(has), "{corners:?}");
+            let contains = |(x, y): &(f64, f64)| polygon.contains(FlatPoint { x: *x, y: *y });
+            assert!(within.iter().all(contains), "{corners:?}");
+            assert!(!outside.iter().any(contains), "{corners:?}");
         }
     }
 

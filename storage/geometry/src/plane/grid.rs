@@ -2,7 +2,7 @@
 
 use super::area::ROUNDING;
 use super::{FlatArea, FlatBounds};
-use crate::cells::joined;
+use crate::cells::merge_ranges;
 use crate::{CellRange, FlatPoint};
 use quire_bson::{Number, RawDoc};
 use std::collections::VecDeque;
@@ -25,7 +25,7 @@ impl Eq for PlaneGrid {}
 
 /// A planar query region in grid coordinates, for testing index cells.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct SearchedGrid {
+pub(crate) struct GridRegion {
     grid: PlaneGrid,
     /// Inclusive range of leaf columns that the region touches; likewise `rows`.
     columns: (u64, u64),
@@ -37,14 +37,14 @@ pub(crate) struct SearchedGrid {
 #[derive(Clone, Copy, Debug)]
 struct FlatRing {
     center: FlatPoint,
-    least: f64,
-    most: f64,
+    min_distance: f64,
+    max_distance: f64,
 }
 
 /// A quadtree node, identified by its depth, column and row.
 #[derive(Clone, Copy)]
 struct Quadrant {
-    halvings: u32,
+    depth: u32,
     column: u64,
     row: u64,
 }
@@ -75,7 +75,7 @@ impl PlaneGrid {
     }
 
     /// Returns the grid's minimum and maximum coordinate.
-    pub fn ends(&self) -> (f64, f64) {
+    pub fn coordinate_range(&self) -> (f64, f64) {
         (self.low, self.high)
     }
 
@@ -84,8 +84,8 @@ impl PlaneGrid {
         if !self.has(point) {
             return None;
         }
-        let (column, row) = (self.place(point.x), self.place(point.y));
-        Some(Quadrant { halvings: self.bits, column, row }.cells().first)
+        let (column, row) = (self.grid_index(point.x), self.grid_index(point.y));
+        Some(Quadrant { depth: self.bits, column, row }.cells().first)
     }
 
     /// Returns the cell ranges that cover a rectangle.
@@ -95,42 +95,47 @@ impl PlaneGrid {
 
     /// Returns the cell ranges that cover a shape.
     pub(crate) fn ranges_of(&self, area: &FlatArea) -> Vec<CellRange> {
-        let searched = self.searched(area);
-        let whole = Quadrant { halvings: 0, column: 0, row: 0 };
+        let region = self.region(area);
+        let whole = Quadrant { depth: 0, column: 0, row: 0 };
         let (mut open, mut found) = (VecDeque::from([whole]), Vec::new());
         while let Some(quadrant) = open.pop_front() {
-            let columns = quadrant.places(quadrant.column, self.bits);
-            let rows = quadrant.places(quadrant.row, self.bits);
-            let Some(is_within) = searched.has(columns, rows) else { continue };
+            let columns = quadrant.leaf_span(quadrant.column, self.bits);
+            let rows = quadrant.leaf_span(quadrant.row, self.bits);
+            let Some(is_within) = region.has(columns, rows) else { continue };
             let are_enough = open.len().saturating_add(found.len()) >= RANGES_MAX;
-            if is_within || are_enough || quadrant.halvings == self.bits {
+            if is_within || are_enough || quadrant.depth == self.bits {
                 found.push(quadrant.cells());
             } else {
                 open.extend(quadrant.quarters());
             }
         }
         found.sort_unstable();
-        joined(found, 1)
+        merge_ranges(found, 1)
     }
 
     /// Converts a shape to a region for testing individual cells.
-    pub(crate) fn searched(&self, area: &FlatArea) -> SearchedGrid {
+    pub(crate) fn region(&self, area: &FlatArea) -> GridRegion {
         match area {
             FlatArea::Circle { center, radius } => self.ring(*center, 0.0, *radius),
-            FlatArea::Box(_) | FlatArea::Polygon(_) => self.searched_in(area.bounds(), None),
+            FlatArea::Box(_) | FlatArea::Polygon(_) => self.region_in(area.bounds(), None),
         }
     }
 
     /// Returns the region between two distances from `center`, for testing individual cells.
-    pub(crate) fn ring(&self, center: FlatPoint, least: f64, most: f64) -> SearchedGrid {
-        let ring = FlatRing { center, least, most };
-        self.searched_in(FlatBounds::around(center, most), Some(ring))
+    pub(crate) fn ring(
+        &self,
+        center: FlatPoint,
+        min_distance: f64,
+        max_distance: f64,
+    ) -> GridRegion {
+        let ring = FlatRing { center, min_distance, max_distance };
+        self.region_in(FlatBounds::around(center, max_distance), Some(ring))
     }
 
-    fn searched_in(&self, bounds: FlatBounds, circle: Option<FlatRing>) -> SearchedGrid {
-        let columns = (self.place(bounds.low.x), self.place(bounds.high.x));
-        let rows = (self.place(bounds.low.y), self.place(bounds.high.y));
-        SearchedGrid { grid: *self, columns, rows, circle }
+    fn region_in(&self, bounds: FlatBounds, circle: Option<FlatRing>) -> GridRegion {
+        let columns = (self.grid_index(bounds.low.x), self.grid_index(bounds.high.x));
+        let rows = (self.grid_index(bounds.low.y), self.grid_index(bounds.high.y));
+        GridRegion { grid: *self, columns, rows, circle }
     }
 
     /// Returns lower and upper bounds on the distance from `center` to a block of cells. The block
@@ -155,52 +160,54 @@ impl PlaneGrid {
     }
 
     /// Returns the leaf column or row of a coordinate, clamped to the grid.
-    fn place(&self, at: f64) -> u64 {
+    fn grid_index(&self, at: f64) -> u64 {
         let count = 1_u64 << self.bits;
         // The float-to-integer cast saturates.
-        let place = ((at - self.low) / (self.high - self.low) * count as f64) as u64;
-        place.min(count - 1)
+        let grid_index = ((at - self.low) / (self.high - self.low) * count as f64) as u64;
+        grid_index.min(count - 1)
     }
 }
 
-impl SearchedGrid {
+impl GridRegion {
     /// Returns whether a point in `cell` may lie in the region.
-    pub(crate) fn may_have(&self, cell: i64) -> bool {
-        let turns = (cell.cast_unsigned() ^ (1 << 63)) >> (64 - 2 * self.grid.bits);
-        let (column, row) = (gathered(turns >> 1), gathered(turns));
+    pub(crate) fn may_contain(&self, cell: i64) -> bool {
+        let morton = (cell.cast_unsigned() ^ (1 << 63)) >> (64 - 2 * self.grid.bits);
+        let (column, row) = (compact_bits(morton >> 1), compact_bits(morton));
         self.has((column, column), (row, row)).is_some()
     }
 
     /// Tests a block of cells against the region: `Some(true)` if contained, `Some(false)` if
     /// overlapping, `None` if disjoint.
     fn has(&self, columns: (u64, u64), rows: (u64, u64)) -> Option<bool> {
-        let is_beside = |(first, last): (u64, u64), own: (u64, u64)| last < own.0 || own.1 < first;
+        let is_disjoint =
+            |(first, last): (u64, u64), own: (u64, u64)| last < own.0 || own.1 < first;
         let is_between =
             |(first, last): (u64, u64), own: (u64, u64)| own.0 <= first && last <= own.1;
-        if is_beside(columns, self.columns) || is_beside(rows, self.rows) {
+        if is_disjoint(columns, self.columns) || is_disjoint(rows, self.rows) {
             return None;
         }
-        let Some(FlatRing { center, least, most }) = self.circle else {
+        let Some(FlatRing { center, min_distance, max_distance }) = self.circle else {
             return Some(is_between(columns, self.columns) && is_between(rows, self.rows));
         };
         // A fifth of a circle's bounding box lies outside the circle, so test distances too.
-        let (nearest, farthest) = self.grid.distances((columns, rows), center, most);
-        (nearest <= most && least <= farthest).then_some(least <= nearest && farthest <= most)
+        let (nearest, farthest) = self.grid.distances((columns, rows), center, max_distance);
+        (nearest <= max_distance && min_distance <= farthest)
+            .then_some(min_distance <= nearest && farthest <= max_distance)
     }
 }
 
 impl Quadrant {
     /// Returns the inclusive range of leaf columns or rows that this node spans.
-    fn places(self, place: u64, bits: u32) -> (u64, u64) {
-        let finer = bits - self.halvings;
-        let first = place << finer;
+    fn leaf_span(self, grid_index: u64, bits: u32) -> (u64, u64) {
+        let finer = bits - self.depth;
+        let first = grid_index << finer;
         (first, first + ((1_u64 << finer) - 1))
     }
 
     fn quarters(self) -> [Quadrant; 4] {
         let (column, row) = (self.column << 1, self.row << 1);
         [(0, 0), (0, 1), (1, 0), (1, 1)].map(|(right, up)| Quadrant {
-            halvings: self.halvings + 1,
+            depth: self.depth + 1,
             column: column | right,
             row: row | up,
         })
@@ -209,10 +216,10 @@ impl Quadrant {
     /// Returns the node's cell id range: the interleaved column and row bits, followed by any
     /// suffix.
     fn cells(self) -> CellRange {
-        let turns = (spread(self.column) << 1) | spread(self.row);
-        let finer = 64 - 2 * self.halvings;
-        let first = turns.checked_shl(finer).unwrap_or(0);
-        let last = first | u64::MAX.checked_shr(2 * self.halvings).unwrap_or(0);
+        let morton = (spread(self.column) << 1) | spread(self.row);
+        let finer = 64 - 2 * self.depth;
+        let first = morton.checked_shl(finer).unwrap_or(0);
+        let last = first | u64::MAX.checked_shr(2 * self.depth).unwrap_or(0);
         // Flipping the top bit preserves the order when cast to a signed integer.
         let number = |cell: u64| (cell ^ (1 << 63)).cast_signed();
         CellRange { first: number(first), last: number(last) }
@@ -220,7 +227,7 @@ impl Quadrant {
 }
 
 /// Extracts the even bits of a Morton code; the inverse of [`spread`].
-fn gathered(bits: u64) -> u64 {
+fn compact_bits(bits: u64) -> u64 {
     let steps = [
         (1, 0x3333_3333_3333_3333),
         (2, 0x0F0F_0F0F_0F0F_0F0F),
@@ -269,7 +276,7 @@ mod tests {
         let on_border = FlatPoint { x: 11.0, y: 5.0 };
         let ranges = grid.ranges(FlatBounds::around(center, center.distance(on_border)));
         let cell = grid.cell(on_border).unwrap();
-        assert!(ranges.iter().any(|range| range.has(cell)));
+        assert!(ranges.iter().any(|range| range.contains(cell)));
     }
 
     #[test]
@@ -277,7 +284,7 @@ mod tests {
         let grid = PlaneGrid::of_index(RawDoc::EMPTY);
         let center = FlatPoint { x: 0.0, y: 0.0 };
         let corner = grid.cell(FlatPoint { x: 99.0, y: 99.0 }).unwrap();
-        let has_corner = |ranges: Vec<CellRange>| ranges.iter().any(|range| range.has(corner));
+        let has_corner = |ranges: Vec<CellRange>| ranges.iter().any(|range| range.contains(corner));
         assert!(has_corner(grid.ranges(FlatBounds::around(center, 100.0))));
         assert!(!has_corner(grid.ranges_of(&FlatArea::Circle { center, radius: 100.0 })));
     }
@@ -287,7 +294,7 @@ mod tests {
     fn cell_filter_is_nearly_exact() {
         let grid = PlaneGrid::of_index(RawDoc::EMPTY);
         let circle = FlatArea::Circle { center: FlatPoint { x: 1.0, y: 2.0 }, radius: 0.1 };
-        let (searched, ranges) = (grid.searched(&circle), grid.ranges_of(&circle));
+        let (region, ranges) = (grid.region(&circle), grid.ranges_of(&circle));
         let steps = || (-150..=150_i32).map(|step| f64::from(step) / 1000.0 + 0.0003);
         let points =
             steps().flat_map(|x| steps().map(move |y| FlatPoint { x: 1.0 + x, y: 2.0 + y }));
@@ -295,8 +302,8 @@ mod tests {
         for point in points {
             let cell = grid.cell(point).unwrap();
             found += i32::from(circle.contains(point));
-            let_pass += i32::from(searched.may_have(cell));
-            in_ranges += i32::from(ranges.iter().any(|range| range.has(cell)));
+            let_pass += i32::from(region.may_contain(cell));
+            in_ranges += i32::from(ranges.iter().any(|range| range.contains(cell)));
         }
         assert!((31_000..32_000).contains(&found), "{found}");
         assert!((found..found + 50).contains(&let_pass), "{found}, {let_pass}");
@@ -319,13 +326,13 @@ mod tests {
             let circle = FlatArea::Circle { center, radius };
             if let Some(cell) = grid.cell(point).filter(|_| circle.contains(point)) {
                 let ranges = grid.ranges_of(&circle);
-                prop_assert!(ranges.iter().any(|range| range.has(cell)));
-                prop_assert!(grid.searched(&circle).may_have(cell));
+                prop_assert!(ranges.iter().any(|range| range.contains(cell)));
+                prop_assert!(grid.region(&circle).may_contain(cell));
                 let distance = center.distance(point);
-                prop_assert!(grid.ring(center, distance, radius).may_have(cell));
+                prop_assert!(grid.ring(center, distance, radius).may_contain(cell));
                 let cell_size = 1440.0 / (1_u64 << bits) as f64;
                 let is_far = distance + cell_size < radius;
-                prop_assert!(!is_far || !grid.ring(center, radius, 300.0).may_have(cell));
+                prop_assert!(!is_far || !grid.ring(center, radius, 300.0).may_contain(cell));
                 prop_assert!(ranges.len() <= RANGES_MAX + 4);
             }
         }
@@ -345,8 +352,8 @@ mod tests {
             if let Some(cell) = grid.cell(FlatPoint { x, y }) {
                 let bounds = FlatBounds { low, high };
                 let ranges = grid.ranges(bounds);
-                prop_assert!(ranges.iter().any(|range| range.has(cell)));
-                prop_assert!(grid.searched(&FlatArea::Box(bounds)).may_have(cell));
+                prop_assert!(ranges.iter().any(|range| range.contains(cell)));
+                prop_assert!(grid.region(&FlatArea::Box(bounds)).may_contain(cell));
                 prop_assert!(ranges.len() <= RANGES_MAX + 4);
             }
         }

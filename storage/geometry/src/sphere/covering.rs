@@ -5,8 +5,8 @@
 //! scans each cell's range plus its ancestors.
 
 use super::{SpherePart, SpherePoint, SphereShape};
-use crate::cells::joined;
-use crate::{CellRange, FlatBounds, FlatPoint, GeometryError, Result, guarded};
+use crate::cells::merge_ranges;
+use crate::{CellRange, FlatBounds, FlatPoint, GeometryError, Result, catch_panic};
 use s2rst::s1::Angle;
 use s2rst::s2::polyline::Polyline;
 use s2rst::s2::region_coverer::RegionCoverer;
@@ -25,7 +25,7 @@ const SEARCHED_CELLS: usize = 20;
 const SEARCHED_CELLS_MAX: usize = 256;
 
 /// Difference between consecutive S2 leaf cell ids, which are the odd numbers.
-const SMALLEST_APART: i64 = 2;
+const LEAF_ID_STEP: i64 = 2;
 
 /// Finest covering level, about one metre. Smaller cells would add ranges without excluding much.
 const FINEST: Level = Level::new(23);
@@ -52,10 +52,10 @@ impl SphereShape {
             let mut around = cell;
             while !around.is_face() {
                 around = around.parent();
-                ranges.insert(CellRange::of_one(number(around)));
+                ranges.insert(CellRange::single(number(around)));
             }
         }
-        Ok(joined(ranges, SMALLEST_APART))
+        Ok(merge_ranges(ranges, LEAF_ID_STEP))
     }
 
     /// Returns the circle enlarged to contain the leaf cells of all its points. Returns `None`
@@ -73,25 +73,27 @@ impl SphereShape {
     }
 
     /// Returns the longitude/latitude bounding box if the shape is a circle.
-    pub(crate) fn degrees(&self) -> Option<FlatBounds> {
+    pub(crate) fn degree_bounds(&self) -> Option<FlatBounds> {
         let [SpherePart::Cap(cap)] = self.parts.as_slice() else { return None };
-        let around = guarded(|| cap.rect_bound())?;
-        let degrees = |radians: f64, margin: f64| (radians + margin).to_degrees();
-        let (west, east) = (degrees(around.lng.lo, -MARGIN), degrees(around.lng.hi, MARGIN));
+        let around = catch_panic(|| cap.rect_bound())?;
+        let degree_bounds = |radians: f64, margin: f64| (radians + margin).to_degrees();
+        let (west, east) =
+            (degree_bounds(around.lng.lo, -MARGIN), degree_bounds(around.lng.hi, MARGIN));
         // A circle that touches the antimeridian may wrap around, so use all longitudes.
         let is_around = around.lng.is_inverted() || west <= -180.0 || east >= 180.0;
         let (west, east) = if is_around { (-180.0, 180.0) } else { (west, east) };
-        let (south, north) = (degrees(around.lat.lo, -MARGIN), degrees(around.lat.hi, MARGIN));
+        let (south, north) =
+            (degree_bounds(around.lat.lo, -MARGIN), degree_bounds(around.lat.hi, MARGIN));
         Some(FlatBounds {
             low: FlatPoint { x: west, y: south },
             high: FlatPoint { x: east, y: north },
         })
     }
 
-    fn covering(&self, most: usize) -> Result<BTreeSet<CellId>> {
-        let coverer = RegionCoverer::new().max_level(FINEST).max_cells(most);
+    fn covering(&self, max_cells: usize) -> Result<BTreeSet<CellId>> {
+        let coverer = RegionCoverer::new().max_level(FINEST).max_cells(max_cells);
         let cover = |region: &dyn Region| {
-            let cells = guarded(|| coverer.covering(region).cell_ids().to_vec());
+            let cells = catch_panic(|| coverer.covering(region).cell_ids().to_vec());
             cells.ok_or_else(no_covering)
         };
         let mut cells = BTreeSet::new();
@@ -100,7 +102,7 @@ impl SphereShape {
                 SpherePart::Point(point) => cells.extend([CellId::from_point(&point.at)]),
                 // Index the edges first: a long line has too many to test against every cell.
                 SpherePart::Line(line) => {
-                    let edges = guarded(|| edges_of(line)).ok_or_else(no_covering)?;
+                    let edges = catch_panic(|| edges_of(line)).ok_or_else(no_covering)?;
                     cells.extend(cover(&ShapeIndexRegion::new(&edges))?);
                 }
                 SpherePart::Polygon(polygon) => {

@@ -1,7 +1,7 @@
 //! Containment, intersection and distance between spherical shapes.
 
 use super::{SpherePart, SpherePoint, SphereShape};
-use crate::guarded;
+use crate::catch_panic;
 use s2rst::s2::boolean_operation::{Options, PolygonModel, S2BooleanOperation};
 use s2rst::s2::lax_polygon::LaxPolygon;
 use s2rst::s2::polyline::Polyline;
@@ -50,10 +50,10 @@ impl SpherePart {
                 polygon.contains_point(&point.at) || self.meets(*point)
             }
             (SpherePart::Polygon(outer), SpherePart::Polygon(inner)) => {
-                guarded(|| outer.contains_polygon(inner)).unwrap_or(false)
+                catch_panic(|| outer.contains_polygon(inner)).unwrap_or(false)
             }
             (SpherePart::Polygon(polygon), SpherePart::Line(line)) => {
-                may_meet(polygon, line)
+                may_intersect(polygon, line)
                     && with_line(polygon, line, |polygon, line, options| {
                         S2BooleanOperation::contains(polygon, line, options)
                     })
@@ -69,14 +69,14 @@ impl SpherePart {
                 part.meets(*point)
             }
             (SpherePart::Line(one), SpherePart::Line(another)) => {
-                guarded(|| one.intersects(another)).unwrap_or(false)
+                catch_panic(|| one.intersects(another)).unwrap_or(false)
             }
             (SpherePart::Polygon(one), SpherePart::Polygon(another)) => {
-                guarded(|| one.intersects_polygon(another)).unwrap_or(false)
+                catch_panic(|| one.intersects_polygon(another)).unwrap_or(false)
             }
             (SpherePart::Polygon(polygon), SpherePart::Line(line))
             | (SpherePart::Line(line), SpherePart::Polygon(polygon)) => {
-                may_meet(polygon, line)
+                may_intersect(polygon, line)
                     && with_line(polygon, line, |polygon, line, options| {
                         S2BooleanOperation::intersects(polygon, line, options)
                     })
@@ -102,7 +102,7 @@ impl SpherePart {
 
     fn distance(&self, from: SpherePoint) -> f64 {
         let from = from.at;
-        let distance = guarded(|| match self {
+        let distance = catch_panic(|| match self {
             SpherePart::Point(point) => from.distance(point.at).radians(),
             SpherePart::Line(line) => from.distance(line.project(from).0).radians(),
             SpherePart::Polygon(polygon) => from.distance(polygon.project_point(from)).radians(),
@@ -122,7 +122,7 @@ fn is_in_cap(cap: Cap, inner: &SpherePart) -> bool {
     }
     let beyond = cap.complement();
     let center = beyond.center();
-    let nearest = guarded(|| match inner {
+    let nearest = catch_panic(|| match inner {
         SpherePart::Line(line) => center.distance(line.project(center).0),
         SpherePart::Polygon(polygon) => center.distance(polygon.project_point(center)),
         SpherePart::Point(point) => center.distance(point.at),
@@ -132,21 +132,21 @@ fn is_in_cap(cap: Cap, inner: &SpherePart) -> bool {
 }
 
 /// Fast rejection test using bounding rectangles.
-fn may_meet(polygon: &Polygon, line: &Polyline) -> bool {
+fn may_intersect(polygon: &Polygon, line: &Polyline) -> bool {
     polygon.rect_bound().intersects(line.rect_bound())
 }
 
 fn with_line(
     polygon: &Polygon,
     line: &Polyline,
-    ask: impl FnOnce(&mut ShapeIndex, &mut ShapeIndex, Options) -> bool,
+    operation: impl FnOnce(&mut ShapeIndex, &mut ShapeIndex, Options) -> bool,
 ) -> bool {
-    let answer = guarded(|| {
-        let (mut area, mut way) = (ShapeIndex::new(), ShapeIndex::new());
+    let answer = catch_panic(|| {
+        let (mut area, mut polyline) = (ShapeIndex::new(), ShapeIndex::new());
         area.add(Box::new(LaxPolygon::from_polygon_ref(polygon)));
-        way.add(Box::new(line.clone()));
+        polyline.add(Box::new(line.clone()));
         let options = Options { polygon_model: PolygonModel::Closed, ..Options::default() };
-        ask(&mut area, &mut way, options)
+        operation(&mut area, &mut polyline, options)
     });
     answer.unwrap_or(false)
 }

@@ -43,19 +43,19 @@ impl WildcardScope {
                     self.add(&format!("{path}.{}", element.key()), element.value());
                 }
             }
-            value if is_shown(value) => self.included.push(path.into()),
+            value if is_included(value) => self.included.push(path.into()),
             _ => self.excluded.push(path.into()),
         }
     }
 
     /// Returns whether the index includes `path`.
-    pub fn has(&self, path: &str) -> bool {
+    pub fn includes(&self, path: &str) -> bool {
         let is_below = |paths: &[Box<str>]| paths.iter().any(|above| is_within(path, above));
         (self.included.is_empty() || is_below(&self.included)) && !is_below(&self.excluded)
     }
 
     /// Returns whether the index may include `path` or any of its descendants.
-    pub fn leads_through(&self, path: &str) -> bool {
+    pub fn may_include_under(&self, path: &str) -> bool {
         let mut included = self.included.iter();
         (included.len() == 0
             || included.any(|other| is_within(path, other) || is_within(other, path)))
@@ -63,8 +63,8 @@ impl WildcardScope {
     }
 
     /// Returns whether the index includes `path` and all its descendants.
-    pub fn has_all_below(&self, path: &str) -> bool {
-        self.has(path) && !self.excluded.iter().any(|excluded| is_within(excluded, path))
+    pub fn includes_subtree(&self, path: &str) -> bool {
+        self.includes(path) && !self.excluded.iter().any(|excluded| is_within(excluded, path))
     }
 }
 
@@ -73,7 +73,7 @@ pub fn is_within(path: &str, above: &str) -> bool {
     path.strip_prefix(above).is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
 
-fn is_shown(value: RawValue<'_>) -> bool {
+fn is_included(value: RawValue<'_>) -> bool {
     value.as_bool().unwrap_or_else(|| {
         Number::from_raw(value).is_none_or(|n| n.compare(Number::Int32(0)) != Ordering::Equal)
     })
@@ -102,16 +102,16 @@ mod tests {
             (doc! { "_id": 1 }, "$**", &["_id"], &["a"]),
         ] {
             let scope = scope(projection.clone(), wildcard);
-            assert!(inside.iter().all(|path| scope.has(path)), "{projection}: {scope:?}");
-            assert!(!outside.iter().any(|path| scope.has(path)), "{projection}: {scope:?}");
+            assert!(inside.iter().all(|path| scope.includes(path)), "{projection}: {scope:?}");
+            assert!(!outside.iter().any(|path| scope.includes(path)), "{projection}: {scope:?}");
         }
     }
 
     #[test]
     fn ancestors_of_indexed_paths_are_traversed() {
         let scope = scope(doc! { "a.b": 1 }, "$**");
-        assert!(scope.leads_through("a") && scope.leads_through("a.b.c"));
-        assert!(!scope.leads_through("b") && !scope.leads_through("a.c"));
-        assert!(scope.has_all_below("a.b") && !scope.has_all_below("a"));
+        assert!(scope.may_include_under("a") && scope.may_include_under("a.b.c"));
+        assert!(!scope.may_include_under("b") && !scope.may_include_under("a.c"));
+        assert!(scope.includes_subtree("a.b") && !scope.includes_subtree("a"));
     }
 }

@@ -48,7 +48,7 @@ pub fn decode_value<'b>(
     Some(match (value_type, kind) {
         (0x01, _) => RawValue::Double(double(kind, body)?),
         (0x02, class::TEXT) => {
-            end_text(body)?;
+            unescape_text(body)?;
             RawValue::String(std::str::from_utf8(body).ok()?)
         }
         (0x05, class::BINARY) => binary(body)?,
@@ -115,7 +115,7 @@ fn signed(kind: u8, body: &mut [u8]) -> Option<(bool, f64, u16)> {
 }
 
 /// Truncates `bytes` at the text terminator and unescapes them in place.
-fn end_text(bytes: &mut Vec<u8>) -> Option<()> {
+fn unescape_text(bytes: &mut Vec<u8>) -> Option<()> {
     let end = bytes.iter().position(|byte| *byte == 0)?;
     bytes.truncate(end);
     if bytes.contains(&1) {

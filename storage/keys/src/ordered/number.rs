@@ -26,7 +26,7 @@ pub(super) const WIDE_INTEGERS: std::ops::Range<f64> =
     9_007_199_254_740_992.0..18_446_744_073_709_551_616.0;
 
 /// The remainder of a magnitude after truncation to a double.
-struct Rest {
+struct Remainder {
     /// Remainder of the integer part. Used only within [`WIDE_INTEGERS`].
     integer: u16,
     digits: Option<Decimal>,
@@ -37,7 +37,7 @@ pub(super) fn encode_i64(out: &mut Vec<u8>, n: i64) {
     // A double holds 53 bits; the remaining low bits (at most 11) are the remainder.
     let cut = 11u32.saturating_sub(magnitude.leading_zeros());
     let kept = magnitude >> cut << cut;
-    let rest = Rest { integer: (magnitude - kept) as u16, digits: None };
+    let rest = Remainder { integer: (magnitude - kept) as u16, digits: None };
     signed(out, n < 0, kept as f64, (kept != magnitude).then_some(rest));
 }
 
@@ -61,18 +61,18 @@ pub(super) fn encode_decimal(out: &mut Vec<u8>, bytes: [u8; 16]) {
     }
 }
 
-fn rest_of(decimal: Decimal, double: f64) -> Rest {
+fn rest_of(decimal: Decimal, double: f64) -> Remainder {
     if !WIDE_INTEGERS.contains(&double) {
-        return Rest { integer: 0, digits: Some(decimal) };
+        return Remainder { integer: 0, digits: Some(decimal) };
     }
     let (whole, fraction) = decimal.integer_part().unwrap_or_default();
     // The next double is at most 2^11 away.
     let missing = whole.saturating_sub(double as u128);
     let integer = u16::try_from(missing).unwrap_or(u16::MAX >> 1);
-    Rest { integer, digits: fraction.then_some(decimal) }
+    Remainder { integer, digits: fraction.then_some(decimal) }
 }
 
-fn signed(out: &mut Vec<u8>, negative: bool, double: f64, rest: Option<Rest>) {
+fn signed(out: &mut Vec<u8>, negative: bool, double: f64, rest: Option<Remainder>) {
     if double == 0.0 && rest.is_none() {
         return out.push(class::ZERO);
     }
@@ -133,7 +133,7 @@ fn read_groups(bytes: &mut impl Iterator<Item = u8>) -> Option<(f64, bool)> {
     Some((f64::from_bits(bits), true))
 }
 
-fn write_rest(out: &mut Vec<u8>, double: f64, rest: Rest) {
+fn write_rest(out: &mut Vec<u8>, double: f64, rest: Remainder) {
     if WIDE_INTEGERS.contains(&double) {
         let word = rest.integer << 1 | u16::from(rest.digits.is_some());
         out.extend_from_slice(&word.to_be_bytes());

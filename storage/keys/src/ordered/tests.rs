@@ -60,8 +60,8 @@ fn encoding_is_stable() {
     ];
     for (value, hex) in cases {
         let bytes = ascending(&value);
-        let shown: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
-        assert_eq!(shown, hex, "{value:?}");
+        let actual: String = bytes.iter().map(|byte| format!("{byte:02x}")).collect();
+        assert_eq!(actual, hex, "{value:?}");
     }
 }
 
@@ -363,8 +363,8 @@ proptest! {
     }
 
     #[test]
-    fn decode_handles_arbitrary_bytes(bytes in vec(any::<u8>(), 0..24), noted in any::<u8>()) {
-        let _ = decode_value(&bytes, noted, &mut Vec::new());
+    fn decode_handles_arbitrary_bytes(bytes in vec(any::<u8>(), 0..24), type_tag in any::<u8>()) {
+        let _ = decode_value(&bytes, type_tag, &mut Vec::new());
     }
 
     #[test]

@@ -1,9 +1,9 @@
 //! Log conformance tests for appends, compaction and restart after a snapshot.
 
-use super::{Bed, entries, entry, hard_state, kept};
+use super::{LogFixture, entries, entry, hard_state, retained_entries};
 use crate::{Entry, EntryKind, HardState, LogError, LogIndex, Term, Timestamp};
 
-pub(super) fn a_new_log_is_empty(bed: &mut impl Bed) {
+pub(super) fn new_log_is_empty(bed: &mut impl LogFixture) {
     let log = bed.open();
     let log = bed.reopen(log);
     assert_eq!(log.first_index(), LogIndex(1));
@@ -11,10 +11,10 @@ pub(super) fn a_new_log_is_empty(bed: &mut impl Bed) {
     assert_eq!(log.term(LogIndex::ZERO).unwrap(), Some(Term(0)));
     assert_eq!(log.term(LogIndex(1)).unwrap(), None);
     assert_eq!(log.hard_state(), HardState::default());
-    assert_eq!(kept(&*log), []);
+    assert_eq!(retained_entries(&*log), []);
 }
 
-pub(super) fn entries_are_read_back_as_they_were_written(bed: &mut impl Bed) {
+pub(super) fn entries_round_trip(bed: &mut impl LogFixture) {
     let kinds = [EntryKind::TermStart, EntryKind::Effects, EntryKind::Configuration];
     let payloads = [Vec::new(), vec![0], b"payload".to_vec(), vec![0xab; 3 << 20]];
     let mut written = Vec::new();
@@ -30,13 +30,13 @@ pub(super) fn entries_are_read_back_as_they_were_written(bed: &mut impl Bed) {
     let log = bed.open();
     log.append(&written[..3], None).unwrap();
     log.append(&written[3..], None).unwrap();
-    assert_eq!(kept(&*log), written);
+    assert_eq!(retained_entries(&*log), written);
     let log = bed.reopen(log);
-    assert_eq!(kept(&*log), written);
+    assert_eq!(retained_entries(&*log), written);
     assert_eq!(log.last_index(), LogIndex(12));
 }
 
-pub(super) fn an_append_replaces_the_tail_from_its_first_entry_on(bed: &mut impl Bed) {
+pub(super) fn overlapping_append_replaces_tail(bed: &mut impl LogFixture) {
     // Replace the three-entry tail with fewer, equally many and more entries.
     for count in 1..=5_u64 {
         let log = bed.open();
@@ -44,24 +44,24 @@ pub(super) fn an_append_replaces_the_tail_from_its_first_entry_on(bed: &mut impl
         let new = entries(4..=3 + count, 2);
         log.append(&new, None).unwrap();
         let expected = [entries(1..=3, 1), new].concat();
-        assert_eq!(kept(&*log), expected);
+        assert_eq!(retained_entries(&*log), expected);
         assert_eq!(log.last_index(), LogIndex(3 + count));
         assert_eq!(log.term(log.last_index()).unwrap(), Some(Term(2)));
         assert_eq!(log.term(log.last_index().next()).unwrap(), None);
         let log = bed.reopen(log);
-        assert_eq!(kept(&*log), expected);
+        assert_eq!(retained_entries(&*log), expected);
         // Appends continue from the end of the new tail.
         log.append(&[entry(4 + count, 3)], None).unwrap();
-        assert_eq!(kept(&*log).last(), Some(&entry(4 + count, 3)));
+        assert_eq!(retained_entries(&*log).last(), Some(&entry(4 + count, 3)));
     }
 }
 
-pub(super) fn an_append_that_does_not_follow_is_refused(bed: &mut impl Bed) {
+pub(super) fn out_of_order_append_is_rejected(bed: &mut impl LogFixture) {
     let log = bed.open();
     log.append(&entries(1..=6, 2), None).unwrap();
     log.compact(LogIndex(2)).unwrap();
-    let before = kept(&*log);
-    let refused = [
+    let before = retained_entries(&*log);
+    let invalid = [
         vec![entry(8, 2)],
         vec![entry(7, 2), entry(9, 2)],
         vec![entry(7, 2), entry(7, 2)],
@@ -70,16 +70,16 @@ pub(super) fn an_append_that_does_not_follow_is_refused(bed: &mut impl Bed) {
         vec![entry(2, 3)],
         vec![entry(0, 3)],
     ];
-    for appended in refused {
+    for appended in invalid {
         let answer = log.append(&appended, Some(hard_state(9, 9, 3)));
         assert!(matches!(answer, Err(LogError::Io(_))), "{appended:?}");
-        assert_eq!(kept(&*log), before);
+        assert_eq!(retained_entries(&*log), before);
         assert_eq!(log.hard_state(), HardState::default());
     }
     log.append(&[entry(7, 2)], None).unwrap();
 }
 
-pub(super) fn committed_entries_cannot_be_cut_off(bed: &mut impl Bed) {
+pub(super) fn committed_entries_cannot_be_truncated(bed: &mut impl LogFixture) {
     let log = bed.open();
     assert!(log.append(&[entry(1, 1)], Some(hard_state(1, 1, 2))).is_err());
     log.append(&entries(1..=4, 1), Some(hard_state(1, 1, 3))).unwrap();
@@ -89,7 +89,7 @@ pub(super) fn committed_entries_cannot_be_cut_off(bed: &mut impl Bed) {
     assert_eq!(bed.reopen(log).last_index(), LogIndex(3));
 }
 
-pub(super) fn an_append_of_nothing_changes_nothing(bed: &mut impl Bed) {
+pub(super) fn empty_append_is_noop(bed: &mut impl LogFixture) {
     let log = bed.open();
     log.append(&[entry(1, 1)], None).unwrap();
     let syncs = log.stats().syncs;
@@ -98,7 +98,7 @@ pub(super) fn an_append_of_nothing_changes_nothing(bed: &mut impl Bed) {
     assert_eq!(log.last_index(), LogIndex(1));
 }
 
-pub(super) fn compaction_keeps_the_term_of_the_last_forgotten_entry(bed: &mut impl Bed) {
+pub(super) fn compaction_keeps_last_purged_term(bed: &mut impl LogFixture) {
     let log = bed.open();
     log.append(&entries(1..=3, 1), None).unwrap();
     log.append(&entries(4..=6, 2), None).unwrap();
@@ -111,24 +111,24 @@ pub(super) fn compaction_keeps_the_term_of_the_last_forgotten_entry(bed: &mut im
         assert_eq!(log.last_index(), LogIndex(6));
         assert_eq!(log.term(LogIndex(3)).unwrap(), Some(Term(1)));
         assert!(matches!(log.term(LogIndex(2)), Err(LogError::Compacted(LogIndex(2)))));
-        assert_eq!(kept(&*log), entries(4..=6, 2));
+        assert_eq!(retained_entries(&*log), entries(4..=6, 2));
         log = bed.reopen(log);
     }
 }
 
-pub(super) fn a_log_that_was_compacted_whole_goes_on(bed: &mut impl Bed) {
+pub(super) fn fully_compacted_log_accepts_appends(bed: &mut impl LogFixture) {
     let log = bed.open();
     log.append(&entries(1..=3, 1), Some(hard_state(1, 1, 3))).unwrap();
     log.compact(LogIndex(3)).unwrap();
     let log = bed.reopen(log);
     assert_eq!((log.first_index(), log.last_index()), (LogIndex(4), LogIndex(3)));
-    assert_eq!(kept(&*log), []);
+    assert_eq!(retained_entries(&*log), []);
     assert!(log.append(&[entry(3, 1)], None).is_err());
     log.append(&[entry(4, 1)], None).unwrap();
-    assert_eq!(kept(&*bed.reopen(log)), [entry(4, 1)]);
+    assert_eq!(retained_entries(&*bed.reopen(log)), [entry(4, 1)]);
 }
 
-pub(super) fn compaction_of_what_is_not_there_is_refused(bed: &mut impl Bed) {
+pub(super) fn compaction_past_end_is_rejected(bed: &mut impl LogFixture) {
     let log = bed.open();
     log.append(&entries(1..=3, 1), None).unwrap();
     assert!(matches!(log.compact(LogIndex(4)), Err(LogError::Io(_))));
@@ -136,7 +136,7 @@ pub(super) fn compaction_of_what_is_not_there_is_refused(bed: &mut impl Bed) {
     log.compact(LogIndex(3)).unwrap();
 }
 
-pub(super) fn a_restart_behind_a_snapshot_forgets_everything(bed: &mut impl Bed) {
+pub(super) fn restart_after_snapshot_discards_entries(bed: &mut impl LogFixture) {
     // Snapshot positions both past the end of the log and within it.
     for (index, term) in [(100, 7), (6, 1), (5, 2), (4, 1)] {
         let log = bed.open();
@@ -148,11 +148,11 @@ pub(super) fn a_restart_behind_a_snapshot_forgets_everything(bed: &mut impl Bed)
         assert_eq!(log.first_index(), LogIndex(index + 1));
         assert_eq!(log.last_index(), LogIndex(index));
         assert_eq!(log.term(LogIndex(index)).unwrap(), Some(Term(term)));
-        assert_eq!(kept(&*log), []);
+        assert_eq!(retained_entries(&*log), []);
         let state = log.hard_state();
         assert_eq!((state.term, state.vote), (Term(3), 2));
         assert_eq!(state.commit, LogIndex(index), "the snapshot position must count as committed");
         log.append(&[entry(index + 1, 9)], None).unwrap();
-        assert_eq!(kept(&*bed.reopen(log)), [entry(index + 1, 9)]);
+        assert_eq!(retained_entries(&*bed.reopen(log)), [entry(index + 1, 9)]);
     }
 }

@@ -1,18 +1,18 @@
 //! Log crash recovery tests: acknowledged changes survive, and each change is atomic.
 
-use super::{Bed, entries, entry, hard_state, kept};
+use super::{LogFixture, entries, entry, hard_state, retained_entries};
 use crate::{Entry, HardState, LogIndex, LogStore, Term, Timestamp};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-pub(super) fn an_acknowledged_append_survives_a_crash(bed: &mut impl Bed) {
+pub(super) fn acknowledged_append_survives_crash(bed: &mut impl LogFixture) {
     let mut log = bed.open();
     for index in 1..=10 {
         log.append(&[entry(index, 1)], Some(hard_state(1, 1, index - 1))).unwrap();
         log = bed.crash(log, index);
-        assert_eq!(kept(&*log), entries(1..=index, 1));
+        assert_eq!(retained_entries(&*log), entries(1..=index, 1));
         assert_eq!(log.hard_state(), hard_state(1, 1, index - 1));
     }
 }
@@ -60,7 +60,7 @@ impl LogModel {
         let compacted = LogIndex(log.first_index().0 - 1);
         LogModel {
             compacted: (compacted, log.term(compacted).unwrap().unwrap()),
-            entries: kept(log),
+            entries: retained_entries(log),
             hard_state: log.hard_state(),
         }
     }
@@ -92,13 +92,13 @@ impl LogModel {
 
     /// Returns the valid results of `first_since(time)`: the index after the last older entry,
     /// extended over following entries without a timestamp.
-    fn places_of(&self, time: Timestamp) -> RangeInclusive<LogIndex> {
+    fn valid_positions_of(&self, time: Timestamp) -> RangeInclusive<LogIndex> {
         let undated = |entry: &&Entry| entry.timestamp == Timestamp::ZERO;
         let older = |entry: &&Entry| !undated(entry) && entry.timestamp < time;
-        let place =
-            self.entries.iter().rposition(|entry| older(&entry)).map_or(0, |place| place + 1);
-        let unclear = self.entries[place..].iter().take_while(undated).count();
-        let first = LogIndex(self.compacted.0.0 + place as u64 + 1);
+        let position =
+            self.entries.iter().rposition(|entry| older(&entry)).map_or(0, |position| position + 1);
+        let unclear = self.entries[position..].iter().take_while(undated).count();
+        let first = LogIndex(self.compacted.0.0 + position as u64 + 1);
         first..=LogIndex(first.0 + unclear as u64)
     }
 
@@ -110,7 +110,7 @@ impl LogModel {
     }
 }
 
-pub(super) fn any_sequence_of_changes_and_crashes_agrees_with_a_list(bed: &mut impl Bed) {
+pub(super) fn random_operations_and_crashes_match_model(bed: &mut impl LogFixture) {
     let config = ProptestConfig { cases: 24, failure_persistence: None, ..Default::default() };
     let bed = std::cell::RefCell::new(bed);
     proptest!(config, |(steps in vec(step(), 1..40))| {
@@ -118,7 +118,7 @@ pub(super) fn any_sequence_of_changes_and_crashes_agrees_with_a_list(bed: &mut i
     });
 }
 
-fn run(bed: &mut impl Bed, steps: &[Step]) {
+fn run(bed: &mut impl LogFixture, steps: &[Step]) {
     let mut log: Arc<dyn LogStore> = bed.open();
     // The states that a crash may leave, ending with the current one. Compactions need not be
     // durable.
@@ -140,10 +140,10 @@ fn run(bed: &mut impl Bed, steps: &[Step]) {
                 let through = LogIndex(model.last().0.saturating_sub(*back));
                 log.compact(through).unwrap();
                 // The log may purge less than requested, to avoid reading a segment.
-                let forgotten = LogIndex(log.first_index().0 - 1);
+                let purged = LogIndex(log.first_index().0 - 1);
                 let before = model.compacted.0;
-                assert!((before..=through.max(before)).contains(&forgotten));
-                model.compact(forgotten);
+                assert!((before..=through.max(before)).contains(&purged));
+                model.compact(purged);
                 possible.push(model);
             }
             Step::RestartAfter(ahead) => {
@@ -167,10 +167,10 @@ fn run(bed: &mut impl Bed, steps: &[Step]) {
         let near = model.compacted.0.0.saturating_sub(1)..=model.last().0 + 1;
         for time in near.map(|index| Timestamp::new(index as u32, index as u32 % 4)) {
             // Take the estimate first, before the exact search loads the segments.
-            let about = log.first_since_about(time).unwrap();
+            let about = log.first_since_lower_bound(time).unwrap();
             let exact = log.first_since(time).unwrap();
-            let places = model.places_of(time);
-            assert!(places.contains(&exact), "{exact} is not in {places:?} after {step:?}");
+            let positions = model.valid_positions_of(time);
+            assert!(positions.contains(&exact), "{exact} is not in {positions:?} after {step:?}");
             assert!(about <= exact && about > model.compacted.0, "{about} after {step:?}");
         }
         assert_eq!(&LogModel::of(&*log), model, "after {step:?}");

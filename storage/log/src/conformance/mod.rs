@@ -1,8 +1,8 @@
 //! Conformance tests that every [`LogStore`] implementation must pass, one per guarantee.
 
-mod beds;
 mod changes;
 mod crash;
+mod fixtures;
 mod reads;
 mod state;
 
@@ -12,7 +12,7 @@ use crate::{Entry, EntryKind, HardState, LogIndex, LogStore, Term, Timestamp};
 use std::sync::Arc;
 
 /// Test fixture that opens, reopens and crashes a log store.
-trait Bed {
+trait LogFixture {
     /// Opens a new, empty log.
     fn open(&mut self) -> Arc<dyn LogStore>;
 
@@ -47,20 +47,20 @@ fn hard_state(term: u64, vote: u64, commit: u64) -> HardState {
 }
 
 /// Returns all retained entries.
-fn kept(log: &dyn LogStore) -> Vec<Entry> {
+fn retained_entries(log: &dyn LogStore) -> Vec<Entry> {
     log.read(log.first_index().0..=u64::MAX, usize::MAX).unwrap()
 }
 
 /// Instantiates each conformance test for each log store fixture.
 macro_rules! promises {
     ($($module:ident: $($promise:ident),+;)+) => {
-        promises!(@log segments, beds::Segments::new(), $($module: $($promise),+;)+);
-        promises!(@log volatile_segments, beds::VolatileSegments::new(), $($module: $($promise),+;)+);
-        promises!(@log segments_on_disk, beds::SegmentsOnDisk::new(), $($module: $($promise),+;)+);
+        promises!(@log segments, fixtures::Segments::new(), $($module: $($promise),+;)+);
+        promises!(@log volatile_segments, fixtures::VolatileSegments::new(), $($module: $($promise),+;)+);
+        promises!(@log segments_on_disk, fixtures::SegmentsOnDisk::new(), $($module: $($promise),+;)+);
     };
     (@log $log:ident, $bed:expr, $($module:ident: $($promise:ident),+;)+) => {
         mod $log {
-            use super::{beds, $($module),+};
+            use super::{fixtures, $($module),+};
             $($(
                 #[test]
                 fn $promise() {
@@ -73,30 +73,30 @@ macro_rules! promises {
 
 promises! {
     changes:
-        a_new_log_is_empty,
-        entries_are_read_back_as_they_were_written,
-        an_append_replaces_the_tail_from_its_first_entry_on,
-        an_append_that_does_not_follow_is_refused,
-        committed_entries_cannot_be_cut_off,
-        an_append_of_nothing_changes_nothing,
-        compaction_keeps_the_term_of_the_last_forgotten_entry,
-        a_log_that_was_compacted_whole_goes_on,
-        compaction_of_what_is_not_there_is_refused,
-        a_restart_behind_a_snapshot_forgets_everything;
+        new_log_is_empty,
+        entries_round_trip,
+        overlapping_append_replaces_tail,
+        out_of_order_append_is_rejected,
+        committed_entries_cannot_be_truncated,
+        empty_append_is_noop,
+        compaction_keeps_last_purged_term,
+        fully_compacted_log_accepts_appends,
+        compaction_past_end_is_rejected,
+        restart_after_snapshot_discards_entries;
     reads:
-        reads_stop_at_the_size_but_give_one_entry_at_least,
-        reads_outside_the_log_are_empty_or_say_compacted,
-        terms_are_known_for_what_is_kept_and_the_compaction_point,
-        what_entries_take_is_known_about,
-        the_place_of_a_time_is_found,
-        readers_see_whole_appends_while_the_log_changes;
+        size_limited_read_returns_at_least_one_entry,
+        out_of_range_read_is_empty_or_compacted,
+        terms_cover_retained_entries_and_compaction_point,
+        size_estimate_is_close,
+        timestamp_search_finds_index,
+        concurrent_readers_see_atomic_appends;
     state:
-        the_hard_state_is_kept_until_it_is_replaced,
-        an_identity_is_given_once_and_for_good,
-        an_identity_is_kept_whatever_the_log_goes_through,
-        reopening_drops_what_is_above_the_kept_entry,
-        statistics_count_what_was_appended;
+        hard_state_persists_until_replaced,
+        identity_is_immutable,
+        identity_survives_log_operations,
+        reopen_truncates_later_entries,
+        stats_count_appends;
     crash:
-        an_acknowledged_append_survives_a_crash,
-        any_sequence_of_changes_and_crashes_agrees_with_a_list;
+        acknowledged_append_survives_crash,
+        random_operations_and_crashes_match_model;
 }

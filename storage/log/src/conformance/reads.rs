@@ -1,11 +1,11 @@
 //! Log conformance tests for reading entries, terms, sizes and timestamps.
 
-use super::{Bed, entries, entry};
+use super::{LogFixture, entries, entry};
 use crate::{Entry, LogError, LogIndex, LogStore, Term, Timestamp};
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-pub(super) fn reads_stop_at_the_size_but_give_one_entry_at_least(bed: &mut impl Bed) {
+pub(super) fn size_limited_read_returns_at_least_one_entry(bed: &mut impl LogFixture) {
     let log = bed.open();
     let mut written = entries(1..=10, 1);
     for entry in &mut written {
@@ -19,7 +19,7 @@ pub(super) fn reads_stop_at_the_size_but_give_one_entry_at_least(bed: &mut impl 
     assert_eq!(log.read(4..=4, 0).unwrap(), written[3..4]);
 }
 
-pub(super) fn reads_outside_the_log_are_empty_or_say_compacted(bed: &mut impl Bed) {
+pub(super) fn out_of_range_read_is_empty_or_compacted(bed: &mut impl LogFixture) {
     let log = bed.open();
     log.append(&entries(1..=6, 1), None).unwrap();
     log.compact(LogIndex(2)).unwrap();
@@ -35,7 +35,7 @@ pub(super) fn reads_outside_the_log_are_empty_or_say_compacted(bed: &mut impl Be
     }
 }
 
-pub(super) fn terms_are_known_for_what_is_kept_and_the_compaction_point(bed: &mut impl Bed) {
+pub(super) fn terms_cover_retained_entries_and_compaction_point(bed: &mut impl LogFixture) {
     let log = bed.open();
     for index in 1..=9 {
         log.append(&[entry(index, index / 3)], None).unwrap();
@@ -49,7 +49,7 @@ pub(super) fn terms_are_known_for_what_is_kept_and_the_compaction_point(bed: &mu
     assert!(matches!(log.term(LogIndex(3)), Err(LogError::Compacted(_))));
 }
 
-pub(super) fn what_entries_take_is_known_about(bed: &mut impl Bed) {
+pub(super) fn size_estimate_is_close(bed: &mut impl LogFixture) {
     let log = bed.open();
     let mut written = entries(1..=100, 1);
     for entry in &mut written {
@@ -71,7 +71,7 @@ pub(super) fn what_entries_take_is_known_about(bed: &mut impl Bed) {
     near(51, 500_000);
 }
 
-pub(super) fn the_place_of_a_time_is_found(bed: &mut impl Bed) {
+pub(super) fn timestamp_search_finds_index(bed: &mut impl LogFixture) {
     let log = bed.open();
     let found = |seconds| log.first_since(Timestamp::new(seconds, 0)).unwrap().0;
     assert_eq!(found(7), 1, "an empty log");
@@ -81,8 +81,8 @@ pub(super) fn the_place_of_a_time_is_found(bed: &mut impl Bed) {
     assert_eq!([found(0), found(1), found(2)], [1, 1, 2]);
     assert_eq!([found(34), found(37), found(59)], [34, 37, 59]);
     // Every fifth entry has no timestamp.
-    let near = |seconds, places: RangeInclusive<u64>| {
-        assert!(places.contains(&found(seconds)), "{seconds}: {}", found(seconds));
+    let near = |seconds, positions: RangeInclusive<u64>| {
+        assert!(positions.contains(&found(seconds)), "{seconds}: {}", found(seconds));
     };
     near(35, 35..=36);
     near(36, 35..=36);
@@ -98,7 +98,7 @@ pub(super) fn the_place_of_a_time_is_found(bed: &mut impl Bed) {
     assert_eq!([found(49), found(55)], [49, 53]);
 }
 
-pub(super) fn readers_see_whole_appends_while_the_log_changes(bed: &mut impl Bed) {
+pub(super) fn concurrent_readers_see_atomic_appends(bed: &mut impl LogFixture) {
     let log = bed.open();
     log.append(&entries(1..=20, 1), None).unwrap();
     let done = AtomicBool::new(false);
@@ -106,7 +106,7 @@ pub(super) fn readers_see_whole_appends_while_the_log_changes(bed: &mut impl Bed
         for _ in 0..2 {
             threads.spawn(|| {
                 while !done.load(Ordering::Relaxed) {
-                    look(&*log);
+                    check_consistent_read(&*log);
                 }
             });
         }
@@ -121,7 +121,7 @@ pub(super) fn readers_see_whole_appends_while_the_log_changes(bed: &mut impl Bed
 }
 
 /// Checks that a concurrent read sees contiguous indexes, non-decreasing terms and no corruption.
-fn look(log: &dyn LogStore) {
+fn check_consistent_read(log: &dyn LogStore) {
     let from = log.first_index().0;
     match log.read(from..=u64::MAX, usize::MAX) {
         Ok(found) => {

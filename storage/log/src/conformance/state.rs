@@ -1,9 +1,9 @@
 //! Log conformance tests for hard state, node identity, reopening and statistics.
 
-use super::{Bed, entries, entry, hard_state, kept};
+use super::{LogFixture, entries, entry, hard_state, retained_entries};
 use crate::{HardState, LogIndex, Term};
 
-pub(super) fn the_hard_state_is_kept_until_it_is_replaced(bed: &mut impl Bed) {
+pub(super) fn hard_state_persists_until_replaced(bed: &mut impl LogFixture) {
     let log = bed.open();
     log.append(&[], Some(hard_state(3, 7, 0))).unwrap();
     let log = bed.crash(log, 1);
@@ -15,10 +15,10 @@ pub(super) fn the_hard_state_is_kept_until_it_is_replaced(bed: &mut impl Bed) {
     assert_eq!(log.hard_state(), hard_state(4, 0, 2));
     let log = bed.reopen(log);
     assert_eq!(log.hard_state(), hard_state(4, 0, 2));
-    assert_eq!(kept(&*log).len(), 3);
+    assert_eq!(retained_entries(&*log).len(), 3);
 }
 
-pub(super) fn an_identity_is_given_once_and_for_good(bed: &mut impl Bed) {
+pub(super) fn identity_is_immutable(bed: &mut impl LogFixture) {
     let log = bed.open();
     assert_eq!(log.identity(), None);
     assert!(log.set_identity(0).is_err(), "zero is not a valid node id");
@@ -34,11 +34,11 @@ pub(super) fn an_identity_is_given_once_and_for_good(bed: &mut impl Bed) {
     assert!(log.set_identity(7).is_err());
 }
 
-pub(super) fn an_identity_is_kept_whatever_the_log_goes_through(bed: &mut impl Bed) {
+pub(super) fn identity_survives_log_operations(bed: &mut impl LogFixture) {
     let log = bed.open();
     log.append(&entries(1..=6, 1), Some(hard_state(3, 7, 4))).unwrap();
     log.set_identity(41).unwrap();
-    assert_eq!(kept(&*log).len(), 6);
+    assert_eq!(retained_entries(&*log).len(), 6);
     assert_eq!(log.hard_state(), hard_state(3, 7, 4));
     log.compact(LogIndex(3)).unwrap();
     log.reopen(LogIndex(5)).unwrap();
@@ -51,7 +51,7 @@ pub(super) fn an_identity_is_kept_whatever_the_log_goes_through(bed: &mut impl B
     assert_eq!(log.identity(), Some(41));
 }
 
-pub(super) fn reopening_drops_what_is_above_the_kept_entry(bed: &mut impl Bed) {
+pub(super) fn reopen_truncates_later_entries(bed: &mut impl LogFixture) {
     let log = bed.open();
     log.append(&entries(1..=6, 1), Some(hard_state(2, 1, 5))).unwrap();
     log.reopen(LogIndex(9)).unwrap();
@@ -60,9 +60,13 @@ pub(super) fn reopening_drops_what_is_above_the_kept_entry(bed: &mut impl Bed) {
 
     log.reopen(LogIndex(4)).unwrap();
     assert_eq!(log.last_index(), LogIndex(4));
-    assert_eq!(log.hard_state(), hard_state(2, 1, 4), "the commit index must not exceed the last index");
+    assert_eq!(
+        log.hard_state(),
+        hard_state(2, 1, 4),
+        "the commit index must not exceed the last index"
+    );
     let log = bed.crash(log, 0);
-    assert_eq!(kept(&*log), entries(1..=4, 1));
+    assert_eq!(retained_entries(&*log), entries(1..=4, 1));
     assert_eq!(log.hard_state(), hard_state(2, 1, 4));
 
     log.compact(LogIndex(3)).unwrap();
@@ -71,10 +75,10 @@ pub(super) fn reopening_drops_what_is_above_the_kept_entry(bed: &mut impl Bed) {
     assert_eq!(log.last_index(), LogIndex(3));
     assert_eq!(log.term(LogIndex(3)).unwrap(), Some(Term(1)));
     log.append(&[entry(4, 2)], None).unwrap();
-    assert_eq!(kept(&*bed.reopen(log)), [entry(4, 2)]);
+    assert_eq!(retained_entries(&*bed.reopen(log)), [entry(4, 2)]);
 }
 
-pub(super) fn statistics_count_what_was_appended(bed: &mut impl Bed) {
+pub(super) fn stats_count_appends(bed: &mut impl LogFixture) {
     let log = bed.open();
     assert_eq!(log.hard_state(), HardState::default());
     log.append(&entries(1..=3, 1), None).unwrap();

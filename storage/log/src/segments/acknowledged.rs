@@ -6,46 +6,46 @@
 //! at worst leaves an older record, which is still a valid lower bound.
 
 use super::files::{SegmentFile, SegmentFiles};
-use super::format::{ALIGN, Acknowledged};
+use super::format::{ALIGN, AckRecord};
 use super::segment::SegmentEnd;
-use super::{SegmentLog, Writer, damaged, unreadable};
+use super::{SegmentLog, Writer, corruption, decode_error};
 use crate::{Gap, HardState, LogError};
 use std::sync::Arc;
 
-pub(super) struct Notes {
+pub(super) struct AckFile {
     file: Arc<dyn SegmentFile>,
 }
 
 /// The contents of the acknowledgement file.
-pub(super) enum AcknowledgedNote {
+pub(super) enum AckFileContents {
     Nothing,
     Unreadable,
-    All(Acknowledged),
+    All(AckRecord),
 }
 
-impl Notes {
-    pub(super) fn in_file(file: Arc<dyn SegmentFile>) -> Notes {
-        Notes { file }
+impl AckFile {
+    pub(super) fn in_file(file: Arc<dyn SegmentFile>) -> AckFile {
+        AckFile { file }
     }
 
-    pub(super) fn read(&self) -> Result<AcknowledgedNote, LogError> {
+    pub(super) fn read(&self) -> Result<AckFileContents, LogError> {
         let mut bytes = [0; ALIGN];
         if self.file.bytes()? < ALIGN as u64 {
-            return Ok(AcknowledgedNote::Unreadable);
+            return Ok(AckFileContents::Unreadable);
         }
         self.file.read_at(0, &mut bytes)?;
-        match Acknowledged::read(&bytes) {
-            Ok(None) => Ok(AcknowledgedNote::Nothing),
-            Ok(Some(all)) => Ok(AcknowledgedNote::All(all)),
-            Err(crate::encoding::Unreadable::Damaged(_)) => Ok(AcknowledgedNote::Unreadable),
-            Err(newer) => Err(unreadable("the log acknowledgement file", newer)),
+        match AckRecord::read(&bytes) {
+            Ok(None) => Ok(AckFileContents::Nothing),
+            Ok(Some(all)) => Ok(AckFileContents::All(all)),
+            Err(crate::encoding::LogDecodeError::Corrupt(_)) => Ok(AckFileContents::Unreadable),
+            Err(newer) => Err(decode_error("the log acknowledgement file", newer)),
         }
     }
 
     /// Returns whether the file holds a valid record with a node id, so that the log can be
     /// discarded safely.
-    pub(super) fn tell_all(&self) -> Result<bool, LogError> {
-        Ok(matches!(self.read()?, AcknowledgedNote::All(all) if all.identity != 0))
+    pub(super) fn has_complete_record(&self) -> Result<bool, LogError> {
+        Ok(matches!(self.read()?, AckFileContents::All(all) if all.identity != 0))
     }
 
     /// Records the log's end, or the end of the gap if there is one. Returns false on failure,
@@ -53,7 +53,7 @@ impl Notes {
     pub(super) fn write(&self, log_end: &SegmentEnd, gap: Option<Gap>) -> bool {
         let last = gap.map_or(log_end.last, |gap| (gap.through, gap.term));
         let HardState { term, vote, .. } = log_end.mark.hard_state;
-        let all = Acknowledged { identity: log_end.mark.identity, term, vote, last };
+        let all = AckRecord { identity: log_end.mark.identity, term, vote, last };
         self.file.write_at(0, &all.write()).is_ok()
     }
 
@@ -65,24 +65,26 @@ impl Notes {
 
 /// Reconciles the recovered log with the acknowledgement record. Returns the log end with the
 /// recorded term, vote and node id restored, and the gap, if any.
-pub(super) fn compare(
-    noted: &AcknowledgedNote,
+pub(super) fn reconcile(
+    recorded: &AckFileContents,
     mut found: SegmentEnd,
 ) -> Result<(SegmentEnd, Option<Gap>), LogError> {
-    let is_promised = found.mark.identity != 0;
-    let all = match noted {
-        AcknowledgedNote::All(all) => *all,
+    let has_identity = found.mark.identity != 0;
+    let all = match recorded {
+        AckFileContents::All(all) => *all,
         // The log predates acknowledgement files.
-        AcknowledgedNote::Nothing if !found.mark.is_noted => return Ok((found, None)),
-        AcknowledgedNote::Nothing | AcknowledgedNote::Unreadable => {
-            return Ok((found, is_promised.then_some(Gap::UNKNOWN)));
+        AckFileContents::Nothing if !found.mark.has_ack_file => return Ok((found, None)),
+        AckFileContents::Nothing | AckFileContents::Unreadable => {
+            return Ok((found, has_identity.then_some(Gap::UNKNOWN)));
         }
     };
-    let Acknowledged { identity, term, vote, last } = all;
-    if is_promised && identity != 0 && identity != found.mark.identity {
-        return Err(damaged("the log belongs to a different node than its acknowledgement file".to_owned()));
+    let AckRecord { identity, term, vote, last } = all;
+    if has_identity && identity != 0 && identity != found.mark.identity {
+        return Err(corruption(
+            "the log belongs to a different node than its acknowledgement file".to_owned(),
+        ));
     }
-    if !is_promised {
+    if !has_identity {
         found.mark.identity = identity;
     }
     let kept = &mut found.mark.hard_state;
@@ -97,51 +99,54 @@ impl SegmentLog {
     /// Opens the log of a replica set member. A corrupt log is quarantined and replaced by an empty
     /// one with a gap, and the corruption message is returned. Fails if the acknowledgement file
     /// cannot show how far the log went.
-    pub fn open_among_others(
+    pub fn open_or_quarantine(
         files: &Arc<dyn SegmentFiles>,
         segment_bytes: u64,
     ) -> Result<(SegmentLog, Option<String>), LogError> {
-        let damage = match SegmentLog::open(Arc::clone(files), segment_bytes) {
-            Err(LogError::Corruption(damage)) => damage,
+        let corruption = match SegmentLog::open(Arc::clone(files), segment_bytes) {
+            Err(LogError::Corruption(corruption)) => corruption,
             opened => return Ok((opened?, None)),
         };
-        if !Notes::in_file(files.apart()?).tell_all()? {
-            return Err(LogError::Corruption(damage));
+        if !AckFile::in_file(files.ack_file()?).has_complete_record()? {
+            return Err(LogError::Corruption(corruption));
         }
-        files.set_aside()?;
-        Ok((SegmentLog::open(Arc::clone(files), segment_bytes)?, Some(damage)))
+        files.quarantine()?;
+        Ok((SegmentLog::open(Arc::clone(files), segment_bytes)?, Some(corruption)))
     }
 
     /// Persists any term, vote or node id restored from the acknowledgement file, and enables
     /// acknowledgement records.
-    pub(super) fn keep_promises(&self, mut promised: SegmentEnd) -> Result<(), LogError> {
+    pub(super) fn persist_reconciled_state(
+        &self,
+        mut reconciled: SegmentEnd,
+    ) -> Result<(), LogError> {
         let mut writer = self.writer.lock();
         let found = self.log_end().mark;
-        let has_lost = promised.mark != found;
-        promised.mark.is_noted = true;
-        self.state.write().log_end.mark.is_noted = true;
+        let has_lost = reconciled.mark != found;
+        reconciled.mark.has_ack_file = true;
+        self.state.write().log_end.mark.has_ack_file = true;
         if has_lost {
-            return self.write(&mut writer, &[], promised);
+            return self.write(&mut writer, &[], reconciled);
         }
-        self.note(&mut writer);
-        self.notes.sync()
+        self.record_acknowledged(&mut writer);
+        self.ack_file.sync()
     }
 
     /// Writes the acknowledgement record. Must be called after the log is synced and before the
     /// append is acknowledged.
-    pub(super) fn note(&self, writer: &mut Writer) {
+    pub(super) fn record_acknowledged(&self, writer: &mut Writer) {
         let (log_end, gap) = {
             let state = self.state.read();
             (state.log_end, state.gap)
         };
-        let noted = Gap { through: writer.noted.0, term: writer.noted.1 };
-        if self.notes.write(&log_end, gap) {
-            writer.noted = log_end.last;
+        let recorded = Gap { through: writer.last_recorded.0, term: writer.last_recorded.1 };
+        if self.ack_file.write(&log_end, gap) {
+            writer.last_recorded = log_end.last;
         }
-        if !noted.is_closed_by(log_end.last) {
+        if !recorded.is_closed_by(log_end.last) {
             // After a truncation, an older record would report the truncated entries as lost. A
             // failed sync is tolerable: that false gap closes once a leader overwrites them.
-            let _ = self.notes.sync();
+            let _ = self.ack_file.sync();
         }
     }
 }

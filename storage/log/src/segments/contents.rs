@@ -2,12 +2,12 @@
 //!
 //! It takes 24 bytes per entry and grows with every append, so it is deliberately not `Clone`.
 
-use super::damaged;
+use super::corruption;
 use crate::{LogError, Term, Timestamp};
 
 /// The location, term and timestamp of an entry in its segment file.
 #[derive(Clone, Copy)]
-pub(super) struct FrameLocation {
+pub(super) struct EntryLocation {
     pub(super) offset: u32,
     pub(super) bytes: u32,
     pub(super) term: Term,
@@ -17,9 +17,9 @@ pub(super) struct FrameLocation {
 
 /// The locations of a segment's entries, with contiguous indexes.
 #[derive(Default)]
-pub(super) struct Contents {
+pub(super) struct SegmentIndex {
     first: u64,
-    at: Vec<FrameLocation>,
+    at: Vec<EntryLocation>,
 }
 
 /// The result of a timestamp search in one segment.
@@ -32,24 +32,24 @@ pub(super) enum TimeBoundary {
     NotBefore(u64),
 }
 
-impl FrameLocation {
+impl EntryLocation {
     pub(super) fn bytes(self) -> usize {
         self.bytes as usize
     }
 
-    fn is_dated(&self) -> bool {
+    fn has_timestamp(&self) -> bool {
         self.time != Timestamp::ZERO
     }
 }
 
-impl Contents {
+impl SegmentIndex {
     /// Returns the index of the first entry, if any.
     pub(super) fn first(&self) -> Option<u64> {
         (!self.at.is_empty()).then_some(self.first)
     }
 
     /// Records entries starting at index `first`, replacing any existing entries from there on.
-    pub(super) fn put(&mut self, first: u64, at: impl IntoIterator<Item = FrameLocation>) {
+    pub(super) fn put(&mut self, first: u64, at: impl IntoIterator<Item = EntryLocation>) {
         if self.at.is_empty() || first < self.first {
             self.at.clear();
             self.first = first;
@@ -59,10 +59,10 @@ impl Contents {
         self.at.extend(at);
     }
 
-    pub(super) fn location(&self, index: u64) -> Result<FrameLocation, LogError> {
-        let place = index.checked_sub(self.first).and_then(|place| usize::try_from(place).ok());
-        let found = place.and_then(|place| self.at.get(place)).copied();
-        found.ok_or_else(|| damaged(format!("entry {index} is missing")))
+    pub(super) fn location(&self, index: u64) -> Result<EntryLocation, LogError> {
+        let slot = index.checked_sub(self.first).and_then(|slot| usize::try_from(slot).ok());
+        let found = slot.and_then(|slot| self.at.get(slot)).copied();
+        found.ok_or_else(|| corruption(format!("entry {index} is missing")))
     }
 
     /// Returns the total size of the entries in `from..end`.
@@ -72,16 +72,16 @@ impl Contents {
 
     /// Binary-searches `from..end` for the first entry not older than `time`, skipping entries
     /// without a timestamp.
-    pub(super) fn turn(&self, from: u64, end: u64, time: Timestamp) -> TimeBoundary {
+    pub(super) fn find_time_boundary(&self, from: u64, end: u64, time: Timestamp) -> TimeBoundary {
         let from = from.max(self.first);
         let entries = self.between(from, end);
         let (mut low, mut high) = (0, entries.len());
         let mut is_followed = false;
         while low < high {
             let middle = low + (high - low) / 2;
-            let behind = &entries[middle..high];
-            match behind.iter().position(FrameLocation::is_dated) {
-                Some(dated) if behind.get(dated).is_some_and(|at| at.time < time) => {
+            let upper_half = &entries[middle..high];
+            match upper_half.iter().position(EntryLocation::has_timestamp) {
+                Some(dated) if upper_half.get(dated).is_some_and(|at| at.time < time) => {
                     low = middle + dated + 1;
                 }
                 found => {
@@ -90,15 +90,19 @@ impl Contents {
                 }
             }
         }
-        let turn = from.saturating_add(low as u64);
-        if is_followed { TimeBoundary::At(turn) } else { TimeBoundary::NotBefore(turn) }
+        let find_time_boundary = from.saturating_add(low as u64);
+        if is_followed {
+            TimeBoundary::At(find_time_boundary)
+        } else {
+            TimeBoundary::NotBefore(find_time_boundary)
+        }
     }
 
-    fn between(&self, from: u64, end: u64) -> &[FrameLocation] {
-        let place = |index: u64| {
-            let place = usize::try_from(index.saturating_sub(self.first)).unwrap_or(usize::MAX);
-            place.min(self.at.len())
+    fn between(&self, from: u64, end: u64) -> &[EntryLocation] {
+        let slot = |index: u64| {
+            let slot = usize::try_from(index.saturating_sub(self.first)).unwrap_or(usize::MAX);
+            slot.min(self.at.len())
         };
-        self.at.get(place(from)..place(end)).unwrap_or_default()
+        self.at.get(slot(from)..slot(end)).unwrap_or_default()
     }
 }

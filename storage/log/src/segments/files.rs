@@ -30,11 +30,11 @@ pub trait SegmentFiles: Send + Sync {
     fn remove(&self, number: u64) -> io::Result<()>;
 
     /// Syncs the directory, making file creations and deletions durable.
-    fn sync_names(&self) -> io::Result<()>;
+    fn sync_directory(&self) -> io::Result<()>;
 
     /// Moves all segment files to a quarantine location, where they remain available for
     /// inspection.
-    fn set_aside(&self) -> io::Result<()>;
+    fn quarantine(&self) -> io::Result<()>;
 
     /// Returns whether the files appear to be a possibly outdated copy of the original log, such as
     /// a restored backup. Best effort.
@@ -43,13 +43,13 @@ pub trait SegmentFiles: Send + Sync {
     }
 
     /// Marks these files as the original log, so that `is_copy` returns false.
-    fn be_original(&self) -> io::Result<()> {
+    fn mark_original(&self) -> io::Result<()> {
         Ok(())
     }
 
     /// Opens the small acknowledgement file, which is stored outside the segment directory so that
     /// it survives that directory's loss. Initially zeros.
-    fn apart(&self) -> io::Result<Arc<dyn SegmentFile>>;
+    fn ack_file(&self) -> io::Result<Arc<dyn SegmentFile>>;
 }
 
 /// A fixed-length file.
@@ -72,22 +72,22 @@ pub struct DiskFiles {
 
 /// Zero-filling writes and syncs in chunks of this size, so that it does not stall the fsync of an
 /// append.
-const PIECE: usize = 1 << 20;
+const FILL_CHUNK_BYTES: usize = 1 << 20;
 
 const SUFFIX: &str = ".segment";
 
 /// Subdirectory of the log directory for quarantined, corrupt segments.
-const ASIDE: &str = "damaged";
+const QUARANTINE_DIRECTORY: &str = "damaged";
 
 /// Extension of the acknowledgement file, which is a sibling of the log directory.
-const APART: &str = "acknowledged";
+const ACK_FILE_EXTENSION: &str = "acknowledged";
 
 /// Size of the acknowledgement file: one sector, which is written atomically.
-const APART_BYTES: u64 = 512;
+const ACK_FILE_BYTES: u64 = 512;
 
 /// Offset at which the acknowledgement file stores its own creation time. A copied file has a new
 /// creation time but the old stored value, which reveals the copy.
-const BIRTH_AT: u64 = 256;
+const CREATION_TIME_OFFSET: u64 = 256;
 
 pub(super) fn file_name(number: u64) -> String {
     format!("{number:016}{SUFFIX}")
@@ -115,7 +115,7 @@ impl DiskFiles {
         let path = self.path(number);
         let file =
             File::options().read(true).write(true).create(true).truncate(true).open(&path)?;
-        if let Err(error) = make(&file).and_then(|()| self.sync_names()) {
+        if let Err(error) = make(&file).and_then(|()| self.sync_directory()) {
             // Remove the partial file, in case the disk is full.
             let _ = std::fs::remove_file(&path);
             return Err(error);
@@ -123,14 +123,17 @@ impl DiskFiles {
         Ok(Arc::new(file))
     }
 
-    fn open_apart(&self) -> io::Result<File> {
-        let path = self.directory.with_extension(APART);
+    fn open_ack_file(&self) -> io::Result<File> {
+        let path = self.directory.with_extension(ACK_FILE_EXTENSION);
         let file =
             File::options().read(true).write(true).create(true).truncate(false).open(&path)?;
-        if file.metadata()?.len() < APART_BYTES {
+        if file.metadata()?.len() < ACK_FILE_BYTES {
             file.set_len(0)?;
-            fill(&file, APART_BYTES)?;
-            file.write_all_at(&birth(&file).unwrap_or(0).to_be_bytes(), BIRTH_AT)?;
+            fill(&file, ACK_FILE_BYTES)?;
+            file.write_all_at(
+                &creation_time(&file).unwrap_or(0).to_be_bytes(),
+                CREATION_TIME_OFFSET,
+            )?;
             file.sync_all()?;
             if let Some(parent) = path.parent().filter(|parent| parent.is_dir()) {
                 File::open(parent)?.sync_all()?;
@@ -173,12 +176,12 @@ impl SegmentFiles for DiskFiles {
         std::fs::remove_file(self.path(number))
     }
 
-    fn sync_names(&self) -> io::Result<()> {
+    fn sync_directory(&self) -> io::Result<()> {
         self.opened.sync_all()
     }
 
-    fn set_aside(&self) -> io::Result<()> {
-        let aside = self.directory.join(ASIDE);
+    fn quarantine(&self) -> io::Result<()> {
+        let aside = self.directory.join(QUARANTINE_DIRECTORY);
         // Delete any earlier quarantined files, so that they cannot fill the disk.
         match std::fs::remove_dir_all(&aside) {
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
@@ -187,30 +190,30 @@ impl SegmentFiles for DiskFiles {
         for number in self.list()? {
             std::fs::rename(self.path(number), aside.join(file_name(number)))?;
         }
-        self.sync_names()
+        self.sync_directory()
     }
 
     fn is_copy(&self) -> io::Result<bool> {
-        let file = self.open_apart()?;
-        let mut said = [0; 8];
-        file.read_exact_at(&mut said, BIRTH_AT)?;
-        let said = u64::from_be_bytes(said);
-        Ok(said != 0 && birth(&file).is_some_and(|birth| birth != said))
+        let file = self.open_ack_file()?;
+        let mut stored = [0; 8];
+        file.read_exact_at(&mut stored, CREATION_TIME_OFFSET)?;
+        let stored = u64::from_be_bytes(stored);
+        Ok(stored != 0 && creation_time(&file).is_some_and(|creation_time| creation_time != stored))
     }
 
-    fn be_original(&self) -> io::Result<()> {
-        let file = self.open_apart()?;
-        file.write_all_at(&birth(&file).unwrap_or(0).to_be_bytes(), BIRTH_AT)?;
+    fn mark_original(&self) -> io::Result<()> {
+        let file = self.open_ack_file()?;
+        file.write_all_at(&creation_time(&file).unwrap_or(0).to_be_bytes(), CREATION_TIME_OFFSET)?;
         file.sync_all()
     }
 
-    fn apart(&self) -> io::Result<Arc<dyn SegmentFile>> {
-        Ok(Arc::new(self.open_apart()?))
+    fn ack_file(&self) -> io::Result<Arc<dyn SegmentFile>> {
+        Ok(Arc::new(self.open_ack_file()?))
     }
 }
 
 /// Returns the file's creation time in nanoseconds, if the file system records it.
-fn birth(file: &File) -> Option<u64> {
+fn creation_time(file: &File) -> Option<u64> {
     let created = file.metadata().ok()?.created().ok()?;
     u64::try_from(created.duration_since(SystemTime::UNIX_EPOCH).ok()?.as_nanos()).ok()
 }
@@ -229,10 +232,11 @@ fn reserve(file: &File, bytes: u64) -> io::Result<()> {
 /// Fills the file with zeros. Syncing a first write into merely reserved space costs more than
 /// syncing an overwrite.
 fn fill(file: &File, bytes: u64) -> io::Result<()> {
-    let zeros = vec![0; PIECE];
+    let zeros = vec![0; FILL_CHUNK_BYTES];
     let mut offset = 0;
     while offset < bytes {
-        let piece = usize::try_from(bytes - offset).unwrap_or(PIECE).min(PIECE);
+        let piece =
+            usize::try_from(bytes - offset).unwrap_or(FILL_CHUNK_BYTES).min(FILL_CHUNK_BYTES);
         file.write_all_at(&zeros[..piece], offset)?;
         file.sync_data()?;
         offset += piece as u64;

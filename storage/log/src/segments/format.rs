@@ -12,7 +12,7 @@
 //! from it. An all-zero sector therefore means that it was never written. Masking also prevents a
 //! payload from imitating a frame header.
 
-use crate::encoding::Unreadable;
+use crate::encoding::LogDecodeError;
 use crate::{HardState, LogIndex, Term, Timestamp};
 
 /// The unit that a disk writes atomically.
@@ -22,7 +22,7 @@ pub(super) const SECTOR: usize = 512;
 pub(super) const ALIGN: usize = 128;
 
 /// Size of a frame header.
-pub(super) const HEAD: usize = ALIGN;
+pub(super) const FRAME_HEADER_BYTES: usize = ALIGN;
 
 /// Size of the length prefix before each entry.
 pub(super) const LENGTH: usize = 4;
@@ -30,26 +30,26 @@ pub(super) const LENGTH: usize = 4;
 const FORMAT: u8 = 1;
 const SEGMENT_MAGIC: &[u8; 7] = b"QRSEGM\n";
 const FRAME_MAGIC: &[u8; 7] = b"QRFRAM\n";
-const NOTE_MAGIC: &[u8; 7] = b"QRNOTE\n";
+const ACK_RECORD_MAGIC: &[u8; 7] = b"QRNOTE\n";
 
 /// A log index and the term of its entry.
 pub(super) type FramePosition = (LogIndex, Term);
 
 /// Log metadata repeated in every frame, so that recovery needs only the last frame.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Mark {
+pub(super) struct LogMetadata {
     pub(super) hard_state: HardState,
     pub(super) compacted: FramePosition,
     /// The node id, or zero if not yet assigned.
     pub(super) identity: u64,
     /// Whether the log maintains an acknowledgement file. Stored last in each header, where older
     /// logs have zeros.
-    pub(super) is_noted: bool,
+    pub(super) has_ack_file: bool,
 }
 
 /// The record in the acknowledgement file: node id, term, vote and last acknowledged position.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Acknowledged {
+pub(super) struct AckRecord {
     pub(super) identity: u64,
     pub(super) term: Term,
     pub(super) vote: u64,
@@ -58,7 +58,7 @@ pub(super) struct Acknowledged {
 
 /// The header of a segment file.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct SegmentHead {
+pub(super) struct SegmentHeader {
     pub(super) number: u64,
     /// Number of the previous segment, or zero if earlier segments are obsolete.
     pub(super) previous: u64,
@@ -72,43 +72,43 @@ pub(super) struct SegmentHead {
     pub(super) salt: u64,
     /// The last log position before this segment.
     pub(super) last: FramePosition,
-    pub(super) mark: Mark,
+    pub(super) metadata: LogMetadata,
     /// Upper bound on the timestamps of all earlier entries, or zero if unknown.
     pub(super) time: Timestamp,
 }
 
 /// The header of a frame, which holds the entries of one append.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct FrameHead {
+pub(super) struct FrameHeader {
     /// Frame sequence number, continuous across segments.
     pub(super) number: u64,
     pub(super) body_bytes: u32,
     pub(super) entries: u32,
     pub(super) first: u64,
-    pub(super) mark: Mark,
+    pub(super) metadata: LogMetadata,
 }
 
-impl SegmentHead {
+impl SegmentHeader {
     pub(super) fn write(&self) -> [u8; SECTOR] {
-        let mut out = Numbers::begin(SEGMENT_MAGIC);
+        let mut out = HeaderWriter::begin(SEGMENT_MAGIC);
         for number in [self.number, self.previous, self.previous_first, self.frame] {
             out.push(number);
         }
         out.push(self.bytes);
         out.push(self.salt);
         out.push_position(self.last);
-        out.push_mark(&self.mark);
+        out.push_metadata(&self.metadata);
         out.push(self.time.0);
-        out.push(u64::from(self.mark.is_noted));
+        out.push(u64::from(self.metadata.has_ack_file));
         out.end()
     }
 
     /// Decodes a segment header. Returns `None` for a preallocated, unused segment.
-    pub(super) fn read(bytes: &[u8]) -> Result<Option<SegmentHead>, Unreadable> {
-        let Some(mut numbers) = Taken::begin(SEGMENT_MAGIC, bytes, SECTOR)? else {
+    pub(super) fn read(bytes: &[u8]) -> Result<Option<SegmentHeader>, LogDecodeError> {
+        let Some(mut numbers) = HeaderReader::begin(SEGMENT_MAGIC, bytes, SECTOR)? else {
             return Ok(None);
         };
-        let mut head = SegmentHead {
+        let mut head = SegmentHeader {
             number: numbers.take()?,
             previous: numbers.take()?,
             previous_first: numbers.take()?,
@@ -116,50 +116,52 @@ impl SegmentHead {
             bytes: numbers.take()?,
             salt: numbers.take()?,
             last: numbers.take_position()?,
-            mark: numbers.take_mark()?,
+            metadata: numbers.take_metadata()?,
             time: Timestamp(numbers.take()?),
         };
-        head.mark.is_noted = numbers.take()? != 0;
+        head.metadata.has_ack_file = numbers.take()? != 0;
         Ok(Some(head))
     }
 }
 
-impl FrameHead {
-    pub(super) fn write(&self) -> [u8; HEAD] {
-        let mut out = Numbers::begin(FRAME_MAGIC);
+impl FrameHeader {
+    pub(super) fn write(&self) -> [u8; FRAME_HEADER_BYTES] {
+        let mut out = HeaderWriter::begin(FRAME_MAGIC);
         out.push(self.number);
         out.push(u64::from(self.body_bytes) << 32 | u64::from(self.entries));
         out.push(self.first);
-        out.push_mark(&self.mark);
-        out.push(u64::from(self.mark.is_noted));
+        out.push_metadata(&self.metadata);
+        out.push(u64::from(self.metadata.has_ack_file));
         out.end()
     }
 
     /// Decodes a frame header. Returns `None` if the bytes are all zeros.
-    pub(super) fn read(bytes: &[u8]) -> Result<Option<FrameHead>, Unreadable> {
-        let Some(mut numbers) = Taken::begin(FRAME_MAGIC, bytes, HEAD)? else { return Ok(None) };
+    pub(super) fn read(bytes: &[u8]) -> Result<Option<FrameHeader>, LogDecodeError> {
+        let Some(mut numbers) = HeaderReader::begin(FRAME_MAGIC, bytes, FRAME_HEADER_BYTES)? else {
+            return Ok(None);
+        };
         let number = numbers.take()?;
         let lengths = numbers.take()?;
-        let mut head = FrameHead {
+        let mut head = FrameHeader {
             number,
             body_bytes: (lengths >> 32) as u32,
             entries: lengths as u32,
             first: numbers.take()?,
-            mark: numbers.take_mark()?,
+            metadata: numbers.take_metadata()?,
         };
-        head.mark.is_noted = numbers.take()? != 0;
+        head.metadata.has_ack_file = numbers.take()? != 0;
         Ok(Some(head))
     }
 
     /// Returns the distance in bytes from this frame to the next.
     pub(super) fn stride(&self) -> usize {
-        (HEAD + self.body_bytes as usize).next_multiple_of(ALIGN)
+        (FRAME_HEADER_BYTES + self.body_bytes as usize).next_multiple_of(ALIGN)
     }
 }
 
-impl Acknowledged {
+impl AckRecord {
     pub(super) fn write(&self) -> [u8; ALIGN] {
-        let mut out = Numbers::begin(NOTE_MAGIC);
+        let mut out = HeaderWriter::begin(ACK_RECORD_MAGIC);
         out.push(self.identity);
         out.push(self.term.0);
         out.push(self.vote);
@@ -168,9 +170,11 @@ impl Acknowledged {
     }
 
     /// Decodes an acknowledgement record. Returns `None` if the bytes are all zeros.
-    pub(super) fn read(bytes: &[u8]) -> Result<Option<Acknowledged>, Unreadable> {
-        let Some(mut numbers) = Taken::begin(NOTE_MAGIC, bytes, ALIGN)? else { return Ok(None) };
-        Ok(Some(Acknowledged {
+    pub(super) fn read(bytes: &[u8]) -> Result<Option<AckRecord>, LogDecodeError> {
+        let Some(mut numbers) = HeaderReader::begin(ACK_RECORD_MAGIC, bytes, ALIGN)? else {
+            return Ok(None);
+        };
+        Ok(Some(AckRecord {
             identity: numbers.take()?,
             term: Term(numbers.take()?),
             vote: numbers.take()?,
@@ -187,7 +191,7 @@ pub(super) fn mask(salt: u64, offset: usize, bytes: &mut [u8]) {
     let mut rest = bytes;
     while !rest.is_empty() {
         let sector_end = (offset / SECTOR + 1) * SECTOR;
-        let (part, behind) = rest.split_at_mut(rest.len().min(sector_end - offset));
+        let (part, tail) = rest.split_at_mut(rest.len().min(sector_end - offset));
         let mut word = sector_mask(salt, offset / SECTOR).to_le_bytes();
         word.rotate_left(offset % 8);
         let (words, remainder) = part.as_chunks_mut::<8>();
@@ -197,7 +201,7 @@ pub(super) fn mask(salt: u64, offset: usize, bytes: &mut [u8]) {
         }
         remainder.iter_mut().zip(word).for_each(|(byte, mask)| *byte ^= mask);
         offset = sector_end;
-        rest = behind;
+        rest = tail;
     }
 }
 
@@ -211,7 +215,7 @@ fn sector_mask(salt: u64, sector: usize) -> u64 {
 
 /// Detects a torn write: returns whether any sector of the frame at `offset` is all zeros. The
 /// header's own sector is skipped, since it was written atomically with the header.
-pub(super) fn lacks_a_sector(offset: usize, frame: &[u8]) -> bool {
+pub(super) fn has_unwritten_sector(offset: usize, frame: &[u8]) -> bool {
     let shared = (offset / SECTOR + 1) * SECTOR - offset;
     frame.get(shared..).unwrap_or_default().chunks(SECTOR).any(is_zero)
 }
@@ -221,17 +225,17 @@ pub(super) fn is_zero(bytes: &[u8]) -> bool {
     bytes.iter().fold(0, |all, byte| all | byte) == 0
 }
 
-struct Numbers<const BYTES: usize> {
+struct HeaderWriter<const BYTES: usize> {
     bytes: [u8; BYTES],
     used: usize,
 }
 
-impl<const BYTES: usize> Numbers<BYTES> {
-    fn begin(magic: &[u8; 7]) -> Numbers<BYTES> {
+impl<const BYTES: usize> HeaderWriter<BYTES> {
+    fn begin(magic: &[u8; 7]) -> HeaderWriter<BYTES> {
         let mut bytes = [0; BYTES];
         bytes[..7].copy_from_slice(magic);
         bytes[7] = FORMAT;
-        Numbers { bytes, used: 8 }
+        HeaderWriter { bytes, used: 8 }
     }
 
     fn push(&mut self, number: u64) {
@@ -244,7 +248,7 @@ impl<const BYTES: usize> Numbers<BYTES> {
         self.push(term.0);
     }
 
-    fn push_mark(&mut self, Mark { hard_state, compacted, identity, .. }: &Mark) {
+    fn push_metadata(&mut self, LogMetadata { hard_state, compacted, identity, .. }: &LogMetadata) {
         self.push(hard_state.term.0);
         self.push(hard_state.vote);
         self.push(hard_state.commit.0);
@@ -259,51 +263,51 @@ impl<const BYTES: usize> Numbers<BYTES> {
     }
 }
 
-struct Taken<'a>(&'a [u8]);
+struct HeaderReader<'a>(&'a [u8]);
 
-impl<'a> Taken<'a> {
+impl<'a> HeaderReader<'a> {
     /// Validates a header's magic, format version and checksum. Returns `None` if it is all zeros.
     fn begin(
         magic: &[u8; 7],
         bytes: &'a [u8],
         length: usize,
-    ) -> Result<Option<Taken<'a>>, Unreadable> {
-        let head = bytes.get(..length).ok_or(Unreadable::Damaged("header is truncated"))?;
+    ) -> Result<Option<HeaderReader<'a>>, LogDecodeError> {
+        let head = bytes.get(..length).ok_or(LogDecodeError::Corrupt("header is truncated"))?;
         if is_zero(head) {
             return Ok(None);
         }
         let Some((format, rest)) = head.strip_prefix(magic).and_then(<[u8]>::split_first) else {
-            return Err(Unreadable::Damaged("invalid magic number"));
+            return Err(LogDecodeError::Corrupt("invalid magic number"));
         };
         // Check the version first, because a newer format may store the checksum elsewhere.
         if *format > FORMAT {
-            return Err(Unreadable::NewerFormat(*format));
+            return Err(LogDecodeError::NewerFormat(*format));
         }
         let (covered, stored) = head.split_at(length - 4);
         if crc32c::crc32c(covered).to_be_bytes() != stored {
-            return Err(Unreadable::Damaged("checksum mismatch"));
+            return Err(LogDecodeError::Corrupt("checksum mismatch"));
         }
-        Ok(Some(Taken(rest)))
+        Ok(Some(HeaderReader(rest)))
     }
 
-    fn take(&mut self) -> Result<u64, Unreadable> {
+    fn take(&mut self) -> Result<u64, LogDecodeError> {
         let (number, rest) =
-            self.0.split_first_chunk().ok_or(Unreadable::Damaged("header is truncated"))?;
+            self.0.split_first_chunk().ok_or(LogDecodeError::Corrupt("header is truncated"))?;
         self.0 = rest;
         Ok(u64::from_be_bytes(*number))
     }
 
-    fn take_position(&mut self) -> Result<FramePosition, Unreadable> {
+    fn take_position(&mut self) -> Result<FramePosition, LogDecodeError> {
         Ok((LogIndex(self.take()?), Term(self.take()?)))
     }
 
-    fn take_mark(&mut self) -> Result<Mark, Unreadable> {
+    fn take_metadata(&mut self) -> Result<LogMetadata, LogDecodeError> {
         let hard_state = HardState {
             term: Term(self.take()?),
             vote: self.take()?,
             commit: LogIndex(self.take()?),
         };
         let (compacted, identity) = (self.take_position()?, self.take()?);
-        Ok(Mark { hard_state, compacted, identity, is_noted: false })
+        Ok(LogMetadata { hard_state, compacted, identity, has_ack_file: false })
     }
 }

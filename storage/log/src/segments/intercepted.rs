@@ -69,24 +69,24 @@ impl<I: FileInterceptor> SegmentFiles for InterceptedFiles<I> {
         self.files.remove(number)
     }
 
-    fn sync_names(&self) -> io::Result<()> {
-        self.files.sync_names()
+    fn sync_directory(&self) -> io::Result<()> {
+        self.files.sync_directory()
     }
 
-    fn set_aside(&self) -> io::Result<()> {
-        self.files.set_aside()
+    fn quarantine(&self) -> io::Result<()> {
+        self.files.quarantine()
     }
 
     fn is_copy(&self) -> io::Result<bool> {
         self.files.is_copy()
     }
 
-    fn be_original(&self) -> io::Result<()> {
-        self.files.be_original()
+    fn mark_original(&self) -> io::Result<()> {
+        self.files.mark_original()
     }
 
-    fn apart(&self) -> OpenedFile {
-        self.files.apart()
+    fn ack_file(&self) -> OpenedFile {
+        self.files.ack_file()
     }
 }
 

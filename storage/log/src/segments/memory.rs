@@ -9,14 +9,14 @@
 //!
 //! The outcome for a seed does not depend on the progress of background preallocation or deletion.
 
-mod apart;
+mod ack_file;
 mod damage;
 
 pub use damage::FileDamage;
 
 use super::format::is_zero;
 use super::{SegmentFile, SegmentFiles};
-use apart::FileApart;
+use ack_file::MemoryAckFile;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -31,7 +31,7 @@ pub struct MemorySegments {
     faults: Arc<Mutex<Vec<FileFault>>>,
     full: AtomicBool,
     is_copy: AtomicBool,
-    apart: Arc<FileApart>,
+    ack_file: Arc<MemoryAckFile>,
 }
 
 #[derive(Default)]
@@ -68,16 +68,16 @@ impl FileFault {
 }
 
 /// Counts a write or sync and returns the fault to inject into it, if any.
-fn strike(faults: &Mutex<Vec<FileFault>>) -> Option<FileFault> {
-    let mut planned = faults.lock();
-    for fault in planned.iter_mut() {
+fn next_fault(faults: &Mutex<Vec<FileFault>>) -> Option<FileFault> {
+    let mut pending_faults = faults.lock();
+    for fault in pending_faults.iter_mut() {
         fault.nth = fault.nth.saturating_sub(1);
     }
-    let due = planned.iter_mut().find(|fault| fault.nth == 0)?;
-    let struck = *due;
+    let due = pending_faults.iter_mut().find(|fault| fault.nth == 0)?;
+    let injected = *due;
     due.times = due.times.saturating_sub(1);
-    planned.retain(|fault| fault.times > 0);
-    Some(struck)
+    pending_faults.retain(|fault| fault.times > 0);
+    Some(injected)
 }
 
 struct MemoryFile {
@@ -106,7 +106,7 @@ impl MemorySegments {
     }
 
     /// Schedules an additional fault.
-    pub fn fail_too(&self, fault: FileFault) {
+    pub fn add_fault(&self, fault: FileFault) {
         self.faults.lock().push(fault);
     }
 
@@ -116,7 +116,7 @@ impl MemorySegments {
     }
 
     /// Returns the number of faults that have not triggered yet.
-    pub fn planned(&self) -> usize {
+    pub fn pending_faults(&self) -> usize {
         self.faults.lock().iter().filter(|fault| fault.nth > 0).count()
     }
 
@@ -160,7 +160,7 @@ impl MemorySegments {
             files.insert(newest + 1, memory_file(vec![0; bytes], &cut.faults));
         }
         cut.names.lock().files = files;
-        cut.apart.take_over(self.apart.after_crash(&mut random));
+        cut.ack_file.set_versions(self.ack_file.after_crash(&mut random));
         cut.is_copy.store(self.is_copy.load(Ordering::Relaxed), Ordering::Relaxed);
         cut
     }
@@ -176,7 +176,7 @@ impl MemorySegments {
     }
 
     /// Simulates a full disk, on which creating a file fails.
-    pub(crate) fn be_full(&self, full: bool) {
+    pub(crate) fn set_full(&self, full: bool) {
         self.full.store(full, Ordering::Relaxed);
     }
 
@@ -238,12 +238,12 @@ impl SegmentFiles for MemorySegments {
         Ok(())
     }
 
-    fn sync_names(&self) -> io::Result<()> {
+    fn sync_directory(&self) -> io::Result<()> {
         self.names.lock().removed.clear();
         Ok(())
     }
 
-    fn set_aside(&self) -> io::Result<()> {
+    fn quarantine(&self) -> io::Result<()> {
         *self.names.lock() = Names::default();
         Ok(())
     }
@@ -252,13 +252,13 @@ impl SegmentFiles for MemorySegments {
         Ok(self.is_copy.load(Ordering::Relaxed))
     }
 
-    fn be_original(&self) -> io::Result<()> {
+    fn mark_original(&self) -> io::Result<()> {
         self.is_copy.store(false, Ordering::Relaxed);
         Ok(())
     }
 
-    fn apart(&self) -> io::Result<Arc<dyn SegmentFile>> {
-        Ok(Arc::clone(&self.apart) as _)
+    fn ack_file(&self) -> io::Result<Arc<dyn SegmentFile>> {
+        Ok(Arc::clone(&self.ack_file) as _)
     }
 }
 
@@ -276,23 +276,23 @@ impl SegmentFile for MemoryFile {
     }
 
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        let struck = strike(&self.faults);
-        if struck.is_none_or(|fault| fault.effect == FileEffect::Complete) {
+        let injected = next_fault(&self.faults);
+        if injected.is_none_or(|fault| fault.effect == FileEffect::Complete) {
             let from = length(offset)?;
             let to = from.saturating_add(bytes.len());
             let mut content = self.content.lock();
-            let place = content.written.get_mut(from..to).ok_or(io::ErrorKind::UnexpectedEof)?;
-            place.copy_from_slice(bytes);
+            let target = content.written.get_mut(from..to).ok_or(io::ErrorKind::UnexpectedEof)?;
+            target.copy_from_slice(bytes);
             content.dirty.extend(from / SECTOR..to.div_ceil(SECTOR));
         }
-        struck.map_or(Ok(()), |fault| Err(fault.error.into()))
+        injected.map_or(Ok(()), |fault| Err(fault.error.into()))
     }
 
     fn sync(&self) -> io::Result<()> {
-        let struck = strike(&self.faults);
+        let injected = next_fault(&self.faults);
         let mut content = self.content.lock();
         let dirty = std::mem::take(&mut content.dirty);
-        if struck.is_none_or(|fault| fault.effect == FileEffect::Complete) {
+        if injected.is_none_or(|fault| fault.effect == FileEffect::Complete) {
             let Content { written, durable, .. } = &mut *content;
             for sector in dirty {
                 let from = sector * SECTOR;
@@ -304,7 +304,7 @@ impl SegmentFile for MemoryFile {
                 }
             }
         }
-        struck.map_or(Ok(()), |fault| Err(fault.error.into()))
+        injected.map_or(Ok(()), |fault| Err(fault.error.into()))
     }
 }
 

@@ -3,12 +3,12 @@
 //! Only the newest segment can contain a torn write, so it is scanned in full. Of older segments
 //! only the headers are read, with one file open at a time.
 
+use super::chunk_reader::{ChunkReader, TrailingBytes, scan_trailing_bytes};
 use super::files::{SegmentFile, SegmentFiles, file_name};
-use super::format::{ALIGN, SECTOR, SegmentHead};
-use super::preparing::PreparedFile;
-use super::reading::{Pieces, TrailingBytes, remains};
-use super::segment::{Newest, Segment, SegmentEnd, SegmentScan, scan};
-use super::{damaged, new_salt, unreadable};
+use super::format::{ALIGN, SECTOR, SegmentHeader};
+use super::preallocator::PreallocatedFile;
+use super::segment::{ActiveSegment, Segment, SegmentEnd, SegmentScan, scan};
+use super::{corruption, decode_error, new_salt};
 use crate::LogError;
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -17,55 +17,55 @@ use std::io;
 /// zero-filled.
 const FIRST_BYTES_MAX: u64 = 1 << 20;
 
-pub(super) struct Found {
+pub(super) struct RecoveredLog {
     /// The closed segments, oldest first.
     pub(super) older: Vec<Segment>,
-    pub(super) newest: Newest,
+    pub(super) newest: ActiveSegment,
     pub(super) end: usize,
     pub(super) next_frame: u64,
     /// The first unused segment number.
     pub(super) next_number: u64,
     /// A preallocated, unused segment file.
-    pub(super) spare: Option<PreparedFile>,
+    pub(super) spare: Option<PreallocatedFile>,
     pub(super) log_end: SegmentEnd,
 }
 
 /// Recovers the log from its files, or creates a new one if there are none.
-pub(super) fn open(files: &dyn SegmentFiles, segment_bytes: u64) -> Result<Found, LogError> {
+pub(super) fn open(files: &dyn SegmentFiles, segment_bytes: u64) -> Result<RecoveredLog, LogError> {
     let numbers = files.list()?;
     let next_number = numbers.iter().max().map_or(1, |newest| newest.saturating_add(1));
     let (mut begun, mut blank) = (BTreeMap::new(), BTreeSet::new());
     for number in &numbers {
-        match read_head(*number, files.open(*number)?.as_ref())? {
+        match read_header(*number, files.open(*number)?.as_ref())? {
             Some(head) => drop(begun.insert(*number, head)),
             None => drop(blank.insert(*number)),
         }
     }
     let newest_number = begun.keys().last().copied().unwrap_or(0);
-    let spare = keep_a_spare(files, blank, newest_number, segment_bytes)?;
+    let spare = select_spare(files, blank, newest_number, segment_bytes)?;
     // Make deletions durable, so that an abandoned segment cannot reappear as the newest one.
-    files.sync_names()?;
+    files.sync_directory()?;
     let Some((number, head)) = begun.pop_last() else {
         let first = begin(files, spare, next_number, segment_bytes)?;
-        return Ok(Found { next_number: next_number.saturating_add(1), ..first });
+        return Ok(RecoveredLog { next_number: next_number.saturating_add(1), ..first });
     };
     let file = files.open(number)?;
     let found = scan(file.as_ref(), &head, None)?;
-    settle(file.as_ref(), &head, &found)?;
+    persist_recovered_tail(file.as_ref(), &head, &found)?;
     let (end, next_frame, log_end) = (found.end, found.frame, found.log_end);
-    let newest = Newest::found(head, file, found);
+    let newest = ActiveSegment::found(head, file, found);
     let older = chain(&newest.segment, &mut begun, &log_end)?;
     for number in begun.into_keys() {
         files.remove(number)?;
     }
-    Ok(Found { older, newest, end, next_frame, next_number, spare, log_end })
+    Ok(RecoveredLog { older, newest, end, next_frame, next_number, spare, log_end })
 }
 
 /// Follows the header chain back from the newest segment and returns the segments with live
 /// entries, oldest first.
 fn chain(
     newest: &Segment,
-    begun: &mut BTreeMap<u64, SegmentHead>,
+    begun: &mut BTreeMap<u64, SegmentHeader>,
     log_end: &SegmentEnd,
 ) -> Result<Vec<Segment>, LogError> {
     let mut next = newest.head;
@@ -78,7 +78,7 @@ fn chain(
         if end <= first {
             break;
         }
-        let missing = || damaged(format!("{} is missing", file_name(next.previous)));
+        let missing = || corruption(format!("{} is missing", file_name(next.previous)));
         let head = begun.remove(&next.previous).ok_or_else(missing)?;
         let segment = Segment::begun(head).closed(&next, end);
         end = end.min(segment.first);
@@ -91,29 +91,30 @@ fn chain(
 
 /// Returns the last intact preallocated file and deletes the other headerless files, which are
 /// incompletely zero-filled or hold a first frame whose segment header was never persisted.
-fn keep_a_spare(
+fn select_spare(
     files: &dyn SegmentFiles,
     blank: BTreeSet<u64>,
     newest_number: u64,
     segment_bytes: u64,
-) -> Result<Option<PreparedFile>, LogError> {
-    let mut spare: Option<PreparedFile> = None;
+) -> Result<Option<PreallocatedFile>, LogError> {
+    let mut spare: Option<PreallocatedFile> = None;
     for number in blank {
         let file = files.open(number)?;
         let bytes = file.bytes()?;
-        let mut useless = Some(number);
+        let mut obsolete = Some(number);
         if number > newest_number {
-            let TrailingBytes { end, frames } = remains(&mut Pieces::new(file.as_ref(), bytes), 0)?;
+            let TrailingBytes { end, frames } =
+                scan_trailing_bytes(&mut ChunkReader::new(file.as_ref(), bytes), 0)?;
             if frames.len() > 1 {
                 let name = file_name(number);
-                return Err(damaged(format!("{name} contains frames but no segment header")));
+                return Err(corruption(format!("{name} contains frames but no segment header")));
             }
             if end.is_none() && bytes == segment_bytes {
-                useless = spare.replace((number, file)).map(|(before, _)| before);
+                obsolete = spare.replace((number, file)).map(|(before, _)| before);
             }
         }
-        if let Some(useless) = useless {
-            files.remove(useless)?;
+        if let Some(obsolete) = obsolete {
+            files.remove(obsolete)?;
         }
     }
     Ok(spare)
@@ -121,10 +122,10 @@ fn keep_a_spare(
 
 fn begin(
     files: &dyn SegmentFiles,
-    spare: Option<PreparedFile>,
+    spare: Option<PreallocatedFile>,
     next_number: u64,
     segment_bytes: u64,
-) -> Result<Found, LogError> {
+) -> Result<RecoveredLog, LogError> {
     let ((number, file), bytes) = match spare {
         Some(spare) => (spare, segment_bytes),
         None => {
@@ -133,12 +134,12 @@ fn begin(
         }
     };
     let salt = new_salt();
-    let head = SegmentHead { number, frame: 1, bytes, salt, ..SegmentHead::default() };
+    let head = SegmentHeader { number, frame: 1, bytes, salt, ..SegmentHeader::default() };
     file.write_at(0, &head.write())?;
     file.sync()?;
-    Ok(Found {
+    Ok(RecoveredLog {
         older: Vec::new(),
-        newest: Newest::begun(head, file),
+        newest: ActiveSegment::begun(head, file),
         end: SECTOR,
         next_frame: 1,
         next_number,
@@ -148,7 +149,7 @@ fn begin(
 }
 
 /// Reads and validates a segment header. Returns `None` for an unused file.
-fn read_head(number: u64, file: &dyn SegmentFile) -> Result<Option<SegmentHead>, LogError> {
+fn read_header(number: u64, file: &dyn SegmentFile) -> Result<Option<SegmentHeader>, LogError> {
     let bytes = file.bytes()?;
     let mut sector = [0; SECTOR];
     if bytes < SECTOR as u64 {
@@ -156,14 +157,14 @@ fn read_head(number: u64, file: &dyn SegmentFile) -> Result<Option<SegmentHead>,
     }
     file.read_at(0, &mut sector)?;
     let what = || format!("the header of {}", file_name(number));
-    let head = SegmentHead::read(&sector).map_err(|why| unreadable(&what(), why))?;
+    let head = SegmentHeader::read(&sector).map_err(|why| decode_error(&what(), why))?;
     match head {
         Some(head) if head.number != number => {
-            Err(damaged(format!("{} belongs to {}", what(), file_name(head.number))))
+            Err(corruption(format!("{} belongs to {}", what(), file_name(head.number))))
         }
         Some(head) if head.bytes != bytes => {
             let name = file_name(number);
-            Err(damaged(format!("{name} has {bytes} bytes instead of {}", head.bytes)))
+            Err(corruption(format!("{name} has {bytes} bytes instead of {}", head.bytes)))
         }
         head => Ok(head),
     }
@@ -172,42 +173,49 @@ fn read_head(number: u64, file: &dyn SegmentFile) -> Result<Option<SegmentHead>,
 /// Makes the recovered state of the newest segment durable and zeroes any torn write. The last
 /// frame (with the segment header, if it is the first) is rewritten: after a failed fsync it may
 /// exist only in clean page cache pages, and this member is about to report it as durable.
-fn settle(file: &dyn SegmentFile, head: &SegmentHead, found: &SegmentScan) -> Result<(), LogError> {
+fn persist_recovered_tail(
+    file: &dyn SegmentFile,
+    head: &SegmentHeader,
+    found: &SegmentScan,
+) -> Result<(), LogError> {
     let unsure = match found.last_frame {
         None | Some(SECTOR) => 0,
         Some(last_frame) => last_frame,
     };
-    let mut pieces = Pieces::new(file, head.bytes);
-    copy_onto_itself(file, &mut pieces, unsure, found.end)?;
-    if let Some(left_until) = found.left_until {
+    let mut reader = ChunkReader::new(file, head.bytes);
+    rewrite_range(file, &mut reader, unsure, found.end)?;
+    if let Some(left_until) = found.torn_end {
         clear(file, found.end, left_until)?;
     }
     file.sync()?;
     Ok(())
 }
 
-fn copy_onto_itself(
+fn rewrite_range(
     file: &dyn SegmentFile,
-    pieces: &mut Pieces<'_>,
+    reader: &mut ChunkReader<'_>,
     from: usize,
     to: usize,
 ) -> io::Result<()> {
-    for at in (from..to).step_by(COPIED) {
-        let bytes = COPIED.min(to - at);
-        let piece = pieces.get(at, bytes)?.ok_or(io::ErrorKind::UnexpectedEof)?;
+    for at in (from..to).step_by(WRITE_CHUNK_BYTES) {
+        let bytes = WRITE_CHUNK_BYTES.min(to - at);
+        let piece = reader.get(at, bytes)?.ok_or(io::ErrorKind::UnexpectedEof)?;
         file.write_at(at as u64, piece)?;
     }
     Ok(())
 }
 
 fn clear(file: &dyn SegmentFile, from: usize, to: usize) -> io::Result<()> {
-    debug_assert!(from >= SECTOR && from.is_multiple_of(ALIGN), "the offset must be frame-aligned and past the segment header");
-    let zeros = vec![0; COPIED.min(to - from)];
-    for at in (from..to).step_by(COPIED) {
-        file.write_at(at as u64, &zeros[..COPIED.min(to - at)])?;
+    debug_assert!(
+        from >= SECTOR && from.is_multiple_of(ALIGN),
+        "the offset must be frame-aligned and past the segment header"
+    );
+    let zeros = vec![0; WRITE_CHUNK_BYTES.min(to - from)];
+    for at in (from..to).step_by(WRITE_CHUNK_BYTES) {
+        file.write_at(at as u64, &zeros[..WRITE_CHUNK_BYTES.min(to - at)])?;
     }
     Ok(())
 }
 
 /// Chunk size for rewriting and zeroing.
-const COPIED: usize = 256 << 10;
+const WRITE_CHUNK_BYTES: usize = 256 << 10;

@@ -3,13 +3,14 @@
 //! A closed segment is opened and indexed only when one of its entries is needed, so opening a log
 //! does not read its old entries.
 
-use super::contents::{Contents, FrameLocation};
+use super::chunk_reader::{ChunkReader, scan_trailing_bytes};
+use super::contents::{EntryLocation, SegmentIndex};
 use super::files::{SegmentFile, file_name};
 use super::format::{
-    self, ALIGN, FrameHead, FramePosition, HEAD, LENGTH, Mark, SECTOR, SegmentHead,
+    self, ALIGN, FRAME_HEADER_BYTES, FrameHeader, FramePosition, LENGTH, LogMetadata, SECTOR,
+    SegmentHeader,
 };
-use super::reading::{Pieces, remains};
-use super::{damaged, unreadable};
+use super::{corruption, decode_error};
 use crate::encoding;
 use crate::{Entry, LogError, LogIndex, Timestamp};
 use std::sync::Arc;
@@ -18,14 +19,14 @@ use std::sync::Arc;
 #[derive(Clone, Copy, Default)]
 pub(super) struct SegmentEnd {
     pub(super) last: FramePosition,
-    pub(super) mark: Mark,
+    pub(super) mark: LogMetadata,
     /// Upper bound on all entry timestamps, or zero if unknown.
     pub(super) time: Timestamp,
 }
 
 /// The result of scanning a segment file.
 pub(super) struct SegmentScan {
-    pub(super) contents: Contents,
+    pub(super) contents: SegmentIndex,
     /// Offset of the last frame, if any.
     pub(super) last_frame: Option<usize>,
     /// Offset of the next frame; `frame` is its number.
@@ -33,13 +34,13 @@ pub(super) struct SegmentScan {
     pub(super) frame: u64,
     pub(super) log_end: SegmentEnd,
     /// End offset of the data left by a torn write, if any.
-    pub(super) left_until: Option<usize>,
+    pub(super) torn_end: Option<usize>,
 }
 
 /// Segment metadata that is always held in memory.
 #[derive(Clone, Copy)]
 pub(super) struct Segment {
-    pub(super) head: SegmentHead,
+    pub(super) head: SegmentHeader,
     /// The live entries are `first..end`. Entries from `end` on were overwritten by later segments.
     pub(super) first: u64,
     pub(super) end: u64,
@@ -48,28 +49,28 @@ pub(super) struct Segment {
 }
 
 /// A sealed, read-only segment.
-pub(super) struct Closed {
+pub(super) struct ClosedSegment {
     pub(super) segment: Segment,
     /// The entry index, if cached. Shared with readers.
-    pub(super) contents: Option<Arc<Contents>>,
+    pub(super) contents: Option<Arc<SegmentIndex>>,
 }
 
 /// The active segment. Its entry index is not shared, so that it can grow in place.
-pub(super) struct Newest {
+pub(super) struct ActiveSegment {
     pub(super) segment: Segment,
     pub(super) file: Arc<dyn SegmentFile>,
-    pub(super) contents: Contents,
+    pub(super) contents: SegmentIndex,
 }
 
 impl Segment {
     /// Returns a segment that contains only its header.
-    pub(super) fn begun(head: SegmentHead) -> Segment {
+    pub(super) fn begun(head: SegmentHeader) -> Segment {
         Segment { head, first: u64::MAX, end: u64::MAX, end_frame: head.frame }
     }
 
     /// Completes a closed segment's metadata from its successor's header `next`. Its live entries
     /// end before `end`.
-    pub(super) fn closed(self, next: &SegmentHead, end: u64) -> Segment {
+    pub(super) fn closed(self, next: &SegmentHeader, end: u64) -> Segment {
         Segment { first: next.previous_first, end, end_frame: next.frame, ..self }
     }
 
@@ -78,7 +79,7 @@ impl Segment {
     }
 
     /// Scans a closed segment to build its entry index.
-    pub(super) fn load(&self, file: &dyn SegmentFile) -> Result<Contents, LogError> {
+    pub(super) fn load(&self, file: &dyn SegmentFile) -> Result<SegmentIndex, LogError> {
         Ok(scan(file, &self.head, Some(self.end_frame))?.contents)
     }
 
@@ -91,7 +92,7 @@ impl Segment {
 
     /// Returns the size of the entries in `from..end`: exact if the index is loaded, otherwise a
     /// proportional share of the file.
-    pub(super) fn bytes_of(&self, contents: Option<&Contents>, from: u64, end: u64) -> u64 {
+    pub(super) fn bytes_of(&self, contents: Option<&SegmentIndex>, from: u64, end: u64) -> u64 {
         let (from, end) = (from.max(self.first), end.min(self.end));
         if from >= end {
             return 0;
@@ -106,24 +107,24 @@ impl Segment {
     }
 }
 
-impl Newest {
-    pub(super) fn begun(head: SegmentHead, file: Arc<dyn SegmentFile>) -> Newest {
-        Newest { segment: Segment::begun(head), file, contents: Contents::default() }
+impl ActiveSegment {
+    pub(super) fn begun(head: SegmentHeader, file: Arc<dyn SegmentFile>) -> ActiveSegment {
+        ActiveSegment { segment: Segment::begun(head), file, contents: SegmentIndex::default() }
     }
 
     /// Builds the active segment from a recovery scan.
     pub(super) fn found(
-        head: SegmentHead,
+        head: SegmentHeader,
         file: Arc<dyn SegmentFile>,
         scan: SegmentScan,
-    ) -> Newest {
+    ) -> ActiveSegment {
         let first = scan.contents.first().unwrap_or(u64::MAX);
         let segment = Segment { first, end_frame: scan.frame, ..Segment::begun(head) };
-        Newest { segment, file, contents: scan.contents }
+        ActiveSegment { segment, file, contents: scan.contents }
     }
 
     /// Records a written frame, which may contain no entries.
-    pub(super) fn wrote(&mut self, first: u64, at: Vec<FrameLocation>, next_frame: u64) {
+    pub(super) fn record_frame(&mut self, first: u64, at: Vec<EntryLocation>, next_frame: u64) {
         self.segment.end_frame = next_frame;
         if !at.is_empty() {
             self.segment.first = self.segment.first.min(first);
@@ -135,22 +136,23 @@ impl Newest {
 /// Reads and verifies one entry, using `buffer` as scratch space.
 pub(super) fn read_entry(
     file: &dyn SegmentFile,
-    head: &SegmentHead,
-    (index, location): (LogIndex, FrameLocation),
+    head: &SegmentHeader,
+    (index, location): (LogIndex, EntryLocation),
     buffer: &mut Vec<u8>,
 ) -> Result<Entry, LogError> {
-    let FrameLocation { offset, bytes, .. } = location;
+    let EntryLocation { offset, bytes, .. } = location;
     buffer.resize(bytes as usize, 0);
     file.read_at(u64::from(offset), buffer)?;
     format::mask(head.salt, offset as usize, buffer);
     let what = || format!("entry {index} in {}", file_name(head.number));
-    encoding::read_entry(index, buffer).map_err(|why| unreadable(&what(), why))
+    encoding::read_entry(index, buffer).map_err(|why| decode_error(&what(), why))
 }
 
 /// Returns the encoded size of a frame containing `entries`.
 pub(super) fn frame_bytes(entries: &[Entry]) -> Result<usize, LogError> {
-    let bytes = entries.iter().map(|entry| encoding::HEAD_BYTES + LENGTH + entry.payload.len());
-    let bytes = (HEAD + bytes.sum::<usize>()).next_multiple_of(ALIGN);
+    let bytes =
+        entries.iter().map(|entry| encoding::ENTRY_HEADER_BYTES + LENGTH + entry.payload.len());
+    let bytes = (FRAME_HEADER_BYTES + bytes.sum::<usize>()).next_multiple_of(ALIGN);
     if u32::try_from(bytes.saturating_add(SECTOR)).is_ok() { Ok(bytes) } else { Err(too_long()) }
 }
 
@@ -162,13 +164,13 @@ fn too_long() -> LogError {
 /// locations.
 pub(super) fn build_frame(
     (offset, salt): (usize, u64),
-    mut head: FrameHead,
+    mut head: FrameHeader,
     entries: &[Entry],
     out: &mut Vec<u8>,
-) -> Result<Vec<FrameLocation>, LogError> {
+) -> Result<Vec<EntryLocation>, LogError> {
     out.clear();
     out.reserve(frame_bytes(entries)?);
-    out.resize(HEAD, 0);
+    out.resize(FRAME_HEADER_BYTES, 0);
     let mut at = Vec::with_capacity(entries.len());
     for entry in entries {
         let length_at = out.len();
@@ -177,14 +179,14 @@ pub(super) fn build_frame(
         let bytes = u32::try_from(out.len() - length_at - LENGTH).map_err(|_| too_long())?;
         out[length_at..length_at + LENGTH].copy_from_slice(&bytes.to_be_bytes());
         let offset = u32::try_from(offset + length_at + LENGTH).map_err(|_| too_long())?;
-        at.push(FrameLocation { offset, bytes, term: entry.term, time: entry.timestamp });
+        at.push(EntryLocation { offset, bytes, term: entry.term, time: entry.timestamp });
     }
-    head.body_bytes = u32::try_from(out.len() - HEAD).map_err(|_| too_long())?;
+    head.body_bytes = u32::try_from(out.len() - FRAME_HEADER_BYTES).map_err(|_| too_long())?;
     head.entries = u32::try_from(entries.len()).map_err(|_| too_long())?;
     head.first = entries.first().map_or(0, |entry| entry.index.0);
-    out[..HEAD].copy_from_slice(&head.write());
+    out[..FRAME_HEADER_BYTES].copy_from_slice(&head.write());
     out.resize(head.stride(), 0);
-    format::mask(salt, offset + HEAD, &mut out[HEAD..]);
+    format::mask(salt, offset + FRAME_HEADER_BYTES, &mut out[FRAME_HEADER_BYTES..]);
     Ok(at)
 }
 
@@ -195,57 +197,62 @@ pub(super) fn build_frame(
 /// inconsistency is corruption.
 pub(super) fn scan(
     file: &dyn SegmentFile,
-    head: &SegmentHead,
+    head: &SegmentHeader,
     until: Option<u64>,
 ) -> Result<SegmentScan, LogError> {
-    let mut pieces = Pieces::new(file, head.bytes);
+    let mut reader = ChunkReader::new(file, head.bytes);
     let mut scan = SegmentScan {
-        contents: Contents::default(),
+        contents: SegmentIndex::default(),
         last_frame: None,
-        left_until: None,
+        torn_end: None,
         end: SECTOR,
         frame: head.frame,
-        log_end: SegmentEnd { last: head.last, mark: head.mark, time: head.time },
+        log_end: SegmentEnd { last: head.last, mark: head.metadata, time: head.time },
     };
     while until != Some(scan.frame) {
         let what = || format!("frame {} in {}", scan.frame, file_name(head.number));
-        let Some(bytes) = pieces.get(scan.end, HEAD)? else { break };
-        let found = FrameHead::read(bytes).map_err(|why| unreadable(&what(), why))?;
+        let Some(bytes) = reader.get(scan.end, FRAME_HEADER_BYTES)? else { break };
+        let found = FrameHeader::read(bytes).map_err(|why| decode_error(&what(), why))?;
         let Some(frame) = found else { break };
         if frame.number != scan.frame {
-            return Err(damaged(format!("{} has the unexpected frame number {}", what(), frame.number)));
+            return Err(corruption(format!(
+                "{} has the unexpected frame number {}",
+                what(),
+                frame.number
+            )));
         }
-        let whole = pieces.get(scan.end, frame.stride())?;
-        let whole = whole.ok_or_else(|| damaged(format!("{} extends past the end of the file", what())))?;
+        let whole = reader.get(scan.end, frame.stride())?;
+        let whole = whole
+            .ok_or_else(|| corruption(format!("{} extends past the end of the file", what())))?;
         match read_body(&frame, (scan.end, head.salt), whole) {
             Ok(at) => scan.put(&frame, at),
             // Torn write: the log ends here.
-            Err(_) if until.is_none() && format::lacks_a_sector(scan.end, whole) => break,
-            Err(why) => return Err(unreadable(&what(), why)),
+            Err(_) if until.is_none() && format::has_unwritten_sector(scan.end, whole) => break,
+            Err(why) => return Err(decode_error(&what(), why)),
         }
     }
     if until.is_some_and(|until| until != scan.frame) {
         return Err(missing(scan.frame, head));
     }
     if until.is_none() {
-        let behind = remains(&mut pieces, scan.end)?;
-        if behind.frames.iter().any(|number| *number > scan.frame) {
+        let tail = scan_trailing_bytes(&mut reader, scan.end)?;
+        if tail.frames.iter().any(|number| *number > scan.frame) {
             return Err(missing(scan.frame, head));
         }
-        scan.left_until = behind.end;
+        scan.torn_end = tail.end;
     }
     Ok(scan)
 }
 
 impl SegmentScan {
-    fn put(&mut self, frame: &FrameHead, at: Vec<FrameLocation>) {
+    fn put(&mut self, frame: &FrameHeader, at: Vec<EntryLocation>) {
         if let Some(last) = at.last() {
             let before_last = at.len() as u64 - 1;
             self.log_end.last = (LogIndex(frame.first.saturating_add(before_last)), last.term);
             self.log_end.time = newest_time(at.iter().map(|at| at.time), self.log_end.time);
             self.contents.put(frame.first, at);
         }
-        self.log_end.mark = frame.mark;
+        self.log_end.mark = frame.metadata;
         self.last_frame = Some(self.end);
         self.end += frame.stride();
         self.frame += 1;
@@ -260,38 +267,43 @@ pub(super) fn newest_time(
     times.rev().find(|time| *time != Timestamp::ZERO).unwrap_or(before)
 }
 
-fn missing(frame: u64, head: &SegmentHead) -> LogError {
-    damaged(format!("frame {frame} in {} is missing or truncated", file_name(head.number)))
+fn missing(frame: u64, head: &SegmentHeader) -> LogError {
+    corruption(format!("frame {frame} in {} is missing or truncated", file_name(head.number)))
 }
 
 /// Unmasks and verifies the frame at `offset`, and returns its entry locations.
 fn read_body(
-    frame: &FrameHead,
+    frame: &FrameHeader,
     (offset, salt): (usize, u64),
     whole: &[u8],
-) -> Result<Vec<FrameLocation>, encoding::Unreadable> {
-    let too_short = encoding::Unreadable::Damaged("frame body is truncated");
-    let body_at = offset + HEAD;
-    let body = whole.get(HEAD..).and_then(|body| body.get(..frame.body_bytes as usize));
+) -> Result<Vec<EntryLocation>, encoding::LogDecodeError> {
+    let too_short = encoding::LogDecodeError::Corrupt("frame body is truncated");
+    let body_at = offset + FRAME_HEADER_BYTES;
+    let body =
+        whole.get(FRAME_HEADER_BYTES..).and_then(|body| body.get(..frame.body_bytes as usize));
     let mut body = body.ok_or(too_short)?.to_vec();
     format::mask(salt, body_at, &mut body);
     let mut at = Vec::new();
     let mut rest = &body[..];
     for index in (frame.first..).take(frame.entries as usize) {
-        let (length, behind) = rest.split_first_chunk::<LENGTH>().ok_or(too_short)?;
+        let (length, tail) = rest.split_first_chunk::<LENGTH>().ok_or(too_short)?;
         let bytes = u32::from_be_bytes(*length);
-        let (value, behind) = behind.split_at_checked(bytes as usize).ok_or(too_short)?;
+        let (value, tail) = tail.split_at_checked(bytes as usize).ok_or(too_short)?;
         let (term, time) = encoding::check_entry(LogIndex(index), value)?;
         let offset = body_at + (body.len() - rest.len()) + LENGTH;
         let offset = u32::try_from(offset).map_err(|_| too_short)?;
-        at.push(FrameLocation { offset, bytes, term, time });
-        rest = behind;
+        at.push(EntryLocation { offset, bytes, term, time });
+        rest = tail;
     }
-    if rest.is_empty() { Ok(at) } else { Err(encoding::Unreadable::Damaged("frame body has trailing bytes")) }
+    if rest.is_empty() {
+        Ok(at)
+    } else {
+        Err(encoding::LogDecodeError::Corrupt("frame body has trailing bytes"))
+    }
 }
 
 /// Returns whether a frame of `stride` bytes fits at offset `end` in a segment of `bytes` bytes.
-pub(super) fn has_room(end: usize, stride: usize, bytes: u64) -> bool {
+pub(super) fn has_capacity(end: usize, stride: usize, bytes: u64) -> bool {
     debug_assert!(stride.is_multiple_of(ALIGN), "frame size must be aligned");
     (end + stride) as u64 <= bytes
 }

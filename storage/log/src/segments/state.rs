@@ -4,23 +4,23 @@
 //! caller to load. Readers receive copies of entry locations, so they never block the writer during
 //! I/O.
 
-use super::contents::{Contents, FrameLocation, TimeBoundary};
-use super::damaged;
+use super::contents::{EntryLocation, SegmentIndex, TimeBoundary};
+use super::corruption;
 use super::files::SegmentFile;
-use super::format::{FramePosition, SegmentHead};
-use super::segment::{Closed, Newest, Segment, SegmentEnd};
+use super::format::{FramePosition, SegmentHeader};
+use super::segment::{ActiveSegment, ClosedSegment, Segment, SegmentEnd};
 use crate::{Gap, LogError, LogIndex, Term, Timestamp};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 /// Maximum number of closed segments whose entry index is cached.
-const KNOWN_MAX: usize = 8;
+const MAX_CACHED_INDEXES: usize = 8;
 
 pub(super) struct SegmentsState {
     /// Oldest first.
-    closed: Vec<Closed>,
-    newest: Newest,
+    closed: Vec<ClosedSegment>,
+    newest: ActiveSegment,
     /// Closed segments with a cached index, in eviction order.
     known: VecDeque<u64>,
     pub(super) log_end: SegmentEnd,
@@ -29,57 +29,58 @@ pub(super) struct SegmentsState {
 }
 
 /// The result of a query on the in-memory log state.
-pub(super) enum Looked<Found> {
+pub(super) enum SegmentQueryResult<Found> {
     Found(Found),
     /// The index of this closed segment must be loaded first.
-    Unknown(Segment),
+    NeedsIndex(Segment),
 }
 
 /// Segment indexes loaded by one reader, which may need more at once than the shared cache holds.
 #[derive(Default)]
-pub(super) struct Loaded(BTreeMap<u64, Arc<Contents>>);
+pub(super) struct LoadedIndexes(BTreeMap<u64, Arc<SegmentIndex>>);
 
-impl Loaded {
-    pub(super) fn add(&mut self, segment: u64, contents: Arc<Contents>) {
+impl LoadedIndexes {
+    pub(super) fn add(&mut self, segment: u64, contents: Arc<SegmentIndex>) {
         self.0.insert(segment, contents);
     }
 }
 
 /// The entry locations to read, grouped by segment.
-pub(super) type ReadPlan = Vec<Part>;
+pub(super) type ReadPlan = Vec<SegmentRead>;
 
-pub(super) struct Part {
-    pub(super) head: SegmentHead,
+pub(super) struct SegmentRead {
+    pub(super) head: SegmentHeader,
     /// Set for the active segment; the reader opens other segments itself.
     pub(super) file: Option<Arc<dyn SegmentFile>>,
-    pub(super) places: Vec<(u64, FrameLocation)>,
+    pub(super) locations: Vec<(u64, EntryLocation)>,
 }
 
 /// A segment with its entry index and file handle, where available.
-struct Met<'a> {
+struct SegmentView<'a> {
     segment: &'a Segment,
-    contents: Option<&'a Contents>,
+    contents: Option<&'a SegmentIndex>,
     file: Option<&'a Arc<dyn SegmentFile>>,
 }
 
 impl SegmentsState {
     pub(super) fn new(
         older: Vec<Segment>,
-        newest: Newest,
+        newest: ActiveSegment,
         log_end: SegmentEnd,
         gap: Option<Gap>,
     ) -> SegmentsState {
-        let closed = older.into_iter().map(|segment| Closed { segment, contents: None }).collect();
+        let closed =
+            older.into_iter().map(|segment| ClosedSegment { segment, contents: None }).collect();
         SegmentsState { closed, newest, known: VecDeque::new(), log_end, gap }
     }
 
     /// Updates the log's end position and clears the gap if that closes it.
-    pub(super) fn stand_at(&mut self, log_end: SegmentEnd) {
+    pub(super) fn set_log_end(&mut self, log_end: SegmentEnd) {
         self.log_end = log_end;
         self.gap = self.gap.filter(|gap| !gap.is_closed_by(log_end.last));
     }
 
-    pub(super) fn newest(&self) -> &Newest {
+    pub(super) fn newest(&self) -> &ActiveSegment {
         &self.newest
     }
 
@@ -99,20 +100,20 @@ impl SegmentsState {
     }
 
     /// Makes `begun` the active segment. Returns the number and file of the previous one.
-    pub(super) fn follow(&mut self, begun: Newest) -> (u64, Arc<dyn SegmentFile>) {
-        let Newest { segment, file, contents } = std::mem::replace(&mut self.newest, begun);
+    pub(super) fn roll_over(&mut self, begun: ActiveSegment) -> (u64, Arc<dyn SegmentFile>) {
+        let ActiveSegment { segment, file, contents } = std::mem::replace(&mut self.newest, begun);
         let number = segment.head.number;
-        self.closed.push(Closed { segment, contents: Some(Arc::new(contents)) });
+        self.closed.push(ClosedSegment { segment, contents: Some(Arc::new(contents)) });
         let end = self.newest.segment.head.last.0.0.saturating_add(1);
         for closed in &mut self.closed {
             closed.segment.end = closed.segment.end.min(end);
         }
-        self.note_known(number);
+        self.touch_cached(number);
         (number, file)
     }
 
     /// Records a frame written to the active segment, which may contain no entries.
-    pub(super) fn wrote(&mut self, first: u64, at: Vec<FrameLocation>, next_frame: u64) {
+    pub(super) fn record_frame(&mut self, first: u64, at: Vec<EntryLocation>, next_frame: u64) {
         // Trim overwritten entries from closed segments, whose ends are non-decreasing.
         for closed in self.closed.iter_mut().rev() {
             if closed.segment.end <= first {
@@ -120,26 +121,26 @@ impl SegmentsState {
             }
             closed.segment.end = first;
         }
-        self.newest.wrote(first, at, next_frame);
+        self.newest.record_frame(first, at, next_frame);
     }
 
     /// Caches the entry index of a closed segment.
-    pub(super) fn know(&mut self, number: u64, contents: Arc<Contents>) {
+    pub(super) fn cache_index(&mut self, number: u64, contents: Arc<SegmentIndex>) {
         let found = self.closed.iter_mut().find(|closed| closed.segment.head.number == number);
         // The segment may have been purged concurrently.
         if let Some(closed) = found {
             closed.contents = Some(contents);
-            self.note_known(number);
+            self.touch_cached(number);
         }
     }
 
-    fn note_known(&mut self, number: u64) {
+    fn touch_cached(&mut self, number: u64) {
         self.known.retain(|known| *known != number);
         self.known.push_back(number);
-        while self.known.len() > KNOWN_MAX {
-            let forgotten = self.known.pop_front();
+        while self.known.len() > MAX_CACHED_INDEXES {
+            let evicted = self.known.pop_front();
             let mut closed = self.closed.iter_mut();
-            let found = closed.find(|closed| Some(closed.segment.head.number) == forgotten);
+            let found = closed.find(|closed| Some(closed.segment.head.number) == evicted);
             if let Some(closed) = found {
                 closed.contents = None;
             }
@@ -147,12 +148,12 @@ impl SegmentsState {
     }
 
     /// Removes closed segments without live entries and returns their numbers.
-    pub(super) fn drop_forgotten(&mut self) -> Vec<u64> {
+    pub(super) fn drop_purged(&mut self) -> Vec<u64> {
         let first = self.first().0;
         // Remove only a prefix, because each segment header refers to its predecessor.
-        let is_useless = |segment: &Segment| segment.end <= first.max(segment.first);
-        let useless = self.closed.iter().take_while(|closed| is_useless(&closed.segment)).count();
-        let dropped = self.closed.drain(..useless);
+        let is_obsolete = |segment: &Segment| segment.end <= first.max(segment.first);
+        let obsolete = self.closed.iter().take_while(|closed| is_obsolete(&closed.segment)).count();
+        let dropped = self.closed.drain(..obsolete);
         dropped.map(|closed| closed.segment.head.number).collect()
     }
 
@@ -165,55 +166,65 @@ impl SegmentsState {
         self.log_end.mark.compacted.0.next()
     }
 
-    fn meet<'a>(&'a self, closed: &'a Closed, loaded: &'a Loaded) -> Met<'a> {
+    fn view_closed<'a>(
+        &'a self,
+        closed: &'a ClosedSegment,
+        loaded: &'a LoadedIndexes,
+    ) -> SegmentView<'a> {
         let segment = &closed.segment;
         let contents = closed.contents.as_ref().or_else(|| loaded.0.get(&segment.head.number));
-        Met { segment, contents: contents.map(Arc::as_ref), file: None }
+        SegmentView { segment, contents: contents.map(Arc::as_ref), file: None }
     }
 
-    fn meet_newest(&self) -> Met<'_> {
-        let Newest { segment, file, contents } = &self.newest;
-        Met { segment, contents: Some(contents), file: Some(file) }
+    fn view_newest(&self) -> SegmentView<'_> {
+        let ActiveSegment { segment, file, contents } = &self.newest;
+        SegmentView { segment, contents: Some(contents), file: Some(file) }
     }
 
     /// Finds the segment that contains entry `index`.
-    fn segment_of<'a>(&'a self, index: u64, loaded: &'a Loaded) -> Result<Met<'a>, LogError> {
+    fn segment_of<'a>(
+        &'a self,
+        index: u64,
+        loaded: &'a LoadedIndexes,
+    ) -> Result<SegmentView<'a>, LogError> {
         if self.newest.segment.holds(index) {
-            return Ok(self.meet_newest());
+            return Ok(self.view_newest());
         }
-        let place = self.closed.partition_point(|closed| closed.segment.end <= index);
-        let found = self.closed.get(place).filter(|closed| closed.segment.holds(index));
-        let found = found.ok_or_else(|| damaged(format!("entry {index} is missing")))?;
-        Ok(self.meet(found, loaded))
+        let position = self.closed.partition_point(|closed| closed.segment.end <= index);
+        let found = self.closed.get(position).filter(|closed| closed.segment.holds(index));
+        let found = found.ok_or_else(|| corruption(format!("entry {index} is missing")))?;
+        Ok(self.view_closed(found, loaded))
     }
 
     pub(super) fn term_of(
         &self,
         index: LogIndex,
-        loaded: &Loaded,
-    ) -> Result<Looked<Option<Term>>, LogError> {
+        loaded: &LoadedIndexes,
+    ) -> Result<SegmentQueryResult<Option<Term>>, LogError> {
         let SegmentEnd { last, mark, .. } = self.log_end;
         if index < mark.compacted.0 {
             return Err(LogError::Compacted(index));
         }
         if index > last.0 {
-            return Ok(Looked::Found(None));
+            return Ok(SegmentQueryResult::Found(None));
         }
         let known = [last, mark.compacted].into_iter().find(|at| at.0 == index);
         if let Some((_, term)) = known {
-            return Ok(Looked::Found(Some(term)));
+            return Ok(SegmentQueryResult::Found(Some(term)));
         }
         let met = self.segment_of(index.0, loaded)?;
         match met.contents {
-            Some(contents) => Ok(Looked::Found(Some(contents.location(index.0)?.term))),
-            None => Ok(Looked::Unknown(*met.segment)),
+            Some(contents) => Ok(SegmentQueryResult::Found(Some(contents.location(index.0)?.term))),
+            None => Ok(SegmentQueryResult::NeedsIndex(*met.segment)),
         }
     }
 
     /// Returns the last position up to `through` whose term is known without I/O, from a cached
     /// index or a segment header.
     pub(super) fn known_up_to(&self, through: LogIndex) -> FramePosition {
-        if let Ok(Looked::Found(Some(term))) = self.term_of(through, &Loaded::default()) {
+        if let Ok(SegmentQueryResult::Found(Some(term))) =
+            self.term_of(through, &LoadedIndexes::default())
+        {
             return (through, term);
         }
         let before = self.segments().filter_map(Segment::before).filter(|at| at.0 <= through);
@@ -221,42 +232,46 @@ impl SegmentsState {
     }
 
     /// Returns the index following the last entry that is older than `time`.
-    pub(super) fn first_since(&self, time: Timestamp, loaded: &Loaded) -> Looked<LogIndex> {
+    pub(super) fn first_since(
+        &self,
+        time: Timestamp,
+        loaded: &LoadedIndexes,
+    ) -> SegmentQueryResult<LogIndex> {
         let (first, end) = (self.first().0, self.log_end.last.0.next().0);
-        let mut behind_older = first;
+        let mut after_older = first;
         let later = self.segments().skip(1).map(|next| next.head.time);
         for (closed, newest_time) in self.closed.iter().zip(later) {
-            let Met { segment, contents, .. } = self.meet(closed, loaded);
-            let (from, end) = (segment.first.max(behind_older), segment.end.min(end));
+            let SegmentView { segment, contents, .. } = self.view_closed(closed, loaded);
+            let (from, end) = (segment.first.max(after_older), segment.end.min(end));
             if end <= from {
                 continue;
             }
             // A zero timestamp means unknown.
             if newest_time != Timestamp::ZERO && newest_time < time {
-                behind_older = end;
+                after_older = end;
                 continue;
             }
-            let Some(contents) = contents else { return Looked::Unknown(*segment) };
-            match contents.turn(from, end, time) {
-                TimeBoundary::At(index) => return Looked::Found(LogIndex(index)),
-                TimeBoundary::NotBefore(index) => behind_older = index,
+            let Some(contents) = contents else { return SegmentQueryResult::NeedsIndex(*segment) };
+            match contents.find_time_boundary(from, end, time) {
+                TimeBoundary::At(index) => return SegmentQueryResult::Found(LogIndex(index)),
+                TimeBoundary::NotBefore(index) => after_older = index,
             }
         }
         let newest = &self.newest;
         if newest.segment.first < end {
-            let from = newest.segment.first.max(behind_older);
+            let from = newest.segment.first.max(after_older);
             let (TimeBoundary::At(index) | TimeBoundary::NotBefore(index)) =
-                newest.contents.turn(from, end, time);
-            behind_older = index;
+                newest.contents.find_time_boundary(from, end, time);
+            after_older = index;
         }
-        Looked::Found(LogIndex(behind_older))
+        SegmentQueryResult::Found(LogIndex(after_older))
     }
 
     /// Estimates the total size of the entries from `first` on.
     pub(super) fn bytes_from(&self, first: LogIndex) -> u64 {
         let first = first.max(self.first()).0;
         let end = self.log_end.last.0.next().0;
-        let closed = self.closed.iter().map(|Closed { segment, contents }| {
+        let closed = self.closed.iter().map(|ClosedSegment { segment, contents }| {
             segment.bytes_of(contents.as_ref().map(Arc::as_ref), first, end)
         });
         let newest = self.newest.segment.bytes_of(Some(&self.newest.contents), first, end);
@@ -268,11 +283,11 @@ impl SegmentsState {
         &self,
         range: &RangeInclusive<u64>,
         bytes_max: usize,
-        loaded: &Loaded,
-    ) -> Result<Looked<ReadPlan>, LogError> {
+        loaded: &LoadedIndexes,
+    ) -> Result<SegmentQueryResult<ReadPlan>, LogError> {
         let mut plan = ReadPlan::new();
         if range.is_empty() {
-            return Ok(Looked::Found(plan));
+            return Ok(SegmentQueryResult::Found(plan));
         }
         let mut next = *range.start();
         if next < self.first().0 {
@@ -280,23 +295,25 @@ impl SegmentsState {
         }
         let (through, mut bytes) = (self.log_end.last.0.0.min(*range.end()), 0_usize);
         while next <= through {
-            let Met { segment, contents, file } = self.segment_of(next, loaded)?;
-            let Some(contents) = contents else { return Ok(Looked::Unknown(*segment)) };
-            let (mut places, end) = (Vec::new(), segment.end.min(through.saturating_add(1)));
+            let SegmentView { segment, contents, file } = self.segment_of(next, loaded)?;
+            let Some(contents) = contents else {
+                return Ok(SegmentQueryResult::NeedsIndex(*segment));
+            };
+            let (mut locations, end) = (Vec::new(), segment.end.min(through.saturating_add(1)));
             while next < end {
                 let location = contents.location(next)?;
                 bytes = bytes.saturating_add(location.bytes());
                 if bytes > bytes_max && next > *range.start() {
                     break;
                 }
-                places.push((next, location));
+                locations.push((next, location));
                 next += 1;
             }
-            plan.push(Part { head: segment.head, file: file.cloned(), places });
+            plan.push(SegmentRead { head: segment.head, file: file.cloned(), locations });
             if next < end {
                 break;
             }
         }
-        Ok(Looked::Found(plan))
+        Ok(SegmentQueryResult::Found(plan))
     }
 }

@@ -1,11 +1,11 @@
 //! Tests specific to the segmented log: segment rollover, corruption detection and I/O failures.
 
-mod failing;
-mod flips;
+mod bit_flips;
+mod counting_files;
 mod gaps;
-mod many;
+mod io_errors;
+mod many_segments;
 mod power_cuts;
-mod watched;
 
 use super::{DiskFiles, MemorySegments, SEGMENT_BYTES, SegmentLog};
 use crate::conformance::LogModel;
@@ -120,7 +120,7 @@ fn newer_format_is_rejected() {
     open(&files).unwrap().append(&[entry(1, 1, 10)], None).unwrap();
     // The format version byte of the first frame.
     files.change(1, 512 + 7, |byte| *byte = 9);
-    assert!(matches!(open(&files), Err(LogError::Newer(_))));
+    assert!(matches!(open(&files), Err(LogError::UnsupportedFormat(_))));
 }
 
 #[test]
@@ -148,8 +148,8 @@ fn huge_file_is_corruption_without_allocation() {
     let segment = path.join("0000000000000001.segment");
     let file = std::fs::File::options().write(true).open(segment).unwrap();
     file.set_len(1 << 43).unwrap();
-    let Err(LogError::Corruption(told)) = open() else { panic!("opened") };
-    assert!(told.contains("0000000000000001.segment"), "{told}");
+    let Err(LogError::Corruption(message)) = open() else { panic!("opened") };
+    assert!(message.contains("0000000000000001.segment"), "{message}");
 }
 
 #[test]

@@ -16,7 +16,7 @@ pub const VOLATILE_SEGMENT_BYTES: u64 = 1 << 20;
 /// In-memory segment files that are lost when the process exits.
 pub struct VolatileFiles {
     files: Mutex<BTreeMap<u64, Arc<VolatileFile>>>,
-    apart: Arc<VolatileFile>,
+    ack_file: Arc<VolatileFile>,
 }
 
 struct VolatileFile {
@@ -26,7 +26,7 @@ struct VolatileFile {
 impl Default for VolatileFiles {
     fn default() -> VolatileFiles {
         let content = RwLock::new(vec![0; ALIGN]);
-        VolatileFiles { files: Mutex::default(), apart: Arc::new(VolatileFile { content }) }
+        VolatileFiles { files: Mutex::default(), ack_file: Arc::new(VolatileFile { content }) }
     }
 }
 
@@ -52,17 +52,17 @@ impl SegmentFiles for VolatileFiles {
         removed.map(drop).ok_or_else(|| io::ErrorKind::NotFound.into())
     }
 
-    fn sync_names(&self) -> io::Result<()> {
+    fn sync_directory(&self) -> io::Result<()> {
         Ok(())
     }
 
-    fn set_aside(&self) -> io::Result<()> {
+    fn quarantine(&self) -> io::Result<()> {
         self.files.lock().clear();
         Ok(())
     }
 
-    fn apart(&self) -> io::Result<Arc<dyn SegmentFile>> {
-        Ok(self.apart.clone())
+    fn ack_file(&self) -> io::Result<Arc<dyn SegmentFile>> {
+        Ok(self.ack_file.clone())
     }
 }
 
@@ -73,14 +73,15 @@ impl SegmentFile for VolatileFile {
 
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<()> {
         let content = self.content.read();
-        let found = place(offset, into.len()).and_then(|place| content.get(place));
+        let found = byte_range(offset, into.len()).and_then(|byte_range| content.get(byte_range));
         into.copy_from_slice(found.ok_or(io::ErrorKind::UnexpectedEof)?);
         Ok(())
     }
 
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()> {
         let mut content = self.content.write();
-        let found = place(offset, bytes.len()).and_then(|place| content.get_mut(place));
+        let found =
+            byte_range(offset, bytes.len()).and_then(|byte_range| content.get_mut(byte_range));
         found.ok_or(io::ErrorKind::UnexpectedEof)?.copy_from_slice(bytes);
         Ok(())
     }
@@ -90,7 +91,7 @@ impl SegmentFile for VolatileFile {
     }
 }
 
-fn place(offset: u64, bytes: usize) -> Option<std::ops::Range<usize>> {
+fn byte_range(offset: u64, bytes: usize) -> Option<std::ops::Range<usize>> {
     let from = usize::try_from(offset).ok()?;
     Some(from..from.checked_add(bytes)?)
 }

@@ -15,7 +15,7 @@ use quire_protocol::{DecodeLimits, decode};
 use quire_tests::{TestFailure, TestResult};
 
 /// Fields that the driver adds itself.
-const OF_THE_DRIVER: &[&str] = &["lsid", "$db"];
+const DRIVER_FIELDS: &[&str] = &["lsid", "$db"];
 
 pub(super) async fn client(plan: &LoadPlan, connections: usize) -> TestResult<Client> {
     let address = plan.target.address;
@@ -27,7 +27,8 @@ pub(super) async fn client(plan: &LoadPlan, connections: usize) -> TestResult<Cl
         .max_pool_size(pool)
         .min_pool_size(pool)
         .build();
-    let client = Client::with_options(options).map_err(TestFailure::during("creating the driver client"))?;
+    let client =
+        Client::with_options(options).map_err(TestFailure::during("creating the driver client"))?;
     let ping = client.database("admin").run_command(mongodb::bson::doc! { "ping": 1 }).await;
     ping.map_err(TestFailure::during("the driver's ping"))?;
     Ok(client)
@@ -61,7 +62,8 @@ impl DriverLink {
         let command = std::mem::take(&mut self.command);
         let reply = self.database.run_raw_command(command).await;
         let reply = reply.map_err(TestFailure::during("running a command through the driver"))?;
-        self.reply = RawDocumentBuf::try_from(&reply).map_err(TestFailure::during("converting a reply"))?;
+        self.reply =
+            RawDocumentBuf::try_from(&reply).map_err(TestFailure::during("converting a reply"))?;
         Ok(())
     }
 
@@ -81,7 +83,7 @@ fn command(message: Vec<u8>) -> TestResult<RawDocumentBuf> {
         .map_err(|rejected| TestFailure::new(format!("{rejected:?}")))?;
     let mut builder = DocBuilder::new();
     for element in request.body() {
-        if !OF_THE_DRIVER.contains(&element.key()) {
+        if !DRIVER_FIELDS.contains(&element.key()) {
             builder.append_element(element);
         }
     }

@@ -12,11 +12,11 @@ mod op_msg;
 pub(crate) mod postgres;
 
 use crate::action::{Actions, BenchAction};
+use crate::cpu_affinity;
 use crate::histogram::Histogram;
 use crate::op_msg::Concern;
-use crate::placement;
 use crate::stream::Stream;
-use crate::target::{BenchTarget, Language};
+use crate::target::{BenchTarget, TargetProtocol};
 use crate::workloads::BenchWorkload;
 use quire_tests::{TestFailure, TestResult};
 use rustix::thread::CpuSet;
@@ -29,7 +29,7 @@ use tokio::task::LocalSet;
 const CONNECTIONS_PER_THREAD: usize = 32;
 
 /// Timeout for connecting and for the last replies.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The target, workload and duration of one measurement window.
 #[derive(Clone)]
@@ -42,7 +42,7 @@ pub(crate) struct LoadPlan {
     pub(crate) warm_up: Duration,
     pub(crate) measured: Duration,
     /// The CPUs to pin the generator to, if any.
-    pub(crate) processor: Option<CpuSet>,
+    pub(crate) cpus: Option<CpuSet>,
 }
 
 impl LoadPlan {
@@ -63,7 +63,7 @@ struct Span {
 }
 
 /// The result of one measurement window.
-pub(crate) struct Driven<S> {
+pub(crate) struct LoadResult<S> {
     pub(crate) latencies: Histogram,
     pub(crate) took: Duration,
     pub(crate) before: S,
@@ -75,7 +75,7 @@ pub(crate) struct Driven<S> {
 pub(crate) fn drive<S>(
     plan: &LoadPlan,
     mut observe: impl FnMut() -> TestResult<S>,
-) -> TestResult<Driven<S>> {
+) -> TestResult<LoadResult<S>> {
     let numbers: Vec<u16> = (0..plan.connections).collect();
     std::thread::scope(|scope| {
         let mut threads = Vec::new();
@@ -114,10 +114,10 @@ pub(crate) fn drive<S>(
             latencies.add(&own.latencies);
             last_answer = last_answer.max(own.last_answer);
         }
-        let (before, after) =
-            observed.unwrap_or_else(|| Err(TestFailure::new("the load generator failed to start")))?;
+        let (before, after) = observed
+            .unwrap_or_else(|| Err(TestFailure::new("the load generator failed to start")))?;
         // Requests that outlast the window are counted in full, and extend the elapsed time.
-        Ok(Driven { latencies, took: last_answer - span.from, before, after })
+        Ok(LoadResult { latencies, took: last_answer - span.from, before, after })
     })
 }
 
@@ -126,7 +126,7 @@ fn sleep_until(when: Instant) {
 }
 
 /// The results of one generator thread.
-struct Seen {
+struct ThreadResult {
     latencies: Histogram,
     /// When the last counted request was answered.
     last_answer: Instant,
@@ -137,15 +137,15 @@ fn run_thread(
     numbers: &[u16],
     is_ready: Sender<()>,
     started: &Receiver<Span>,
-) -> TestResult<Seen> {
-    if let Some(processor) = &plan.processor {
-        placement::place_this_thread(processor)?;
+) -> TestResult<ThreadResult> {
+    if let Some(cpus) = &plan.cpus {
+        cpu_affinity::pin_this_thread(cpus)?;
     }
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let local = LocalSet::new();
     let connections = async {
-        let client = match &plan.target.language {
-            Language::Driver => Some(driver::client(plan, numbers.len()).await?),
+        let client = match &plan.target.protocol {
+            TargetProtocol::Driver => Some(driver::client(plan, numbers.len()).await?),
             _ => None,
         };
         let mut connections = Vec::new();
@@ -155,16 +155,19 @@ fn run_thread(
         Ok::<_, TestFailure>(connections)
     };
     // `timeout` needs the runtime's timer, so it must be created inside the runtime.
-    let opened = async { tokio::time::timeout(PATIENCE, connections).await };
+    let opened = async { tokio::time::timeout(TIMEOUT, connections).await };
     let opened = runtime.block_on(local.run_until(opened));
     let connections = opened.map_err(|_| TestFailure::new("timed out while connecting"))??;
     // The receiver is gone if another thread has failed.
     let _ = is_ready.send(());
     drop(is_ready);
     let span = started.recv().map_err(|_| TestFailure::new("another connection failed"))?;
-    let seen = Rc::new(RefCell::new(Seen { latencies: Histogram::new(), last_answer: span.until }));
+    let recorded = Rc::new(RefCell::new(ThreadResult {
+        latencies: Histogram::new(),
+        last_answer: span.until,
+    }));
     let all = async {
-        let run = |connection: Connection| connection.run(span, seen.clone());
+        let run = |connection: Connection| connection.run(span, recorded.clone());
         let tasks: Vec<_> =
             connections.into_iter().map(|c| tokio::task::spawn_local(run(c))).collect();
         let mut open = Vec::new();
@@ -173,15 +176,17 @@ fn run_thread(
         }
         Ok::<_, TestFailure>(open)
     };
-    let patience = plan.warm_up + plan.measured + PATIENCE;
-    let outcome = async { tokio::time::timeout(patience, all).await };
+    let time_limit = plan.warm_up + plan.measured + TIMEOUT;
+    let outcome = async { tokio::time::timeout(time_limit, all).await };
     let outcome = runtime.block_on(local.run_until(outcome));
-    let open = outcome.map_err(|_| TestFailure::new("timed out waiting for replies from the server"))??;
+    let open = outcome
+        .map_err(|_| TestFailure::new("timed out waiting for replies from the server"))??;
     // Nothing more is sent: this blocks until the sender is dropped.
     let _ = started.recv();
     drop(open);
-    let seen = seen.replace(Seen { latencies: Histogram::new(), last_answer: span.until });
-    Ok(seen)
+    let recorded =
+        recorded.replace(ThreadResult { latencies: Histogram::new(), last_answer: span.until });
+    Ok(recorded)
 }
 
 /// A connection in the target's protocol.
@@ -206,17 +211,17 @@ impl Connection {
         let stream = plan.stream(number);
         let actions = (plan.workload.actions)(stream.clone());
         let address = plan.target.address;
-        let link = match (&plan.target.language, client) {
-            (Language::Postgres, _) => {
+        let link = match (&plan.target.protocol, client) {
+            (TargetProtocol::Postgres, _) => {
                 Link::Postgres(Box::new(postgres::PostgresLink::open(address, stream).await?))
             }
-            (Language::Etcd, _) => Link::Etcd(etcd::EtcdLink::open(address, stream).await?),
-            (Language::Driver, Some(client)) => {
+            (TargetProtocol::Etcd, _) => Link::Etcd(etcd::EtcdLink::open(address, stream).await?),
+            (TargetProtocol::Driver, Some(client)) => {
                 Link::Driver(driver::DriverLink::new(client, stream, plan.concern()))
             }
             (language, _) => {
                 let tls = match language {
-                    Language::Encrypted(config) => Some(config),
+                    TargetProtocol::Encrypted(config) => Some(config),
                     _ => None,
                 };
                 let socket = op_msg::BenchSocket::open(address, tls).await?;
@@ -227,7 +232,11 @@ impl Connection {
     }
 
     /// Sends requests until the window ends, and returns the connection still open.
-    async fn run(mut self, span: Span, seen: Rc<RefCell<Seen>>) -> TestResult<Connection> {
+    async fn run(
+        mut self,
+        span: Span,
+        recorded: Rc<RefCell<ThreadResult>>,
+    ) -> TestResult<Connection> {
         // When the first request of the current transaction was sent.
         let mut begun = None;
         loop {
@@ -241,15 +250,15 @@ impl Connection {
             self.exchange().await?;
             let answered = Instant::now();
             self.check(action)?;
-            if action.goes_on() {
+            if action.continues_transaction() {
                 continue;
             }
             begun = None;
             // A request sent within the window counts even if its reply arrives later.
             if answered >= span.from && sent < span.until {
-                let mut seen = seen.borrow_mut();
-                seen.latencies.record(answered - sent);
-                seen.last_answer = seen.last_answer.max(answered);
+                let mut recorded = recorded.borrow_mut();
+                recorded.latencies.record(answered - sent);
+                recorded.last_answer = recorded.last_answer.max(answered);
             }
         }
     }

@@ -32,8 +32,8 @@ impl BenchSocket {
         socket.set_nodelay(true)?;
         let Some(config) = tls else { return Ok(BenchSocket::Plain(socket)) };
         let name = ServerName::from(address.ip());
-        let greeted = TlsConnector::from(config.clone()).connect(name, socket).await;
-        let stream = greeted.map_err(TestFailure::during("a TLS handshake"))?;
+        let connected = TlsConnector::from(config.clone()).connect(name, socket).await;
+        let stream = connected.map_err(TestFailure::during("a TLS handshake"))?;
         Ok(BenchSocket::Encrypted(Box::new(stream)))
     }
 
@@ -47,10 +47,10 @@ impl BenchSocket {
         }
     }
 
-    async fn receive(&mut self, room: &mut Vec<u8>) -> io::Result<usize> {
+    async fn receive(&mut self, buffer: &mut Vec<u8>) -> io::Result<usize> {
         match self {
-            BenchSocket::Plain(socket) => socket.read_buf(room).await,
-            BenchSocket::Encrypted(stream) => stream.read_buf(room).await,
+            BenchSocket::Plain(socket) => socket.read_buf(buffer).await,
+            BenchSocket::Encrypted(stream) => stream.read_buf(buffer).await,
         }
     }
 }
@@ -91,7 +91,7 @@ impl OpMsgLink {
                 self.reply = message;
                 return Ok(());
             }
-            let read = self.socket.receive(self.frames.room()).await;
+            let read = self.socket.receive(self.frames.read_buffer()).await;
             if read.map_err(TestFailure::during("waiting for a reply"))? == 0 {
                 return Err(TestFailure::new("the server closed the connection"));
             }

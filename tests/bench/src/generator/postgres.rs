@@ -4,7 +4,7 @@
 //! Provides a blocking connection for setup, and a load connection that uses prepared statements.
 
 use crate::action::{BenchAction, TransactionStep};
-use crate::sql::{self, ExpectedAnswer, PLACES, SqlValue, StatementValues};
+use crate::sql::{self, ExpectedSqlResult, STATEMENT_COUNT, SqlValue, StatementValues};
 use crate::stream::Stream;
 use bytes::BytesMut;
 use fallible_iterator::FallibleIterator;
@@ -21,21 +21,21 @@ const BINARY: i16 = 1;
 const TEXT: i16 = 0;
 
 /// A blocking PostgreSQL connection for setup.
-pub(crate) struct Conversation {
+pub(crate) struct PostgresConnection {
     stream: std::net::TcpStream,
     out: BytesMut,
     received: BytesMut,
 }
 
-impl Conversation {
-    pub(crate) fn open(address: SocketAddr) -> TestResult<Conversation> {
+impl PostgresConnection {
+    pub(crate) fn open(address: SocketAddr) -> TestResult<PostgresConnection> {
         let stream = std::net::TcpStream::connect(address)?;
         stream.set_nodelay(true)?;
         let (mut out, received) = (BytesMut::new(), BytesMut::new());
         start(&mut out)?;
-        let mut conversation = Conversation { stream, out, received };
-        conversation.send()?;
-        conversation.until_ready().map(|_| conversation)
+        let mut connection = PostgresConnection { stream, out, received };
+        connection.send()?;
+        connection.until_ready().map(|_| connection)
     }
 
     /// Runs a statement and returns the first value of its first row, if any.
@@ -51,7 +51,7 @@ impl Conversation {
         loop {
             match self.message()? {
                 Message::CopyInResponse(_) => return Ok(()),
-                message => refuse_error(&message)?,
+                message => check_for_error(&message)?,
             }
         }
     }
@@ -84,7 +84,7 @@ impl Conversation {
                     let bytes = range.and_then(|range| row.buffer().get(range));
                     first = bytes.map(|bytes| String::from_utf8_lossy(bytes).into_owned());
                 }
-                message => failure = failure.or(refuse_error(&message).err()),
+                message => failure = failure.or(check_for_error(&message).err()),
             }
         }
         failure.map_or(Ok(first), Err)
@@ -111,7 +111,7 @@ pub(super) struct PostgresLink {
     received: BytesMut,
     out: BytesMut,
     values: StatementValues,
-    prepared: [bool; PLACES],
+    prepared: [bool; STATEMENT_COUNT],
     /// The number of rows that the last statement returned. `changed` is the number that it
     /// modified.
     rows: usize,
@@ -128,7 +128,7 @@ impl PostgresLink {
             received: BytesMut::new(),
             out: BytesMut::new(),
             values: StatementValues::new(stream),
-            prepared: [false; PLACES],
+            prepared: [false; STATEMENT_COUNT],
             rows: 0,
             changed: 0,
         };
@@ -138,7 +138,7 @@ impl PostgresLink {
     }
 
     pub(super) async fn prepare(&mut self, action: BenchAction) -> TestResult<()> {
-        let place = sql::place(action);
+        let place = sql::statement_index(action);
         let name = format!("s{place}");
         if let Some(prepared) = self.prepared.get_mut(place)
             && !std::mem::replace(prepared, true)
@@ -192,15 +192,15 @@ impl PostgresLink {
                     let count = body.tag()?.rsplit(' ').next().and_then(|count| count.parse().ok());
                     self.changed = count.unwrap_or(0);
                 }
-                message => failure = failure.or(refuse_error(&message).err()),
+                message => failure = failure.or(check_for_error(&message).err()),
             }
         }
     }
 
     pub(super) fn check(&mut self, action: BenchAction) -> TestResult<()> {
         let is_right = match sql::expected(action) {
-            ExpectedAnswer::Rows(least) => self.rows >= least,
-            ExpectedAnswer::Changed(count) => self.changed == count,
+            ExpectedSqlResult::Rows(least) => self.rows >= least,
+            ExpectedSqlResult::Changed(count) => self.changed == count,
         };
         if is_right {
             return Ok(());
@@ -218,9 +218,9 @@ fn start(out: &mut BytesMut) -> TestResult<()> {
     Ok(frontend::startup_message(parameters, out)?)
 }
 
-type Refusal = Box<dyn std::error::Error + Sync + Send>;
+type EncodeError = Box<dyn std::error::Error + Sync + Send>;
 
-fn append(value: &SqlValue, out: &mut BytesMut) -> std::result::Result<IsNull, Refusal> {
+fn append(value: &SqlValue, out: &mut BytesMut) -> std::result::Result<IsNull, EncodeError> {
     match value {
         SqlValue::Number(number) => out.extend_from_slice(&number.to_be_bytes()),
         SqlValue::Text(text) => out.extend_from_slice(text),
@@ -228,14 +228,14 @@ fn append(value: &SqlValue, out: &mut BytesMut) -> std::result::Result<IsNull, R
     Ok(IsNull::No)
 }
 
-fn refuse_error(message: &Message) -> TestResult<()> {
+fn check_for_error(message: &Message) -> TestResult<()> {
     match message {
         Message::ErrorResponse(body) => {
-            let words: Vec<String> = body
+            let fields: Vec<String> = body
                 .fields()
                 .map(|field| Ok(String::from_utf8_lossy(field.value_bytes()).into_owned()))
                 .collect()?;
-            Err(TestFailure::new(format!("PostgreSQL: {}", words.join(" "))))
+            Err(TestFailure::new(format!("PostgreSQL: {}", fields.join(" "))))
         }
         Message::AuthenticationCleartextPassword | Message::AuthenticationMd5Password(_) => {
             Err(TestFailure::new("PostgreSQL requires a password"))

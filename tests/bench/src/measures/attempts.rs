@@ -2,7 +2,7 @@
 //! connection churn.
 
 use super::idle::per_second;
-use super::{Fact, FactBound, Measure};
+use super::{GoalBound, Measure, MeasuredValue};
 use crate::client::BenchClient;
 use crate::dataset::Dataset;
 use crate::options::BenchOptions;
@@ -10,7 +10,7 @@ use crate::process::usage;
 use crate::servers::quired::{Quired, ServerLaunch};
 use crate::servers::settle;
 use crate::stream::Store;
-use crate::target::{BenchTarget, Language, TargetProcesses};
+use crate::target::{BenchTarget, TargetProcesses, TargetProtocol};
 use crate::zipf::Zipf;
 use quire_tests::{Connection, TestCertificates, TestResult};
 use std::net::{SocketAddr, TcpStream};
@@ -23,7 +23,7 @@ const HANDSHAKES: u32 = 1000;
 const RECORDS: u64 = 10_000;
 
 /// The interval that gives 100,000 connections per minute.
-const BETWEEN_ATTEMPTS: Duration = Duration::from_micros(600);
+const ATTEMPT_INTERVAL: Duration = Duration::from_micros(600);
 
 pub(super) struct ConnectionAttempts;
 
@@ -37,15 +37,15 @@ impl Measure for ConnectionAttempts {
          churn of 100,000 connections per minute"
     }
 
-    fn take(&self, options: &BenchOptions) -> TestResult<Vec<Fact>> {
+    fn run(&self, options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
         let certificates = TestCertificates::default();
-        let words = certificates.words("allowTLS");
-        let mut words: Vec<&str> = words.iter().map(String::as_str).collect();
-        words.push("--tlsAllowConnectionsWithoutCertificates");
-        let launch = ServerLaunch::new(&options.quired).with(&words);
+        let flags = certificates.server_args("allowTLS");
+        let mut flags: Vec<&str> = flags.iter().map(String::as_str).collect();
+        flags.push("--tlsAllowConnectionsWithoutCertificates");
+        let launch = ServerLaunch::new(&options.quired).with(&flags);
         let quired = Quired::start(&launch, &options.directory, "attempts")?;
         BenchClient::connect(quired.address)?.load(Dataset::Numbered, RECORDS)?;
-        let processes = TargetProcesses::These(vec![quired.process_id()]);
+        let processes = TargetProcesses::Fixed(vec![quired.process_id()]);
         settle(&processes)?;
         let before = usage(quired.process_id())?.cpu;
         for _ in 0..HANDSHAKES {
@@ -56,7 +56,7 @@ impl Measure for ConnectionAttempts {
         let target = BenchTarget {
             address: quired.address,
             processes,
-            language: Language::OpMsg,
+            protocol: TargetProtocol::OpMsg,
             store: Store::new(RECORDS, Arc::new(Zipf::new(RECORDS))),
             is_pinnable: false,
         };
@@ -64,20 +64,20 @@ impl Measure for ConnectionAttempts {
         for round in 0..options.rounds {
             without += per_second(options, &target, "find-by-id", 2 * round)?;
             let finds = || per_second(options, &target, "find-by-id", 2 * round + 1);
-            with += among_a_crowd(target.address, finds)?;
+            with += with_connection_churn(target.address, finds)?;
         }
         let each = took.as_secs_f64() * 1000.0 / f64::from(HANDSHAKES);
         Ok(vec![
-            Fact::new("server CPU time per handshake", each, "ms")
-                .reaching(FactBound::AtMost(1.0)),
-            Fact::new("find throughput with vs. without churn", with / without, "x")
-                .reaching(FactBound::AtLeast(0.5)),
+            MeasuredValue::new("server CPU time per handshake", each, "ms")
+                .with_goal(GoalBound::AtMost(1.0)),
+            MeasuredValue::new("find throughput with vs. without churn", with / without, "x")
+                .with_goal(GoalBound::AtLeast(0.5)),
         ])
     }
 }
 
 /// Runs `work` while another thread keeps opening and closing connections.
-fn among_a_crowd<T>(address: SocketAddr, work: impl FnOnce() -> T) -> T {
+fn with_connection_churn<T>(address: SocketAddr, work: impl FnOnce() -> T) -> T {
     let is_over = AtomicBool::new(false);
     std::thread::scope(|scope| {
         scope.spawn(|| {
@@ -85,7 +85,7 @@ fn among_a_crowd<T>(address: SocketAddr, work: impl FnOnce() -> T) -> T {
             while !is_over.load(Ordering::Relaxed) {
                 // A refused connection counts too.
                 drop(TcpStream::connect(address));
-                next += BETWEEN_ATTEMPTS;
+                next += ATTEMPT_INTERVAL;
                 std::thread::sleep(next.saturating_duration_since(Instant::now()));
             }
         });

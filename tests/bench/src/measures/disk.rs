@@ -1,6 +1,6 @@
 //! Measures the disk space per document after compaction has finished.
 
-use super::{Fact, FactBound, Measure};
+use super::{GoalBound, Measure, MeasuredValue};
 use crate::client::BenchClient;
 use crate::dataset::Dataset;
 use crate::options::BenchOptions;
@@ -25,8 +25,8 @@ impl Measure for DiskPerDocument {
          and 254-byte order documents"
     }
 
-    fn take(&self, options: &BenchOptions) -> TestResult<Vec<Fact>> {
-        let mut facts = Vec::new();
+    fn run(&self, options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
+        let mut values = Vec::new();
         let mut postgres = match postgres::is_installed() {
             true => Some(Postgres::start(&options.directory, options.cache_gib)?),
             false => None,
@@ -35,11 +35,12 @@ impl Measure for DiskPerDocument {
             let bytes = dataset.document_bytes();
             let of_quired = stored(options, dataset)?;
             let of_raw = of_quired / bytes as f64;
-            facts.push(Fact::new(format!("{bytes} bytes: quired"), of_quired, "bytes"));
-            let fact = Fact::new(format!("{bytes} bytes: quired vs. raw BSON"), of_raw, "x");
-            facts.push(match dataset {
-                Dataset::Numbered => fact.reaching(FactBound::AtMost(1.06)),
-                _ => fact,
+            values.push(MeasuredValue::new(format!("{bytes} bytes: quired"), of_quired, "bytes"));
+            let value =
+                MeasuredValue::new(format!("{bytes} bytes: quired vs. raw BSON"), of_raw, "x");
+            values.push(match dataset {
+                Dataset::Numbered => value.with_goal(GoalBound::AtMost(1.06)),
+                _ => value,
             });
             if let Some(postgres) = &mut postgres {
                 let table = dataset.name();
@@ -47,17 +48,17 @@ impl Measure for DiskPerDocument {
                 let size = format!("select pg_total_relation_size('{table}')");
                 let of_postgres = postgres.number(&size)? as f64 / options.records as f64;
                 let what = format!("{bytes} bytes: PostgreSQL, with its primary key");
-                facts.push(Fact::new(what, of_postgres, "bytes"));
+                values.push(MeasuredValue::new(what, of_postgres, "bytes"));
                 let ratio = of_quired / of_postgres;
                 let what = format!("{bytes} bytes: quired vs. PostgreSQL");
-                let fact = Fact::new(what, ratio, "x");
-                facts.push(match dataset {
-                    Dataset::Business => fact.reaching(FactBound::AtMost(0.3)),
-                    _ => fact,
+                let value = MeasuredValue::new(what, ratio, "x");
+                values.push(match dataset {
+                    Dataset::Business => value.with_goal(GoalBound::AtMost(0.3)),
+                    _ => value,
                 });
             }
         }
-        Ok(facts)
+        Ok(values)
     }
 }
 
@@ -67,18 +68,18 @@ fn stored(options: &BenchOptions, dataset: Dataset) -> TestResult<f64> {
     let mut client = BenchClient::connect(quired.address)?;
     client.load(dataset, options.records)?;
     client.command("admin", doc! { "fsync": 1 })?;
-    settle(&TargetProcesses::These(vec![quired.process_id()]))?;
+    settle(&TargetProcesses::Fixed(vec![quired.process_id()]))?;
     // A clean shutdown flushes the memtables.
     quired.stop()?;
-    Ok(bytes_below(&quired.data().join("data"))? as f64 / options.records as f64)
+    Ok(directory_size(&quired.data().join("data"))? as f64 / options.records as f64)
 }
 
-pub(super) fn bytes_below(directory: &Path) -> TestResult<u64> {
+pub(super) fn directory_size(directory: &Path) -> TestResult<u64> {
     let mut bytes = 0;
     for entry in fs::read_dir(directory)? {
         let entry = entry?;
         let metadata = entry.metadata()?;
-        bytes += if metadata.is_dir() { bytes_below(&entry.path())? } else { metadata.len() };
+        bytes += if metadata.is_dir() { directory_size(&entry.path())? } else { metadata.len() };
     }
     Ok(bytes)
 }

@@ -1,6 +1,6 @@
 //! Measures the slowdown with ten times as many documents, all of which fit in the cache.
 
-use super::{Fact, FactBound, Measure};
+use super::{GoalBound, Measure, MeasuredValue};
 use crate::client::BenchClient;
 use crate::dataset::Dataset;
 use crate::generator::{self, LoadPlan};
@@ -8,7 +8,7 @@ use crate::options::BenchOptions;
 use crate::servers::quired::{Quired, ServerLaunch};
 use crate::servers::settle;
 use crate::stream::Store;
-use crate::target::{BenchTarget, Language, TargetProcesses};
+use crate::target::{BenchTarget, TargetProcesses, TargetProtocol};
 use crate::workloads;
 use crate::zipf::Zipf;
 use quire_tests::{TestFailure, TestResult};
@@ -16,13 +16,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 /// The size ratio between the large and the small server.
-const SMALLER: u64 = 10;
+const SIZE_RATIO: u64 = 10;
 
 /// The data is loaded twice, because the scan uses its own collection.
 const DATASETS: [Dataset; 2] = [Dataset::SmallNumbered, Dataset::Business];
 
 /// Entries of (workload, connections, minimum relative speed).
-const ASKED: [(&str, u16, f64); 4] = [
+const CASES: [(&str, u16, f64); 4] = [
     ("find-by-id", 8, 0.75),
     ("update-inc", 8, 0.75),
     ("find-range", 8, 0.9),
@@ -41,13 +41,13 @@ impl Measure for SizeGrowth {
          for the scan, per document examined"
     }
 
-    fn take(&self, options: &BenchOptions) -> TestResult<Vec<Fact>> {
-        let small = Grown::load(options, options.records / SMALLER)?;
-        let large = Grown::load(options, options.records)?;
+    fn run(&self, options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
+        let small = LoadedServer::load(options, options.records / SIZE_RATIO)?;
+        let large = LoadedServer::load(options, options.records)?;
         let both =
-            TargetProcesses::These(vec![small.quired.process_id(), large.quired.process_id()]);
-        let mut facts = Vec::new();
-        for (name, connections, reach) in ASKED {
+            TargetProcesses::Fixed(vec![small.quired.process_id(), large.quired.process_id()]);
+        let mut values = Vec::new();
+        for (name, connections, minimum) in CASES {
             let mut ratios = Vec::new();
             for round in 0..options.rounds {
                 // Wait for compactions: the larger server has more to do after updates.
@@ -59,22 +59,23 @@ impl Measure for SizeGrowth {
             }
             ratios.sort_by(f64::total_cmp);
             let median = ratios.get(ratios.len() / 2).copied().unwrap_or(f64::NAN);
-            facts.push(Fact::new(name, median, "x").reaching(FactBound::AtLeast(reach)));
+            values
+                .push(MeasuredValue::new(name, median, "x").with_goal(GoalBound::AtLeast(minimum)));
         }
-        Ok(facts)
+        Ok(values)
     }
 }
 
 /// A running server with its data loaded.
-struct Grown {
+struct LoadedServer {
     /// The process is stopped when this is dropped.
     quired: Quired,
     target: BenchTarget,
     records: u64,
 }
 
-impl Grown {
-    fn load(options: &BenchOptions, records: u64) -> TestResult<Grown> {
+impl LoadedServer {
+    fn load(options: &BenchOptions, records: u64) -> TestResult<LoadedServer> {
         let cache = options.cache_gib.to_string();
         let launch = ServerLaunch::new(&options.quired).with(&["--wiredTigerCacheSizeGB", &cache]);
         let quired = Quired::start(&launch, &options.directory, &format!("grown-{records}"))?;
@@ -82,21 +83,21 @@ impl Grown {
         for dataset in DATASETS {
             client.load(dataset, records)?;
         }
-        let processes = TargetProcesses::These(vec![quired.process_id()]);
+        let processes = TargetProcesses::Fixed(vec![quired.process_id()]);
         settle(&processes)?;
         let target = BenchTarget {
             address: quired.address,
             processes,
-            language: Language::OpMsg,
+            protocol: TargetProtocol::OpMsg,
             store: Store::new(records, Arc::new(Zipf::new(records))),
             is_pinnable: false,
         };
-        let grown = Grown { quired, target, records };
+        let server = LoadedServer { quired, target, records };
         // Warm the cache.
-        for (name, connections, _) in ASKED {
-            grown.documents_per_second(options, name, connections, options.rounds)?;
+        for (name, connections, _) in CASES {
+            server.documents_per_second(options, name, connections, options.rounds)?;
         }
-        Ok(grown)
+        Ok(server)
     }
 
     fn documents_per_second(
@@ -107,7 +108,8 @@ impl Grown {
         window: u32,
     ) -> TestResult<f64> {
         let workload = workloads::by_name(name);
-        let workload = workload.ok_or_else(|| TestFailure::new(format!("unknown workload {name}")))?;
+        let workload =
+            workload.ok_or_else(|| TestFailure::new(format!("unknown workload {name}")))?;
         let plan = LoadPlan {
             target: self.target.clone(),
             workload,
@@ -115,7 +117,7 @@ impl Grown {
             window,
             warm_up: Duration::from_millis(300),
             measured: options.window,
-            processor: None,
+            cpus: None,
         };
         let driven = generator::drive(&plan, || Ok(()))?;
         // Use the median latency: too few long scans finish in a window for a count to be accurate.

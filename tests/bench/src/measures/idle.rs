@@ -1,6 +1,6 @@
 //! Measures the memory use of idle connections and their effect on active ones.
 
-use super::{Fact, FactBound, Measure};
+use super::{GoalBound, Measure, MeasuredValue};
 use crate::client::BenchClient;
 use crate::dataset::Dataset;
 use crate::generator::{self, LoadPlan};
@@ -9,7 +9,7 @@ use crate::process::usage;
 use crate::servers::quired::{Quired, ServerLaunch};
 use crate::servers::settle;
 use crate::stream::Store;
-use crate::target::{BenchTarget, Language, TargetProcesses};
+use crate::target::{BenchTarget, TargetProcesses, TargetProtocol};
 use crate::workloads;
 use crate::zipf::Zipf;
 use quire_bson::doc;
@@ -25,7 +25,7 @@ const RECORDS: u64 = 10_000;
 const CONNECTIONS: u16 = 8;
 
 /// How long an idle connection needs to release its buffers.
-const CALM: Duration = Duration::from_secs(3);
+const SETTLE_TIME: Duration = Duration::from_secs(3);
 
 pub(super) struct IdleConnections;
 
@@ -39,42 +39,43 @@ impl Measure for IdleConnections {
          connections with and without them"
     }
 
-    fn take(&self, options: &BenchOptions) -> TestResult<Vec<Fact>> {
+    fn run(&self, options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
         allow_descriptors(u64::from(IDLE) + 1000)?;
         let quired =
             Quired::start(&ServerLaunch::new(&options.quired), &options.directory, "idle")?;
         BenchClient::connect(quired.address)?.load(Dataset::Numbered, RECORDS)?;
-        let processes = TargetProcesses::These(vec![quired.process_id()]);
+        let processes = TargetProcesses::Fixed(vec![quired.process_id()]);
         settle(&processes)?;
         let target = BenchTarget {
             address: quired.address,
             processes,
-            language: Language::OpMsg,
+            protocol: TargetProtocol::OpMsg,
             store: Store::new(RECORDS, Arc::new(Zipf::new(RECORDS))),
             is_pinnable: false,
         };
         // Warm up, so that the first measured window is not penalised.
         per_second(options, &target, "find-by-id", 1)?;
         let mut without = per_second(options, &target, "find-by-id", 2)?;
-        std::thread::sleep(CALM);
+        std::thread::sleep(SETTLE_TIME);
         let before = usage(quired.process_id())?.rss_bytes;
         let mut connections = open(&quired)?;
-        std::thread::sleep(CALM);
+        std::thread::sleep(SETTLE_TIME);
         let after = usage(quired.process_id())?.rss_bytes;
         let mut with = per_second(options, &target, "find-by-id", 3)?;
         // Alternate the measurements, so that one slow period does not decide the result.
         for round in 0..options.rounds.saturating_sub(1) {
             with += per_second(options, &target, "find-by-id", 4 + 2 * round)?;
             connections.clear();
-            std::thread::sleep(CALM);
+            std::thread::sleep(SETTLE_TIME);
             without += per_second(options, &target, "find-by-id", 5 + 2 * round)?;
             connections = open(&quired)?;
         }
         let each = after.saturating_sub(before) as f64 / 1024.0 / f64::from(IDLE);
         Ok(vec![
-            Fact::new("memory per connection", each, "KiB").reaching(FactBound::AtMost(4.0)),
-            Fact::new("find throughput with vs. without them", with / without, "x")
-                .reaching(FactBound::AtLeast(0.95)),
+            MeasuredValue::new("memory per connection", each, "KiB")
+                .with_goal(GoalBound::AtMost(4.0)),
+            MeasuredValue::new("find throughput with vs. without them", with / without, "x")
+                .with_goal(GoalBound::AtLeast(0.95)),
         ])
     }
 }
@@ -103,7 +104,7 @@ pub(super) fn per_second(
         window,
         warm_up: Duration::from_millis(300),
         measured: options.window,
-        processor: None,
+        cpus: None,
     };
     let driven = generator::drive(&plan, || Ok(()))?;
     Ok(driven.latencies.total() as f64 / driven.took.as_secs_f64())
@@ -112,7 +113,9 @@ pub(super) fn per_second(
 pub(super) fn allow_descriptors(wanted: u64) -> TestResult<()> {
     let limit = getrlimit(Resource::Nofile);
     if limit.maximum.is_some_and(|most| most < wanted) {
-        return Err(TestFailure::new(format!("this measurement needs {wanted} file descriptors; raise the hard limit (ulimit -Hn)")));
+        return Err(TestFailure::new(format!(
+            "this measurement needs {wanted} file descriptors; raise the hard limit (ulimit -Hn)"
+        )));
     }
     if limit.current.is_some_and(|now| now < wanted) {
         let raised = Rlimit { current: Some(wanted), maximum: limit.maximum };

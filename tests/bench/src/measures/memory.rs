@@ -1,6 +1,6 @@
 //! Measures a node's memory use when idle, and under load with more data than its cache holds.
 
-use super::{Fact, FactBound, Measure};
+use super::{GoalBound, Measure, MeasuredValue};
 use crate::client::BenchClient;
 use crate::dataset::Dataset;
 use crate::generator::{self, LoadPlan};
@@ -8,7 +8,7 @@ use crate::options::BenchOptions;
 use crate::process::usage;
 use crate::servers::quired::{Quired, ServerLaunch};
 use crate::stream::Store;
-use crate::target::{BenchTarget, Language, TargetProcesses};
+use crate::target::{BenchTarget, TargetProcesses, TargetProtocol};
 use crate::workloads;
 use crate::zipf::Zipf;
 use quire_tests::{TestFailure, TestResult};
@@ -35,12 +35,12 @@ impl Measure for IdleNode {
         "memory of a node that has just started, with default settings"
     }
 
-    fn take(&self, options: &BenchOptions) -> TestResult<Vec<Fact>> {
+    fn run(&self, options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
         let quired =
             Quired::start(&ServerLaunch::new(&options.quired), &options.directory, "idle")?;
         std::thread::sleep(Duration::from_secs(2));
         let rss = usage(quired.process_id())?.rss_bytes as f64;
-        Ok(vec![Fact::new("resident", rss / 1e6, "MB").reaching(FactBound::AtMost(30.0))])
+        Ok(vec![MeasuredValue::new("resident", rss / 1e6, "MB").with_goal(GoalBound::AtMost(30.0))])
     }
 }
 
@@ -56,7 +56,7 @@ impl Measure for NodeUnderLoad {
          updates from 64 connections"
     }
 
-    fn take(&self, options: &BenchOptions) -> TestResult<Vec<Fact>> {
+    fn run(&self, options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
         let launch = ServerLaunch::new(&options.quired);
         let launch = launch.with(&["--wiredTigerCacheSizeGB", &SETTING_GIB.to_string()]);
         let quired = Quired::start(&launch, &options.directory, "loaded")?;
@@ -65,8 +65,8 @@ impl Measure for NodeUnderLoad {
         let plan = LoadPlan {
             target: BenchTarget {
                 address: quired.address,
-                processes: TargetProcesses::These(vec![quired.process_id()]),
-                language: Language::OpMsg,
+                processes: TargetProcesses::Fixed(vec![quired.process_id()]),
+                protocol: TargetProtocol::OpMsg,
                 store: Store::new(RECORDS, Arc::new(Zipf::new(RECORDS))),
                 is_pinnable: false,
             },
@@ -75,14 +75,15 @@ impl Measure for NodeUnderLoad {
             window: 1,
             warm_up: Duration::ZERO,
             measured: options.window * options.rounds,
-            processor: None,
+            cpus: None,
         };
         let most = generator::drive(&plan, || Ok(usage(quired.process_id())?.rss_bytes))?;
         let rss = most.before.max(most.after) as f64;
         let setting = SETTING_GIB * 1024.0 * MIB;
         Ok(vec![
-            Fact::new("resident", rss / MIB, "MiB"),
-            Fact::new("resident vs. cache size", rss / setting, "x").reaching(FactBound::AtMost(1.25)),
+            MeasuredValue::new("resident", rss / MIB, "MiB"),
+            MeasuredValue::new("resident vs. cache size", rss / setting, "x")
+                .with_goal(GoalBound::AtMost(1.25)),
         ])
     }
 }

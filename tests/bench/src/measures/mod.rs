@@ -2,37 +2,37 @@
 //!
 //! To add one, add a file here and an entry in [`ALL`].
 
+mod active_streams;
 mod attempts;
 mod disk;
+mod fixture_resets;
 mod growth;
 mod idle;
-mod listening;
-mod measurements;
+mod idle_streams;
 mod memory;
 mod start;
-mod states;
-mod streams;
 mod test_servers;
+mod time_series;
 mod transactions;
 
-pub(crate) use crate::measure::{Fact, FactBound, Measure};
+pub(crate) use crate::measure::{GoalBound, Measure, MeasuredValue};
 
 /// All measurements, in the order in which they run.
 pub(crate) static ALL: &[&dyn Measure] = &[
     &idle::IdleConnections,
-    &streams::IdleStreams,
-    &listening::ListeningStreams,
+    &idle_streams::IdleStreams,
+    &active_streams::ListeningStreams,
     &transactions::IdleTransactions,
     &attempts::ConnectionAttempts,
     &memory::IdleNode,
     &memory::NodeUnderLoad,
     &start::StartTime,
     &test_servers::TestServers,
-    &states::SavedStates,
-    &states::CollectionResets,
+    &fixture_resets::NamedSnapshotTimes,
+    &fixture_resets::CollectionResets,
     &growth::SizeGrowth,
     &disk::DiskPerDocument,
-    &measurements::DiskPerMeasurement,
+    &time_series::DiskPerMeasurement,
 ];
 
 /// Looks up a measurement by name.

@@ -1,6 +1,6 @@
 //! Measures the startup time until the first ping or the first committed transaction.
 
-use super::{Fact, FactBound, Measure};
+use super::{GoalBound, Measure, MeasuredValue};
 use crate::client::BenchClient;
 use crate::dataset::Dataset;
 use crate::options::BenchOptions;
@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 const STARTS: usize = 5;
 
 /// The size ratio between the large and the small store.
-const SMALLER: u64 = 10;
+const SIZE_RATIO: u64 = 10;
 
 pub(super) struct StartTime;
 
@@ -27,19 +27,21 @@ impl Measure for StartTime {
          transaction on an empty directory"
     }
 
-    fn take(&self, options: &BenchOptions) -> TestResult<Vec<Fact>> {
+    fn run(&self, options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
         let (clean, killed) = starts(options, options.records)?;
-        let (clean_small, killed_small) = starts(options, options.records / SMALLER)?;
+        let (clean_small, killed_small) = starts(options, options.records / SIZE_RATIO)?;
         let ratio = clean / clean_small;
         let committed = first_commit(options)?;
         Ok(vec![
-            Fact::new("after a clean shutdown", clean, "ms").reaching(FactBound::AtMost(150.0)),
-            Fact::new("all documents vs. a tenth", ratio, "x").reaching(FactBound::AtMost(1.2)),
-            Fact::new("after kill -9, log replay included", killed, "ms")
-                .reaching(FactBound::AtMost(1000.0)),
-            Fact::new("after kill -9, with a tenth of the documents", killed_small, "ms"),
-            Fact::new("empty directory, until the first commit", committed, "ms")
-                .reaching(FactBound::AtMost(300.0)),
+            MeasuredValue::new("after a clean shutdown", clean, "ms")
+                .with_goal(GoalBound::AtMost(150.0)),
+            MeasuredValue::new("all documents vs. a tenth", ratio, "x")
+                .with_goal(GoalBound::AtMost(1.2)),
+            MeasuredValue::new("after kill -9, log replay included", killed, "ms")
+                .with_goal(GoalBound::AtMost(1000.0)),
+            MeasuredValue::new("after kill -9, with a tenth of the documents", killed_small, "ms"),
+            MeasuredValue::new("empty directory, until the first commit", committed, "ms")
+                .with_goal(GoalBound::AtMost(300.0)),
         ])
     }
 }

@@ -1,9 +1,9 @@
 //! Measures short-lived test servers: time to the first reply, time to form a replica set of three,
 //! and the memory of many instances.
 
+use super::fixture_resets::FOR_TESTS;
 use super::start::median_millis;
-use super::states::FOR_TESTS;
-use super::{Fact, FactBound, Measure};
+use super::{GoalBound, Measure, MeasuredValue};
 use crate::client::BenchClient;
 use crate::options::BenchOptions;
 use crate::process;
@@ -17,10 +17,10 @@ const MEMBERS: usize = 3;
 const MANY: usize = 50;
 
 /// How long a new server needs to become idle.
-const CALM: Duration = Duration::from_secs(2);
+const SETTLE_TIME: Duration = Duration::from_secs(2);
 
 /// Timeout for electing a primary.
-const PATIENCE: Duration = Duration::from_secs(30);
+const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) struct TestServers;
 
@@ -35,7 +35,7 @@ impl Measure for TestServers {
          idle servers"
     }
 
-    fn take(&self, options: &BenchOptions) -> TestResult<Vec<Fact>> {
+    fn run(&self, options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
         let launch = ServerLaunch::new(&options.quired).with(&FOR_TESTS);
         let (mut alone, mut sets) = (Vec::new(), Vec::new());
         for _ in 0..STARTS {
@@ -47,11 +47,12 @@ impl Measure for TestServers {
         }
         let bytes = memory_of_many(&launch, options)? as f64;
         Ok(vec![
-            Fact::new("first reply", median_millis(alone), "ms")
-                .reaching(FactBound::AtMost(100.0)),
-            Fact::new("first write in a replica set of three", median_millis(sets), "ms")
-                .reaching(FactBound::AtMost(250.0)),
-            Fact::new("memory of 50 servers", bytes / 1e6, "MB").reaching(FactBound::AtMost(1000.0)),
+            MeasuredValue::new("first reply", median_millis(alone), "ms")
+                .with_goal(GoalBound::AtMost(100.0)),
+            MeasuredValue::new("first write in a replica set of three", median_millis(sets), "ms")
+                .with_goal(GoalBound::AtMost(250.0)),
+            MeasuredValue::new("memory of 50 servers", bytes / 1e6, "MB")
+                .with_goal(GoalBound::AtMost(1000.0)),
         ])
     }
 }
@@ -80,7 +81,9 @@ fn start_set(launch: &ServerLaunch, options: &BenchOptions) -> TestResult<Durati
     let launch = launch.with(&["--replSet", SET_NAME]);
     let begun = Instant::now();
     let members = start_many(&launch, options, "set", MEMBERS)?;
-    let Some(first) = members.first() else { return Err(TestFailure::new("the replica set has no members")) };
+    let Some(first) = members.first() else {
+        return Err(TestFailure::new("the replica set has no members"));
+    };
     let hosts: Vec<Document> = (0..)
         .zip(&members)
         .map(|(id, member): (i32, _)| doc! { "_id": id, "host": member.address.to_string() })
@@ -93,7 +96,7 @@ fn start_set(launch: &ServerLaunch, options: &BenchOptions) -> TestResult<Durati
         Ok(hello.get_bool("isWritablePrimary").unwrap_or(false))
     };
     while !is_primary(&mut client)? {
-        if begun.elapsed() > PATIENCE {
+        if begun.elapsed() > ELECTION_TIMEOUT {
             return Err(TestFailure::new("timed out waiting for a primary"));
         }
         std::thread::sleep(Duration::from_millis(1));
@@ -107,6 +110,6 @@ fn start_set(launch: &ServerLaunch, options: &BenchOptions) -> TestResult<Durati
 /// Returns the total memory of 50 servers, counting shared pages once.
 fn memory_of_many(launch: &ServerLaunch, options: &BenchOptions) -> TestResult<u64> {
     let servers = start_many(launch, options, "many", MANY)?;
-    std::thread::sleep(CALM);
-    servers.iter().map(|server| process::share_of_memory(server.process_id())).sum()
+    std::thread::sleep(SETTLE_TIME);
+    servers.iter().map(|server| process::proportional_memory(server.process_id())).sum()
 }

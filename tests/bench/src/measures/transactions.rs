@@ -1,14 +1,14 @@
 //! Measures the cost of idle open transactions.
 
 use super::idle::per_second;
-use super::{Fact, FactBound, Measure};
+use super::{GoalBound, Measure, MeasuredValue};
 use crate::client::BenchClient;
 use crate::op_msg::DATABASE;
 use crate::options::BenchOptions;
 use crate::process::usage;
 use crate::servers::quired::{Quired, ServerLaunch};
 use crate::stream::Store;
-use crate::target::{BenchTarget, Language, TargetProcesses};
+use crate::target::{BenchTarget, TargetProcesses, TargetProtocol};
 use crate::zipf::Zipf;
 use quire_bson::{Binary, BinarySubtype, Document, doc};
 use quire_tests::TestResult;
@@ -34,14 +34,14 @@ impl Measure for IdleTransactions {
          clients with and without them"
     }
 
-    fn take(&self, options: &BenchOptions) -> TestResult<Vec<Fact>> {
+    fn run(&self, options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
         let launch = ServerLaunch::new(&options.quired)
             .with(&["--setParameter", "transactionLifetimeLimitSeconds=3600"]);
         let quired = Quired::start(&launch, &options.directory, "idle-transactions")?;
         let target = BenchTarget {
             address: quired.address,
-            processes: TargetProcesses::These(vec![quired.process_id()]),
-            language: Language::OpMsg,
+            processes: TargetProcesses::Fixed(vec![quired.process_id()]),
+            protocol: TargetProtocol::OpMsg,
             store: Store::new(RECORDS, Arc::new(Zipf::new(RECORDS))),
             is_pinnable: false,
         };
@@ -53,40 +53,41 @@ impl Measure for IdleTransactions {
         for round in 0..options.rounds {
             without += per_second(options, &target, "insert", 1 + 2 * round)?;
             let before = usage(quired.process_id())?.rss_bytes;
-            let number = i64::from(round);
+            let txn_number = i64::from(round);
             for session in 0..OPEN {
-                client.command(DATABASE, begin(session, number))?;
+                client.command(DATABASE, begin(session, txn_number))?;
             }
             if round == 0 {
                 bytes = usage(quired.process_id())?.rss_bytes.saturating_sub(before);
             }
             with += per_second(options, &target, "insert", 2 + 2 * round)?;
             for session in 0..OPEN {
-                let abort = within(doc! { "abortTransaction": 1 }, session, number);
+                let abort = in_transaction(doc! { "abortTransaction": 1 }, session, txn_number);
                 client.command("admin", abort)?;
             }
         }
         let each = bytes as f64 / 1024.0 / f64::from(OPEN);
         Ok(vec![
-            Fact::new("memory per transaction", each, "KiB").reaching(FactBound::AtMost(16.0)),
-            Fact::new("insert throughput with vs. without them", with / without, "x")
-                .reaching(FactBound::AtLeast(0.9)),
+            MeasuredValue::new("memory per transaction", each, "KiB")
+                .with_goal(GoalBound::AtMost(16.0)),
+            MeasuredValue::new("insert throughput with vs. without them", with / without, "x")
+                .with_goal(GoalBound::AtLeast(0.9)),
         ])
     }
 }
 
 /// Builds an insert that starts a transaction.
-fn begin(session: u32, number: i64) -> Document {
+fn begin(session: u32, txn_number: i64) -> Document {
     let insert = doc! { "insert": COLLECTION, "documents": [{ "text": "x".repeat(100) }] };
-    let mut command = within(insert, session, number);
+    let mut command = in_transaction(insert, session, txn_number);
     command.insert("startTransaction", true);
     command
 }
 
-fn within(mut command: Document, session: u32, number: i64) -> Document {
+fn in_transaction(mut command: Document, session: u32, txn_number: i64) -> Document {
     let mut id = vec![0; 12];
     id.extend(session.to_be_bytes());
     let id = Binary { subtype: BinarySubtype::Uuid, bytes: id };
-    command.extend(doc! { "lsid": { "id": id }, "txnNumber": number, "autocommit": false });
+    command.extend(doc! { "lsid": { "id": id }, "txnNumber": txn_number, "autocommit": false });
     command
 }

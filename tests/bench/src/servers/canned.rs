@@ -84,7 +84,7 @@ async fn answer(mut stream: TcpStream, reply: &DocBuf) -> std::io::Result<()> {
     loop {
         let message = match frames.next_message(MESSAGE_BYTES_MAX) {
             Ok(Some(message)) => message,
-            Ok(None) => match stream.read_buf(frames.room()).await? {
+            Ok(None) => match stream.read_buf(frames.read_buffer()).await? {
                 0 => return Ok(()),
                 _ => continue,
             },

@@ -1,6 +1,6 @@
 //! The baseline for replicated writes: a three-node etcd cluster with default settings.
 
-use super::end;
+use super::kill_child;
 use crate::scratch::ScratchDirectory;
 use quire_tests::{TestFailure, TestResult, free_port};
 use serde_json::{Value, json};
@@ -12,7 +12,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 const NODES: usize = 3;
-const PATIENCE: Duration = Duration::from_secs(30);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// etcd's recommended maximum backend size.
 const QUOTA_BYTES: u64 = 8 << 30;
@@ -52,12 +52,12 @@ impl Etcd {
 
     /// Waits until all nodes agree on a leader, and returns its address.
     pub(crate) fn leader(&self) -> TestResult<SocketAddr> {
-        let patience = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + STARTUP_TIMEOUT;
         loop {
-            if let Some(leader) = self.leader_of_all() {
+            if let Some(leader) = self.agreed_leader() {
                 return Ok(leader);
             }
-            if Instant::now() > patience {
+            if Instant::now() > deadline {
                 return Err(TestFailure::new("timed out waiting for etcd to elect a leader"));
             }
             std::thread::sleep(Duration::from_millis(50));
@@ -91,7 +91,7 @@ impl Etcd {
             .map_err(TestFailure::during("starting etcd"))
     }
 
-    fn leader_of_all(&self) -> Option<SocketAddr> {
+    fn agreed_leader(&self) -> Option<SocketAddr> {
         let mut states = Vec::new();
         for ports in &self.ports {
             let status = post(ports.clients, "/v3/maintenance/status")?;
@@ -107,7 +107,7 @@ impl Etcd {
 
 impl Drop for Etcd {
     fn drop(&mut self) {
-        self.children.iter_mut().for_each(end);
+        self.children.iter_mut().for_each(kill_child);
     }
 }
 

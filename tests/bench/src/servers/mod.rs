@@ -13,11 +13,11 @@ use std::process::Child;
 use std::time::{Duration, Instant};
 
 /// The polling interval. A process is idle if it uses at most `IDLE_CPU_MAX` in one interval.
-const LOOK: Duration = Duration::from_millis(100);
-const IDLE: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+const IDLE_CPU_MAX: Duration = Duration::from_millis(10);
 
 /// Maximum time to wait for background work before a window starts anyway.
-const PATIENCE: Duration = Duration::from_secs(30);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Waits until the processes are idle, for example until compactions have finished.
 pub(crate) fn settle(processes: &TargetProcesses) -> TestResult<()> {
@@ -27,18 +27,18 @@ pub(crate) fn settle(processes: &TargetProcesses) -> TestResult<()> {
     };
     let begun = Instant::now();
     let mut before = cpu()?;
-    let mut idle_looks = 0;
-    while idle_looks < 3 && begun.elapsed() < PATIENCE {
-        std::thread::sleep(LOOK);
+    let mut idle_polls = 0;
+    while idle_polls < 3 && begun.elapsed() < SETTLE_TIMEOUT {
+        std::thread::sleep(POLL_INTERVAL);
         let now = cpu()?;
-        idle_looks = if now.saturating_sub(before) <= IDLE { idle_looks + 1 } else { 0 };
+        idle_polls = if now.saturating_sub(before) <= IDLE_CPU_MAX { idle_polls + 1 } else { 0 };
         before = now;
     }
     Ok(())
 }
 
 /// Kills a process whose data is no longer needed.
-fn end(child: &mut Child) {
+fn kill_child(child: &mut Child) {
     let _ = child.kill();
     let _ = child.wait();
 }

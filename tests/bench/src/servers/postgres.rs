@@ -4,10 +4,10 @@
 //! table has `id bigint primary key` and `d jsonb`. PostgreSQL cannot run as root, so root runs it
 //! as the `postgres` user, in a directory that this user can access.
 
-use super::end;
+use super::kill_child;
 use crate::dataset::Dataset;
 use crate::documents::append_json;
-use crate::generator::postgres::Conversation;
+use crate::generator::postgres::PostgresConnection;
 use crate::scratch::ScratchDirectory;
 use crate::sql::INSERTED;
 use quire_tests::{TestFailure, TestResult, free_port};
@@ -18,7 +18,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-const PATIENCE: Duration = Duration::from_secs(30);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The directory in which Debian installs PostgreSQL versions.
 const DEBIAN: &str = "/usr/lib/postgresql";
@@ -44,7 +44,7 @@ const COPY_BYTES: usize = 1 << 20;
 pub(crate) struct Postgres {
     child: Child,
     pub(crate) address: SocketAddr,
-    control: Conversation,
+    control: PostgresConnection,
     _directory: ScratchDirectory,
 }
 
@@ -115,7 +115,7 @@ impl Postgres {
         let control = match wait_for_connection(&mut child, address, &directory) {
             Ok(control) => control,
             Err(failure) => {
-                end(&mut child);
+                kill_child(&mut child);
                 return Err(failure);
             }
         };
@@ -153,7 +153,7 @@ impl Postgres {
         self.run(&format!("create table {table} (id bigint, d jsonb not null)"))?;
         self.control.begin_copy(&format!("copy {table} from stdin"))?;
         let mut lines = Vec::with_capacity(COPY_BYTES + 4096);
-        dataset.each(records, &mut |id, document| {
+        dataset.for_each_document(records, &mut |id, document| {
             lines.extend_from_slice(format!("{id}\t").as_bytes());
             append_json(&mut lines, document);
             lines.push(b'\n');
@@ -201,13 +201,13 @@ fn wait_for_connection(
     child: &mut Child,
     address: SocketAddr,
     directory: &ScratchDirectory,
-) -> TestResult<Conversation> {
-    let patience = Instant::now() + PATIENCE;
+) -> TestResult<PostgresConnection> {
+    let deadline = Instant::now() + STARTUP_TIMEOUT;
     loop {
-        match Conversation::open(address) {
+        match PostgresConnection::open(address) {
             Ok(conversation) => return Ok(conversation),
             Err(failure) => {
-                if child.try_wait()?.is_some() || Instant::now() > patience {
+                if child.try_wait()?.is_some() || Instant::now() > deadline {
                     let log = fs::read_to_string(directory.path().join("log")).unwrap_or_default();
                     return Err(TestFailure::new(format!("postgres: {failure}; its log:\n{log}")));
                 }

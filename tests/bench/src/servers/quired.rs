@@ -2,7 +2,7 @@
 //!
 //! Its log goes to a file, which is printed if startup fails.
 
-use super::end;
+use super::kill_child;
 use crate::client::BenchClient;
 use crate::scratch::ScratchDirectory;
 use quire_bson::doc;
@@ -14,26 +14,26 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
-const PATIENCE: Duration = Duration::from_secs(60);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The interval between connection attempts during startup.
-const PACE: Duration = Duration::from_millis(1);
+const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// A `quired` binary and its extra command-line arguments.
 #[derive(Clone, Debug)]
 pub(crate) struct ServerLaunch {
     pub(crate) binary: PathBuf,
-    pub(crate) words: Vec<String>,
+    pub(crate) arguments: Vec<String>,
 }
 
 impl ServerLaunch {
     pub(crate) fn new(binary: &Path) -> ServerLaunch {
-        ServerLaunch { binary: binary.to_owned(), words: Vec::new() }
+        ServerLaunch { binary: binary.to_owned(), arguments: Vec::new() }
     }
 
-    pub(crate) fn with(&self, words: &[&str]) -> ServerLaunch {
+    pub(crate) fn with(&self, arguments: &[&str]) -> ServerLaunch {
         let mut launch = self.clone();
-        launch.words.extend(words.iter().map(|word| (*word).to_owned()));
+        launch.arguments.extend(arguments.iter().map(|argument| (*argument).to_owned()));
         launch
     }
 }
@@ -76,7 +76,7 @@ impl Quired {
 
     /// Kills the server, simulating a crash.
     pub(crate) fn kill(&mut self) {
-        end(&mut self.child);
+        kill_child(&mut self.child);
     }
 
     /// Restarts a stopped server on its data, and returns the time until its first ping reply.
@@ -88,7 +88,7 @@ impl Quired {
     }
 
     fn wait_for_ping(&mut self) -> TestResult<()> {
-        let patience = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + STARTUP_TIMEOUT;
         loop {
             let ping = BenchClient::connect(self.address)
                 .and_then(|mut client| client.command("admin", doc! { "ping": 1 }));
@@ -97,9 +97,9 @@ impl Quired {
             }
             let what = match self.child.try_wait()? {
                 Some(status) => format!("quired exited with {status}"),
-                None if Instant::now() > patience => "quired did not start in time".to_owned(),
+                None if Instant::now() > deadline => "quired did not start in time".to_owned(),
                 None => {
-                    std::thread::sleep(PACE);
+                    std::thread::sleep(POLL_INTERVAL);
                     continue;
                 }
             };
@@ -111,7 +111,7 @@ impl Quired {
 
 impl Drop for Quired {
     fn drop(&mut self) {
-        end(&mut self.child);
+        kill_child(&mut self.child);
     }
 }
 
@@ -134,7 +134,7 @@ fn spawn(
         .arg(data_of(directory))
         .args(["--port", &address.port().to_string(), "--bind_ip", "127.0.0.1"])
         .args(["--nounixsocket", "--quiet"])
-        .args(&launch.words)
+        .args(&launch.arguments)
         .stdin(Stdio::null())
         .stdout(log.try_clone()?)
         .stderr(log)

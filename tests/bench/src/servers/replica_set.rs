@@ -9,7 +9,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 /// Timeout for forming the replica set.
-const PATIENCE: Duration = Duration::from_secs(60);
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A long election timeout, so that a busy machine does not trigger elections.
 const ELECTION_TIMEOUT_MILLIS: i32 = 10_000;
@@ -39,7 +39,7 @@ impl Members {
     /// Returns the primary's address.
     pub(crate) fn primary(&self) -> TestResult<SocketAddr> {
         for member in &self.members {
-            let hello = ask(member, doc! { "hello": 1 })?;
+            let hello = admin_command(member, doc! { "hello": 1 })?;
             if hello.get_bool("isWritablePrimary").unwrap_or(false) {
                 return Ok(member.address);
             }
@@ -55,11 +55,13 @@ impl Members {
             .collect();
         let settings = doc! { "electionTimeoutMillis": ELECTION_TIMEOUT_MILLIS };
         let config = doc! { "_id": SET_NAME, "members": members, "settings": settings };
-        ask(first, doc! { "replSetInitiate": config })?;
-        let patience = Instant::now() + PATIENCE;
-        while !self.is_whole()? {
-            if Instant::now() > patience {
-                return Err(TestFailure::new("timed out waiting for the replica set to become healthy"));
+        admin_command(first, doc! { "replSetInitiate": config })?;
+        let deadline = Instant::now() + STARTUP_TIMEOUT;
+        while !self.is_healthy()? {
+            if Instant::now() > deadline {
+                return Err(TestFailure::new(
+                    "timed out waiting for the replica set to become healthy",
+                ));
             }
             std::thread::sleep(Duration::from_millis(50));
         }
@@ -67,16 +69,16 @@ impl Members {
     }
 
     /// Returns whether there is one primary, all other members are secondaries, and all are voters.
-    fn is_whole(&self) -> TestResult<bool> {
+    fn is_healthy(&self) -> TestResult<bool> {
         let mut primaries = 0;
         for member in &self.members {
-            let hello = ask(member, doc! { "hello": 1 })?;
+            let hello = admin_command(member, doc! { "hello": 1 })?;
             let is = |field| hello.get_bool(field).unwrap_or(false);
             if !is("isWritablePrimary") && !is("secondary") {
                 return Ok(false);
             }
             primaries += usize::from(is("isWritablePrimary"));
-            let status = ask(member, doc! { "replSetGetStatus": 1 })?;
+            let status = admin_command(member, doc! { "replSetGetStatus": 1 })?;
             let voters = status.get_document("quire").and_then(|own| own.get_array("voters"));
             if voters.map(Vec::len).ok() != Some(self.members.len()) {
                 return Ok(false);
@@ -86,6 +88,6 @@ impl Members {
     }
 }
 
-fn ask(member: &Quired, command: Document) -> TestResult<Document> {
+fn admin_command(member: &Quired, command: Document) -> TestResult<Document> {
     BenchClient::connect(member.address)?.command("admin", command)
 }

@@ -4,7 +4,7 @@
 //! Large results are aggregated again, so that network transfer is not measured and PostgreSQL must
 //! still compute every row.
 
-use super::{BenchWorkload, Beside, Counted, throughput};
+use super::{BenchBaseline, BenchWorkload, CountingUnit, throughput};
 use crate::action::{Analysis, BenchAction};
 use crate::dataset::Dataset;
 use crate::in_process::MeasuredWork;
@@ -66,12 +66,15 @@ pub(super) static FEW_GROUPS: BenchWorkload = BenchWorkload {
     summary: "$group into 4 groups, 254 bytes, per document examined; read committed",
     connections: &[1],
     members: 1,
-    encrypts: false,
+    uses_tls: false,
     dataset: Some(Dataset::Business),
     actions: |_| Box::new(|| BenchAction::Analysis(&FEW)),
-    counted: Counted::Collection,
+    counted: CountingUnit::Collection,
     durable_bytes: 0,
-    beside: &[Beside::Postgres, Beside::InProcess(MeasuredWork::ScanAndGroup("status"))],
+    baselines: &[
+        BenchBaseline::Postgres,
+        BenchBaseline::InProcess(MeasuredWork::ScanAndGroup("status")),
+    ],
     goals: &[throughput(1, "postgresql", 2.5), throughput(1, "in-process", 0.7)],
 };
 
@@ -80,12 +83,15 @@ pub(super) static MANY_GROUPS: BenchWorkload = BenchWorkload {
     summary: "$group into one group per 10 documents, 254 bytes, per document examined; read committed",
     connections: &[1],
     members: 1,
-    encrypts: false,
+    uses_tls: false,
     dataset: Some(Dataset::Business),
     actions: |_| Box::new(|| BenchAction::Analysis(&MANY)),
-    counted: Counted::Collection,
+    counted: CountingUnit::Collection,
     durable_bytes: 0,
-    beside: &[Beside::Postgres, Beside::InProcess(MeasuredWork::ScanAndGroup("user"))],
+    baselines: &[
+        BenchBaseline::Postgres,
+        BenchBaseline::InProcess(MeasuredWork::ScanAndGroup("user")),
+    ],
     goals: &[throughput(1, "postgresql", 2.5), throughput(1, "in-process", 0.7)],
 };
 
@@ -124,12 +130,12 @@ pub(super) static LOOKUP: BenchWorkload = BenchWorkload {
     summary: "$lookup by _id for every document, 254 bytes, per document examined; read committed",
     connections: &[1],
     members: 1,
-    encrypts: false,
+    uses_tls: false,
     dataset: Some(Dataset::Business),
     actions: |_| Box::new(|| BenchAction::Analysis(&JOIN)),
-    counted: Counted::Collection,
+    counted: CountingUnit::Collection,
     durable_bytes: 0,
-    beside: &[Beside::Postgres],
+    baselines: &[BenchBaseline::Postgres],
     goals: &[throughput(1, "postgresql", 2.0)],
 };
 
@@ -179,11 +185,11 @@ pub(super) static RUNNING_SUM: BenchWorkload = BenchWorkload {
     summary: "running sum with $setWindowFields, 254 bytes, per document examined; read committed",
     connections: &[1],
     members: 1,
-    encrypts: false,
+    uses_tls: false,
     dataset: Some(Dataset::Business),
     actions: |_| Box::new(|| BenchAction::Analysis(&SUM)),
-    counted: Counted::Collection,
+    counted: CountingUnit::Collection,
     durable_bytes: 0,
-    beside: &[Beside::Postgres],
+    baselines: &[BenchBaseline::Postgres],
     goals: &[throughput(1, "postgresql", 1.0)],
 };

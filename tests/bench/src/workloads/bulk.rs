@@ -1,6 +1,6 @@
 //! The durable bulk insert workload: 1,000 documents of 1 KiB per request.
 
-use super::{BenchWorkload, Beside, Counted, throughput};
+use super::{BenchBaseline, BenchWorkload, CountingUnit, throughput};
 use crate::action::{BATCH_DOCUMENTS, BenchAction, Ids};
 use crate::documents::DOCUMENT_BYTES;
 use crate::in_process::MeasuredWork;
@@ -11,16 +11,16 @@ pub(super) static ONE_NODE: BenchWorkload = BenchWorkload {
          on",
     connections: &[1],
     members: 1,
-    encrypts: false,
+    uses_tls: false,
     dataset: None,
     actions: |_| Box::new(|| BenchAction::Insert { ids: Ids::Objects, count: BATCH_DOCUMENTS }),
-    counted: Counted::Documents(BATCH_DOCUMENTS as u64),
+    counted: CountingUnit::Documents(BATCH_DOCUMENTS as u64),
     durable_bytes: BATCH_DOCUMENTS as usize * DOCUMENT_BYTES,
-    beside: &[
-        Beside::Wire,
-        Beside::Postgres,
-        Beside::InProcess(MeasuredWork::Commit(BATCH_DOCUMENTS)),
-        Beside::Disk,
+    baselines: &[
+        BenchBaseline::Wire,
+        BenchBaseline::Postgres,
+        BenchBaseline::InProcess(MeasuredWork::Commit(BATCH_DOCUMENTS)),
+        BenchBaseline::Disk,
     ],
     goals: &[throughput(1, "in-process", 0.5), throughput(1, "postgresql", 3.0)],
 };

@@ -1,10 +1,10 @@
 //! Read workloads: a point lookup by `_id`, a range of 100 documents, and 100 documents through a
 //! secondary index.
 
-use super::{BenchWorkload, Beside, Counted, best, throughput};
+use super::{BenchBaseline, BenchWorkload, CountingUnit, best, throughput};
 use crate::action::{BenchAction, GROUP_DOCUMENTS};
 use crate::dataset::{Dataset, groups};
-use crate::goals::{Compared, Goal};
+use crate::goals::{Goal, GoalMetric};
 use crate::in_process::MeasuredWork;
 
 pub(super) static BY_ID: BenchWorkload = BenchWorkload {
@@ -12,20 +12,24 @@ pub(super) static BY_ID: BenchWorkload = BenchWorkload {
     summary: "findOne by _id, uniform keys, 1 KiB; read committed",
     connections: &[1, 8, 64],
     members: 1,
-    encrypts: false,
+    uses_tls: false,
     dataset: Some(Dataset::Numbered),
     actions: |stream| {
         let mut random = stream.random();
         Box::new(move || BenchAction::Find(stream.store.uniform(&mut random)))
     },
-    counted: Counted::Request,
+    counted: CountingUnit::Request,
     durable_bytes: 0,
-    beside: &[Beside::Wire, Beside::Postgres, Beside::InProcess(MeasuredWork::Get)],
+    baselines: &[
+        BenchBaseline::Wire,
+        BenchBaseline::Postgres,
+        BenchBaseline::InProcess(MeasuredWork::Get),
+    ],
     goals: &[
         throughput(64, "wire", 0.60),
-        Goal { connections: 64, of: "wire", compared: Compared::Cpu, reach: 2.2 },
+        Goal { connections: 64, of: "wire", metric: GoalMetric::Cpu, threshold: 2.2 },
         best(64, "postgresql", 2.2),
-        Goal { connections: 1, of: "wire", compared: Compared::Median, reach: 20.0 },
+        Goal { connections: 1, of: "wire", metric: GoalMetric::Median, threshold: 20.0 },
     ],
 };
 
@@ -34,12 +38,12 @@ pub(super) static BY_ID_ENCRYPTED: BenchWorkload = BenchWorkload {
     summary: "findOne by _id over TLS, uniform keys, 1 KiB; read committed",
     connections: &[1, 64],
     members: 1,
-    encrypts: true,
+    uses_tls: true,
     dataset: Some(Dataset::Numbered),
     actions: |stream| (BY_ID.actions)(stream),
-    counted: Counted::Request,
+    counted: CountingUnit::Request,
     durable_bytes: 0,
-    beside: &[Beside::Own(&BY_ID)],
+    baselines: &[BenchBaseline::Own(&BY_ID)],
     goals: &[throughput(64, "find-by-id", 0.8)],
 };
 
@@ -48,16 +52,20 @@ pub(super) static RANGE: BenchWorkload = BenchWorkload {
     summary: "range of 100 documents of 1 KiB in _id order, in one batch; read committed",
     connections: &[1, 8],
     members: 1,
-    encrypts: false,
+    uses_tls: false,
     dataset: Some(Dataset::Numbered),
     actions: |stream| {
         let mut random = stream.random();
         let count = GROUP_DOCUMENTS as u16;
         Box::new(move || BenchAction::Range { from: stream.store.uniform(&mut random), count })
     },
-    counted: Counted::Request,
+    counted: CountingUnit::Request,
     durable_bytes: 0,
-    beside: &[Beside::Wire, Beside::Postgres, Beside::InProcess(MeasuredWork::Range)],
+    baselines: &[
+        BenchBaseline::Wire,
+        BenchBaseline::Postgres,
+        BenchBaseline::InProcess(MeasuredWork::Range),
+    ],
     goals: &[throughput(8, "in-process", 0.5), throughput(8, "postgresql", 3.0)],
 };
 
@@ -66,15 +74,19 @@ pub(super) static BY_INDEX: BenchWorkload = BenchWorkload {
     summary: "100 documents of 1 KiB by a secondary index, in one batch; read committed",
     connections: &[1, 8],
     members: 1,
-    encrypts: false,
+    uses_tls: false,
     dataset: Some(Dataset::Indexed),
     actions: |stream| {
         let mut random = stream.random();
         let groups = groups(stream.store.records);
         Box::new(move || BenchAction::Group(random.below(groups).cast_signed()))
     },
-    counted: Counted::Request,
+    counted: CountingUnit::Request,
     durable_bytes: 0,
-    beside: &[Beside::Wire, Beside::Postgres, Beside::InProcess(MeasuredWork::MultiGet)],
+    baselines: &[
+        BenchBaseline::Wire,
+        BenchBaseline::Postgres,
+        BenchBaseline::InProcess(MeasuredWork::MultiGet),
+    ],
     goals: &[throughput(8, "in-process", 0.5), throughput(8, "postgresql", 1.5)],
 };

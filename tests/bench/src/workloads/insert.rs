@@ -1,6 +1,6 @@
 //! Durable single-document insert workloads, without secondary indexes and with five.
 
-use super::{BenchWorkload, Beside, Counted, throughput};
+use super::{BenchBaseline, BenchWorkload, CountingUnit, throughput};
 use crate::action::{BenchAction, Ids};
 use crate::business;
 use crate::dataset::Dataset;
@@ -12,16 +12,16 @@ pub(super) static ONE_NODE: BenchWorkload = BenchWorkload {
     summary: "insertOne of 1 KiB; w: 1, j: true, synchronous_commit = on",
     connections: &[1, 8, 64],
     members: 1,
-    encrypts: false,
+    uses_tls: false,
     dataset: None,
     actions: |_| Box::new(|| BenchAction::Insert { ids: Ids::Objects, count: 1 }),
-    counted: Counted::Request,
+    counted: CountingUnit::Request,
     durable_bytes: DOCUMENT_BYTES,
-    beside: &[
-        Beside::Wire,
-        Beside::Postgres,
-        Beside::InProcess(MeasuredWork::Commit(1)),
-        Beside::Disk,
+    baselines: &[
+        BenchBaseline::Wire,
+        BenchBaseline::Postgres,
+        BenchBaseline::InProcess(MeasuredWork::Commit(1)),
+        BenchBaseline::Disk,
     ],
     goals: &[
         throughput(1, "fdatasync-overwrite", 0.65),
@@ -37,11 +37,11 @@ pub(super) static WITH_INDEXES: BenchWorkload = BenchWorkload {
          synchronous_commit = on",
     connections: &[1, 8, 64],
     members: 1,
-    encrypts: false,
+    uses_tls: false,
     dataset: Some(Dataset::Orders),
     actions: |_| Box::new(|| BenchAction::InsertOrder),
-    counted: Counted::Request,
+    counted: CountingUnit::Request,
     durable_bytes: business::DOCUMENT_BYTES,
-    beside: &[Beside::Postgres],
+    baselines: &[BenchBaseline::Postgres],
     goals: &[throughput(1, "postgresql", 2.0), throughput(64, "postgresql", 2.0)],
 };

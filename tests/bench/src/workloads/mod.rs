@@ -13,7 +13,7 @@ mod sort;
 mod update;
 mod ycsb;
 
-pub(crate) use crate::workload::{BenchWorkload, Beside, Counted};
+pub(crate) use crate::workload::{BenchBaseline, BenchWorkload, CountingUnit};
 
 use crate::workload::{best, throughput};
 
@@ -23,7 +23,7 @@ pub(crate) static ALL: &[&BenchWorkload] = &[
     &find::BY_ID_ENCRYPTED,
     &find::RANGE,
     &find::BY_INDEX,
-    &search::WORDS,
+    &search::TEXT,
     &search::CIRCLE,
     &search::CIRCLE_ON_SPHERE,
     &insert::ONE_NODE,
@@ -65,8 +65,8 @@ mod tests {
         for workload in ALL {
             assert!(names.insert(workload.name), "{}", workload.name);
             for goal in workload.goals {
-                let beside = workload.beside.iter();
-                let names: Vec<_> = beside.flat_map(Beside::names).copied().collect();
+                let baselines = workload.baselines.iter();
+                let names: Vec<_> = baselines.flat_map(BenchBaseline::names).copied().collect();
                 assert!(
                     names.contains(&goal.of),
                     "{}: {} not in {names:?}",

@@ -1,6 +1,6 @@
 //! Insert workloads with majority write concern, on a three-node replica set on one machine.
 
-use super::{BenchWorkload, Beside, Counted, bulk, throughput};
+use super::{BenchBaseline, BenchWorkload, CountingUnit, bulk, throughput};
 use crate::action::{BATCH_DOCUMENTS, BenchAction, Ids};
 use crate::documents::DOCUMENT_BYTES;
 
@@ -9,12 +9,12 @@ pub(super) static ONE: BenchWorkload = BenchWorkload {
     summary: "insertOne of 1 KiB on three nodes; w: majority, j: true",
     connections: &[1, 64, 256],
     members: 3,
-    encrypts: false,
+    uses_tls: false,
     dataset: None,
     actions: |_| Box::new(|| BenchAction::Insert { ids: Ids::Objects, count: 1 }),
-    counted: Counted::Request,
+    counted: CountingUnit::Request,
     durable_bytes: DOCUMENT_BYTES,
-    beside: &[Beside::Etcd],
+    baselines: &[BenchBaseline::Etcd],
     goals: &[throughput(1, "etcd", 2.0), throughput(64, "etcd", 5.0), throughput(256, "etcd", 6.0)],
 };
 
@@ -23,11 +23,11 @@ pub(super) static MANY: BenchWorkload = BenchWorkload {
     summary: "insertMany of 1000 documents of 1 KiB on three nodes, per document; w: majority, j: true",
     connections: &[1],
     members: 3,
-    encrypts: false,
+    uses_tls: false,
     dataset: None,
     actions: |_| Box::new(|| BenchAction::Insert { ids: Ids::Objects, count: BATCH_DOCUMENTS }),
-    counted: Counted::Documents(BATCH_DOCUMENTS as u64),
+    counted: CountingUnit::Documents(BATCH_DOCUMENTS as u64),
     durable_bytes: BATCH_DOCUMENTS as usize * DOCUMENT_BYTES,
-    beside: &[Beside::Own(&bulk::ONE_NODE)],
+    baselines: &[BenchBaseline::Own(&bulk::ONE_NODE)],
     goals: &[throughput(1, "insert-many", 0.33)],
 };

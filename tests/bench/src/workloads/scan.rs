@@ -1,6 +1,6 @@
 //! The collection scan workload: a filter that no index supports.
 
-use super::{BenchWorkload, Beside, Counted, throughput};
+use super::{BenchBaseline, BenchWorkload, CountingUnit, throughput};
 use crate::action::{Analysis, BenchAction};
 use crate::dataset::Dataset;
 use crate::in_process::MeasuredWork;
@@ -30,11 +30,11 @@ pub(super) static FILTER: BenchWorkload = BenchWorkload {
     summary: "find by three fields without an index, 254 bytes, per document examined; read committed",
     connections: &[1],
     members: 1,
-    encrypts: false,
+    uses_tls: false,
     dataset: Some(Dataset::Business),
     actions: |_| Box::new(|| BenchAction::Analysis(&ANALYSIS)),
-    counted: Counted::Collection,
+    counted: CountingUnit::Collection,
     durable_bytes: 0,
-    beside: &[Beside::Postgres, Beside::InProcess(MeasuredWork::Scan)],
+    baselines: &[BenchBaseline::Postgres, BenchBaseline::InProcess(MeasuredWork::Scan)],
     goals: &[throughput(1, "in-process", 0.75), throughput(1, "postgresql", 1.0)],
 };

@@ -1,26 +1,26 @@
 //! Full-text search and geospatial query workloads.
 
-use super::{BenchWorkload, Beside, Counted, throughput};
+use super::{BenchBaseline, BenchWorkload, CountingUnit, throughput};
 use crate::action::{Actions, BenchAction, GeoSurface};
 use crate::dataset::Dataset;
-use crate::places;
+use crate::geo_points;
 use crate::stream::Stream;
 
-pub(super) static WORDS: BenchWorkload = BenchWorkload {
+pub(super) static TEXT: BenchWorkload = BenchWorkload {
     name: "text-search",
     summary: "$text search for either of two terms, about 100 documents of 8 terms, in one batch, vs. \
          a GIN index; read committed",
     connections: &[1, 8],
     members: 1,
-    encrypts: false,
+    uses_tls: false,
     dataset: Some(Dataset::Articles),
     actions: |stream| {
         let mut random = stream.random();
-        Box::new(move || BenchAction::SearchWords(random.next()))
+        Box::new(move || BenchAction::TextSearch(random.next()))
     },
-    counted: Counted::Request,
+    counted: CountingUnit::Request,
     durable_bytes: 0,
-    beside: &[Beside::Wire, Beside::Postgres],
+    baselines: &[BenchBaseline::Wire, BenchBaseline::Postgres],
     goals: &[throughput(1, "postgresql", 1.0), throughput(8, "postgresql", 1.0)],
 };
 
@@ -30,12 +30,12 @@ pub(super) static CIRCLE: BenchWorkload = BenchWorkload {
          read committed",
     connections: &[1, 8],
     members: 1,
-    encrypts: false,
-    dataset: Some(Dataset::Places),
+    uses_tls: false,
+    dataset: Some(Dataset::Points2d),
     actions: |stream| circles(stream, GeoSurface::Plane),
-    counted: Counted::Request,
+    counted: CountingUnit::Request,
     durable_bytes: 0,
-    beside: &[Beside::Wire, Beside::Postgres],
+    baselines: &[BenchBaseline::Wire, BenchBaseline::Postgres],
     goals: &[throughput(1, "postgresql", 1.0), throughput(8, "postgresql", 1.0)],
 };
 
@@ -45,17 +45,19 @@ pub(super) static CIRCLE_ON_SPHERE: BenchWorkload = BenchWorkload {
          distance",
     connections: &[1, 8],
     members: 1,
-    encrypts: false,
-    dataset: Some(Dataset::PlacesOnSphere),
+    uses_tls: false,
+    dataset: Some(Dataset::Points2dSphere),
     actions: |stream| circles(stream, GeoSurface::Sphere),
-    counted: Counted::Request,
+    counted: CountingUnit::Request,
     durable_bytes: 0,
-    beside: &[Beside::Postgres],
+    baselines: &[BenchBaseline::Postgres],
     goals: &[throughput(1, "postgresql", 1.0), throughput(8, "postgresql", 1.0)],
 };
 
 fn circles(stream: Stream, surface: GeoSurface) -> Box<dyn Actions> {
     let mut random = stream.random();
     let records = stream.store.records;
-    Box::new(move || BenchAction::SearchCircle(places::any_circle(&mut random, records), surface))
+    Box::new(move || {
+        BenchAction::SearchCircle(geo_points::random_circle(&mut random, records), surface)
+    })
 }

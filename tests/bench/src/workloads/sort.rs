@@ -1,6 +1,6 @@
 //! Top-k sort workloads: the first 100 documents, without and with an index.
 
-use super::{BenchWorkload, Beside, Counted, throughput};
+use super::{BenchBaseline, BenchWorkload, CountingUnit, throughput};
 use crate::action::{Analysis, BenchAction};
 use crate::dataset::Dataset;
 
@@ -35,12 +35,12 @@ pub(super) static WITHOUT_INDEX: BenchWorkload = BenchWorkload {
     summary: "top 100 by a field without an index, 254 bytes, per document examined; read committed",
     connections: &[1],
     members: 1,
-    encrypts: false,
+    uses_tls: false,
     dataset: Some(Dataset::Business),
     actions: |_| Box::new(|| BenchAction::Analysis(&BY_PRICE)),
-    counted: Counted::Collection,
+    counted: CountingUnit::Collection,
     durable_bytes: 0,
-    beside: &[Beside::Postgres],
+    baselines: &[BenchBaseline::Postgres],
     goals: &[throughput(1, "postgresql", 1.5)],
 };
 
@@ -49,11 +49,11 @@ pub(super) static WITH_INDEX: BenchWorkload = BenchWorkload {
     summary: "top 100 by an indexed field, 254 bytes; read committed",
     connections: &[1],
     members: 1,
-    encrypts: false,
+    uses_tls: false,
     dataset: Some(Dataset::BusinessByDate),
     actions: |_| Box::new(|| BenchAction::Analysis(&BY_DATE)),
-    counted: Counted::Request,
+    counted: CountingUnit::Request,
     durable_bytes: 0,
-    beside: &[Beside::Postgres],
+    baselines: &[BenchBaseline::Postgres],
     goals: &[throughput(1, "postgresql", 1.0)],
 };

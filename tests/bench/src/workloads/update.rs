@@ -1,7 +1,7 @@
 //! Durable `$inc` update workloads: uniform keys, a single hot document, and two updates in a
 //! transaction.
 
-use super::{BenchWorkload, Beside, Counted, throughput};
+use super::{BenchBaseline, BenchWorkload, CountingUnit, throughput};
 use crate::action::{BenchAction, TransactionStep};
 use crate::dataset::Dataset;
 use crate::documents::DOCUMENT_BYTES;
@@ -10,22 +10,22 @@ use crate::stream::Stream;
 
 /// Documents are partitioned among this many connections, so that the transaction workload has no
 /// write conflicts.
-const CONNECTIONS_APART: i64 = 1024;
+const PARTITIONS: i64 = 1024;
 
 pub(super) static INCREMENT: BenchWorkload = BenchWorkload {
     name: "update-inc",
     summary: "updateOne by _id with $inc, uniform keys, 1 KiB; w: 1, j: true, synchronous_commit = on",
     connections: &[1, 64],
     members: 1,
-    encrypts: false,
+    uses_tls: false,
     dataset: Some(Dataset::Numbered),
     actions: |stream| {
         let mut random = stream.random();
         Box::new(move || BenchAction::Increment(stream.store.uniform(&mut random)))
     },
-    counted: Counted::Request,
+    counted: CountingUnit::Request,
     durable_bytes: DOCUMENT_BYTES,
-    beside: &[Beside::Wire, Beside::Postgres, Beside::Disk],
+    baselines: &[BenchBaseline::Wire, BenchBaseline::Postgres, BenchBaseline::Disk],
     goals: &[throughput(64, "postgresql", 2.5), throughput(1, "postgresql", 1.0)],
 };
 
@@ -34,12 +34,12 @@ pub(super) static HOT: BenchWorkload = BenchWorkload {
     summary: "updateOne with $inc on a single hot document; w: 1, j: true, synchronous_commit = on",
     connections: &[64],
     members: 1,
-    encrypts: false,
+    uses_tls: false,
     dataset: Some(Dataset::Numbered),
     actions: |_| Box::new(|| BenchAction::Increment(1)),
-    counted: Counted::Request,
+    counted: CountingUnit::Request,
     durable_bytes: DOCUMENT_BYTES,
-    beside: &[Beside::Postgres, Beside::Own(&INCREMENT)],
+    baselines: &[BenchBaseline::Postgres, BenchBaseline::Own(&INCREMENT)],
     goals: &[throughput(64, "update-inc", 0.5)],
 };
 
@@ -49,7 +49,7 @@ pub(super) static IN_TRANSACTION: BenchWorkload = BenchWorkload {
               w: 1, j: true, synchronous_commit = on",
     connections: &[1, 64],
     members: 1,
-    encrypts: false,
+    uses_tls: false,
     dataset: Some(Dataset::Numbered),
     actions: |stream| {
         let (mut random, mut step) = (stream.random(), TransactionStep::Commit);
@@ -62,9 +62,9 @@ pub(super) static IN_TRANSACTION: BenchWorkload = BenchWorkload {
             BenchAction::Transaction(step)
         })
     },
-    counted: Counted::Transaction,
+    counted: CountingUnit::Transaction,
     durable_bytes: 2 * DOCUMENT_BYTES,
-    beside: &[Beside::Postgres, Beside::Own(&INCREMENT)],
+    baselines: &[BenchBaseline::Postgres, BenchBaseline::Own(&INCREMENT)],
     // With no overhead, two updates would reach half the single-update rate. The goal allows 1.5
     // times that cost.
     goals: &[throughput(1, "update-inc", 0.33)],
@@ -73,6 +73,6 @@ pub(super) static IN_TRANSACTION: BenchWorkload = BenchWorkload {
 /// Returns a random `_id` from this connection's partition.
 fn own(stream: &Stream, random: &mut LoadRandom) -> i64 {
     let any = stream.store.uniform(random);
-    let own = any - any % CONNECTIONS_APART + i64::from(stream.connection) % CONNECTIONS_APART;
-    if own < stream.store.records.cast_signed() { own } else { own - CONNECTIONS_APART }
+    let own = any - any % PARTITIONS + i64::from(stream.connection) % PARTITIONS;
+    if own < stream.store.records.cast_signed() { own } else { own - PARTITIONS }
 }

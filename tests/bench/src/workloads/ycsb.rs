@@ -2,7 +2,7 @@
 //!
 //! A read-modify-write (workload F) counts as two requests, for the server and the baseline alike.
 
-use super::{BenchWorkload, Beside, Counted, best};
+use super::{BenchBaseline, BenchWorkload, CountingUnit, best};
 use crate::action::{Actions, BenchAction, Ids};
 use crate::dataset::Dataset;
 use crate::documents::DOCUMENT_BYTES;
@@ -25,12 +25,12 @@ const fn mix(
         summary,
         connections: CONNECTIONS,
         members: 1,
-        encrypts: false,
+        uses_tls: false,
         dataset: Some(Dataset::Numbered),
         actions,
-        counted: Counted::Request,
+        counted: CountingUnit::Request,
         durable_bytes,
-        beside: &[Beside::Postgres],
+        baselines: &[BenchBaseline::Postgres],
         goals,
     }
 }

@@ -9,12 +9,12 @@ mod verdict;
 pub use report::ChaosReport;
 
 use crate::cluster::{Cluster, Network};
-use crate::nemesis::{self, ChaosFault, Deck, FaultKind};
+use crate::nemesis::{self, ChaosFault, FaultKind, FaultSchedule};
 use crate::scratch::Scratch;
 use crate::security::ClusterSecurity;
 use crate::workload::{
-    CREWS, Clients, Crew, CrewAtWork, CrewShared, DATABASE, FORGETFUL_CREWS, Harvest,
-    client_of_the_set,
+    Clients, DATABASE, RunningWorkload, SharedRunState, TRUNCATING_WORKLOADS, WORKLOADS,
+    WorkloadResult, WorkloadSpec, replica_set_client,
 };
 use quire_tests::Random;
 use quire_tests::{TestFailure, TestResult};
@@ -32,7 +32,7 @@ pub struct Chaos {
     pub seed: u64,
     /// Whether members truncate their logs aggressively, which forces snapshot transfers and change
     /// stream catch-up.
-    pub log_forgets: bool,
+    pub truncates_log: bool,
     /// Members use a key file, clients authenticate, and all connections use TLS.
     pub secured: bool,
 }
@@ -44,42 +44,42 @@ const RECOVERY: Duration = Duration::from_secs(30);
 const PARAMETERS: &[&str] = &["enableTestCommands=1", "ttlMonitorSleepSecs=1"];
 
 /// The server parameters for runs with aggressive log truncation.
-const FORGETFUL: &[&str] =
+const TRUNCATING_PARAMETERS: &[&str] =
     &["enableTestCommands=1", "ttlMonitorSleepSecs=1", "quireLogRetainEntries=20"];
 
 impl Chaos {
     /// Runs the test. Server bugs are returned as findings in the report; an error means that the
     /// run itself failed.
     pub async fn run(&self) -> TestResult<ChaosReport> {
-        say(&format!("seed {}, {:?}", self.seed, self.time));
+        log_progress(&format!("seed {}, {:?}", self.seed, self.time));
         let mut scratch = Scratch::new(&self.directory, "quire-chaos")?;
         let mut random = Random::new(self.seed);
         let network = Network::Proxied;
-        let (parameters, crews) = match self.log_forgets {
-            true => (FORGETFUL, FORGETFUL_CREWS),
-            false => (PARAMETERS, CREWS),
+        let (parameters, workloads) = match self.truncates_log {
+            true => (TRUNCATING_PARAMETERS, TRUNCATING_WORKLOADS),
+            false => (PARAMETERS, WORKLOADS),
         };
         let security = self.secured.then(ClusterSecurity::new).transpose()?;
         let cluster =
             Cluster::start(&self.quired, scratch.path(), network, parameters, security).await;
-        let mut cluster = cluster.map_err(TestFailure::during(kept(&scratch)))?;
-        let shared = CrewShared::new();
-        let at_work = start_working(&cluster, crews, &shared, &mut random).await;
-        let at_work = at_work.map_err(TestFailure::during(kept(&scratch)))?;
-        let mut report = ChaosReport::new(self.seed, crews);
-        let disturbed = self.disturb(&mut cluster, &shared, &mut random, &mut report).await;
+        let mut cluster = cluster.map_err(TestFailure::during(artifacts_message(&scratch)))?;
+        let shared = SharedRunState::new();
+        let running = start_workloads(&cluster, workloads, &shared, &mut random).await;
+        let running = running.map_err(TestFailure::during(artifacts_message(&scratch)))?;
+        let mut report = ChaosReport::new(self.seed, workloads);
+        let disturbed = self.inject_faults(&mut cluster, &shared, &mut random, &mut report).await;
         shared.stop();
-        let harvest = end_working(at_work).await;
-        let judged = match (disturbed, harvest) {
-            (Ok(()), Ok(harvest)) => {
+        let results = finish_workloads(running).await;
+        let judged = match (disturbed, results) {
+            (Ok(()), Ok(results)) => {
                 report.longest_outage = shared.longest_outage();
-                verdict::judge(&mut cluster, &harvest, &mut report).await
+                verdict::check_final_state(&mut cluster, &results, &mut report).await
             }
             (Err(failure), _) | (_, Err(failure)) => Err(failure),
         };
-        judged.map_err(TestFailure::during(kept(&scratch)))?;
+        judged.map_err(TestFailure::during(artifacts_message(&scratch)))?;
         if report.findings.is_empty() {
-            scratch.nothing_was_found();
+            scratch.mark_passed();
         } else {
             report.kept_at = Some(scratch.path().to_owned());
         }
@@ -87,42 +87,42 @@ impl Chaos {
     }
 
     /// Injects faults until the time is up and every kind has occurred.
-    async fn disturb(
+    async fn inject_faults(
         &self,
         cluster: &mut Cluster,
-        shared: &CrewShared,
+        shared: &SharedRunState,
         random: &mut Random,
         report: &mut ChaosReport,
     ) -> TestResult<()> {
         let begun = Instant::now();
-        let mut deck = Deck::new(random.branch());
+        let mut deck = FaultSchedule::new(random.branch());
         let mut drawn = Vec::new();
         // Short runs hold each fault briefly so that every kind fits; long runs hold them longer.
-        let hold_most = (self.time / 30).clamp(Duration::from_secs(2), Duration::from_secs(8));
+        let hold_max = (self.time / 30).clamp(Duration::from_secs(2), Duration::from_secs(8));
         tokio::time::sleep(Duration::from_secs(1)).await;
         while begun.elapsed() < self.time || !report.every_kind_was_seen() {
             let (kind, fault) = drawn.pop().unwrap_or_else(|| deck.draw());
             if kind == FaultKind::LoseDisk {
                 shared.begin_resync();
             }
-            self.one(cluster, random, report, kind, fault).await?;
-            tokio::time::sleep(random.between(Duration::from_millis(700), hold_most)).await;
+            self.inject_one(cluster, random, report, kind, fault).await?;
+            tokio::time::sleep(random.between(Duration::from_millis(700), hold_max)).await;
             if kind != FaultKind::LoseDisk && random.chance(25) {
                 let (other, second) = deck.draw();
-                if go_together(kind, other) {
-                    self.one(cluster, random, report, other, second).await?;
-                    tokio::time::sleep(random.between(Duration::from_millis(500), hold_most)).await;
+                if can_overlap(kind, other) {
+                    self.inject_one(cluster, random, report, other, second).await?;
+                    tokio::time::sleep(random.between(Duration::from_millis(500), hold_max)).await;
                 } else {
                     drawn.push((other, second));
                 }
             }
-            report.findings.extend(cluster.deaths()?);
+            report.findings.extend(cluster.unexpected_exits()?);
             cluster.heal().await?;
             let healed = begun.elapsed().as_secs_f64();
             let recovery = await_writes(shared, report).await;
-            say(&format!("{healed:>6.1} s  healed; writes resumed after {recovery:.1?}"));
+            log_progress(&format!("{healed:>6.1} s  healed; writes resumed after {recovery:.1?}"));
             if matches!(kind, FaultKind::LoseDisk | FaultKind::Reconfigure)
-                && let Err(failure) = cluster.wait_until_whole().await
+                && let Err(failure) = cluster.wait_until_healthy().await
             {
                 // Another disk may be lost only after all members have caught up.
                 let what = format!("a removed or wiped member did not rejoin: {failure}");
@@ -131,7 +131,7 @@ impl Chaos {
             if kind == FaultKind::LoseDisk {
                 shared.end_resync();
             }
-            tokio::time::sleep(random.between(Duration::from_millis(200), hold_most / 2)).await;
+            tokio::time::sleep(random.between(Duration::from_millis(200), hold_max / 2)).await;
             if !report.findings.is_empty() {
                 // Stop at the first finding: further faults would only obscure it.
                 return Ok(());
@@ -140,7 +140,7 @@ impl Chaos {
         Ok(())
     }
 
-    async fn one(
+    async fn inject_one(
         &self,
         cluster: &mut Cluster,
         random: &mut Random,
@@ -148,9 +148,9 @@ impl Chaos {
         kind: FaultKind,
         fault: ChaosFault,
     ) -> TestResult<()> {
-        let what = nemesis::inflict(fault, cluster, random).await?;
-        say(&format!("{:>8}  {what}", format!("{kind:?}")));
-        *report.inflicted.entry(kind).or_default() += 1;
+        let what = nemesis::inject(fault, cluster, random).await?;
+        log_progress(&format!("{:>8}  {what}", format!("{kind:?}")));
+        *report.injected.entry(kind).or_default() += 1;
         Ok(())
     }
 }
@@ -158,7 +158,7 @@ impl Chaos {
 /// Returns whether `second` can be injected while `first` is active. A paused node cannot shut
 /// down, more pauses only stall the run, the set survives only one lost disk, and reconfiguration
 /// needs a working set.
-fn go_together(first: FaultKind, second: FaultKind) -> bool {
+fn can_overlap(first: FaultKind, second: FaultKind) -> bool {
     let can_be_second = !matches!(
         second,
         FaultKind::Pause | FaultKind::Terminate | FaultKind::LoseDisk | FaultKind::Reconfigure
@@ -167,7 +167,7 @@ fn go_together(first: FaultKind, second: FaultKind) -> bool {
 }
 
 /// Waits until writes are acknowledged again.
-async fn await_writes(shared: &CrewShared, report: &mut ChaosReport) -> Duration {
+async fn await_writes(shared: &SharedRunState, report: &mut ChaosReport) -> Duration {
     let (healed, begun) = (shared.now(), Instant::now());
     while shared.last_acknowledged() <= healed {
         if begun.elapsed() > RECOVERY {
@@ -181,37 +181,37 @@ async fn await_writes(shared: &CrewShared, report: &mut ChaosReport) -> Duration
     begun.elapsed()
 }
 
-fn kept(scratch: &Scratch) -> String {
+fn artifacts_message(scratch: &Scratch) -> String {
     format!("data and logs are in {}", scratch.path().display())
 }
 
 /// Prints a progress line.
-fn say(line: &str) {
+fn log_progress(line: &str) {
     // Standard error may be closed.
     let _ = writeln!(std::io::stderr().lock(), "{line}");
 }
 
 /// Prepares the workloads' initial data and starts all workers.
-async fn start_working(
+async fn start_workloads(
     cluster: &Cluster,
-    crews: &[Crew],
-    shared: &CrewShared,
+    workloads: &[WorkloadSpec],
+    shared: &SharedRunState,
     random: &mut Random,
-) -> TestResult<Vec<CrewAtWork>> {
-    let database = client_of_the_set(cluster)?.database(DATABASE);
-    for crew in crews {
-        crew.prepare(&database).await?;
+) -> TestResult<Vec<RunningWorkload>> {
+    let database = replica_set_client(cluster)?.database(DATABASE);
+    for workload in workloads {
+        workload.prepare(&database).await?;
     }
     // Reads from secondaries rely on the initial data being replicated.
-    cluster.wait_until_whole().await?;
+    cluster.wait_until_healthy().await?;
     let clients = Clients::new(cluster)?;
-    Ok(crews.iter().map(|crew| crew.start(&clients, shared, random)).collect())
+    Ok(workloads.iter().map(|workload| workload.start(&clients, shared, random)).collect())
 }
 
-async fn end_working(crews: Vec<CrewAtWork>) -> TestResult<Vec<Harvest>> {
-    let mut brought = Vec::new();
-    for crew in crews {
-        brought.push(crew.end().await?);
+async fn finish_workloads(workloads: Vec<RunningWorkload>) -> TestResult<Vec<WorkloadResult>> {
+    let mut results = Vec::new();
+    for workload in workloads {
+        results.push(workload.end().await?);
     }
-    Ok(brought)
+    Ok(results)
 }

@@ -3,7 +3,7 @@
 //! Also checks that the run had enough coverage to be meaningful.
 
 use crate::nemesis::{FaultKind, KINDS};
-use crate::workload::{Crew, OutcomeCounts};
+use crate::workload::{OutcomeCounts, WorkloadSpec};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::PathBuf;
@@ -12,10 +12,10 @@ use std::time::Duration;
 #[derive(Debug)]
 pub struct ChaosReport {
     seed: u64,
-    crews: &'static [Crew],
+    workloads: &'static [WorkloadSpec],
     /// The problems found in the server. Empty if the run passed.
     pub findings: Vec<String>,
-    pub(super) inflicted: BTreeMap<FaultKind, u32>,
+    pub(super) injected: BTreeMap<FaultKind, u32>,
     pub(super) counts: OutcomeCounts,
     /// Number of history events per workload.
     pub(super) events: BTreeMap<&'static str, usize>,
@@ -28,12 +28,12 @@ pub struct ChaosReport {
 }
 
 impl ChaosReport {
-    pub(super) fn new(seed: u64, crews: &'static [Crew]) -> ChaosReport {
+    pub(super) fn new(seed: u64, workloads: &'static [WorkloadSpec]) -> ChaosReport {
         ChaosReport {
             seed,
-            crews,
+            workloads,
             findings: Vec::new(),
-            inflicted: BTreeMap::new(),
+            injected: BTreeMap::new(),
             counts: OutcomeCounts::default(),
             events: BTreeMap::new(),
             hash: String::new(),
@@ -48,7 +48,7 @@ impl ChaosReport {
     }
 
     fn not_seen(&self, times: u32) -> Vec<FaultKind> {
-        let seen = |kind: &FaultKind| self.inflicted.get(kind).copied().unwrap_or(0);
+        let seen = |kind: &FaultKind| self.injected.get(kind).copied().unwrap_or(0);
         KINDS.iter().filter(|kind| seen(kind) < times).copied().collect()
     }
 
@@ -59,7 +59,7 @@ impl ChaosReport {
             return Some(format!("faults injected fewer than {times_each} times: {missing:?}"));
         }
         let not_done: Vec<String> = self
-            .crews
+            .workloads
             .iter()
             .flat_map(|crew| crew.operations.iter().map(|operation| (crew.name, *operation)))
             .filter(|done| self.counts.ok.get(done).copied().unwrap_or(0) < u64::from(times_each))
@@ -69,7 +69,8 @@ impl ChaosReport {
             return Some(format!("succeeded fewer than {times_each} times: {not_done:?}"));
         }
         let ok = self.counts.all_ok();
-        (ok < operations).then(|| format!("only {ok} operations succeeded; at least {operations} are required"))
+        (ok < operations)
+            .then(|| format!("only {ok} operations succeeded; at least {operations} are required"))
     }
 }
 
@@ -77,15 +78,19 @@ impl fmt::Display for ChaosReport {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "seed {}", self.seed)?;
         writeln!(f, "inflicted:")?;
-        for (kind, count) in &self.inflicted {
+        for (kind, count) in &self.injected {
             writeln!(f, "  {:<12} {count:>6}", format!("{kind:?}"))?;
         }
         writeln!(f, "successful operations and observations:")?;
         for ((workload, operation), count) in &self.counts.ok {
             writeln!(f, "  {workload:<14} {operation:<22} {count:>6}")?;
         }
-        writeln!(f, "other operations: {} failed, {} with unknown outcome", self.counts.failed, self.counts.unknown)?;
-        for (told, count) in &self.counts.told {
+        writeln!(
+            f,
+            "other operations: {} failed, {} with unknown outcome",
+            self.counts.failed, self.counts.unknown
+        )?;
+        for (told, count) in &self.counts.status {
             writeln!(f, "  {count:>6}  {told}")?;
         }
         writeln!(f, "events in the histories: {:?}", self.events)?;
@@ -107,12 +112,12 @@ impl fmt::Display for ChaosReport {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::workload::CREWS;
+    use crate::workload::WORKLOADS;
 
-    fn whole() -> ChaosReport {
-        let mut report = ChaosReport::new(1, CREWS);
-        report.inflicted = KINDS.iter().map(|kind| (*kind, 1)).collect();
-        for crew in CREWS {
+    fn complete_report() -> ChaosReport {
+        let mut report = ChaosReport::new(1, WORKLOADS);
+        report.injected = KINDS.iter().map(|kind| (*kind, 1)).collect();
+        for crew in WORKLOADS {
             crew.operations.iter().for_each(|operation| report.counts.saw(crew.name, operation));
         }
         report
@@ -120,10 +125,10 @@ mod tests {
 
     #[test]
     fn insufficient_coverage_is_reported() {
-        assert_eq!(whole().shortfall(1, 10), None);
-        assert!(whole().shortfall(2, 10).is_some_and(|what| what.contains("inflicted")));
-        assert!(whole().shortfall(1, 10_000).is_some_and(|what| what.contains("only")));
-        let mut report = whole();
+        assert_eq!(complete_report().shortfall(1, 10), None);
+        assert!(complete_report().shortfall(2, 10).is_some_and(|what| what.contains("inflicted")));
+        assert!(complete_report().shortfall(1, 10_000).is_some_and(|what| what.contains("only")));
+        let mut report = complete_report();
         report.counts.ok.remove(&("sweeps", "delete many"));
         assert_eq!(
             report.shortfall(1, 10).as_deref(),

@@ -6,7 +6,7 @@
 use super::ChaosReport;
 use crate::cluster::Cluster;
 use crate::member::ClusterMember;
-use crate::workload::{DATABASE, FinalCollection, FinalState, Harvest};
+use crate::workload::{DATABASE, FinalCollection, FinalState, WorkloadResult};
 use mongodb::bson::{Document, doc};
 use mongodb::options::{ReadPreference, SelectionCriteria};
 use quire_tests::{TestFailure, TestResult};
@@ -17,55 +17,55 @@ const SHOWN_MAX: usize = 20;
 
 /// How long to retry comparing hashes. The primary may apply a no-op entry between two `dbHash`
 /// calls.
-const PATIENCE: Duration = Duration::from_secs(20);
+const HASH_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Timeout for two passes of the TTL monitor, which runs every second.
-const TTL_PATIENCE: Duration = Duration::from_secs(60);
+const TTL_TIMEOUT: Duration = Duration::from_secs(60);
 
-pub(super) async fn judge(
+pub(super) async fn check_final_state(
     cluster: &mut Cluster,
-    harvests: &[Harvest],
+    results: &[WorkloadResult],
     report: &mut ChaosReport,
 ) -> TestResult<()> {
     cluster.heal().await?;
-    if let Err(failure) = everything_has_come_and_gone(cluster).await {
+    if let Err(failure) = wait_for_replication_and_ttl(cluster).await {
         report.findings.push(failure.to_string());
         return Ok(());
     }
-    for harvest in harvests {
-        report.counts.add(&harvest.counts);
-        *report.events.entry(harvest.workload).or_default() += harvest.events;
+    for result in results {
+        report.counts.add(&result.counts);
+        *report.events.entry(result.workload).or_default() += result.events;
     }
     report.findings.extend(report.counts.unexpected().collect::<Vec<_>>());
     hashes_are_equal(&cluster.members, report).await?;
     let states = states_are_equal(&cluster.members, report).await?;
     if let Some(state) = states.first() {
-        for harvest in harvests {
-            let found = (harvest.judge)(state).into_iter().take(SHOWN_MAX);
-            report.findings.extend(found.map(|what| format!("{}: {what}", harvest.workload)));
+        for result in results {
+            let found = (result.checker)(state).into_iter().take(SHOWN_MAX);
+            report.findings.extend(found.map(|what| format!("{}: {what}", result.workload)));
         }
     }
     for node in &cluster.nodes {
-        report.findings.extend(node.complaints()?.into_iter().take(SHOWN_MAX));
+        report.findings.extend(node.unexpected_errors()?.into_iter().take(SHOWN_MAX));
     }
     Ok(())
 }
 
 /// Waits until all members have all writes and the TTL monitor has deleted the expired documents.
-async fn everything_has_come_and_gone(cluster: &Cluster) -> TestResult<()> {
-    let mut primary = cluster.wait_until_whole().await?;
-    let (patience, mut begun_at) = (Instant::now() + TTL_PATIENCE, None);
+async fn wait_for_replication_and_ttl(cluster: &Cluster) -> TestResult<()> {
+    let mut primary = cluster.wait_until_healthy().await?;
+    let (deadline, mut begun_at) = (Instant::now() + TTL_TIMEOUT, None);
     loop {
         let passes = ttl_passes(&cluster.members[primary]).await?;
         // Wait for two passes, since the first may have started before the last write.
         if passes >= *begun_at.get_or_insert(passes) + 2 {
-            return cluster.wait_until_whole().await.map(|_| ());
+            return cluster.wait_until_healthy().await.map(|_| ());
         }
-        if Instant::now() > patience {
+        if Instant::now() > deadline {
             return Err(TestFailure::new("the TTL monitor is not running".to_owned()));
         }
         tokio::time::sleep(Duration::from_millis(100)).await;
-        if let Some(now) = cluster.primary_now().await
+        if let Some(now) = cluster.current_primary().await
             && now != primary
         {
             (primary, begun_at) = (now, None);
@@ -80,7 +80,7 @@ async fn ttl_passes(member: &ClusterMember) -> TestResult<i64> {
 }
 
 async fn hashes_are_equal(members: &[ClusterMember], report: &mut ChaosReport) -> TestResult<()> {
-    let patience = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + HASH_TIMEOUT;
     loop {
         let mut hashes = Vec::new();
         for member in members {
@@ -95,7 +95,7 @@ async fn hashes_are_equal(members: &[ClusterMember], report: &mut ChaosReport) -
             report.hash = hashes.swap_remove(0).0;
             return Ok(());
         }
-        if Instant::now() > patience {
+        if Instant::now() > deadline {
             report.findings.push(format!("members differ: {hashes:#?}"));
             return Ok(());
         }

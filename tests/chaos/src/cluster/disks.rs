@@ -3,8 +3,8 @@
 //! They are simulated with the `quireDisk` fail point, so they need no privileges and do not affect
 //! the machine.
 
-use super::{Cluster, NODES, PATIENCE};
-use crate::member::MemberAnswer;
+use super::{Cluster, HEALTH_TIMEOUT, NODES};
+use crate::member::MemberCommandResult;
 use mongodb::bson::{Document, doc};
 use quire_tests::{TestFailure, TestResult};
 use std::time::{Duration, Instant};
@@ -31,25 +31,25 @@ impl NodeDiskFault {
 }
 
 impl Cluster {
-    pub(crate) async fn trouble_disk(&mut self, node: usize, fault: NodeDiskFault) {
+    pub(crate) async fn inject_disk_fault(&mut self, node: usize, fault: NodeDiskFault) {
         self.failing_disks[node] = true;
         let command =
             doc! { "configureFailPoint": "quireDisk", "mode": "alwaysOn", "data": fault.data() };
         // Ignore the error: the node may have been killed already.
-        let _ = self.members[node].answer("admin", command).await;
+        let _ = self.members[node].try_run("admin", command).await;
     }
 
     pub(super) async fn heal_disks(&mut self) -> TestResult<()> {
-        let patience = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + HEALTH_TIMEOUT;
         for node in 0..NODES {
             while self.failing_disks[node] {
                 let command = doc! { "configureFailPoint": "quireDisk", "mode": "off" };
-                match self.members[node].answer("admin", command).await {
-                    Ok(MemberAnswer::Ok(_)) => self.failing_disks[node] = false,
-                    Ok(MemberAnswer::Refused(code, message)) => {
+                match self.members[node].try_run("admin", command).await {
+                    Ok(MemberCommandResult::Ok(_)) => self.failing_disks[node] = false,
+                    Ok(MemberCommandResult::Rejected(code, message)) => {
                         return Err(TestFailure::new(format!("healing a disk: {code} {message}")));
                     }
-                    Err(failure) if Instant::now() > patience => return Err(failure),
+                    Err(failure) if Instant::now() > deadline => return Err(failure),
                     Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
                 }
             }

@@ -1,14 +1,14 @@
 //! Replica set reconfiguration faults: removing a member, raising its priority, and restoring the
 //! initial configuration.
 
-use super::{Cluster, NODES, PATIENCE, SET};
-use crate::member::MemberAnswer;
+use super::{Cluster, HEALTH_TIMEOUT, NODES, SET};
+use crate::member::MemberCommandResult;
 use mongodb::bson::{Document, doc};
 use quire_tests::{TestFailure, TestResult};
 use std::time::{Duration, Instant};
 
 /// The priority of a preferred member.
-const PREFERRED: i32 = 3;
+const PREFERRED_PRIORITY: i32 = 3;
 
 impl Cluster {
     pub(super) async fn initiate(&self) -> TestResult<()> {
@@ -26,18 +26,18 @@ impl Cluster {
     /// Raises a node's priority, so that it takes over once it has caught up.
     pub(crate) async fn prefer_member(&mut self, node: usize) -> TestResult<()> {
         let mut members = self.all_members();
-        members[node].insert("priority", PREFERRED);
+        members[node].insert("priority", PREFERRED_PRIORITY);
         self.reconfigure(&members).await
     }
 
     /// Restores the initial configuration. After this, an earlier unanswered reconfiguration can no
     /// longer take effect.
     pub(super) async fn restore_members(&mut self) -> TestResult<()> {
-        let patience = Instant::now() + PATIENCE;
+        let deadline = Instant::now() + HEALTH_TIMEOUT;
         while self.is_reconfigured {
             match self.reconfigure(&self.all_members()).await {
                 Ok(()) => self.is_reconfigured = false,
-                Err(failure) if Instant::now() > patience => {
+                Err(failure) if Instant::now() > deadline => {
                     return Err(TestFailure::during("restoring the members")(failure));
                 }
                 Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
@@ -49,14 +49,14 @@ impl Cluster {
     async fn reconfigure(&mut self, members: &[Document]) -> TestResult<()> {
         self.is_reconfigured = true;
         let none = || TestFailure::new("there is no primary".to_owned());
-        let primary = &self.members[self.primary_now().await.ok_or_else(none)?];
+        let primary = &self.members[self.current_primary().await.ok_or_else(none)?];
         let reply = primary.run("admin", doc! { "replSetGetConfig": 1 }).await?;
         let version = reply.get_document("config").and_then(|config| config.get_i32("version"));
         let version = version.map_err(TestFailure::during("reading the configuration"))?;
         let configuration = self.configuration(version + 1, members);
-        match primary.answer("admin", doc! { "replSetReconfig": configuration }).await? {
-            MemberAnswer::Ok(_) => Ok(()),
-            MemberAnswer::Refused(code, message) => {
+        match primary.try_run("admin", doc! { "replSetReconfig": configuration }).await? {
+            MemberCommandResult::Ok(_) => Ok(()),
+            MemberCommandResult::Rejected(code, message) => {
                 Err(TestFailure::new(format!("{code} {message}")))
             }
         }

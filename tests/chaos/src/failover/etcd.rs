@@ -3,9 +3,9 @@
 //! Writes are attempted on both survivors every few milliseconds without waiting for earlier
 //! attempts, so that client timeouts do not affect the result.
 
-use super::figures::Figure;
 use super::http::post;
-use super::{CALM, PATIENCE};
+use super::stats::OutageSamples;
+use super::{OUTAGE_MAX, SETTLE_TIME};
 use quire_tests::{TestFailure, TestResult, free_port};
 use serde_json::{Value, json};
 use std::fs::{self, File};
@@ -17,7 +17,7 @@ use tokio::sync::mpsc;
 const NODES: usize = 3;
 
 /// The interval between write attempts while there is no leader.
-const PACE: Duration = Duration::from_millis(10);
+const WRITE_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The ports of one etcd node.
 #[derive(Clone, Copy)]
@@ -37,7 +37,7 @@ pub(super) async fn measure(
     directory: &Path,
     rounds: u32,
     progress: &mut dyn FnMut(u32, Duration),
-) -> TestResult<Option<Figure>> {
+) -> TestResult<Option<OutageSamples>> {
     let installed = Command::new("etcd").arg("--version").stdout(Stdio::null()).status();
     if !installed.is_ok_and(|status| status.success()) {
         return Ok(None);
@@ -49,18 +49,18 @@ pub(super) async fn measure(
     for node in 0..NODES {
         etcd.start(node)?;
     }
-    let mut figure = Figure::default();
+    let mut outages = OutageSamples::default();
     for round in 1..=rounds {
-        let leader = etcd.wait_until_whole().await?;
-        tokio::time::sleep(CALM).await;
+        let leader = etcd.wait_until_healthy().await?;
+        tokio::time::sleep(SETTLE_TIME).await;
         let killed = Instant::now();
         etcd.kill(leader)?;
         let outage = etcd.first_write(leader, killed).await?;
-        figure.add(outage);
+        outages.add(outage);
         progress(round, outage);
         etcd.start(leader)?;
     }
-    Ok(Some(figure))
+    Ok(Some(outages))
 }
 
 impl Etcd<'_> {
@@ -104,20 +104,20 @@ impl Etcd<'_> {
     }
 
     /// Waits until all nodes agree on the leader and the Raft index, and returns the leader.
-    async fn wait_until_whole(&self) -> TestResult<usize> {
+    async fn wait_until_healthy(&self) -> TestResult<usize> {
         let begun = Instant::now();
         loop {
-            if let Some(leader) = self.leader_of_all().await {
+            if let Some(leader) = self.agreed_leader().await {
                 return Ok(leader);
             }
-            if begun.elapsed() > PATIENCE {
+            if begun.elapsed() > OUTAGE_MAX {
                 return Err(TestFailure::new("timed out waiting for etcd to become healthy"));
             }
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     }
 
-    async fn leader_of_all(&self) -> Option<usize> {
+    async fn agreed_leader(&self) -> Option<usize> {
         let mut states = Vec::new();
         for ports in &self.ports {
             let path = "/v3/maintenance/status";
@@ -146,9 +146,9 @@ impl Etcd<'_> {
                     let _ = sender.send(killed.elapsed());
                 }
             });
-            match tokio::time::timeout(PACE, acknowledged.recv()).await {
+            match tokio::time::timeout(WRITE_INTERVAL, acknowledged.recv()).await {
                 Ok(Some(outage)) => return Ok(outage),
-                _ if killed.elapsed() > PATIENCE => break,
+                _ if killed.elapsed() > OUTAGE_MAX => break,
                 _ => {}
             }
         }

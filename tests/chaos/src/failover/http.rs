@@ -12,14 +12,14 @@ pub(super) async fn post(
     port: u16,
     path: &str,
     body: &Value,
-    patience: Duration,
+    time_limit: Duration,
 ) -> TestResult<Value> {
     let exchange = exchange(port, path, body.to_string());
-    let answer = tokio::time::timeout(patience, exchange).await;
-    let answer = answer.map_err(TestFailure::during(path))??;
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap_or((&answer, ""));
+    let response = tokio::time::timeout(time_limit, exchange).await;
+    let response = response.map_err(TestFailure::during(path))??;
+    let (head, body) = response.split_once("\r\n\r\n").unwrap_or((&response, ""));
     if !head.starts_with("HTTP/1.1 200") && !head.starts_with("HTTP/1.0 200") {
-        return Err(TestFailure::new(format!("{path}: {answer}")));
+        return Err(TestFailure::new(format!("{path}: {response}")));
     }
     serde_json::from_str(body).map_err(TestFailure::during(path))
 }
@@ -33,7 +33,7 @@ async fn exchange(port: u16, path: &str, body: String) -> TestResult<String> {
          Content-Length: {length}\r\n\r\n{body}"
     );
     stream.write_all(request.as_bytes()).await?;
-    let mut answer = Vec::new();
-    stream.read_to_end(&mut answer).await?;
-    Ok(String::from_utf8_lossy(&answer).into_owned())
+    let mut response = Vec::new();
+    stream.read_to_end(&mut response).await?;
+    Ok(String::from_utf8_lossy(&response).into_owned())
 }

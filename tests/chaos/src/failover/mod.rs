@@ -5,17 +5,17 @@
 //! etcd, if installed, is measured in the same run as a baseline.
 
 mod etcd;
-mod figures;
 mod http;
+mod stats;
 mod writer;
 
-pub use figures::FailoverStats;
+pub use stats::FailoverStats;
 
 use crate::cluster::{Cluster, Network};
 use crate::scratch::Scratch;
-use figures::Figure;
 use mongodb::bson::doc;
 use quire_tests::{TestFailure, TestResult};
+use stats::OutageSamples;
 use std::io::Write;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -32,20 +32,20 @@ pub struct Failover {
 }
 
 /// How long writes run undisturbed before each round.
-const CALM: Duration = Duration::from_millis(500);
+const SETTLE_TIME: Duration = Duration::from_millis(500);
 
 /// Maximum outage before the run fails.
-const PATIENCE: Duration = Duration::from_secs(60);
+const OUTAGE_MAX: Duration = Duration::from_secs(60);
 
 impl Failover {
     /// Runs the measurements. Missed goals are reported in the statistics, not as an error.
     pub async fn run(&self) -> TestResult<FailoverStats> {
         let mut scratch = Scratch::new(&self.directory, "quire-failover")?;
         let measured = self.measure(&scratch).await;
-        if measured.as_ref().is_ok_and(|figures| figures.missed().is_empty()) {
-            scratch.nothing_was_found();
+        if measured.as_ref().is_ok_and(|stats| stats.missed().is_empty()) {
+            scratch.mark_passed();
         } else {
-            tell(&format!("data and logs are kept in {}", scratch.path().display()));
+            log_line(&format!("data and logs are kept in {}", scratch.path().display()));
         }
         measured
     }
@@ -54,29 +54,33 @@ impl Failover {
         let mut cluster =
             Cluster::start(&self.quired, scratch.path(), Network::Direct, &[], None).await?;
         let writer = FailoverWriter::start(cluster.public_ports())?;
-        let (mut first_writes, mut crash_gaps) = (Figure::default(), Figure::default());
-        let (mut step_downs, mut terminations) = (Figure::default(), Figure::default());
+        let (mut first_writes, mut crash_gaps) =
+            (OutageSamples::default(), OutageSamples::default());
+        let (mut step_downs, mut terminations) =
+            (OutageSamples::default(), OutageSamples::default());
         for round in 1..=self.rounds {
             let (first, gap) = crash(&mut cluster, &writer).await?;
             first_writes.add(first);
             crash_gaps.add(gap);
-            say("crash", round, gap);
+            log_round("crash", round, gap);
         }
         for round in 1..=self.rounds {
             let gap = step_down(&cluster, &writer).await?;
             step_downs.add(gap);
-            say("step-down", round, gap);
+            log_round("step-down", round, gap);
         }
         for round in 1..=self.rounds {
             let gap = terminate(&mut cluster, &writer).await?;
             terminations.add(gap);
-            say("SIGTERM", round, gap);
+            log_round("SIGTERM", round, gap);
         }
         let errors = writer.stop().await?;
         drop(cluster);
         let etcd = if self.with_etcd {
-            etcd::measure(scratch.path(), self.rounds, &mut |round, gap| say("etcd", round, gap))
-                .await?
+            etcd::measure(scratch.path(), self.rounds, &mut |round, gap| {
+                log_round("etcd", round, gap)
+            })
+            .await?
         } else {
             None
         };
@@ -84,11 +88,11 @@ impl Failover {
     }
 }
 
-fn say(what: &str, round: u32, outage: Duration) {
-    tell(&format!("{what} {round}: {outage:.1?}"));
+fn log_round(what: &str, round: u32, outage: Duration) {
+    log_line(&format!("{what} {round}: {outage:.1?}"));
 }
 
-fn tell(line: &str) {
+fn log_line(line: &str) {
     // Standard error may be closed.
     let _ = writeln!(std::io::stderr().lock(), "{line}");
 }
@@ -96,36 +100,36 @@ fn tell(line: &str) {
 /// Kills the primary. Returns the time until a write started after the kill is acknowledged, and
 /// the gap between acknowledged writes.
 async fn crash(cluster: &mut Cluster, writer: &FailoverWriter) -> TestResult<(Duration, Duration)> {
-    let primary = cluster.wait_until_whole().await?;
-    tokio::time::sleep(CALM).await;
+    let primary = cluster.wait_until_healthy().await?;
+    tokio::time::sleep(SETTLE_TIME).await;
     let killed = Instant::now();
     cluster.kill(primary)?;
-    let first = writer.first_after(killed, PATIENCE).await?;
-    let gap = writer.gap_around(killed, PATIENCE).await?;
+    let first = writer.first_after(killed, OUTAGE_MAX).await?;
+    let gap = writer.gap_around(killed, OUTAGE_MAX).await?;
     cluster.start_node(primary).await?;
     Ok((first, gap))
 }
 
 async fn step_down(cluster: &Cluster, writer: &FailoverWriter) -> TestResult<Duration> {
-    let primary = cluster.wait_until_whole().await?;
-    tokio::time::sleep(CALM).await;
-    let asked = Instant::now();
+    let primary = cluster.wait_until_healthy().await?;
+    tokio::time::sleep(SETTLE_TIME).await;
+    let requested = Instant::now();
     // Use the shortest step-down period: the member cannot be elected during it, and is needed in
     // the next round.
     let command = doc! { "replSetStepDown": 1, "secondaryCatchUpPeriodSecs": 1 };
     cluster.members[primary].run("admin", command).await?;
-    let gap = writer.gap_around(asked, PATIENCE).await?;
+    let gap = writer.gap_around(requested, OUTAGE_MAX).await?;
     tokio::time::sleep(Duration::from_secs(1)).await;
     Ok(gap)
 }
 
 async fn terminate(cluster: &mut Cluster, writer: &FailoverWriter) -> TestResult<Duration> {
-    let primary = cluster.wait_until_whole().await?;
-    tokio::time::sleep(CALM).await;
-    let asked = Instant::now();
-    cluster.nodes[primary].ask_to_end()?;
-    let gap = writer.gap_around(asked, PATIENCE).await?;
-    let status = cluster.nodes[primary].wait_for_end().await?;
+    let primary = cluster.wait_until_healthy().await?;
+    tokio::time::sleep(SETTLE_TIME).await;
+    let requested = Instant::now();
+    cluster.nodes[primary].terminate()?;
+    let gap = writer.gap_around(requested, OUTAGE_MAX).await?;
+    let status = cluster.nodes[primary].wait_for_exit().await?;
     if !status.success() {
         return Err(TestFailure::new(format!("the primary exited with {status} after SIGTERM")));
     }

@@ -44,7 +44,8 @@ impl FailoverWriter {
             .retry_reads(false)
             .write_concern(WriteConcern::builder().w(Acknowledgment::Majority).build())
             .build();
-        let client = Client::with_options(options).map_err(TestFailure::during("creating a client"))?;
+        let client =
+            Client::with_options(options).map_err(TestFailure::during("creating a client"))?;
         let shared = Arc::new(Shared::default());
         let task = tokio::spawn(write(client, Arc::clone(&shared)));
         Ok(FailoverWriter { shared, task })

@@ -2,9 +2,9 @@
 //!
 //! Every kind of fault occurs once before any kind repeats, so a short run covers them all.
 
-mod inflict;
+mod inject;
 
-pub(crate) use inflict::inflict;
+pub(crate) use inject::inject;
 
 use crate::cluster::NodeDiskFault;
 use quire_tests::Random;
@@ -14,54 +14,54 @@ use quire_tests::Random;
 pub(crate) enum FaultKind {
     Kill,
     Pause,
-    CutOff,
-    CutOneWay,
+    Partition,
+    OneWayPartition,
     Slow,
     StepDown,
     Terminate,
     LoseDisk,
-    TroubleDisk,
+    DiskFault,
     Reconfigure,
 }
 
 pub(crate) const KINDS: &[FaultKind] = &[
     FaultKind::Kill,
     FaultKind::Pause,
-    FaultKind::CutOff,
-    FaultKind::CutOneWay,
+    FaultKind::Partition,
+    FaultKind::OneWayPartition,
     FaultKind::Slow,
     FaultKind::StepDown,
     FaultKind::Terminate,
     FaultKind::LoseDisk,
-    FaultKind::TroubleDisk,
+    FaultKind::DiskFault,
     FaultKind::Reconfigure,
 ];
 
 /// A specific fault and its target.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ChaosFault {
-    Kill(Whom),
+    Kill(FaultTarget),
     KillTwo,
     KillAll,
-    Pause(Whom),
+    Pause(FaultTarget),
     PauseTwo,
     /// Partitions a node from the other members; clients can still reach it.
-    Isolate(Whom),
+    Isolate(FaultTarget),
     /// Partitions a node from both members and clients.
-    IsolateWholly(Whom),
+    IsolateCompletely(FaultTarget),
     /// A partial partition: two members cannot reach each other, but the third reaches both.
-    PartPrimaryFromOne,
-    PartSecondaries,
+    PartitionPrimaryFromOne,
+    PartitionSecondaries,
     /// Blocks a node's outgoing traffic to other members.
-    Mute(Whom),
+    BlockOutgoing(FaultTarget),
     /// Blocks a node's incoming traffic from other members.
-    Deafen(Whom),
-    Slow(Whom),
+    BlockIncoming(FaultTarget),
+    Slow(FaultTarget),
     StepDown,
-    Terminate(Whom),
+    Terminate(FaultTarget),
     /// Kills a node and deletes its data, so that it must rejoin with a new identity.
-    LoseDisk(Whom),
-    TroubleDisk(Whom, NodeDiskFault),
+    LoseDisk(FaultTarget),
+    DiskFault(FaultTarget, NodeDiskFault),
     /// Removes a secondary from the replica set until faults are healed.
     Remove,
     /// Raises a secondary's priority.
@@ -69,12 +69,12 @@ pub(crate) enum ChaosFault {
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Whom {
+pub(crate) enum FaultTarget {
     Primary,
     Secondary,
 }
 
-use Whom::{Primary, Secondary};
+use FaultTarget::{Primary, Secondary};
 
 /// Every fault, with its kind.
 const FAULTS: &[(FaultKind, ChaosFault)] = &[
@@ -85,15 +85,15 @@ const FAULTS: &[(FaultKind, ChaosFault)] = &[
     (FaultKind::Pause, ChaosFault::Pause(Primary)),
     (FaultKind::Pause, ChaosFault::Pause(Secondary)),
     (FaultKind::Pause, ChaosFault::PauseTwo),
-    (FaultKind::CutOff, ChaosFault::Isolate(Primary)),
-    (FaultKind::CutOff, ChaosFault::IsolateWholly(Primary)),
-    (FaultKind::CutOff, ChaosFault::IsolateWholly(Secondary)),
-    (FaultKind::CutOff, ChaosFault::PartPrimaryFromOne),
-    (FaultKind::CutOff, ChaosFault::PartSecondaries),
-    (FaultKind::CutOneWay, ChaosFault::Mute(Primary)),
-    (FaultKind::CutOneWay, ChaosFault::Mute(Secondary)),
-    (FaultKind::CutOneWay, ChaosFault::Deafen(Primary)),
-    (FaultKind::CutOneWay, ChaosFault::Deafen(Secondary)),
+    (FaultKind::Partition, ChaosFault::Isolate(Primary)),
+    (FaultKind::Partition, ChaosFault::IsolateCompletely(Primary)),
+    (FaultKind::Partition, ChaosFault::IsolateCompletely(Secondary)),
+    (FaultKind::Partition, ChaosFault::PartitionPrimaryFromOne),
+    (FaultKind::Partition, ChaosFault::PartitionSecondaries),
+    (FaultKind::OneWayPartition, ChaosFault::BlockOutgoing(Primary)),
+    (FaultKind::OneWayPartition, ChaosFault::BlockOutgoing(Secondary)),
+    (FaultKind::OneWayPartition, ChaosFault::BlockIncoming(Primary)),
+    (FaultKind::OneWayPartition, ChaosFault::BlockIncoming(Secondary)),
     (FaultKind::Slow, ChaosFault::Slow(Primary)),
     (FaultKind::Slow, ChaosFault::Slow(Secondary)),
     (FaultKind::StepDown, ChaosFault::StepDown),
@@ -101,26 +101,26 @@ const FAULTS: &[(FaultKind, ChaosFault)] = &[
     (FaultKind::Terminate, ChaosFault::Terminate(Secondary)),
     (FaultKind::LoseDisk, ChaosFault::LoseDisk(Primary)),
     (FaultKind::LoseDisk, ChaosFault::LoseDisk(Secondary)),
-    (FaultKind::TroubleDisk, ChaosFault::TroubleDisk(Primary, NodeDiskFault::FullLog)),
-    (FaultKind::TroubleDisk, ChaosFault::TroubleDisk(Secondary, NodeDiskFault::FullLog)),
-    (FaultKind::TroubleDisk, ChaosFault::TroubleDisk(Primary, NodeDiskFault::FullData)),
-    (FaultKind::TroubleDisk, ChaosFault::TroubleDisk(Secondary, NodeDiskFault::FullData)),
-    (FaultKind::TroubleDisk, ChaosFault::TroubleDisk(Primary, NodeDiskFault::SlowLog)),
+    (FaultKind::DiskFault, ChaosFault::DiskFault(Primary, NodeDiskFault::FullLog)),
+    (FaultKind::DiskFault, ChaosFault::DiskFault(Secondary, NodeDiskFault::FullLog)),
+    (FaultKind::DiskFault, ChaosFault::DiskFault(Primary, NodeDiskFault::FullData)),
+    (FaultKind::DiskFault, ChaosFault::DiskFault(Secondary, NodeDiskFault::FullData)),
+    (FaultKind::DiskFault, ChaosFault::DiskFault(Primary, NodeDiskFault::SlowLog)),
     (FaultKind::Reconfigure, ChaosFault::Remove),
     (FaultKind::Reconfigure, ChaosFault::Prefer),
 ];
 
 /// Draws faults in random order, cycling through all kinds.
-pub(crate) struct Deck {
+pub(crate) struct FaultSchedule {
     random: Random,
     /// For each kind, the faults not yet drawn in the current cycle.
     left: Vec<(FaultKind, Vec<ChaosFault>)>,
     kinds: Vec<FaultKind>,
 }
 
-impl Deck {
-    pub(crate) fn new(random: Random) -> Deck {
-        Deck {
+impl FaultSchedule {
+    pub(crate) fn new(random: Random) -> FaultSchedule {
+        FaultSchedule {
             random,
             left: KINDS.iter().map(|kind| (*kind, Vec::new())).collect(),
             kinds: Vec::new(),
@@ -151,7 +151,7 @@ mod tests {
 
     #[test]
     fn every_kind_is_drawn_before_repeats() {
-        let mut deck = Deck::new(Random::new(5));
+        let mut deck = FaultSchedule::new(Random::new(5));
         for _ in 0..4 {
             let drawn: BTreeSet<FaultKind> = KINDS.iter().map(|_| deck.draw().0).collect();
             assert_eq!(drawn.len(), KINDS.len());
@@ -160,7 +160,7 @@ mod tests {
 
     #[test]
     fn every_fault_is_eventually_drawn() {
-        let mut deck = Deck::new(Random::new(9));
+        let mut deck = FaultSchedule::new(Random::new(9));
         let drawn: Vec<ChaosFault> = (0..KINDS.len() * 6).map(|_| deck.draw().1).collect();
         for (_, fault) in FAULTS {
             assert!(drawn.contains(fault), "{fault:?}");

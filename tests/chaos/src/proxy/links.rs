@@ -19,7 +19,7 @@ pub(crate) enum Party {
 }
 
 impl Party {
-    fn place(self) -> usize {
+    fn index(self) -> usize {
         match self {
             Party::Node(node) => node.min(NODES - 1),
             Party::Clients => NODES,
@@ -35,7 +35,7 @@ pub(crate) struct ProxyLink {
 }
 
 impl ProxyLink {
-    pub(crate) const SOUND: ProxyLink = ProxyLink { open: true, delay: Duration::ZERO };
+    pub(crate) const HEALTHY: ProxyLink = ProxyLink { open: true, delay: Duration::ZERO };
     pub(crate) const CUT: ProxyLink = ProxyLink { open: false, delay: Duration::ZERO };
 }
 
@@ -48,12 +48,12 @@ pub(crate) struct ProxyLinks {
 }
 
 impl ProxyLinks {
-    pub(crate) fn sound() -> ProxyLinks {
-        ProxyLinks { table: Arc::new(watch::Sender::new([[ProxyLink::SOUND; PARTIES]; PARTIES])) }
+    pub(crate) fn healthy() -> ProxyLinks {
+        ProxyLinks { table: Arc::new(watch::Sender::new([[ProxyLink::HEALTHY; PARTIES]; PARTIES])) }
     }
 
     pub(crate) fn set(&self, from: Party, to: Party, link: ProxyLink) {
-        self.table.send_modify(|table| table[from.place()][to.place()] = link);
+        self.table.send_modify(|table| table[from.index()][to.index()] = link);
     }
 
     pub(crate) fn set_both_ways(&self, one: Party, other: Party, link: ProxyLink) {
@@ -62,23 +62,23 @@ impl ProxyLinks {
     }
 
     pub(crate) fn heal(&self) {
-        self.table.send_replace([[ProxyLink::SOUND; PARTIES]; PARTIES]);
+        self.table.send_replace([[ProxyLink::HEALTHY; PARTIES]; PARTIES]);
     }
 
-    pub(crate) fn way(&self, from: Party, to: Party) -> Way {
-        Way { table: self.table.subscribe(), from: from.place(), to: to.place() }
+    pub(crate) fn directed(&self, from: Party, to: Party) -> DirectedLink {
+        DirectedLink { table: self.table.subscribe(), from: from.index(), to: to.index() }
     }
 }
 
 /// A handle for observing one directed link.
 #[derive(Clone)]
-pub(crate) struct Way {
+pub(crate) struct DirectedLink {
     table: watch::Receiver<Table>,
     from: usize,
     to: usize,
 }
 
-impl Way {
+impl DirectedLink {
     fn link(&self) -> ProxyLink {
         self.table.borrow()[self.from][self.to]
     }

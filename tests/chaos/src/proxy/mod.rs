@@ -40,12 +40,13 @@ pub(crate) async fn serve(
 
 /// Connects to the node and forwards traffic in both directions.
 async fn connect(near: TcpStream, from: Party, node: usize, node_port: u16, links: ProxyLinks) {
-    let (there, back) = (links.way(from, Party::Node(node)), links.way(Party::Node(node), from));
-    there.until_open().await;
+    let (forward, back) =
+        (links.directed(from, Party::Node(node)), links.directed(Party::Node(node), from));
+    forward.until_open().await;
     match TcpStream::connect((Ipv4Addr::LOCALHOST, node_port)).await {
         Ok(far) => {
             let _ = (near.set_nodelay(true), far.set_nodelay(true));
-            pump::both_ways(near, far, there, back).await;
+            pump::both_ways(near, far, forward, back).await;
         }
         Err(_) => {
             back.until_open().await;
@@ -75,32 +76,32 @@ mod tests {
                 });
             }
         });
-        let links = ProxyLinks::sound();
+        let links = ProxyLinks::healthy();
         let port = quire_tests::free_port();
         serve(1, node_port, port, links.clone(), NodeProcesses::default()).await.unwrap();
         (links, TcpStream::connect(("127.0.0.1", port)).await.unwrap())
     }
 
-    async fn hears(stream: &mut TcpStream) -> Option<u8> {
-        tokio::time::timeout(quire_tests::PATIENCE, stream.read_u8()).await.ok()?.ok()
+    async fn read_byte(stream: &mut TcpStream) -> Option<u8> {
+        tokio::time::timeout(quire_tests::HANG_TIMEOUT, stream.read_u8()).await.ok()?.ok()
     }
 
-    async fn hears_nothing(stream: &mut TcpStream) -> bool {
+    async fn receives_nothing(stream: &mut TcpStream) -> bool {
         tokio::time::timeout(SOON, stream.read_u8()).await.is_err()
     }
 
     #[tokio::test]
     async fn cut_link_stalls_data_until_healed() {
-        let ways = [(Party::Clients, Party::Node(1)), (Party::Node(1), Party::Clients)];
-        for (from, to) in ways {
+        let directions = [(Party::Clients, Party::Node(1)), (Party::Node(1), Party::Clients)];
+        for (from, to) in directions {
             let (links, mut stream) = echo().await;
             stream.write_u8(1).await.unwrap();
-            assert_eq!(hears(&mut stream).await, Some(1));
+            assert_eq!(read_byte(&mut stream).await, Some(1));
             links.set(from, to, ProxyLink::CUT);
             stream.write_u8(2).await.unwrap();
-            assert!(hears_nothing(&mut stream).await);
+            assert!(receives_nothing(&mut stream).await);
             links.heal();
-            assert_eq!(hears(&mut stream).await, Some(2));
+            assert_eq!(read_byte(&mut stream).await, Some(2));
         }
     }
 
@@ -109,7 +110,7 @@ mod tests {
         let (links, mut stream) = echo().await;
         links.set_both_ways(Party::Node(0), Party::Node(1), ProxyLink::CUT);
         stream.write_u8(1).await.unwrap();
-        assert_eq!(hears(&mut stream).await, Some(1));
+        assert_eq!(read_byte(&mut stream).await, Some(1));
     }
 
     #[tokio::test]
@@ -119,21 +120,21 @@ mod tests {
         links.set(Party::Clients, Party::Node(1), ProxyLink { open: true, delay });
         let begun = Instant::now();
         stream.write_u8(1).await.unwrap();
-        assert_eq!(hears(&mut stream).await, Some(1));
+        assert_eq!(read_byte(&mut stream).await, Some(1));
         assert!(begun.elapsed() >= delay);
     }
 
     #[tokio::test]
     async fn connection_failure_is_reported_unless_cut() {
-        let links = ProxyLinks::sound();
+        let links = ProxyLinks::healthy();
         // Nothing listens on the node's port.
         let ports = [quire_tests::free_port(), quire_tests::free_port()];
         serve(1, ports[0], ports[1], links.clone(), NodeProcesses::default()).await.unwrap();
         let mut stream = TcpStream::connect(("127.0.0.1", ports[1])).await.unwrap();
-        let end = tokio::time::timeout(quire_tests::PATIENCE, stream.read_u8()).await;
+        let end = tokio::time::timeout(quire_tests::HANG_TIMEOUT, stream.read_u8()).await;
         assert!(end.expect("told").is_err());
         links.set(Party::Clients, Party::Node(1), ProxyLink::CUT);
         let mut stream = TcpStream::connect(("127.0.0.1", ports[1])).await.unwrap();
-        assert!(hears_nothing(&mut stream).await);
+        assert!(receives_nothing(&mut stream).await);
     }
 }

@@ -26,13 +26,13 @@ impl NodeProcesses {
     pub(super) fn owner_of(&self, own: SocketAddr, other: SocketAddr) -> Option<usize> {
         let socket = inode(&fs::read_to_string("/proc/net/tcp").ok()?, own, other)?;
         let ids = self.ids.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        ids.iter().position(|id| id.is_some_and(|id| holds(id, &socket)))
+        ids.iter().position(|id| id.is_some_and(|id| owns_socket(id, &socket)))
     }
 }
 
 /// Finds the inode of the socket with these endpoints in `/proc/net/tcp`.
 fn inode(table: &str, own: SocketAddr, other: SocketAddr) -> Option<String> {
-    let (own, other) = (spelled(own)?, spelled(other)?);
+    let (own, other) = (proc_format(own)?, proc_format(other)?);
     table.lines().skip(1).find_map(|line| {
         let mut fields = line.split_whitespace().skip(1);
         let ends = (fields.next()?, fields.next()?);
@@ -43,7 +43,7 @@ fn inode(table: &str, own: SocketAddr, other: SocketAddr) -> Option<String> {
 
 /// Formats an address as `/proc/net/tcp` does: the IP's bytes reversed and the port, in
 /// hexadecimal.
-fn spelled(address: SocketAddr) -> Option<String> {
+fn proc_format(address: SocketAddr) -> Option<String> {
     let IpAddr::V4(ip) = address.ip() else { return None };
     let mut text = String::new();
     for byte in ip.octets().iter().rev() {
@@ -53,7 +53,7 @@ fn spelled(address: SocketAddr) -> Option<String> {
     Some(text)
 }
 
-fn holds(process: u32, socket: &str) -> bool {
+fn owns_socket(process: u32, socket: &str) -> bool {
     let wanted = format!("socket:[{socket}]");
     let Ok(descriptors) = fs::read_dir(format!("/proc/{process}/fd")) else { return false };
     descriptors

@@ -2,7 +2,7 @@
 //!
 //! A bounded queue holds chunks with their due times. End of stream is delayed like data.
 
-use super::links::Way;
+use super::links::DirectedLink;
 use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -14,16 +14,21 @@ use tokio::time::Instant;
 const CHUNK_BYTES: usize = 16 << 10;
 
 /// Roughly what kernel socket buffers hold before a sender blocks.
-const CHUNKS_UNDER_WAY: usize = 64;
+const CHUNKS_IN_FLIGHT: usize = 64;
 
 /// Forwards until both directions have ended or one fails.
-pub(super) async fn both_ways(near: TcpStream, far: TcpStream, there: Way, back: Way) {
+pub(super) async fn both_ways(
+    near: TcpStream,
+    far: TcpStream,
+    upstream: DirectedLink,
+    downstream: DirectedLink,
+) {
     let (near_read, near_write) = near.into_split();
     let (far_read, far_write) = far.into_split();
-    let there = carry(near_read, far_write, there);
-    let back = carry(far_read, near_write, back);
+    let upstream = forward(near_read, far_write, upstream);
+    let downstream = forward(far_read, near_write, downstream);
     // On an error both sockets are dropped, so both sides see the connection close.
-    let _ = tokio::try_join!(there, back);
+    let _ = tokio::try_join!(upstream, downstream);
 }
 
 /// Closes a connection with a TCP reset, like a host whose server process has died.
@@ -32,8 +37,12 @@ pub(super) fn reset(stream: TcpStream) {
     let _ = rustix::net::sockopt::set_socket_linger(&stream, Some(Duration::ZERO));
 }
 
-async fn carry(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, way: Way) -> io::Result<()> {
-    let (sender, mut under_way) = mpsc::channel::<(Instant, Vec<u8>)>(CHUNKS_UNDER_WAY);
+async fn forward(
+    mut from: OwnedReadHalf,
+    mut to: OwnedWriteHalf,
+    link: DirectedLink,
+) -> io::Result<()> {
+    let (sender, mut in_flight) = mpsc::channel::<(Instant, Vec<u8>)>(CHUNKS_IN_FLIGHT);
     let reading = async {
         let sender = sender;
         loop {
@@ -41,16 +50,16 @@ async fn carry(mut from: OwnedReadHalf, mut to: OwnedWriteHalf, way: Way) -> io:
             // A read error is forwarded as end of stream, after the preceding data.
             let read = from.read(&mut chunk).await.unwrap_or(0);
             chunk.truncate(read);
-            let due = Instant::now() + way.delay();
+            let due = Instant::now() + link.delay();
             if sender.send((due, chunk)).await.is_err() || read == 0 {
                 return io::Result::Ok(());
             }
         }
     };
     let writing = async {
-        while let Some((due, chunk)) = under_way.recv().await {
+        while let Some((due, chunk)) = in_flight.recv().await {
             tokio::time::sleep_until(due).await;
-            way.until_open().await;
+            link.until_open().await;
             if chunk.is_empty() {
                 break;
             }

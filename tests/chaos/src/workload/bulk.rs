@@ -3,7 +3,7 @@
 //! Each statement leaves a distinct trace. An acknowledged bulk must have left all traces, and one
 //! with an unknown outcome a prefix of them.
 
-use super::{ClientKnowledge, DATABASE, FinalState, Worker, Workload};
+use super::{ClientWriteStatus, DATABASE, FinalState, Worker, Workload};
 use mongodb::Namespace;
 use mongodb::bson::{Document, doc};
 use mongodb::options::{
@@ -17,9 +17,9 @@ pub(crate) struct Bulk;
 pub(crate) struct BulkWritten {
     bulk: i64,
     /// The outcome of inserting the documents that the statements operate on.
-    base: ClientKnowledge,
-    told: ClientKnowledge,
-    counts_are_right: bool,
+    base: ClientWriteStatus,
+    status: ClientWriteStatus,
+    counts_match: bool,
 }
 
 impl Workload for Bulk {
@@ -31,35 +31,37 @@ impl Workload for Bulk {
         let mut history = Vec::new();
         while !worker.shared.stopping() {
             let written = write(worker).await;
-            worker.rest(written.told != ClientKnowledge::Acknowledged).await;
+            worker.rest(written.status != ClientWriteStatus::Acknowledged).await;
             history.push(written);
         }
         history
     }
 
     fn findings(history: &[BulkWritten], end: &FinalState) -> Vec<String> {
-        let mut there: BTreeMap<i64, Vec<&Document>> = BTreeMap::new();
+        let mut present: BTreeMap<i64, Vec<&Document>> = BTreeMap::new();
         for document in end.documents(Self::NAME) {
-            there.entry(document.get_i64("bulk").unwrap_or_default()).or_default().push(document);
+            present.entry(document.get_i64("bulk").unwrap_or_default()).or_default().push(document);
         }
         let mut findings = Vec::new();
         for written in history {
-            let documents = there.remove(&written.bulk).unwrap_or_default();
-            if written.base != ClientKnowledge::Acknowledged {
+            let documents = present.remove(&written.bulk).unwrap_or_default();
+            if written.base != ClientWriteStatus::Acknowledged {
                 continue;
             }
             let done = traces(&documents);
-            let is_beginning = done.windows(2).all(|pair| pair[0] || !pair[1]);
-            let is_right = match written.told {
-                ClientKnowledge::Acknowledged => done.iter().all(|done| *done),
-                ClientKnowledge::Nothing => is_beginning,
-                ClientKnowledge::Refused => !done.contains(&true),
+            let is_prefix = done.windows(2).all(|pair| pair[0] || !pair[1]);
+            let is_right = match written.status {
+                ClientWriteStatus::Acknowledged => done.iter().all(|done| *done),
+                ClientWriteStatus::Unknown => is_prefix,
+                ClientWriteStatus::Rejected => !done.contains(&true),
             };
-            if !is_right || !written.counts_are_right {
-                findings.push(format!("{written:?} applied the statements {done:?}: {documents:?}"));
+            if !is_right || !written.counts_match {
+                findings
+                    .push(format!("{written:?} applied the statements {done:?}: {documents:?}"));
             }
         }
-        findings.extend(there.keys().map(|bulk| format!("bulk {bulk} exists but was never written")));
+        findings
+            .extend(present.keys().map(|bulk| format!("bulk {bulk} exists but was never written")));
         findings
     }
 }
@@ -69,18 +71,18 @@ async fn write(worker: &mut Worker) -> BulkWritten {
     let collection = worker.collection(Bulk::NAME);
     let base = ["base", "doomed"].map(|role| doc! { "bulk": bulk, "role": role });
     let inserting = async move { collection.insert_many(base).await };
-    let base = worker.write_outcome("insert", inserting).await.told_of_many();
+    let base = worker.write_outcome("insert", inserting).await.status_of_many();
     let mut written =
-        BulkWritten { bulk, base, told: ClientKnowledge::Refused, counts_are_right: true };
-    if base == ClientKnowledge::Acknowledged {
+        BulkWritten { bulk, base, status: ClientWriteStatus::Rejected, counts_match: true };
+    if base == ClientWriteStatus::Acknowledged {
         let client = worker.client();
         let statements = statements(bulk, Namespace::new(DATABASE, Bulk::NAME));
         let writing = async move { client.bulk_write(statements).await };
         let outcome = worker.write_outcome("bulk write", writing).await;
-        written.told = outcome.told_of_many();
-        if let Some(told) = outcome.answer() {
-            let counts = [told.inserted_count, told.upserted_count, told.matched_count];
-            written.counts_are_right = counts == [2, 1, 6] && told.deleted_count == 1;
+        written.status = outcome.status_of_many();
+        if let Some(status) = outcome.answer() {
+            let counts = [status.inserted_count, status.upserted_count, status.matched_count];
+            written.counts_match = counts == [2, 1, 6] && status.deleted_count == 1;
         }
     }
     written
@@ -143,27 +145,27 @@ mod tests {
             }
             document
         };
-        let mut there = vec![document("base", &[("updated", 2), ("swept", 6)])];
-        there.extend((statements < 5).then(|| document("doomed", &[])));
+        let mut present = vec![document("base", &[("updated", 2), ("swept", 6)])];
+        present.extend((statements < 5).then(|| document("doomed", &[])));
         let first = || document("first", &[("replaced", 4), ("swept", 6)]);
-        there.extend((statements >= 1).then(first));
-        there.extend((statements >= 3).then(|| document("upserted", &[("swept", 6)])));
-        there.extend((statements >= 7).then(|| document("last", &[("updated", 8)])));
-        there
+        present.extend((statements >= 1).then(first));
+        present.extend((statements >= 3).then(|| document("upserted", &[("swept", 6)])));
+        present.extend((statements >= 7).then(|| document("last", &[("updated", 8)])));
+        present
     }
 
-    fn findings(told: ClientKnowledge, counts_are_right: bool, there: Vec<Document>) -> usize {
+    fn findings(status: ClientWriteStatus, counts_match: bool, present: Vec<Document>) -> usize {
         let written =
-            BulkWritten { bulk: 1, base: ClientKnowledge::Acknowledged, told, counts_are_right };
-        Bulk::findings(&[written], &FinalState::with(Bulk::NAME, there)).len()
+            BulkWritten { bulk: 1, base: ClientWriteStatus::Acknowledged, status, counts_match };
+        Bulk::findings(&[written], &FinalState::with(Bulk::NAME, present)).len()
     }
 
     #[test]
     fn complete_bulk_or_unacknowledged_prefix_passes() {
-        assert_eq!(findings(ClientKnowledge::Acknowledged, true, after(8)), 0);
+        assert_eq!(findings(ClientWriteStatus::Acknowledged, true, after(8)), 0);
         for statements in 0..=8 {
             assert_eq!(
-                findings(ClientKnowledge::Nothing, true, after(statements)),
+                findings(ClientWriteStatus::Unknown, true, after(statements)),
                 0,
                 "{statements}"
             );
@@ -174,16 +176,16 @@ mod tests {
     fn missing_statements_are_detected() {
         for statements in 0..8 {
             assert_eq!(
-                findings(ClientKnowledge::Acknowledged, true, after(statements)),
+                findings(ClientWriteStatus::Acknowledged, true, after(statements)),
                 1,
                 "{statements}"
             );
         }
-        assert_eq!(findings(ClientKnowledge::Acknowledged, false, after(8)), 1);
+        assert_eq!(findings(ClientWriteStatus::Acknowledged, false, after(8)), 1);
         for hole in 0..3 {
-            let mut there = after(8);
-            there.remove(hole);
-            assert_eq!(findings(ClientKnowledge::Nothing, true, there), 1, "{hole}");
+            let mut present = after(8);
+            present.remove(hole);
+            assert_eq!(findings(ClientWriteStatus::Unknown, true, present), 1, "{hole}");
         }
     }
 }

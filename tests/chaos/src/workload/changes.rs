@@ -3,8 +3,8 @@
 //! The stream must report each document exactly once in insertion order, however often and on
 //! whichever member it resumes. The collection's final natural order is the expected sequence.
 
-use super::stream::{FollowedStream, LATEST, LastValue, WatchedScope};
-use super::{ClientKnowledge, FinalState, Worker, Workload};
+use super::change_stream::{FINAL_WRITE_TIMEOUT, FollowedStream, LastValue, WatchedScope};
+use super::{ClientWriteStatus, FinalState, Worker, Workload};
 use mongodb::bson::{Document, doc};
 use mongodb::change_stream::event::ChangeStreamEvent;
 use std::collections::BTreeSet;
@@ -13,14 +13,14 @@ use std::time::Instant;
 pub(crate) struct ChangesWorkload;
 
 /// Maximum documents per insert, so that one log entry produces several events.
-const TOGETHER: usize = 7;
+const BATCH_MAX: usize = 7;
 
 #[derive(Clone, Debug)]
 pub(crate) enum StreamStep {
     /// The ids of one batch insert, and its outcome.
-    Inserted(Vec<i64>, ClientKnowledge),
+    Inserted(Vec<i64>, ClientWriteStatus),
     /// The ids that the stream reported, in order.
-    Told(Vec<i64>),
+    Observed(Vec<i64>),
 }
 
 impl Workload for ChangesWorkload {
@@ -37,35 +37,38 @@ impl Workload for ChangesWorkload {
         let (mut history, told) = tokio::join!(insert(&mut writer, &last), following);
         worker.counts.add(&writer.counts);
         worker.counts.add(&watcher.counts);
-        history.push(StreamStep::Told(told));
+        history.push(StreamStep::Observed(told));
         history
     }
 
     fn findings(history: &[StreamStep], end: &FinalState) -> Vec<String> {
-        let there = end.documents(Self::NAME).iter();
-        let there: Vec<i64> = there.filter_map(|document| document.get_i64("_id").ok()).collect();
+        let present = end.documents(Self::NAME).iter();
+        let present: Vec<i64> =
+            present.filter_map(|document| document.get_i64("_id").ok()).collect();
         let mut acknowledged: BTreeSet<i64> = BTreeSet::new();
         for step in history {
-            if let StreamStep::Inserted(ids, ClientKnowledge::Acknowledged) = step {
+            if let StreamStep::Inserted(ids, ClientWriteStatus::Acknowledged) = step {
                 acknowledged.extend(ids);
             }
         }
         let told = history.iter().filter_map(|step| match step {
-            StreamStep::Told(told) => Some(told),
+            StreamStep::Observed(told) => Some(told),
             StreamStep::Inserted(..) => None,
         });
-        told.filter_map(|told| finding(told, &there, &acknowledged)).collect()
+        told.filter_map(|told| finding(told, &present, &acknowledged)).collect()
     }
 }
 
 /// Compares the stream's events with the final documents, and describes the first discrepancy.
-fn finding(told: &[i64], there: &[i64], acknowledged: &BTreeSet<i64>) -> Option<String> {
-    let right = told.iter().zip(there).take_while(|(told, there)| told == there).count();
+fn finding(told: &[i64], present: &[i64], acknowledged: &BTreeSet<i64>) -> Option<String> {
+    let right = told.iter().zip(present).take_while(|(told, present)| told == present).count();
     if let Some(wrong) = told.get(right) {
-        let expected = there.get(right);
-        return Some(format!("after {right} events the stream reported {wrong}, expected {expected:?}"));
+        let expected = present.get(right);
+        return Some(format!(
+            "after {right} events the stream reported {wrong}, expected {expected:?}"
+        ));
     }
-    let rest = there.get(right..).unwrap_or_default();
+    let rest = present.get(right..).unwrap_or_default();
     let missing = rest.iter().find(|id| acknowledged.contains(*id))?;
     Some(format!("the stream missed the acknowledged insert of {missing}"))
 }
@@ -78,10 +81,10 @@ async fn insert(worker: &mut Worker, last: &LastValue) -> Vec<StreamStep> {
         history.push(StreamStep::Inserted(ids, told));
         worker.rest_between(20, 80).await;
     }
-    let latest = Instant::now() + LATEST;
+    let latest = Instant::now() + FINAL_WRITE_TIMEOUT;
     while last.get().is_none() {
         let (ids, told) = insert_several(worker).await;
-        let is_acknowledged = told == ClientKnowledge::Acknowledged;
+        let is_acknowledged = told == ClientWriteStatus::Acknowledged;
         if is_acknowledged || Instant::now() > latest {
             last.get_or_init(|| ids.last().copied().filter(|_| is_acknowledged));
         }
@@ -91,14 +94,14 @@ async fn insert(worker: &mut Worker, last: &LastValue) -> Vec<StreamStep> {
     history
 }
 
-async fn insert_several(worker: &mut Worker) -> (Vec<i64>, ClientKnowledge) {
-    let count = 1 + worker.random.below(TOGETHER);
+async fn insert_several(worker: &mut Worker) -> (Vec<i64>, ClientWriteStatus) {
+    let count = 1 + worker.random.below(BATCH_MAX);
     let ids: Vec<i64> = (0..count).map(|_| worker.shared.new_value()).collect();
     let documents: Vec<Document> = ids.iter().map(|id| doc! { "_id": *id }).collect();
     let collection = worker.collection(ChangesWorkload::NAME);
     let inserting = async move { collection.insert_many(documents).await };
     let outcome = worker.write_outcome("insert several", inserting).await;
-    (ids, outcome.told_of_many())
+    (ids, outcome.status_of_many())
 }
 
 /// Returns the `_id` of an event's document.
@@ -112,30 +115,30 @@ fn id_in(event: &ChangeStreamEvent<Document>) -> i64 {
 mod tests {
     use super::*;
 
-    fn findings(told: &[i64], there: &[i64]) -> Vec<String> {
-        let there = there.iter().map(|id| doc! { "_id": *id }).collect();
+    fn findings(told: &[i64], present: &[i64]) -> Vec<String> {
+        let present = present.iter().map(|id| doc! { "_id": *id }).collect();
         let history = [
-            StreamStep::Inserted(vec![1, 2, 3], ClientKnowledge::Acknowledged),
-            StreamStep::Inserted(vec![4], ClientKnowledge::Nothing),
-            StreamStep::Told(told.to_vec()),
+            StreamStep::Inserted(vec![1, 2, 3], ClientWriteStatus::Acknowledged),
+            StreamStep::Inserted(vec![4], ClientWriteStatus::Unknown),
+            StreamStep::Observed(told.to_vec()),
         ];
-        ChangesWorkload::findings(&history, &FinalState::with(ChangesWorkload::NAME, there))
+        ChangesWorkload::findings(&history, &FinalState::with(ChangesWorkload::NAME, present))
     }
 
     #[test]
     fn complete_ordered_stream_passes() {
-        for (told, there) in [
+        for (told, present) in [
             (&[1, 2, 3, 4][..], &[1, 2, 3, 4][..]),
             (&[1, 2, 3], &[1, 2, 3, 4]),
             (&[1, 4, 2, 3], &[1, 4, 2, 3]),
         ] {
-            assert_eq!(findings(told, there), [""; 0], "{told:?}");
+            assert_eq!(findings(told, present), [""; 0], "{told:?}");
         }
     }
 
     #[test]
     fn gaps_and_duplicates_are_detected() {
-        for (told, there, wanted) in [
+        for (told, present, wanted) in [
             (&[1, 3][..], &[1, 2, 3][..], "after 1 events the stream reported 3, expected Some(2)"),
             (&[1, 2, 2, 3], &[1, 2, 3], "after 2 events the stream reported 2, expected Some(3)"),
             (&[1, 2, 3, 4], &[1, 2, 3], "after 3 events the stream reported 4, expected None"),
@@ -143,7 +146,7 @@ mod tests {
             (&[], &[1, 2, 3], "the stream missed the acknowledged insert of 1"),
             (&[1, 2], &[1, 2, 3], "the stream missed the acknowledged insert of 3"),
         ] {
-            assert_eq!(findings(told, there), [wanted]);
+            assert_eq!(findings(told, present), [wanted]);
         }
     }
 }

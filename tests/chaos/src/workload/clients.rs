@@ -11,7 +11,7 @@ use std::time::Duration;
 
 /// How a workload's workers connect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ClientReach {
+pub(crate) enum ClientRouting {
     /// To the replica set's current primary, as applications do.
     Set,
     /// Two of three workers connect directly to single nodes, primary or not, so that they can
@@ -21,30 +21,29 @@ pub(crate) enum ClientReach {
 
 /// The clients that all workers share.
 pub(crate) struct Clients {
-    of_the_set: Vec<Client>,
-    of_one_node: Vec<Client>,
+    replica_set: Vec<Client>,
+    direct: Vec<Client>,
 }
 
 impl Clients {
     pub(crate) fn new(cluster: &Cluster) -> TestResult<Clients> {
-        let of_the_set = (0..2).map(|_| client_of_the_set(cluster)).collect::<TestResult<_>>()?;
-        let of_one_node =
-            cluster.public_ports().iter().map(|port| client_of_one_node(cluster, *port));
-        let of_one_node = of_one_node.collect::<TestResult<_>>()?;
-        Ok(Clients { of_the_set, of_one_node })
+        let replica_set = (0..2).map(|_| replica_set_client(cluster)).collect::<TestResult<_>>()?;
+        let direct = cluster.public_ports().iter().map(|port| direct_client(cluster, *port));
+        let direct = direct.collect::<TestResult<_>>()?;
+        Ok(Clients { replica_set, direct })
     }
 
     /// Returns the clients from which a worker picks at random.
-    pub(super) fn of(&self, reach: ClientReach, worker: u32) -> Vec<Client> {
-        match reach {
-            ClientReach::SetOrOneNode if !worker.is_multiple_of(3) => self.of_one_node.clone(),
-            ClientReach::Set | ClientReach::SetOrOneNode => self.of_the_set.clone(),
+    pub(super) fn of(&self, routing: ClientRouting, worker: u32) -> Vec<Client> {
+        match routing {
+            ClientRouting::SetOrOneNode if !worker.is_multiple_of(3) => self.direct.clone(),
+            ClientRouting::Set | ClientRouting::SetOrOneNode => self.replica_set.clone(),
         }
     }
 }
 
 /// Creates a replica set client with majority write concern.
-pub(crate) fn client_of_the_set(cluster: &Cluster) -> TestResult<Client> {
+pub(crate) fn replica_set_client(cluster: &Cluster) -> TestResult<Client> {
     let ports = cluster.public_ports();
     let options = ClientOptions::builder()
         .hosts(ports.iter().map(|port| member::address(*port)).collect::<Vec<_>>())
@@ -60,7 +59,7 @@ pub(crate) fn client_of_the_set(cluster: &Cluster) -> TestResult<Client> {
 }
 
 /// Creates a direct client for one node, whether or not it is primary.
-fn client_of_one_node(cluster: &Cluster, port: u16) -> TestResult<Client> {
+fn direct_client(cluster: &Cluster, port: u16) -> TestResult<Client> {
     let options = ClientOptions::builder()
         .hosts(vec![member::address(port)])
         .direct_connection(true)

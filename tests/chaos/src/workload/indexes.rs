@@ -3,7 +3,7 @@
 //! Only their existence is checked here; `validate` checks their contents after every run.
 
 use super::ledger::LedgerWorkload;
-use super::{ClientKnowledge, DATABASE, FinalState, Worker, Workload, unless_refused};
+use super::{ClientWriteStatus, DATABASE, FinalState, Worker, Workload, unless_rejected};
 use mongodb::bson::{Document, doc};
 use std::collections::BTreeSet;
 
@@ -17,9 +17,9 @@ const PREFIX: &str = "extra-";
 #[derive(Clone, Debug)]
 pub(crate) struct Built {
     name: String,
-    built: ClientKnowledge,
+    built: ClientWriteStatus,
     /// `None` if no drop was attempted.
-    dropped: Option<ClientKnowledge>,
+    dropped: Option<ClientWriteStatus>,
 }
 
 impl Workload for Indexes {
@@ -41,7 +41,8 @@ impl Workload for Indexes {
             let mut one = Built { name: field, built, dropped: None };
             // Retry the drop until it is acknowledged, because a collection can have only a few
             // indexes.
-            while !worker.shared.stopping() && one.dropped != Some(ClientKnowledge::Acknowledged) {
+            while !worker.shared.stopping() && one.dropped != Some(ClientWriteStatus::Acknowledged)
+            {
                 let drop = doc! { "dropIndexes": LedgerWorkload::NAME, "index": &one.name };
                 one.dropped = Some(run(worker, "drop", drop).await);
                 worker.rest_between(20, 200).await;
@@ -55,35 +56,37 @@ impl Workload for Indexes {
         let indexes =
             end.collections.get(LedgerWorkload::NAME).map_or(&[][..], |found| &found.indexes);
         let names = indexes.iter().filter_map(|index| index.get_str("name").ok());
-        let mut there: BTreeSet<&str> = names.filter(|name| name.starts_with(PREFIX)).collect();
+        let mut present: BTreeSet<&str> = names.filter(|name| name.starts_with(PREFIX)).collect();
         let mut findings = Vec::new();
         for one in history {
-            let is_there = there.remove(one.name.as_str());
-            let should_be_there = match (one.built, one.dropped) {
-                (ClientKnowledge::Refused, _) => Some(false),
-                (ClientKnowledge::Acknowledged, None | Some(ClientKnowledge::Refused)) => {
+            let is_present = present.remove(one.name.as_str());
+            let should_exist = match (one.built, one.dropped) {
+                (ClientWriteStatus::Rejected, _) => Some(false),
+                (ClientWriteStatus::Acknowledged, None | Some(ClientWriteStatus::Rejected)) => {
                     Some(true)
                 }
-                (ClientKnowledge::Acknowledged, Some(ClientKnowledge::Acknowledged)) => Some(false),
+                (ClientWriteStatus::Acknowledged, Some(ClientWriteStatus::Acknowledged)) => {
+                    Some(false)
+                }
                 // A build with an unknown outcome may start after the drop.
-                (ClientKnowledge::Nothing, _) | (_, Some(ClientKnowledge::Nothing)) => None,
+                (ClientWriteStatus::Unknown, _) | (_, Some(ClientWriteStatus::Unknown)) => None,
             };
-            if should_be_there.is_some_and(|should| should != is_there) {
-                let found = if is_there { "there" } else { "gone" };
+            if should_exist.is_some_and(|should| should != is_present) {
+                let found = if is_present { "there" } else { "gone" };
                 findings.push(format!("{one:?} is {found}"));
             }
         }
-        findings.extend(there.iter().map(|name| format!("{name} was never built")));
+        findings.extend(present.iter().map(|name| format!("{name} was never built")));
         findings
     }
 }
 
-async fn run(worker: &mut Worker, name: &'static str, mut command: Document) -> ClientKnowledge {
+async fn run(worker: &mut Worker, name: &'static str, mut command: Document) -> ClientWriteStatus {
     command.insert("writeConcern", doc! { "w": "majority" });
     let database = worker.client().database(DATABASE);
     let running =
-        async move { unless_refused(database.run_command(command).await, INDEX_NOT_FOUND) };
-    worker.write_outcome(name, running).await.told()
+        async move { unless_rejected(database.run_command(command).await, INDEX_NOT_FOUND) };
+    worker.write_outcome(name, running).await.status()
 }
 
 #[cfg(test)]
@@ -91,9 +94,13 @@ mod tests {
     use super::super::FinalCollection;
     use super::*;
 
-    fn findings(built: ClientKnowledge, dropped: Option<ClientKnowledge>, there: &[&str]) -> usize {
+    fn findings(
+        built: ClientWriteStatus,
+        dropped: Option<ClientWriteStatus>,
+        present: &[&str],
+    ) -> usize {
         let name = format!("{PREFIX}1");
-        let indexes = there.iter().map(|name| doc! { "name": *name }).collect();
+        let indexes = present.iter().map(|name| doc! { "name": *name }).collect();
         let found = FinalCollection { indexes, ..FinalCollection::default() };
         let end = FinalState { collections: [(LedgerWorkload::NAME.to_owned(), found)].into() };
         Indexes::findings(&[Built { name, built, dropped }], &end).len()
@@ -101,21 +108,21 @@ mod tests {
 
     #[test]
     fn index_exists_between_build_and_drop() {
-        use ClientKnowledge::{Acknowledged, Nothing, Refused};
+        use ClientWriteStatus::{Acknowledged, Rejected, Unknown};
         let (with, without) = (&["_id_", "extra-1"][..], &["_id_"][..]);
         for (built, dropped, right, wrong) in [
             (Acknowledged, None, with, without),
-            (Acknowledged, Some(Refused), with, without),
+            (Acknowledged, Some(Rejected), with, without),
             (Acknowledged, Some(Acknowledged), without, with),
-            (Refused, None, without, with),
+            (Rejected, None, without, with),
         ] {
             assert_eq!(findings(built, dropped, right), 0, "{built:?} {dropped:?}");
             assert_eq!(findings(built, dropped, wrong), 1, "{built:?} {dropped:?}");
         }
-        for there in [with, without] {
-            assert_eq!(findings(Nothing, None, there), 0);
-            assert_eq!(findings(Acknowledged, Some(Nothing), there), 0);
+        for present in [with, without] {
+            assert_eq!(findings(Unknown, None, present), 0);
+            assert_eq!(findings(Acknowledged, Some(Unknown), present), 0);
         }
-        assert_eq!(findings(Refused, None, &["_id_", "extra-2"]), 1);
+        assert_eq!(findings(Rejected, None, &["_id_", "extra-2"]), 1);
     }
 }

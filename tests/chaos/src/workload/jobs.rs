@@ -2,7 +2,7 @@
 //!
 //! No job may be taken twice, skipped or lost. Each queue is used for a few seconds.
 
-use super::{ClientKnowledge, FinalState, Span, Worker, Workload, WorkloadOutcome};
+use super::{ClientWriteStatus, FinalState, Span, Worker, Workload, WorkloadOutcome};
 use mongodb::bson::{Document, doc};
 use mongodb::{Database, IndexModel};
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +21,7 @@ pub(crate) struct JobEvent {
 enum Step {
     Put {
         job: i64,
-        told: ClientKnowledge,
+        status: ClientWriteStatus,
     },
     /// The job that was taken, if any. The outer `None` means that the outcome is unknown.
     Take(Option<Option<i64>>),
@@ -40,7 +40,7 @@ impl Workload for Jobs {
     async fn work(worker: &mut Worker) -> Vec<JobEvent> {
         let mut history = Vec::new();
         while !worker.shared.stopping() {
-            let queue = i64::try_from(worker.shared.turn()).unwrap_or_default();
+            let queue = i64::try_from(worker.shared.period()).unwrap_or_default();
             let done = match worker.random.below(5) {
                 0..=1 => Some(put(worker, queue).await),
                 2..=3 => take(worker, queue).await,
@@ -56,12 +56,12 @@ impl Workload for Jobs {
     fn findings(history: &[JobEvent], end: &FinalState) -> Vec<String> {
         let mut queues: BTreeMap<i64, Queue> = BTreeMap::new();
         for event in history {
-            queues.entry(event.queue).or_default().note(event);
+            queues.entry(event.queue).or_default().record(event);
         }
         for document in end.documents(Self::NAME) {
             let queue = queues.entry(document.get_i64("queue").unwrap_or_default()).or_default();
             let job = document.get_i64("_id").unwrap_or_default();
-            queue.there.insert(job, document.contains_key("taken"));
+            queue.present.insert(job, document.contains_key("taken"));
         }
         queues.values().flat_map(Queue::findings).collect()
     }
@@ -70,7 +70,7 @@ impl Workload for Jobs {
 impl Step {
     fn is_answered(&self) -> bool {
         match self {
-            Step::Put { told, .. } => *told == ClientKnowledge::Acknowledged,
+            Step::Put { status, .. } => *status == ClientWriteStatus::Acknowledged,
             Step::Take(took) => took.is_some(),
         }
     }
@@ -82,7 +82,7 @@ async fn put(worker: &mut Worker, queue: i64) -> JobEvent {
     let document = doc! { "_id": job, "queue": queue, "rank": job };
     let putting = async move { collection.insert_one(document).await };
     let (span, outcome) = worker.timed_write("put", putting).await;
-    JobEvent { queue, span, step: Step::Put { job, told: outcome.told() } }
+    JobEvent { queue, span, step: Step::Put { job, status: outcome.status() } }
 }
 
 async fn take(worker: &mut Worker, queue: i64) -> Option<JobEvent> {
@@ -123,18 +123,18 @@ fn taken(
 /// The history and final state of one queue.
 #[derive(Default)]
 struct Queue {
-    put: BTreeMap<i64, (ClientKnowledge, Span)>,
+    put: BTreeMap<i64, (ClientWriteStatus, Span)>,
     takes: Vec<(Option<i64>, Span)>,
     takes_without_answer: usize,
     /// The jobs that exist at the end, and whether each is marked as taken.
-    there: BTreeMap<i64, bool>,
+    present: BTreeMap<i64, bool>,
 }
 
 impl Queue {
-    fn note(&mut self, event: &JobEvent) {
+    fn record(&mut self, event: &JobEvent) {
         match event.step {
-            Step::Put { job, told } => {
-                self.put.insert(job, (told, event.span));
+            Step::Put { job, status } => {
+                self.put.insert(job, (status, event.span));
             }
             Step::Take(Some(job)) => self.takes.push((job, event.span)),
             Step::Take(None) => self.takes_without_answer += 1,
@@ -150,51 +150,53 @@ impl Queue {
                 findings.push(format!("job {job} was taken twice"));
             }
         }
-        for job in taken.keys().filter(|job| self.there.get(job) == Some(&false)) {
+        for job in taken.keys().filter(|job| self.present.get(job) == Some(&false)) {
             findings.push(format!("job {job} was taken but is still available"));
         }
-        let known: BTreeSet<_> = taken.keys().chain(self.there.keys()).collect();
+        let known: BTreeSet<_> = taken.keys().chain(self.present.keys()).collect();
         for job in known {
             match self.put.get(job) {
                 None => findings.push(format!("job {job} was never enqueued")),
-                Some((ClientKnowledge::Refused, _)) => {
+                Some((ClientWriteStatus::Rejected, _)) => {
                     findings.push(format!("job {job} exists although its insert was rejected"))
                 }
                 Some(_) => {}
             }
         }
-        self.look_for_losses(&taken, &mut findings);
-        self.look_for_passed_over(&taken, &mut findings);
+        self.check_lost(&taken, &mut findings);
+        self.check_skipped(&taken, &mut findings);
         findings
     }
 
     /// Checks that untaken jobs still exist, allowing one loss per take with an unknown outcome.
-    fn look_for_losses(&self, taken: &BTreeMap<i64, Span>, findings: &mut Vec<String>) {
+    fn check_lost(&self, taken: &BTreeMap<i64, Span>, findings: &mut Vec<String>) {
         let gone: Vec<i64> = self
             .put
             .iter()
-            .filter(|(job, (told, _))| {
-                let is_open = self.there.get(job) == Some(&false);
-                *told == ClientKnowledge::Acknowledged && !taken.contains_key(job) && !is_open
+            .filter(|(job, (status, _))| {
+                let is_open = self.present.get(job) == Some(&false);
+                *status == ClientWriteStatus::Acknowledged && !taken.contains_key(job) && !is_open
             })
             .map(|(job, _)| *job)
             .collect();
         if gone.len() > self.takes_without_answer {
             let takes = self.takes_without_answer;
-            findings.push(format!("jobs {gone:?} are missing, but only {takes} takes have an unknown outcome"));
+            findings.push(format!(
+                "jobs {gone:?} are missing, but only {takes} takes have an unknown outcome"
+            ));
         }
     }
 
     /// Checks that no take skipped an earlier job that was available for its whole duration.
-    fn look_for_passed_over(&self, taken: &BTreeMap<i64, Span>, findings: &mut Vec<String>) {
+    fn check_skipped(&self, taken: &BTreeMap<i64, Span>, findings: &mut Vec<String>) {
         for (took, take) in &self.takes {
             let before = took.unwrap_or(i64::MAX);
-            let passed_over = self.put.range(..before).find(|(job, (told, put))| {
+            let passed_over = self.put.range(..before).find(|(job, (status, put))| {
                 let stayed = match taken.get(job) {
                     Some(later) => later.called > take.returned,
-                    None => self.there.get(job) == Some(&false),
+                    None => self.present.get(job) == Some(&false),
                 };
-                *told == ClientKnowledge::Acknowledged && put.returned < take.called && stayed
+                *status == ClientWriteStatus::Acknowledged && put.returned < take.called && stayed
             });
             if let Some((job, _)) = passed_over {
                 findings.push(format!("job {job} was skipped by a take that returned {took:?}"));
@@ -212,7 +214,7 @@ mod tests {
     }
 
     fn put(time: u64, job: i64) -> JobEvent {
-        event(time, Step::Put { job, told: ClientKnowledge::Acknowledged })
+        event(time, Step::Put { job, status: ClientWriteStatus::Acknowledged })
     }
 
     fn took(time: u64, job: i64) -> JobEvent {
@@ -220,8 +222,8 @@ mod tests {
     }
 
     fn findings(history: &[JobEvent], open: &[i64]) -> Vec<String> {
-        let there = open.iter().map(|job| doc! { "_id": *job, "queue": 1_i64 }).collect();
-        Jobs::findings(history, &FinalState::with(Jobs::NAME, there))
+        let present = open.iter().map(|job| doc! { "_id": *job, "queue": 1_i64 }).collect();
+        Jobs::findings(history, &FinalState::with(Jobs::NAME, present))
     }
 
     #[test]
@@ -243,7 +245,7 @@ mod tests {
     #[test]
     fn queue_violations_are_detected() {
         let nothing = event(9, Step::Take(Some(None)));
-        let refused = event(1, Step::Put { job: 1, told: ClientKnowledge::Refused });
+        let refused = event(1, Step::Put { job: 1, status: ClientWriteStatus::Rejected });
         for (history, open, wanted) in [
             (vec![put(1, 1), took(2, 1), took(3, 1)], &[][..], "job 1 was taken twice"),
             (vec![put(1, 1), took(2, 1)], &[1], "was taken but is still available"),

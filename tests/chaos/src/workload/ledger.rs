@@ -1,6 +1,6 @@
 //! Workload: unique inserts. Every acknowledged insert must exist at the end, and no rejected one.
 
-use super::{ClientKnowledge, FinalState, Worker, Workload};
+use super::{ClientWriteStatus, FinalState, Worker, Workload};
 use mongodb::Database;
 use mongodb::IndexModel;
 use mongodb::bson::doc;
@@ -12,7 +12,7 @@ pub(crate) struct LedgerWorkload;
 #[derive(Clone, Debug)]
 pub(crate) struct InsertedDocument {
     id: String,
-    told: ClientKnowledge,
+    status: ClientWriteStatus,
 }
 
 impl Workload for LedgerWorkload {
@@ -37,15 +37,15 @@ impl Workload for LedgerWorkload {
             let entry = doc! { "_id": &id, "worker": i64::from(worker.number), "n": n };
             let inserting = async move { collection.insert_one(entry).await };
             let outcome = worker.write_outcome("insert", inserting).await;
-            history.push(InsertedDocument { id, told: outcome.told() });
+            history.push(InsertedDocument { id, status: outcome.status() });
             worker.rest(!outcome.is_ok()).await;
         }
         history
     }
 
     fn findings(history: &[InsertedDocument], end: &FinalState) -> Vec<String> {
-        let told: BTreeMap<&str, ClientKnowledge> =
-            history.iter().map(|inserted| (inserted.id.as_str(), inserted.told)).collect();
+        let status: BTreeMap<&str, ClientWriteStatus> =
+            history.iter().map(|inserted| (inserted.id.as_str(), inserted.status)).collect();
         let mut findings = Vec::new();
         let mut seen = BTreeSet::new();
         for document in end.documents(Self::NAME) {
@@ -53,16 +53,16 @@ impl Workload for LedgerWorkload {
             if !seen.insert(id) {
                 findings.push(format!("{id} exists twice"));
             }
-            match told.get(id) {
+            match status.get(id) {
                 None => findings.push(format!("{document} was never inserted")),
-                Some(ClientKnowledge::Refused) => {
+                Some(ClientWriteStatus::Rejected) => {
                     findings.push(format!("{id} exists although its insert was rejected"));
                 }
-                Some(ClientKnowledge::Acknowledged | ClientKnowledge::Nothing) => {}
+                Some(ClientWriteStatus::Acknowledged | ClientWriteStatus::Unknown) => {}
             }
         }
-        for (id, told) in told {
-            if told == ClientKnowledge::Acknowledged && !seen.contains(id) {
+        for (id, status) in status {
+            if status == ClientWriteStatus::Acknowledged && !seen.contains(id) {
                 findings.push(format!("{id} was acknowledged but is lost"));
             }
         }
@@ -76,14 +76,14 @@ mod tests {
 
     fn findings(ids: &[&str]) -> Vec<String> {
         let history = [
-            ("a", ClientKnowledge::Acknowledged),
-            ("b", ClientKnowledge::Acknowledged),
-            ("c", ClientKnowledge::Nothing),
-            ("d", ClientKnowledge::Refused),
+            ("a", ClientWriteStatus::Acknowledged),
+            ("b", ClientWriteStatus::Acknowledged),
+            ("c", ClientWriteStatus::Unknown),
+            ("d", ClientWriteStatus::Rejected),
         ];
-        let history = history.map(|(id, told)| InsertedDocument { id: id.to_owned(), told });
-        let there = ids.iter().map(|id| doc! { "_id": *id }).collect();
-        LedgerWorkload::findings(&history, &FinalState::with(LedgerWorkload::NAME, there))
+        let history = history.map(|(id, status)| InsertedDocument { id: id.to_owned(), status });
+        let present = ids.iter().map(|id| doc! { "_id": *id }).collect();
+        LedgerWorkload::findings(&history, &FinalState::with(LedgerWorkload::NAME, present))
     }
 
     #[test]

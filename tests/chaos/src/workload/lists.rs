@@ -6,9 +6,9 @@
 
 mod plan;
 
-use super::sessions::hand_on;
-use super::stream::{FollowedStream, LATEST, LastValue, WatchedScope};
-use super::{ClientKnowledge, FinalState, Worker, Workload};
+use super::change_stream::{FINAL_WRITE_TIMEOUT, FollowedStream, LastValue, WatchedScope};
+use super::sessions::inherit_times;
+use super::{ClientWriteStatus, FinalState, Worker, Workload};
 use mongodb::ClientSession;
 use mongodb::bson::{Bson, Document};
 use mongodb::change_stream::event::ChangeStreamEvent;
@@ -27,7 +27,7 @@ const CLIENTS: u32 = 4;
 pub(crate) enum ListEvent {
     Done(ObservedTransaction),
     /// All events that one change stream reported.
-    Told(ObservedStream),
+    Stream(ObservedStream),
 }
 
 impl Workload for ListsWorkload {
@@ -37,19 +37,27 @@ impl Workload for ListsWorkload {
     type Event = ListEvent;
 
     async fn work(worker: &mut Worker) -> Vec<ListEvent> {
-        let of_this = FollowedStream::open(worker, WatchedScope::Collection(Self::NAME)).await;
-        let of_all = FollowedStream::open(worker, WatchedScope::Deployment(Self::NAME)).await;
-        let Some((of_this, of_all)) = of_this.zip(of_all) else { return Vec::new() };
+        let collection_stream =
+            FollowedStream::open(worker, WatchedScope::Collection(Self::NAME)).await;
+        let deployment_stream =
+            FollowedStream::open(worker, WatchedScope::Deployment(Self::NAME)).await;
+        let Some((collection_stream, deployment_stream)) = collection_stream.zip(deployment_stream)
+        else {
+            return Vec::new();
+        };
         let (mut one, mut other, last) = (worker.helper(), worker.helper(), LastValue::new());
-        let (mut history, of_this, of_all) = tokio::join!(
+        let (mut history, collection_stream, deployment_stream) = tokio::join!(
             use_lists(worker, &last),
-            of_this.follow(&mut one, value_in, &last),
-            of_all.follow(&mut other, value_in, &last),
+            collection_stream.follow(&mut one, value_in, &last),
+            deployment_stream.follow(&mut other, value_in, &last),
         );
         worker.counts.add(&one.counts);
         worker.counts.add(&other.counts);
-        for (name, told) in [("the collection stream", of_this), ("the deployment stream", of_all)] {
-            history.push(ListEvent::Told(ObservedStream { name, told }));
+        for (name, reported) in [
+            ("the collection stream", collection_stream),
+            ("the deployment stream", deployment_stream),
+        ] {
+            history.push(ListEvent::Stream(ObservedStream { name, reported }));
         }
         history
     }
@@ -59,7 +67,7 @@ impl Workload for ListsWorkload {
         for event in history {
             match event {
                 ListEvent::Done(transaction) => transactions.push(transaction.clone()),
-                ListEvent::Told(stream) => streams.push(stream.clone()),
+                ListEvent::Stream(stream) => streams.push(stream.clone()),
             }
         }
         let lists = end.documents(Self::NAME).iter();
@@ -67,7 +75,7 @@ impl Workload for ListsWorkload {
         let lists: BTreeMap<i64, Vec<i64>> = lists.collect();
         let clock = |time: u64| format!("{:.3} ms", time as f64 / 1e6);
         let found = anomalies(&transactions, &lists, &streams);
-        found.iter().map(|anomaly| anomaly.story(&transactions, clock)).collect()
+        found.iter().map(|anomaly| anomaly.describe(&transactions, clock)).collect()
     }
 }
 
@@ -114,7 +122,7 @@ impl ListClient {
         let mut history = Vec::new();
         while !self.worker.shared.stopping() {
             let plan = ListPlan::any(&mut self.worker);
-            history.extend(self.carry_out(&plan).await.map(ListEvent::Done));
+            history.extend(self.execute(&plan).await.map(ListEvent::Done));
             self.worker.rest_between(10, 40).await;
         }
         history
@@ -122,10 +130,10 @@ impl ListClient {
 
     /// Appends until one append is acknowledged.
     async fn write_last(&mut self, last: &LastValue) -> Vec<ListEvent> {
-        let (mut history, latest) = (Vec::new(), Instant::now() + LATEST);
+        let (mut history, latest) = (Vec::new(), Instant::now() + FINAL_WRITE_TIMEOUT);
         while last.get().is_none() {
             let (plan, value) = ListPlan::one_append(&mut self.worker);
-            let done = self.carry_out(&plan).await;
+            let done = self.execute(&plan).await;
             let is_committed =
                 done.as_ref().is_some_and(|done| done.outcome == CommitOutcome::Committed);
             if is_committed || Instant::now() > latest {
@@ -138,22 +146,23 @@ impl ListClient {
     }
 
     /// Executes a plan. Returns `None` if it produced no recorded action.
-    async fn carry_out(&mut self, plan: &ListPlan) -> Option<ObservedTransaction> {
+    async fn execute(&mut self, plan: &ListPlan) -> Option<ObservedTransaction> {
         let client = self.worker.client();
         let starting = async move { client.start_session().await };
         let mut session = self.worker.outcome("start", starting).await.answer()?;
         if let Some(before) = &self.session {
-            hand_on(before, &mut session);
+            inherit_times(before, &mut session);
         }
         // Dropping the previous session aborts any transaction that it left open.
         let session = self.session.insert(session);
         let begun = self.worker.shared.now();
-        let ListAttempt { actions, told } = plan.carry_out(&mut self.worker, session).await;
+        let ListAttempt { actions, status: reported } =
+            plan.execute(&mut self.worker, session).await;
         let ended = self.worker.shared.now();
-        let outcome = match told {
-            ClientKnowledge::Acknowledged => CommitOutcome::Committed,
-            ClientKnowledge::Refused => CommitOutcome::Aborted,
-            ClientKnowledge::Nothing => CommitOutcome::Unknown,
+        let outcome = match reported {
+            ClientWriteStatus::Acknowledged => CommitOutcome::Committed,
+            ClientWriteStatus::Rejected => CommitOutcome::Aborted,
+            ClientWriteStatus::Unknown => CommitOutcome::Unknown,
         };
         let (client, recency) = (self.number, Recency::Session(self.number));
         let done = ObservedTransaction { client, recency, begun, ended, outcome, actions };
@@ -169,7 +178,7 @@ mod tests {
 
     /// Checks a history of two appends to one list, given the list's final contents and a stream's
     /// events.
-    fn findings(there: &[i64], told: &[i64]) -> Vec<String> {
+    fn findings(present: &[i64], reported: &[i64]) -> Vec<String> {
         let appended = |value: i64| {
             ListEvent::Done(ObservedTransaction {
                 client: 0,
@@ -180,9 +189,9 @@ mod tests {
                 actions: vec![ListAction::Append { key: 7, value }],
             })
         };
-        let stream = ObservedStream { name: "it", told: told.to_vec() };
-        let history = [appended(1), appended(2), ListEvent::Told(stream)];
-        let list = doc! { "_id": 7_i64, "values": there.to_vec() };
+        let stream = ObservedStream { name: "it", reported: reported.to_vec() };
+        let history = [appended(1), appended(2), ListEvent::Stream(stream)];
+        let list = doc! { "_id": 7_i64, "values": present.to_vec() };
         ListsWorkload::findings(&history, &FinalState::with(ListsWorkload::NAME, vec![list]))
     }
 
@@ -194,9 +203,7 @@ mod tests {
             ["lost write: T1 was acknowledged, and its 2 in 7 is lost\n  \
               T1 client 0 1.000 ms .. 2.500 ms committed: append 2 to 7"]
         );
-        assert!(
-            findings(&[1, 2], &[1])[0].starts_with("incorrect change stream: it missed 2")
-        );
+        assert!(findings(&[1, 2], &[1])[0].starts_with("incorrect change stream: it missed 2"));
     }
 
     #[test]

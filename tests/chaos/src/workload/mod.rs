@@ -5,64 +5,64 @@
 
 mod bulk;
 mod capped;
+mod catalog_changes;
+mod catch_up;
+mod change_stream;
 mod changes;
 mod clients;
-mod copies;
-mod crew;
-mod expiring;
 mod final_state;
 mod indexes;
 mod jobs;
 mod ledger;
 mod lists;
-mod moves;
-mod names;
+mod multi_writes;
 mod outcome;
 mod register;
+mod renames;
+mod runner;
 mod scans;
 mod sessions;
 mod snapshots;
-mod stream;
-mod sweeps;
 mod tally;
 mod transaction;
 mod transfers;
+mod ttl;
 mod worker;
 
-pub(crate) use clients::{ClientReach, Clients, client_of_the_set};
-pub(crate) use crew::{Crew, CrewAtWork, Harvest, Workload};
+pub(crate) use clients::{ClientRouting, Clients, replica_set_client};
 pub(crate) use final_state::{FinalCollection, FinalState};
 pub(crate) use outcome::{
-    ClientKnowledge, OutcomeCounts, WorkloadOutcome, refused_with, unless_refused,
+    ClientWriteStatus, OutcomeCounts, WorkloadOutcome, rejected_with, unless_rejected,
 };
-pub(crate) use worker::{CrewShared, DATABASE, Span, Worker};
+pub(crate) use runner::{RunningWorkload, Workload, WorkloadResult, WorkloadSpec};
+pub(crate) use worker::{DATABASE, SharedRunState, Span, Worker};
 
 /// The workloads that run concurrently, with their worker counts.
-pub(crate) const CREWS: &[Crew] = &[
-    Crew::of::<ledger::LedgerWorkload>(2, ClientReach::Set),
-    Crew::of::<tally::TallyWorkload>(2, ClientReach::Set),
-    Crew::of::<register::Registers>(5, ClientReach::SetOrOneNode),
-    Crew::of::<register::UniqueValues>(4, ClientReach::SetOrOneNode),
-    Crew::of::<jobs::Jobs>(3, ClientReach::SetOrOneNode),
-    Crew::of::<sweeps::Sweeps>(1, ClientReach::Set),
-    Crew::of::<bulk::Bulk>(1, ClientReach::Set),
-    Crew::of::<capped::CappedWorkload>(2, ClientReach::Set),
-    Crew::of::<expiring::Expiring>(1, ClientReach::Set),
-    Crew::of::<names::Names>(3, ClientReach::SetOrOneNode),
-    Crew::of::<moves::Moves>(2, ClientReach::Set),
-    Crew::of::<indexes::Indexes>(1, ClientReach::Set),
-    Crew::of::<sessions::SessionsWorkload>(2, ClientReach::Set),
-    Crew::of::<snapshots::Snapshots>(1, ClientReach::Set),
-    Crew::of::<transfers::Transfers>(3, ClientReach::Set),
-    Crew::of::<scans::Scans>(1, ClientReach::Set),
-    Crew::of::<changes::ChangesWorkload>(1, ClientReach::Set),
-    Crew::of::<lists::ListsWorkload>(1, ClientReach::Set),
+pub(crate) const WORKLOADS: &[WorkloadSpec] = &[
+    WorkloadSpec::of::<ledger::LedgerWorkload>(2, ClientRouting::Set),
+    WorkloadSpec::of::<tally::TallyWorkload>(2, ClientRouting::Set),
+    WorkloadSpec::of::<register::Registers>(5, ClientRouting::SetOrOneNode),
+    WorkloadSpec::of::<register::UniqueValues>(4, ClientRouting::SetOrOneNode),
+    WorkloadSpec::of::<jobs::Jobs>(3, ClientRouting::SetOrOneNode),
+    WorkloadSpec::of::<multi_writes::Sweeps>(1, ClientRouting::Set),
+    WorkloadSpec::of::<bulk::Bulk>(1, ClientRouting::Set),
+    WorkloadSpec::of::<capped::CappedWorkload>(2, ClientRouting::Set),
+    WorkloadSpec::of::<ttl::Expiring>(1, ClientRouting::Set),
+    WorkloadSpec::of::<catalog_changes::Names>(3, ClientRouting::SetOrOneNode),
+    WorkloadSpec::of::<renames::RenameWorkload>(2, ClientRouting::Set),
+    WorkloadSpec::of::<indexes::Indexes>(1, ClientRouting::Set),
+    WorkloadSpec::of::<sessions::SessionsWorkload>(2, ClientRouting::Set),
+    WorkloadSpec::of::<snapshots::Snapshots>(1, ClientRouting::Set),
+    WorkloadSpec::of::<transfers::Transfers>(3, ClientRouting::Set),
+    WorkloadSpec::of::<scans::Scans>(1, ClientRouting::Set),
+    WorkloadSpec::of::<changes::ChangesWorkload>(1, ClientRouting::Set),
+    WorkloadSpec::of::<lists::ListsWorkload>(1, ClientRouting::Set),
 ];
 
 /// The workloads for runs with aggressive log truncation, where ordinary change streams could not
 /// resume.
-pub(crate) const FORGETFUL_CREWS: &[Crew] = &[
-    Crew::of::<copies::CopiesWorkload>(3, ClientReach::SetOrOneNode),
-    Crew::of::<ledger::LedgerWorkload>(1, ClientReach::Set),
-    Crew::of::<sweeps::Sweeps>(1, ClientReach::Set),
+pub(crate) const TRUNCATING_WORKLOADS: &[WorkloadSpec] = &[
+    WorkloadSpec::of::<catch_up::CopiesWorkload>(3, ClientRouting::SetOrOneNode),
+    WorkloadSpec::of::<ledger::LedgerWorkload>(1, ClientRouting::Set),
+    WorkloadSpec::of::<multi_writes::Sweeps>(1, ClientRouting::Set),
 ];

@@ -16,12 +16,12 @@ pub(crate) enum WorkloadOutcome<T> {
 
 /// What the client knows about a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum ClientKnowledge {
+pub(crate) enum ClientWriteStatus {
     Acknowledged,
     /// The write definitely did not take effect.
-    Refused,
+    Rejected,
     /// The write may have taken effect, or may still.
-    Nothing,
+    Unknown,
 }
 
 /// The error codes of a node that is not primary.
@@ -57,8 +57,8 @@ const ABORTS_TRANSACTION: &[i32] = &[112, 251];
 
 /// Whether a fault or a concurrent transaction explains this error of a transaction.
 pub(crate) fn is_expected_in_transaction(error: &Error) -> bool {
-    ABORTS_TRANSACTION.iter().any(|code| refused_with(error, *code))
-        || !told_by("", error).starts_with(UNEXPECTED)
+    ABORTS_TRANSACTION.iter().any(|code| rejected_with(error, *code))
+        || !error_label("", error).starts_with(UNEXPECTED)
 }
 
 impl<T> WorkloadOutcome<T> {
@@ -66,11 +66,11 @@ impl<T> WorkloadOutcome<T> {
         match result {
             Ok(value) => WorkloadOutcome::Ok(value),
             Err(error) => {
-                let told = told_by(workload, &error);
-                if surely_not_done(&error) {
-                    WorkloadOutcome::Failed(told)
+                let status = error_label(workload, &error);
+                if is_definite_failure(&error) {
+                    WorkloadOutcome::Failed(status)
                 } else {
-                    WorkloadOutcome::Unknown(told)
+                    WorkloadOutcome::Unknown(status)
                 }
             }
         }
@@ -80,18 +80,18 @@ impl<T> WorkloadOutcome<T> {
         matches!(self, WorkloadOutcome::Ok(_))
     }
 
-    pub(crate) fn told(&self) -> ClientKnowledge {
+    pub(crate) fn status(&self) -> ClientWriteStatus {
         match self {
-            WorkloadOutcome::Ok(_) => ClientKnowledge::Acknowledged,
-            WorkloadOutcome::Failed(_) => ClientKnowledge::Refused,
-            WorkloadOutcome::Unknown(_) => ClientKnowledge::Nothing,
+            WorkloadOutcome::Ok(_) => ClientWriteStatus::Acknowledged,
+            WorkloadOutcome::Failed(_) => ClientWriteStatus::Rejected,
+            WorkloadOutcome::Unknown(_) => ClientWriteStatus::Unknown,
         }
     }
 
     /// Returns the status of a multi-statement write. Any error makes it unknown, since earlier
     /// statements may have been applied.
-    pub(crate) fn told_of_many(&self) -> ClientKnowledge {
-        if self.is_ok() { ClientKnowledge::Acknowledged } else { ClientKnowledge::Nothing }
+    pub(crate) fn status_of_many(&self) -> ClientWriteStatus {
+        if self.is_ok() { ClientWriteStatus::Acknowledged } else { ClientWriteStatus::Unknown }
     }
 
     pub(crate) fn answer(self) -> Option<T> {
@@ -103,53 +103,55 @@ impl<T> WorkloadOutcome<T> {
 }
 
 /// Returns whether the server rejected the operation with this code.
-pub(crate) fn refused_with(error: &Error, code: i32) -> bool {
+pub(crate) fn rejected_with(error: &Error, code: i32) -> bool {
     match error.kind.as_ref() {
-        ErrorKind::Command(refusal) => refusal.code == code,
-        ErrorKind::Write(WriteFailure::WriteError(refusal)) => refusal.code == code,
+        ErrorKind::Command(rejection) => rejection.code == code,
+        ErrorKind::Write(WriteFailure::WriteError(rejection)) => rejection.code == code,
         _ => false,
     }
 }
 
 /// Converts a rejection with this code to `Ok(None)`.
-pub(crate) fn unless_refused<T>(
+pub(crate) fn unless_rejected<T>(
     result: mongodb::error::Result<T>,
     code: i32,
 ) -> mongodb::error::Result<Option<T>> {
     match result {
-        Err(error) if refused_with(&error, code) => Ok(None),
+        Err(error) if rejected_with(&error, code) => Ok(None),
         other => other.map(Some),
     }
 }
 
-fn surely_not_done(error: &Error) -> bool {
+fn is_definite_failure(error: &Error) -> bool {
     match error.kind.as_ref() {
         // No server was selected, so nothing was sent.
         ErrorKind::ServerSelection { .. } => true,
-        ErrorKind::Command(refusal) => NOT_PRIMARY.contains(&refusal.code),
-        ErrorKind::Write(WriteFailure::WriteError(refusal)) => refusal.code == DUPLICATE_KEY,
+        ErrorKind::Command(rejection) => NOT_PRIMARY.contains(&rejection.code),
+        ErrorKind::Write(WriteFailure::WriteError(rejection)) => rejection.code == DUPLICATE_KEY,
         _ => false,
     }
 }
 
 /// Returns a label for an error, without the details that vary between errors of one kind.
-fn told_by(workload: &str, error: &Error) -> String {
+fn error_label(workload: &str, error: &Error) -> String {
     match error.kind.as_ref() {
-        ErrorKind::Command(refusal) => coded(workload, "command", refusal.code, &refusal.message),
-        ErrorKind::Write(WriteFailure::WriteError(refusal)) => {
-            coded(workload, "write", refusal.code, &refusal.message)
+        ErrorKind::Command(rejection) => {
+            coded(workload, "command", rejection.code, &rejection.message)
         }
-        ErrorKind::Write(WriteFailure::WriteConcernError(refusal)) => {
-            coded(workload, "write concern", refusal.code, &refusal.message)
+        ErrorKind::Write(WriteFailure::WriteError(rejection)) => {
+            coded(workload, "write", rejection.code, &rejection.message)
         }
-        ErrorKind::InsertMany(refusals) => {
-            let concern = refusals.write_concern_error.iter().map(|e| (e.code, &e.message));
-            let errors = refusals.write_errors.iter().flatten().map(|e| (e.code, &e.message));
+        ErrorKind::Write(WriteFailure::WriteConcernError(rejection)) => {
+            coded(workload, "write concern", rejection.code, &rejection.message)
+        }
+        ErrorKind::InsertMany(rejections) => {
+            let concern = rejections.write_concern_error.iter().map(|e| (e.code, &e.message));
+            let errors = rejections.write_errors.iter().flatten().map(|e| (e.code, &e.message));
             coded_first(workload, "insert many", errors.chain(concern), error)
         }
-        ErrorKind::BulkWrite(refusals) => {
-            let concern = refusals.write_concern_errors.iter().map(|e| (e.code, &e.message));
-            let errors = refusals.write_errors.values().map(|e| (e.code, &e.message));
+        ErrorKind::BulkWrite(rejections) => {
+            let concern = rejections.write_concern_errors.iter().map(|e| (e.code, &e.message));
+            let errors = rejections.write_errors.values().map(|e| (e.code, &e.message));
             coded_first(workload, "bulk", errors.chain(concern), error)
         }
         ErrorKind::ServerSelection { .. } => "server selection failed".to_owned(),
@@ -163,16 +165,16 @@ fn told_by(workload: &str, error: &Error) -> String {
 fn coded_first<'e>(
     workload: &str,
     what: &str,
-    mut refusals: impl Iterator<Item = (i32, &'e String)>,
+    mut rejections: impl Iterator<Item = (i32, &'e String)>,
     error: &Error,
 ) -> String {
     let source = std::error::Error::source(error).and_then(|source| {
         let boxed = source.downcast_ref::<Box<Error>>().map(AsRef::as_ref);
         boxed.or_else(|| source.downcast_ref::<Error>())
     });
-    match (refusals.next(), source) {
+    match (rejections.next(), source) {
         (Some((code, message)), _) => coded(workload, what, code, message),
-        (None, Some(source)) => told_by(workload, source),
+        (None, Some(source)) => error_label(workload, source),
         (None, None) => format!("{UNEXPECTED}{error}"),
     }
 }
@@ -195,7 +197,7 @@ pub(crate) struct OutcomeCounts {
     pub(crate) failed: u64,
     pub(crate) unknown: u64,
     /// Errors by label.
-    pub(crate) told: BTreeMap<String, u64>,
+    pub(crate) status: BTreeMap<String, u64>,
 }
 
 impl OutcomeCounts {
@@ -207,13 +209,13 @@ impl OutcomeCounts {
     ) {
         match outcome {
             WorkloadOutcome::Ok(_) => self.saw(workload, operation),
-            WorkloadOutcome::Failed(told) => {
+            WorkloadOutcome::Failed(status) => {
                 self.failed += 1;
-                self.was_told(workload, operation, "failed", told);
+                self.count_error(workload, operation, "failed", status);
             }
-            WorkloadOutcome::Unknown(told) => {
+            WorkloadOutcome::Unknown(status) => {
                 self.unknown += 1;
-                self.was_told(workload, operation, "unknown", told);
+                self.count_error(workload, operation, "unknown", status);
             }
         }
     }
@@ -222,13 +224,13 @@ impl OutcomeCounts {
         *self.ok.entry((workload, what)).or_default() += 1;
     }
 
-    fn was_told(&mut self, workload: &str, operation: &str, outcome: &str, told: &str) {
+    fn count_error(&mut self, workload: &str, operation: &str, outcome: &str, status: &str) {
         // Only unexpected errors are counted per workload and operation.
-        let told = match told.strip_prefix(UNEXPECTED) {
+        let status = match status.strip_prefix(UNEXPECTED) {
             Some(rest) => format!("{UNEXPECTED}{workload}, {operation}: {rest}"),
-            None => format!("{outcome}: {told}"),
+            None => format!("{outcome}: {status}"),
         };
-        *self.told.entry(told).or_default() += 1;
+        *self.status.entry(status).or_default() += 1;
     }
 
     pub(crate) fn add(&mut self, other: &OutcomeCounts) {
@@ -237,8 +239,8 @@ impl OutcomeCounts {
         }
         self.failed += other.failed;
         self.unknown += other.unknown;
-        for (told, count) in &other.told {
-            *self.told.entry(told.clone()).or_default() += count;
+        for (status, count) in &other.status {
+            *self.status.entry(status.clone()).or_default() += count;
         }
     }
 
@@ -248,9 +250,9 @@ impl OutcomeCounts {
 
     /// Returns the errors that no fault explains.
     pub(crate) fn unexpected(&self) -> impl Iterator<Item = String> {
-        self.told
+        self.status
             .iter()
-            .filter(|(told, _)| told.starts_with(UNEXPECTED))
-            .map(|(told, count)| format!("{count} times {told}"))
+            .filter(|(status, _)| status.starts_with(UNEXPECTED))
+            .map(|(status, count)| format!("{count} times {status}"))
     }
 }

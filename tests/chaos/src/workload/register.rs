@@ -9,18 +9,18 @@ use super::{FinalState, Worker, Workload, WorkloadOutcome};
 use mongodb::bson::doc;
 use mongodb::options::IndexOptions;
 use mongodb::{Database, IndexModel};
-use operations::{Asked, RegisterPlace};
+use operations::{RegisterLocation, RegisterRequest};
 use quire_check::{
     ObservedOperation, Register, RegisterAction, SearchLimits, SearchVerdict, by_key, check,
 };
 use std::collections::BTreeMap;
 
 /// Number of registers in use at a time.
-const AT_ONCE: usize = 3;
+const ACTIVE_REGISTERS: usize = 3;
 
 /// One operation on one register.
 #[derive(Clone, Debug)]
-pub(crate) struct Used {
+pub(crate) struct RegisterEvent {
     register: String,
     operation: ObservedOperation<RegisterAction>,
 }
@@ -39,30 +39,31 @@ const OPERATIONS: &[&str] = &[
 
 pub(crate) struct Registers;
 
-const BY_ID: RegisterPlace = RegisterPlace { collection: Registers::NAME, key: "_id" };
+const BY_ID: RegisterLocation = RegisterLocation { collection: Registers::NAME, key: "_id" };
 
 impl Workload for Registers {
     const NAME: &'static str = "registers";
     const OPERATIONS: &'static [&'static str] = OPERATIONS;
-    type Event = Used;
+    type Event = RegisterEvent;
 
-    async fn work(worker: &mut Worker) -> Vec<Used> {
+    async fn work(worker: &mut Worker) -> Vec<RegisterEvent> {
         use_registers(worker, BY_ID).await
     }
 
-    fn findings(history: &[Used], end: &FinalState) -> Vec<String> {
+    fn findings(history: &[RegisterEvent], end: &FinalState) -> Vec<String> {
         findings(history, BY_ID, end)
     }
 }
 
 pub(crate) struct UniqueValues;
 
-const BY_UNIQUE_VALUE: RegisterPlace = RegisterPlace { collection: UniqueValues::NAME, key: "key" };
+const BY_UNIQUE_VALUE: RegisterLocation =
+    RegisterLocation { collection: UniqueValues::NAME, key: "key" };
 
 impl Workload for UniqueValues {
     const NAME: &'static str = "unique values";
     const OPERATIONS: &'static [&'static str] = OPERATIONS;
-    type Event = Used;
+    type Event = RegisterEvent;
 
     async fn prepare(database: Database) -> mongodb::error::Result<()> {
         let unique = IndexOptions::builder().unique(true).build();
@@ -71,41 +72,47 @@ impl Workload for UniqueValues {
         database.collection::<()>(Self::NAME).create_index(index).await.map(|_| ())
     }
 
-    async fn work(worker: &mut Worker) -> Vec<Used> {
+    async fn work(worker: &mut Worker) -> Vec<RegisterEvent> {
         use_registers(worker, BY_UNIQUE_VALUE).await
     }
 
-    fn findings(history: &[Used], end: &FinalState) -> Vec<String> {
+    fn findings(history: &[RegisterEvent], end: &FinalState) -> Vec<String> {
         findings(history, BY_UNIQUE_VALUE, end)
     }
 }
 
 /// Operates on registers until the run stops.
-async fn use_registers(worker: &mut Worker, place: RegisterPlace) -> Vec<Used> {
+async fn use_registers(worker: &mut Worker, location: RegisterLocation) -> Vec<RegisterEvent> {
     let mut history = Vec::new();
     // The register and value that this worker saw last, used as the expected value of a
     // compare-and-swap.
     let mut seen: (String, i64) = (String::new(), 0);
     while !worker.shared.stopping() {
-        let register =
-            format!("register-{}-{}", worker.shared.turn(), worker.random.below(AT_ONCE));
+        let register = format!(
+            "register-{}-{}",
+            worker.shared.period(),
+            worker.random.below(ACTIVE_REGISTERS)
+        );
         let expected = (seen.0 == register).then_some(seen.1);
-        let asked = Asked::any(worker, place, &register, expected);
-        let operation = ask(worker, asked).await;
+        let request = RegisterRequest::any(worker, location, &register, expected);
+        let operation = execute(worker, request).await;
         let answered = operation.as_ref().is_some_and(|operation| operation.returned.is_some());
         if let Some(operation) = operation {
             if let Some(value) = value_after(&operation) {
                 seen = (register.clone(), value);
             }
-            history.push(Used { register, operation });
+            history.push(RegisterEvent { register, operation });
         }
         worker.rest(!answered).await;
     }
     history
 }
 
-async fn ask(worker: &mut Worker, asked: Asked) -> Option<ObservedOperation<RegisterAction>> {
-    let Asked { name, unanswered, running } = asked;
+async fn execute(
+    worker: &mut Worker,
+    request: RegisterRequest,
+) -> Option<ObservedOperation<RegisterAction>> {
+    let RegisterRequest { name, unanswered, running } = request;
     let called = worker.shared.now();
     let outcome = match unanswered {
         Some(_) => worker.write_outcome(name, running).await,
@@ -117,7 +124,7 @@ async fn ask(worker: &mut Worker, asked: Asked) -> Option<ObservedOperation<Regi
             if matches!(action, RegisterAction::Insert { inserted: Some(false), .. }) {
                 worker.saw("insert rejected");
             }
-            Some(ObservedOperation::answered(worker.number, called, returned, action))
+            Some(ObservedOperation::completed(worker.number, called, returned, action))
         }
         WorkloadOutcome::Failed(_) => None,
         WorkloadOutcome::Unknown(_) => {
@@ -139,17 +146,21 @@ fn value_after(operation: &ObservedOperation<RegisterAction>) -> Option<i64> {
     }
 }
 
-fn findings(history: &[Used], place: RegisterPlace, end: &FinalState) -> Vec<String> {
+fn findings(
+    history: &[RegisterEvent],
+    location: RegisterLocation,
+    end: &FinalState,
+) -> Vec<String> {
     let mut findings = Vec::new();
     let mut values: BTreeMap<&str, i64> = BTreeMap::new();
-    for document in end.documents(place.collection) {
-        let register = document.get_str(place.key).unwrap_or_default();
+    for document in end.documents(location.collection) {
+        let register = document.get_str(location.key).unwrap_or_default();
         let value = document.get_i64("value").unwrap_or_default();
         if values.insert(register, value).is_some() {
             findings.push(format!("{register} exists twice"));
         }
     }
-    let operations = history.iter().map(|used| (used.register.as_str(), used.operation.clone()));
+    let operations = history.iter().map(|event| (event.register.as_str(), event.operation.clone()));
     let mut undecided = 0;
     for (register, mut history) in by_key(operations) {
         // Treat the final value as one more read, so that a lost write is detected.
@@ -157,14 +168,14 @@ fn findings(history: &[Used], place: RegisterPlace, end: &FinalState) -> Vec<Str
         let after =
             history.iter().map(|operation| operation.called.max(operation.returned.unwrap_or(0)));
         let after = after.max().unwrap_or(0).saturating_add(1);
-        history.push(ObservedOperation::answered(0, after, after, last));
+        history.push(ObservedOperation::completed(0, after, after, last));
         history.sort_by_key(|operation| operation.called);
         match check(&Register, &history, SearchLimits::default()) {
             SearchVerdict::Linearizable => {}
             SearchVerdict::Undecided => undecided += 1,
             SearchVerdict::Violation(witness) => {
-                let story = story(&history, witness.stuck);
-                findings.push(format!("{register} is not linearizable:\n{story}"));
+                let history_excerpt = history_excerpt(&history, witness.stuck);
+                findings.push(format!("{register} is not linearizable:\n{history_excerpt}"));
             }
         }
     }
@@ -175,19 +186,23 @@ fn findings(history: &[Used], place: RegisterPlace, end: &FinalState) -> Vec<Str
 }
 
 /// Formats the operations around the one that could not be linearized.
-pub(super) fn story<A: std::fmt::Debug>(history: &[ObservedOperation<A>], stuck: usize) -> String {
+pub(super) fn history_excerpt<A: std::fmt::Debug>(
+    history: &[ObservedOperation<A>],
+    stuck: usize,
+) -> String {
     const AROUND: usize = 12;
     let from = stuck.saturating_sub(AROUND);
     let milliseconds = |time: u64| time as f64 / 1e6;
-    let lines = history.iter().enumerate().skip(from).take(2 * AROUND).map(|(place, operation)| {
-        let mark = if place == stuck { ">" } else { " " };
-        let end = match operation.returned {
-            Some(returned) => format!("{:.3}", milliseconds(returned)),
-            None => "unknown".to_owned(),
-        };
-        let (client, called) = (operation.client, milliseconds(operation.called));
-        format!("  {mark} client {client} {called:.3} .. {end} ms {:?}", operation.action)
-    });
+    let lines =
+        history.iter().enumerate().skip(from).take(2 * AROUND).map(|(location, operation)| {
+            let mark = if location == stuck { ">" } else { " " };
+            let end = match operation.returned {
+                Some(returned) => format!("{:.3}", milliseconds(returned)),
+                None => "unknown".to_owned(),
+            };
+            let (client, called) = (operation.client, milliseconds(operation.called));
+            format!("  {mark} client {client} {called:.3} .. {end} ms {:?}", operation.action)
+        });
     lines.collect::<Vec<_>>().join("\n")
 }
 
@@ -196,29 +211,29 @@ mod tests {
     use super::*;
     use mongodb::bson::Document;
 
-    fn findings_of(actions: &[RegisterAction], there: Vec<Document>) -> Vec<String> {
-        let history: Vec<Used> = (0..)
+    fn findings_of(actions: &[RegisterAction], present: Vec<Document>) -> Vec<String> {
+        let history: Vec<RegisterEvent> = (0..)
             .zip(actions)
-            .map(|(time, action)| Used {
+            .map(|(time, action)| RegisterEvent {
                 register: "r".to_owned(),
-                operation: ObservedOperation::answered(1, 2 * time, 2 * time + 1, action.clone()),
+                operation: ObservedOperation::completed(1, 2 * time, 2 * time + 1, action.clone()),
             })
             .collect();
-        UniqueValues::findings(&history, &FinalState::with(UniqueValues::NAME, there))
+        UniqueValues::findings(&history, &FinalState::with(UniqueValues::NAME, present))
     }
 
     #[test]
     fn final_value_counts_as_read() {
-        let there = |value: i64| vec![doc! { "_id": 1, "key": "r", "value": value }];
+        let present = |value: i64| vec![doc! { "_id": 1, "key": "r", "value": value }];
         let taken = RegisterAction::Exchange { to: None, found: Some(Some(5)) };
-        assert_eq!(findings_of(&[RegisterAction::Write(5)], there(5)), [""; 0]);
+        assert_eq!(findings_of(&[RegisterAction::Write(5)], present(5)), [""; 0]);
         assert_eq!(findings_of(&[RegisterAction::Write(5), taken.clone()], vec![]), [""; 0]);
-        for (actions, there) in [
-            (&[RegisterAction::Write(5)][..], there(4)),
+        for (actions, present) in [
+            (&[RegisterAction::Write(5)][..], present(4)),
             (&[RegisterAction::Write(5)], vec![]),
-            (&[RegisterAction::Write(5), taken], there(5)),
+            (&[RegisterAction::Write(5), taken], present(5)),
         ] {
-            let found = findings_of(actions, there);
+            let found = findings_of(actions, present);
             assert!(found.iter().any(|what| what.contains("not linearizable")), "{found:?}");
         }
     }

@@ -13,19 +13,19 @@ use std::collections::BTreeSet;
 pub(crate) struct Scans;
 
 /// Number of documents that exist throughout the run.
-const STANDING: i64 = 120;
+const PERMANENT: i64 = 120;
 
 /// The `_id` distance between permanent documents, which leaves space for transient ones.
 const GAP: i64 = 1 << 40;
 
 /// A transient document is deleted after this many further inserts.
-const PASSING: usize = 15;
+const TRANSIENT_LIFETIME: usize = 15;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Order {
     Natural,
     Id,
-    PlaceBackwards,
+    IndexDescending,
 }
 
 #[derive(Clone, Debug)]
@@ -44,21 +44,21 @@ impl Workload for Scans {
     /// Inserts the permanent documents, in a different order than by `_id`.
     async fn prepare(database: Database) -> mongodb::error::Result<()> {
         let collection = database.collection::<Document>(Self::NAME);
-        let place = IndexOptions::builder().name("place".to_owned()).build();
-        let index = IndexModel::builder().keys(doc! { "place": 1 }).options(place).build();
+        let options = IndexOptions::builder().name("place".to_owned()).build();
+        let index = IndexModel::builder().keys(doc! { "place": 1 }).options(options).build();
         collection.create_index(index).await?;
-        for number in 0..STANDING {
-            let id = (number * 77 % STANDING) * GAP;
-            let standing = doc! { "$set": { "place": place_of(id) } };
-            collection.update_one(doc! { "_id": id }, standing).upsert(true).await?;
+        for number in 0..PERMANENT {
+            let id = (number * 77 % PERMANENT) * GAP;
+            let permanent = doc! { "$set": { "place": index_value(id) } };
+            collection.update_one(doc! { "_id": id }, permanent).upsert(true).await?;
         }
         Ok(())
     }
 
     async fn work(worker: &mut Worker) -> Vec<Scanned> {
-        let (mut passing, mut scanning) = (worker.helper(), worker.helper());
-        let ((), history) = tokio::join!(come_and_go(&mut passing), scan_all(&mut scanning));
-        worker.counts.add(&passing.counts);
+        let (mut transient, mut scanning) = (worker.helper(), worker.helper());
+        let ((), history) = tokio::join!(churn(&mut transient), scan_all(&mut scanning));
+        worker.counts.add(&transient.counts);
         worker.counts.add(&scanning.counts);
         history
     }
@@ -69,18 +69,18 @@ impl Workload for Scans {
 }
 
 /// Returns the indexed value for an `_id`, which sorts in a different order.
-fn place_of(id: i64) -> i64 {
-    id % GAP + (id / GAP * 49 % STANDING) * GAP
+fn index_value(id: i64) -> i64 {
+    id % GAP + (id / GAP * 49 % PERMANENT) * GAP
 }
 
 impl Scanned {
     fn finding(&self) -> Option<String> {
         let distinct: BTreeSet<i64> = self.ids.iter().copied().collect();
-        let missing = (0..STANDING).map(|number| number * GAP).find(|id| !distinct.contains(id));
+        let missing = (0..PERMANENT).map(|number| number * GAP).find(|id| !distinct.contains(id));
         let is_sorted = match self.order {
             Order::Natural => true,
             Order::Id => self.ids.is_sorted(),
-            Order::PlaceBackwards => self.ids.iter().rev().is_sorted_by_key(|id| place_of(*id)),
+            Order::IndexDescending => self.ids.iter().rev().is_sorted_by_key(|id| index_value(*id)),
         };
         let what = if let Some(missing) = missing {
             format!("missed {missing}")
@@ -96,18 +96,18 @@ impl Scanned {
 }
 
 /// Inserts transient documents between the permanent ones and deletes them again.
-async fn come_and_go(worker: &mut Worker) {
-    let mut there = std::collections::VecDeque::new();
+async fn churn(worker: &mut Worker) {
+    let mut present = std::collections::VecDeque::new();
     while !worker.shared.stopping() {
         let between = i64::try_from(worker.random.below(120)).unwrap_or_default();
         let id = between * GAP + worker.shared.new_value();
         let collection = worker.collection(Scans::NAME);
-        let passing = doc! { "_id": id, "place": place_of(id) };
-        let inserting = async move { collection.insert_one(passing).await };
+        let transient = doc! { "_id": id, "place": index_value(id) };
+        let inserting = async move { collection.insert_one(transient).await };
         let outcome = worker.write_outcome("insert", inserting).await;
-        there.push_back(id);
-        if there.len() > PASSING
-            && let Some(oldest) = there.pop_front()
+        present.push_back(id);
+        if present.len() > TRANSIENT_LIFETIME
+            && let Some(oldest) = present.pop_front()
         {
             let collection = worker.collection(Scans::NAME);
             let deleting = async move { collection.delete_one(doc! { "_id": oldest }).await };
@@ -123,7 +123,7 @@ async fn scan_all(worker: &mut Worker) -> Vec<Scanned> {
         let (order, name) = match worker.random.below(3) {
             0 => (Order::Natural, "scan naturally"),
             1 => (Order::Id, "scan by _id"),
-            _ => (Order::PlaceBackwards, "scan by an index"),
+            _ => (Order::IndexDescending, "scan by an index"),
         };
         let batch = u32::try_from(worker.random.below(30)).unwrap_or_default() + 5;
         let preference = match worker.random.chance(50) {
@@ -150,7 +150,7 @@ async fn scan(
     let mut cursor = match order {
         Order::Natural => finding.await?,
         Order::Id => finding.sort(doc! { "_id": 1 }).await?,
-        Order::PlaceBackwards => finding.sort(doc! { "place": -1 }).await?,
+        Order::IndexDescending => finding.sort(doc! { "place": -1 }).await?,
     };
     let mut ids = Vec::new();
     while cursor.advance().await? {
@@ -163,8 +163,8 @@ async fn scan(
 mod tests {
     use super::*;
 
-    fn standing() -> Vec<i64> {
-        (0..STANDING).map(|number| number * GAP).collect()
+    fn permanent() -> Vec<i64> {
+        (0..PERMANENT).map(|number| number * GAP).collect()
     }
 
     fn finding(order: Order, ids: Vec<i64>) -> Option<String> {
@@ -173,26 +173,26 @@ mod tests {
 
     #[test]
     fn complete_scans_pass() {
-        let mut ids = standing();
+        let mut ids = permanent();
         ids.insert(4, 3 * GAP + 17);
         assert_eq!(finding(Order::Id, ids.clone()), None);
         ids.reverse();
         assert_eq!(finding(Order::Natural, ids.clone()), None);
-        ids.sort_by_key(|id| -place_of(*id));
-        assert_eq!(finding(Order::PlaceBackwards, ids), None);
+        ids.sort_by_key(|id| -index_value(*id));
+        assert_eq!(finding(Order::IndexDescending, ids), None);
     }
 
     #[test]
     fn gaps_duplicates_and_misordering_are_detected() {
-        let mut ids = standing();
+        let mut ids = permanent();
         ids.swap(3, 4);
-        for order in [Order::Id, Order::PlaceBackwards] {
+        for order in [Order::Id, Order::IndexDescending] {
             let found = finding(order, ids.clone());
             assert!(found.is_some_and(|what| what.contains("out of order")), "{order:?}");
         }
         ids.push(GAP);
         assert!(finding(Order::Natural, ids).is_some_and(|what| what.contains("twice")));
-        let missed = finding(Order::Natural, standing().split_off(1));
+        let missed = finding(Order::Natural, permanent().split_off(1));
         assert!(missed.is_some_and(|what| what.contains("missed 0")));
     }
 }

@@ -3,7 +3,7 @@
 //! Each client owns a document whose value only increases. Reads must be monotonic and see the
 //! session's own writes on any member, also in a later session that inherits its times.
 
-use super::{ClientKnowledge, FinalState, Worker, Workload, WorkloadOutcome};
+use super::{ClientWriteStatus, FinalState, Worker, Workload, WorkloadOutcome};
 use mongodb::ClientSession;
 use mongodb::bson::{Document, doc};
 use mongodb::options::{ReadConcern, ReadPreference, SelectionCriteria};
@@ -23,7 +23,7 @@ pub(crate) struct SessionStep {
 
 #[derive(Clone, Copy, Debug)]
 enum Action {
-    Write(i64, ClientKnowledge),
+    Write(i64, ClientWriteStatus),
     Read(i64),
 }
 
@@ -45,7 +45,7 @@ impl Workload for SessionsWorkload {
                 continue;
             };
             if let Some(before) = &before {
-                hand_on(before, &mut session);
+                inherit_times(before, &mut session);
             }
             for _ in 0..STEPS {
                 if worker.shared.stopping() {
@@ -72,13 +72,15 @@ impl Workload for SessionsWorkload {
             match *action {
                 Action::Write(value, told) => {
                     *most = value;
-                    if told == ClientKnowledge::Acknowledged {
+                    if told == ClientWriteStatus::Acknowledged {
                         *least = value;
                     }
                 }
                 Action::Read(found) => {
                     if !(*least..=*most).contains(&found) {
-                        let what = format!("{document}: read {found}, expected a value between {least} and {most}");
+                        let what = format!(
+                            "{document}: read {found}, expected a value between {least} and {most}"
+                        );
                         findings.push(what);
                     } else {
                         *least = found;
@@ -91,7 +93,9 @@ impl Workload for SessionsWorkload {
             let found = value_in(Some(document));
             let (least, most) = bounds.remove(&id).unwrap_or_default();
             if !(least..=most).contains(&found) {
-                findings.push(format!("{id}: the final value is {found}, expected a value between {least} and {most}"));
+                findings.push(format!(
+                    "{id}: the final value is {found}, expected a value between {least} and {most}"
+                ));
             }
         }
         let lost = bounds.iter().filter(|(_, (least, _))| *least > 0);
@@ -102,7 +106,7 @@ impl Workload for SessionsWorkload {
 
 /// Passes a session's cluster time and operation time to the next one, preserving causal
 /// consistency.
-pub(super) fn hand_on(before: &ClientSession, session: &mut ClientSession) {
+pub(super) fn inherit_times(before: &ClientSession, session: &mut ClientSession) {
     before.cluster_time().into_iter().for_each(|time| session.advance_cluster_time(time));
     before.operation_time().into_iter().for_each(|time| session.advance_operation_time(time));
 }
@@ -118,7 +122,7 @@ async fn write(worker: &mut Worker, document: i64, session: &mut ClientSession) 
         updating.session(session).await
     };
     let outcome = worker.write_outcome("write", writing).await;
-    Action::Write(value, outcome.told())
+    Action::Write(value, outcome.status())
 }
 
 async fn read(worker: &mut Worker, document: i64, session: &mut ClientSession) -> Option<Action> {
@@ -147,14 +151,14 @@ mod tests {
     fn findings(actions: &[Action], left: Option<i64>) -> Vec<String> {
         let history: Vec<SessionStep> =
             actions.iter().map(|action| SessionStep { document: 1, action: *action }).collect();
-        let there = left.map(|value| doc! { "_id": 1_i64, "value": value }).into_iter().collect();
-        SessionsWorkload::findings(&history, &FinalState::with(SessionsWorkload::NAME, there))
+        let present = left.map(|value| doc! { "_id": 1_i64, "value": value }).into_iter().collect();
+        SessionsWorkload::findings(&history, &FinalState::with(SessionsWorkload::NAME, present))
     }
 
     #[test]
     fn causally_consistent_reads_pass() {
-        let written = Write(1, ClientKnowledge::Acknowledged);
-        let uncertain = Write(2, ClientKnowledge::Nothing);
+        let written = Write(1, ClientWriteStatus::Acknowledged);
+        let uncertain = Write(2, ClientWriteStatus::Unknown);
         assert_eq!(findings(&[Read(0), written, Read(1)], Some(1)), [""; 0]);
         assert_eq!(findings(&[written, uncertain, Read(1), Read(2)], Some(2)), [""; 0]);
         assert_eq!(findings(&[uncertain, Read(0)], None), [""; 0]);
@@ -163,8 +167,8 @@ mod tests {
     #[test]
     fn stale_session_reads_are_detected() {
         let (one, two) =
-            (Write(1, ClientKnowledge::Acknowledged), Write(2, ClientKnowledge::Acknowledged));
-        let uncertain = Write(2, ClientKnowledge::Nothing);
+            (Write(1, ClientWriteStatus::Acknowledged), Write(2, ClientWriteStatus::Acknowledged));
+        let uncertain = Write(2, ClientWriteStatus::Unknown);
         for (story, actions, left) in [
             ("own write not visible", vec![one, two, Read(1)], Some(2)),
             ("non-monotonic read", vec![one, uncertain, Read(2), Read(1)], Some(2)),

@@ -15,7 +15,7 @@ const SIZE: i32 = 7;
 const BATCH: u32 = 3;
 
 #[derive(Clone, Debug)]
-pub(crate) enum Seen {
+pub(crate) enum SnapshotEvent {
     /// This generation was written to all documents.
     Completed(i64),
     /// The results of two reads in one snapshot session.
@@ -25,7 +25,7 @@ pub(crate) enum Seen {
 impl Workload for Snapshots {
     const NAME: &'static str = "snapshots";
     const OPERATIONS: &'static [&'static str] = &["advance generation", "read a snapshot"];
-    type Event = Seen;
+    type Event = SnapshotEvent;
 
     async fn prepare(database: Database) -> mongodb::error::Result<()> {
         for id in 0..SIZE {
@@ -36,45 +36,46 @@ impl Workload for Snapshots {
         Ok(())
     }
 
-    async fn work(worker: &mut Worker) -> Vec<Seen> {
+    async fn work(worker: &mut Worker) -> Vec<SnapshotEvent> {
         let (mut writer, mut reader) = (worker.helper(), worker.helper());
-        let (mut history, seen) = tokio::join!(bring_forward(&mut writer), read_all(&mut reader));
+        let (mut history, seen) =
+            tokio::join!(advance_generations(&mut writer), read_all(&mut reader));
         worker.counts.add(&writer.counts);
         worker.counts.add(&reader.counts);
         history.extend(seen);
         history
     }
 
-    fn findings(history: &[Seen], end: &FinalState) -> Vec<String> {
+    fn findings(history: &[SnapshotEvent], end: &FinalState) -> Vec<String> {
         let mut findings = Vec::new();
         let left: Vec<i64> = end.documents(Self::NAME).iter().map(generation_of).collect();
         let completed = history.iter().filter_map(|seen| match seen {
-            Seen::Completed(generation) => Some(*generation),
-            Seen::Read(_) => None,
+            SnapshotEvent::Completed(generation) => Some(*generation),
+            SnapshotEvent::Read(_) => None,
         });
         if left.iter().min().copied().unwrap_or_default() < completed.max().unwrap_or_default() {
             findings.push(format!("acknowledged generations are lost: {left:?}"));
         }
         for seen in history {
-            let Seen::Read(reads @ [one, other]) = seen else { continue };
+            let SnapshotEvent::Read(reads @ [one, other]) = seen else { continue };
             if one != other {
                 findings.push(format!("two reads of one snapshot differ: {one:?} and {other:?}"));
             }
-            let torn = reads.iter().find(|read| !is_of_one_moment(read));
+            let torn = reads.iter().find(|read| !is_consistent(read));
             findings.extend(torn.map(|read| format!("inconsistent snapshot: {read:?}")));
         }
         findings
     }
 }
 
-fn is_of_one_moment(generations: &[i64]) -> bool {
+fn is_consistent(generations: &[i64]) -> bool {
     let falls = generations.windows(2).all(|pair| pair[0] >= pair[1]);
     let (first, last) = (generations.first(), generations.last());
     let spread = first.zip(last).map_or(0, |(first, last)| first - last);
     falls && spread <= 1 && i32::try_from(generations.len()) == Ok(SIZE)
 }
 
-async fn bring_forward(worker: &mut Worker) -> Vec<Seen> {
+async fn advance_generations(worker: &mut Worker) -> Vec<SnapshotEvent> {
     let mut history = Vec::new();
     for generation in 1_i64.. {
         for id in 0..SIZE {
@@ -94,12 +95,12 @@ async fn bring_forward(worker: &mut Worker) -> Vec<Seen> {
                 }
             }
         }
-        history.push(Seen::Completed(generation));
+        history.push(SnapshotEvent::Completed(generation));
     }
     history
 }
 
-async fn read_all(worker: &mut Worker) -> Vec<Seen> {
+async fn read_all(worker: &mut Worker) -> Vec<SnapshotEvent> {
     let mut history = Vec::new();
     while !worker.shared.stopping() {
         let client = worker.client();
@@ -110,16 +111,16 @@ async fn read_all(worker: &mut Worker) -> Vec<Seen> {
         };
         let read = worker.outcome("read a snapshot", reading).await.answer();
         worker.rest_between(20, 60).await;
-        history.extend(read.map(Seen::Read));
+        history.extend(read.map(SnapshotEvent::Read));
     }
     history
 }
 
 async fn read(session: &mut ClientSession) -> mongodb::error::Result<Vec<i64>> {
-    let anybody = SelectionCriteria::ReadPreference(ReadPreference::Nearest { options: None });
+    let nearest = SelectionCriteria::ReadPreference(ReadPreference::Nearest { options: None });
     let collection = session.client().database(DATABASE).collection::<Document>(Snapshots::NAME);
     let finding = collection.find(doc! {}).sort(doc! { "_id": 1 }).batch_size(BATCH);
-    let mut cursor = finding.selection_criteria(anybody).session(&mut *session).await?;
+    let mut cursor = finding.selection_criteria(nearest).session(&mut *session).await?;
     let mut found = Vec::new();
     while cursor.advance(session).await? {
         found.push(generation_of(&cursor.deserialize_current()?));
@@ -136,9 +137,10 @@ mod tests {
     use super::*;
 
     fn findings(reads: [&[i64]; 2]) -> Vec<String> {
-        let there = (0..SIZE).map(|id| doc! { "_id": id, "generation": 5_i64 }).collect();
-        let history = [Seen::Completed(5), Seen::Read(reads.map(<[i64]>::to_vec))];
-        Snapshots::findings(&history, &FinalState::with(Snapshots::NAME, there))
+        let present = (0..SIZE).map(|id| doc! { "_id": id, "generation": 5_i64 }).collect();
+        let history =
+            [SnapshotEvent::Completed(5), SnapshotEvent::Read(reads.map(<[i64]>::to_vec))];
+        Snapshots::findings(&history, &FinalState::with(Snapshots::NAME, present))
     }
 
     #[test]
@@ -158,7 +160,7 @@ mod tests {
             let found = findings(reads);
             assert!(found.len() == 1 && found[0].starts_with(wanted), "{wanted}: {found:?}");
         }
-        let lost = Snapshots::findings(&[Seen::Completed(1)], &FinalState::default());
+        let lost = Snapshots::findings(&[SnapshotEvent::Completed(1)], &FinalState::default());
         assert_eq!(lost, ["acknowledged generations are lost: []"]);
     }
 }

@@ -3,7 +3,7 @@
 //!
 //! One update increments `n` and pushes a token, so a partial or repeated update is visible.
 
-use super::{ClientKnowledge, FinalState, Worker, Workload};
+use super::{ClientWriteStatus, FinalState, Worker, Workload};
 use mongodb::bson::{Bson, Document, doc};
 use std::collections::BTreeMap;
 
@@ -18,7 +18,7 @@ pub(crate) struct TallyStep {
     document: String,
     token: i64,
     worker: u32,
-    told: ClientKnowledge,
+    status: ClientWriteStatus,
 }
 
 impl Workload for TallyWorkload {
@@ -44,7 +44,7 @@ impl Workload for TallyWorkload {
                 document,
                 token,
                 worker: worker.number,
-                told: outcome.told(),
+                status: outcome.status(),
             });
             worker.rest(!outcome.is_ok()).await;
         }
@@ -57,9 +57,10 @@ impl Workload for TallyWorkload {
         for step in history {
             steps.entry(&step.document).or_default().insert(step.token, step);
         }
-        let there = end.documents(Self::NAME).iter();
-        let found: BTreeMap<&str, &Document> =
-            there.map(|document| (document.get_str("_id").unwrap_or_default(), document)).collect();
+        let present = end.documents(Self::NAME).iter();
+        let found: BTreeMap<&str, &Document> = present
+            .map(|document| (document.get_str("_id").unwrap_or_default(), document))
+            .collect();
         for (id, steps) in &steps {
             let empty = Document::new();
             let document = found.get(id).copied().unwrap_or(&empty);
@@ -85,20 +86,20 @@ fn findings_in(
     if usize::try_from(n).ok() != Some(tokens.len()) {
         finding(format!("n is {n} with {} tokens", tokens.len()));
     }
-    let mut places: BTreeMap<i64, usize> = BTreeMap::new();
+    let mut positions: BTreeMap<i64, usize> = BTreeMap::new();
     let mut last_of: BTreeMap<u32, i64> = BTreeMap::new();
-    for (place, token) in tokens.iter().enumerate() {
-        if places.insert(*token, place).is_some() {
+    for (position, token) in tokens.iter().enumerate() {
+        if positions.insert(*token, position).is_some() {
             finding(format!("token {token} appears twice"));
         }
         match steps.get(token) {
             None => finding(format!("token {token} was never pushed")),
-            Some(TallyStep { told: ClientKnowledge::Refused, .. }) => {
+            Some(TallyStep { status: ClientWriteStatus::Rejected, .. }) => {
                 finding(format!("token {token} exists although its update was rejected"));
             }
             // An update with an unknown outcome may be applied late.
-            Some(TallyStep { told: ClientKnowledge::Nothing, .. }) => {}
-            Some(TallyStep { worker, told: ClientKnowledge::Acknowledged, .. }) => {
+            Some(TallyStep { status: ClientWriteStatus::Unknown, .. }) => {}
+            Some(TallyStep { worker, status: ClientWriteStatus::Acknowledged, .. }) => {
                 if last_of.insert(*worker, *token).is_some_and(|last| last > *token) {
                     finding(format!("token {token} is stored after a later token"));
                 }
@@ -106,7 +107,7 @@ fn findings_in(
         }
     }
     for (token, step) in steps {
-        if step.told == ClientKnowledge::Acknowledged && !places.contains_key(token) {
+        if step.status == ClientWriteStatus::Acknowledged && !positions.contains_key(token) {
             finding(format!("token {token} was acknowledged but is lost"));
         }
     }
@@ -116,27 +117,27 @@ fn findings_in(
 mod tests {
     use super::*;
 
-    fn findings(there: Vec<Document>) -> Vec<String> {
+    fn findings(present: Vec<Document>) -> Vec<String> {
         let step =
-            |token, worker, told| TallyStep { document: "t".to_owned(), token, worker, told };
+            |token, worker, status| TallyStep { document: "t".to_owned(), token, worker, status };
         let history = [
-            step(1, 7, ClientKnowledge::Acknowledged),
-            step(2, 7, ClientKnowledge::Nothing),
-            step(3, 7, ClientKnowledge::Acknowledged),
-            step(4, 8, ClientKnowledge::Refused),
+            step(1, 7, ClientWriteStatus::Acknowledged),
+            step(2, 7, ClientWriteStatus::Unknown),
+            step(3, 7, ClientWriteStatus::Acknowledged),
+            step(4, 8, ClientWriteStatus::Rejected),
         ];
-        TallyWorkload::findings(&history, &FinalState::with(TallyWorkload::NAME, there))
+        TallyWorkload::findings(&history, &FinalState::with(TallyWorkload::NAME, present))
     }
 
-    fn there(n: i64, tokens: &[i64]) -> Vec<Document> {
+    fn present(n: i64, tokens: &[i64]) -> Vec<Document> {
         vec![doc! { "_id": "t", "n": n, "tokens": tokens.to_vec() }]
     }
 
     #[test]
     fn unknown_outcome_may_be_missing_or_late() {
-        assert_eq!(findings(there(2, &[1, 3])), [""; 0]);
-        assert_eq!(findings(there(3, &[1, 2, 3])), [""; 0]);
-        assert_eq!(findings(there(3, &[1, 3, 2])), [""; 0]);
+        assert_eq!(findings(present(2, &[1, 3])), [""; 0]);
+        assert_eq!(findings(present(3, &[1, 2, 3])), [""; 0]);
+        assert_eq!(findings(present(3, &[1, 3, 2])), [""; 0]);
     }
 
     #[test]
@@ -149,7 +150,7 @@ mod tests {
             (3, &[1, 3, 4], "t: token 4 exists although its update was rejected"),
             (3, &[1, 3, 9], "t: token 9 was never pushed"),
         ] {
-            assert!(findings(there(n, tokens)).contains(&wanted.to_owned()), "{wanted}");
+            assert!(findings(present(n, tokens)).contains(&wanted.to_owned()), "{wanted}");
         }
         assert_eq!(findings(vec![]).len(), 2);
     }

@@ -1,7 +1,7 @@
 //! Error handling shared by the transactional workloads, based on the `TransientTransactionError`
 //! and `UnknownTransactionCommitResult` labels.
 
-use super::ClientKnowledge;
+use super::ClientWriteStatus;
 use super::outcome::is_expected_in_transaction;
 use mongodb::ClientSession;
 use mongodb::error::{Result, TRANSIENT_TRANSACTION_ERROR, UNKNOWN_TRANSACTION_COMMIT_RESULT};
@@ -20,17 +20,17 @@ pub(super) fn unless_transient<T>(result: Result<T>) -> Result<Option<T>> {
 }
 
 /// Commits, retrying while the result is unknown.
-pub(super) async fn commit(session: &mut ClientSession) -> Result<ClientKnowledge> {
+pub(super) async fn commit(session: &mut ClientSession) -> Result<ClientWriteStatus> {
     for _ in 0..COMMITS_MAX {
         match session.commit_transaction().await {
-            Ok(()) => return Ok(ClientKnowledge::Acknowledged),
+            Ok(()) => return Ok(ClientWriteStatus::Acknowledged),
             Err(error) if !is_expected_in_transaction(&error) => return Err(error),
             Err(error) if error.contains_label(TRANSIENT_TRANSACTION_ERROR) => {
-                return Ok(ClientKnowledge::Refused);
+                return Ok(ClientWriteStatus::Rejected);
             }
             Err(error) if error.contains_label(UNKNOWN_TRANSACTION_COMMIT_RESULT) => {}
             Err(_) => break,
         }
     }
-    Ok(ClientKnowledge::Nothing)
+    Ok(ClientWriteStatus::Unknown)
 }

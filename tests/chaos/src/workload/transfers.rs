@@ -4,7 +4,7 @@
 //! partial, duplicate and overwritten transfers.
 
 use super::transaction::{commit, unless_transient};
-use super::{ClientKnowledge, DATABASE, FinalState, Worker, Workload};
+use super::{ClientWriteStatus, DATABASE, FinalState, Worker, Workload};
 use mongodb::ClientSession;
 use mongodb::bson::{Bson, Document, doc};
 use mongodb::error::Error;
@@ -18,7 +18,7 @@ const ACCOUNTS: usize = 4;
 #[derive(Clone, Debug)]
 pub(crate) enum TransferEvent {
     /// A transfer of one unit from the first account to the second.
-    Moved { accounts: [String; 2], token: i64, told: ClientKnowledge },
+    Moved { accounts: [String; 2], token: i64, status: ClientWriteStatus },
     /// The sum of all accounts, read in one transaction.
     Sum(i64),
 }
@@ -32,7 +32,7 @@ impl Workload for Transfers {
         let mut history = Vec::new();
         while !worker.shared.stopping() {
             let event = match worker.random.chance(20) {
-                true => look_at_all(worker).await.map(TransferEvent::Sum),
+                true => sum_accounts(worker).await.map(TransferEvent::Sum),
                 false => Some(transfer(worker).await),
             };
             worker.rest(event.is_none()).await;
@@ -48,33 +48,33 @@ impl Workload for Transfers {
         for account in end.documents(Self::NAME) {
             let id = account.get_str("_id").unwrap_or_default();
             money.insert(id, money_of(account));
-            let there = account.get_array("tokens").map(Vec::as_slice).unwrap_or_default();
-            for token in there.iter().filter_map(Bson::as_i64) {
+            let present = account.get_array("tokens").map(Vec::as_slice).unwrap_or_default();
+            for token in present.iter().filter_map(Bson::as_i64) {
                 tokens.entry(token).or_default().push(id);
             }
         }
         for event in history {
-            let (accounts, token, told) = match event {
+            let (accounts, token, status) = match event {
                 TransferEvent::Sum(0) => continue,
                 TransferEvent::Sum(sum) => {
                     findings.push(format!("a transaction read a total of {sum}, expected 0"));
                     continue;
                 }
-                TransferEvent::Moved { accounts, token, told } => (accounts, token, told),
+                TransferEvent::Moved { accounts, token, status } => (accounts, token, status),
             };
-            let mut places = tokens.remove(token).unwrap_or_default();
+            let mut locations = tokens.remove(token).unwrap_or_default();
             let mut wanted: Vec<&str> = accounts.iter().map(String::as_str).collect();
-            places.sort_unstable();
+            locations.sort_unstable();
             wanted.sort_unstable();
-            let is_right = match told {
-                ClientKnowledge::Acknowledged => places == wanted,
-                ClientKnowledge::Refused => places.is_empty(),
-                ClientKnowledge::Nothing => places.is_empty() || places == wanted,
+            let is_right = match status {
+                ClientWriteStatus::Acknowledged => locations == wanted,
+                ClientWriteStatus::Rejected => locations.is_empty(),
+                ClientWriteStatus::Unknown => locations.is_empty() || locations == wanted,
             };
             if !is_right {
-                findings.push(format!("{token} has status {told:?} but is in {places:?}"));
+                findings.push(format!("{token} has status {status:?} but is in {locations:?}"));
             }
-            if !places.is_empty() {
+            if !locations.is_empty() {
                 for (account, amount) in accounts.iter().zip([-1, 1]) {
                     *money.entry(account).or_default() -= amount;
                 }
@@ -82,7 +82,9 @@ impl Workload for Transfers {
         }
         findings.extend(tokens.keys().map(|token| format!("{token} was never transferred")));
         let wrong = money.into_iter().filter(|(_, left)| *left != 0);
-        findings.extend(wrong.map(|(account, left)| format!("the balance of {account} is off by {left}")));
+        findings.extend(
+            wrong.map(|(account, left)| format!("the balance of {account} is off by {left}")),
+        );
         findings
     }
 }
@@ -92,7 +94,7 @@ fn money_of(account: &Document) -> i64 {
 }
 
 async fn transfer(worker: &mut Worker) -> TransferEvent {
-    let (turn, token) = (worker.shared.turn(), worker.shared.new_value());
+    let (turn, token) = (worker.shared.period(), worker.shared.new_value());
     let from = worker.random.below(ACCOUNTS);
     let to = (from + 1 + worker.random.below(ACCOUNTS - 1)) % ACCOUNTS;
     let accounts = [from, to].map(|account| format!("{turn}-{account}"));
@@ -101,15 +103,15 @@ async fn transfer(worker: &mut Worker) -> TransferEvent {
         let mut session = client.start_session().await?;
         match unless_transient(write(&mut session, &wanted, turn, token).await)? {
             Some(()) => commit(&mut session).await,
-            None => Ok(ClientKnowledge::Refused),
+            None => Ok(ClientWriteStatus::Rejected),
         }
     };
-    let told = worker.outcome("try a transfer", moving).await.answer();
-    if told == Some(ClientKnowledge::Acknowledged) {
+    let status = worker.outcome("try a transfer", moving).await.answer();
+    if status == Some(ClientWriteStatus::Acknowledged) {
         worker.saw("transfer");
     }
     // After a timeout, the commit may have been sent.
-    TransferEvent::Moved { accounts, token, told: told.unwrap_or(ClientKnowledge::Nothing) }
+    TransferEvent::Moved { accounts, token, status: status.unwrap_or(ClientWriteStatus::Unknown) }
 }
 
 async fn write(
@@ -133,8 +135,8 @@ async fn write(
 }
 
 /// Sums the current accounts in one transaction, over several batches.
-async fn look_at_all(worker: &mut Worker) -> Option<i64> {
-    let turn = i64::try_from(worker.shared.turn()).unwrap_or_default();
+async fn sum_accounts(worker: &mut Worker) -> Option<i64> {
+    let turn = i64::try_from(worker.shared.period()).unwrap_or_default();
     let client = worker.client();
     let looking = async move {
         let mut session = client.start_session().await?;
@@ -161,20 +163,23 @@ async fn look_at_all(worker: &mut Worker) -> Option<i64> {
 mod tests {
     use super::*;
 
-    fn findings(there: [(&str, i64, &[i64]); 2], sum: i64) -> Vec<String> {
-        let told =
-            [ClientKnowledge::Acknowledged, ClientKnowledge::Refused, ClientKnowledge::Nothing];
-        let moved = |(token, told)| {
+    fn findings(present: [(&str, i64, &[i64]); 2], sum: i64) -> Vec<String> {
+        let status = [
+            ClientWriteStatus::Acknowledged,
+            ClientWriteStatus::Rejected,
+            ClientWriteStatus::Unknown,
+        ];
+        let moved = |(token, status)| {
             let accounts = ["a", "b"].map(str::to_owned);
-            TransferEvent::Moved { accounts, token, told }
+            TransferEvent::Moved { accounts, token, status }
         };
-        let mut history: Vec<TransferEvent> = (1..).zip(told).map(moved).collect();
+        let mut history: Vec<TransferEvent> = (1..).zip(status).map(moved).collect();
         history.push(TransferEvent::Sum(sum));
         let account = |(id, money, tokens): (&str, i64, &[i64])| {
             doc! { "_id": id, "money": money, "tokens": tokens.to_vec() }
         };
-        let there = there.map(account).to_vec();
-        Transfers::findings(&history, &FinalState::with(Transfers::NAME, there))
+        let present = present.map(account).to_vec();
+        Transfers::findings(&history, &FinalState::with(Transfers::NAME, present))
     }
 
     #[test]
@@ -185,7 +190,7 @@ mod tests {
 
     #[test]
     fn transfer_violations_are_detected() {
-        for (there, sum, wanted) in [
+        for (present, sum, wanted) in [
             ([("a", 0, &[][..]), ("b", 0, &[])], 0, "1 has status Acknowledged but is in []"),
             ([("a", -1, &[1]), ("b", 1, &[1])], 5, "a transaction read a total of 5"),
             ([("a", -2, &[1, 2]), ("b", 2, &[1, 2])], 0, "2 has status Rejected"),
@@ -193,7 +198,7 @@ mod tests {
             ([("a", -1, &[1]), ("b", 1, &[1, 9])], 0, "9 was never transferred"),
             ([("a", -1, &[1]), ("b", 3, &[1])], 0, "the balance of b is off by 2"),
         ] {
-            let found = findings(there, sum);
+            let found = findings(present, sum);
             assert!(found.iter().any(|one| one.starts_with(wanted)), "{wanted}: {found:?}");
         }
     }

@@ -15,15 +15,15 @@ use std::time::{Duration, Instant};
 pub(crate) const DATABASE: &str = "chaos";
 
 /// Timeout after which an operation's outcome is recorded as unknown.
-const PATIENCE: Duration = Duration::from_secs(5);
+const OPERATION_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long a set of shared documents is used. Short histories, with few unknown outcomes, are
 /// cheap to check.
-const NANOSECONDS_OF_USE: u64 = 4_000_000_000;
+const PERIOD_NANOS: u64 = 4_000_000_000;
 
 /// The state shared by all workers of a run.
 #[derive(Clone)]
-pub(crate) struct CrewShared {
+pub(crate) struct SharedRunState {
     begun: Instant,
     stopping: Arc<AtomicBool>,
     next_value: Arc<AtomicI64>,
@@ -35,9 +35,9 @@ pub(crate) struct CrewShared {
     resynced: Arc<AtomicU64>,
 }
 
-impl CrewShared {
-    pub(crate) fn new() -> CrewShared {
-        CrewShared {
+impl SharedRunState {
+    pub(crate) fn new() -> SharedRunState {
+        SharedRunState {
             begun: Instant::now(),
             stopping: Arc::default(),
             next_value: Arc::new(AtomicI64::new(1)),
@@ -70,8 +70,8 @@ impl CrewShared {
     }
 
     /// Returns the current period, which selects the shared documents in use.
-    pub(super) fn turn(&self) -> u64 {
-        self.now() / NANOSECONDS_OF_USE
+    pub(super) fn period(&self) -> u64 {
+        self.now() / PERIOD_NANOS
     }
 
     /// Returns a value larger than all earlier ones.
@@ -106,7 +106,7 @@ pub(crate) struct Worker {
     pub(crate) workload: &'static str,
     /// The worker's index within its workload.
     pub(crate) number: u32,
-    pub(crate) shared: CrewShared,
+    pub(crate) shared: SharedRunState,
     pub(crate) random: Random,
     pub(crate) counts: OutcomeCounts,
     /// The driver clients, from which the worker picks at random.
@@ -144,7 +144,7 @@ impl Worker {
         running: impl Future<Output = mongodb::error::Result<T>>,
     ) -> WorkloadOutcome<T> {
         let called = self.shared.now();
-        let outcome = match tokio::time::timeout(PATIENCE, running).await {
+        let outcome = match tokio::time::timeout(OPERATION_TIMEOUT, running).await {
             Ok(Err(error))
                 if matches!(*error.kind, ErrorKind::Authentication { .. })
                     && called <= self.shared.resynced.load(Ordering::Relaxed) =>

@@ -36,8 +36,8 @@ pub enum AnomalyKind {
     /// An aborted transaction took effect.
     AbortedWrite,
     /// Only part of a transaction took effect.
-    HalfCommit,
-    DoubledWrite,
+    PartialCommit,
+    DuplicateWrite,
     /// A list contains a value that no transaction appended to it.
     ForeignValue,
     /// A change stream did not report every committed write exactly once in commit order.
@@ -62,8 +62,8 @@ impl fmt::Display for AnomalyKind {
             AnomalyKind::UnknownVersion => "unknown version",
             AnomalyKind::LostWrite => "lost write",
             AnomalyKind::AbortedWrite => "aborted write",
-            AnomalyKind::HalfCommit => "partial commit",
-            AnomalyKind::DoubledWrite => "duplicate write",
+            AnomalyKind::PartialCommit => "partial commit",
+            AnomalyKind::DuplicateWrite => "duplicate write",
             AnomalyKind::ForeignValue => "foreign value",
             AnomalyKind::WrongStream => "incorrect change stream",
         })
@@ -86,35 +86,39 @@ const VALUES_SHOWN: usize = 8;
 
 impl Anomaly {
     /// Formats the anomaly and the transactions involved, in order of their start time.
-    pub fn story(&self, history: &[ObservedTransaction], clock: impl Fn(u64) -> String) -> String {
-        let mut places = self.transactions.clone();
-        places.sort_unstable_by_key(|place| (history.get(*place).map(|one| one.begun), *place));
-        places.dedup();
-        let known = places.iter().filter_map(|place| Some((place, history.get(*place)?)));
-        let lines = known.take(TRANSACTIONS_SHOWN).map(|(place, transaction)| {
+    pub fn describe(
+        &self,
+        history: &[ObservedTransaction],
+        clock: impl Fn(u64) -> String,
+    ) -> String {
+        let mut indexes = self.transactions.clone();
+        indexes.sort_unstable_by_key(|index| (history.get(*index).map(|one| one.begun), *index));
+        indexes.dedup();
+        let known = indexes.iter().filter_map(|index| Some((index, history.get(*index)?)));
+        let lines = known.take(TRANSACTIONS_SHOWN).map(|(index, transaction)| {
             let ObservedTransaction { client, begun, ended, outcome, .. } = transaction;
             let outcome = match outcome {
                 CommitOutcome::Committed => "committed",
                 CommitOutcome::Aborted => "aborted",
                 CommitOutcome::Unknown => "unknown",
             };
-            let done: Vec<String> = transaction.actions.iter().map(shown).collect();
+            let done: Vec<String> = transaction.actions.iter().map(format_action).collect();
             let (begun, ended, done) = (clock(*begun), clock(*ended), done.join(", "));
-            format!("\n  T{place} client {client} {begun} .. {ended} {outcome}: {done}")
+            format!("\n  T{index} client {client} {begun} .. {ended} {outcome}: {done}")
         });
         format!("{}: {}{}", self.kind, self.what, lines.collect::<String>())
     }
 }
 
-fn shown(action: &ListAction) -> String {
+fn format_action(action: &ListAction) -> String {
     match action {
         ListAction::Append { key, value } => format!("append {value} to {key}"),
-        ListAction::Read { key, found } => format!("see {} in {key}", shown_list(found)),
+        ListAction::Read { key, found } => format!("see {} in {key}", format_list(found)),
     }
 }
 
 /// Formats the end of a list, which holds its most recent writes.
-pub(super) fn shown_list(list: &[i64]) -> String {
+pub(super) fn format_list(list: &[i64]) -> String {
     let left_out = list.len().saturating_sub(VALUES_SHOWN);
     let values: Vec<String> = list.iter().skip(left_out).map(i64::to_string).collect();
     let before = if left_out > 0 { format!("{left_out} others, ") } else { String::new() };

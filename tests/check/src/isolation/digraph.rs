@@ -32,19 +32,19 @@ impl<L: Copy> Digraph<L> {
 
     /// Returns the edges of a cycle that uses only allowed labels, in order. The cycle is short,
     /// but not always the shortest.
-    pub(super) fn circle(&self, is_allowed: impl Fn(L) -> bool) -> Option<Vec<LabelledEdge<L>>> {
-        let nodes = self.any_circle(&is_allowed)?;
+    pub(super) fn cycle(&self, is_allowed: impl Fn(L) -> bool) -> Option<Vec<LabelledEdge<L>>> {
+        let nodes = self.any_cycle(&is_allowed)?;
         let starts = nodes.iter().step_by(nodes.len().div_ceil(TRIES));
         let mut shortest: Option<Vec<LabelledEdge<L>>> = None;
         for start in starts {
             let length_max = shortest.as_ref().map_or(nodes.len(), |known| known.len() - 1);
-            shortest = self.circle_through(*start, length_max, &is_allowed).or(shortest);
+            shortest = self.cycle_through(*start, length_max, &is_allowed).or(shortest);
         }
         shortest
     }
 
     /// Returns the nodes of the first cycle that a depth-first search finds.
-    fn any_circle(&self, is_allowed: &impl Fn(L) -> bool) -> Option<Vec<usize>> {
+    fn any_cycle(&self, is_allowed: &impl Fn(L) -> bool) -> Option<Vec<usize>> {
         let mut visits = vec![Visit::No; self.edges.len()];
         for start in 0..self.edges.len() {
             if visits[start] != Visit::No {
@@ -81,7 +81,7 @@ impl<L: Copy> Digraph<L> {
 
     /// Returns the shortest cycle through `start` with at most `length_max` edges, by breadth-first
     /// search.
-    fn circle_through(
+    fn cycle_through(
         &self,
         start: usize,
         length_max: usize,
@@ -96,14 +96,14 @@ impl<L: Copy> Digraph<L> {
             }
             for (label, next) in self.edges[node].iter().filter(|(label, _)| is_allowed(*label)) {
                 if *next == start {
-                    let mut circle = vec![(node, *label, start)];
+                    let mut cycle = vec![(node, *label, start)];
                     let mut at = node;
                     while let Some((from, label)) = reached.get(&at) {
-                        circle.push((*from, *label, at));
+                        cycle.push((*from, *label, at));
                         at = *from;
                     }
-                    circle.reverse();
-                    return Some(circle);
+                    cycle.reverse();
+                    return Some(cycle);
                 }
                 reached.entry(*next).or_insert_with(|| {
                     open.push_back((*next, length + 1));
@@ -127,18 +127,18 @@ mod tests {
 
     #[test]
     fn acyclic_graph_has_no_cycle() {
-        let ways_that_meet_again = [(0, 1), (0, 2), (1, 3), (2, 3), (3, 4), (0, 4)];
-        assert_eq!(graph(5, &ways_that_meet_again).circle(|()| true), None);
-        assert_eq!(graph(0, &[]).circle(|()| true), None);
+        let diamond = [(0, 1), (0, 2), (1, 3), (2, 3), (3, 4), (0, 4)];
+        assert_eq!(graph(5, &diamond).cycle(|()| true), None);
+        assert_eq!(graph(0, &[]).cycle(|()| true), None);
     }
 
     #[test]
     fn short_cycle_is_preferred() {
         let long: Vec<(usize, usize)> = (0..1000).map(|node| (node, (node + 1) % 1000)).collect();
         let mut graph = graph(1000, &long);
-        assert_eq!(graph.circle(|()| true).map(|circle| circle.len()), Some(1000));
+        assert_eq!(graph.cycle(|()| true).map(|cycle| cycle.len()), Some(1000));
         graph.add(22, (), 20);
-        assert_eq!(graph.circle(|()| true), Some(vec![(20, (), 21), (21, (), 22), (22, (), 20)]));
+        assert_eq!(graph.cycle(|()| true), Some(vec![(20, (), 21), (21, (), 22), (22, (), 20)]));
     }
 
     #[test]
@@ -146,7 +146,7 @@ mod tests {
         let mut graph = Digraph::new(2);
         graph.add(0, 'a', 1);
         graph.add(1, 'b', 0);
-        assert_eq!(graph.circle(|label| label == 'a'), None);
-        assert_eq!(graph.circle(|_| true), Some(vec![(0, 'a', 1), (1, 'b', 0)]));
+        assert_eq!(graph.cycle(|label| label == 'a'), None);
+        assert_eq!(graph.cycle(|_| true), Some(vec![(0, 'a', 1), (1, 'b', 0)]));
     }
 }

@@ -53,20 +53,20 @@ fn commit(transaction: usize) -> usize {
 }
 
 /// The dependency graph of a history's snapshot and commit events.
-pub(super) struct MomentOrder<'h> {
+pub(super) struct EventOrderGraph<'h> {
     history: &'h [ObservedTransaction],
-    moments: Digraph<Reason>,
+    graph: Digraph<Reason>,
 }
 
-impl<'h> MomentOrder<'h> {
+impl<'h> EventOrderGraph<'h> {
     pub(super) fn new(
         history: &'h [ObservedTransaction],
         versions: &Versions<'_>,
         seen: &[SeenVersion],
-    ) -> MomentOrder<'h> {
-        let mut order = MomentOrder { history, moments: Digraph::new(history.len() * 2) };
+    ) -> EventOrderGraph<'h> {
+        let mut order = EventOrderGraph { history, graph: Digraph::new(history.len() * 2) };
         for transaction in 0..history.len() {
-            order.moments.add(snapshot(transaction), Reason::Own, commit(transaction));
+            order.graph.add(snapshot(transaction), Reason::Own, commit(transaction));
         }
         order.add_writes(versions);
         for one in seen {
@@ -81,15 +81,15 @@ impl<'h> MomentOrder<'h> {
 
     /// Adds an edge from the commit of `first` to the snapshot of `second`.
     fn add_seen(&mut self, first: usize, reason: Reason, second: usize) {
-        self.moments.add(commit(first), reason, snapshot(second));
+        self.graph.add(commit(first), reason, snapshot(second));
     }
 
     /// Adds write-write edges. The first committer wins, so each writer saw the previous version.
     fn add_writes(&mut self, versions: &Versions<'_>) {
         for (key, list) in versions.lists() {
-            for place in 1..list.len() {
-                let writer_at = |place| versions.writer_at(key, place);
-                let writers = writer_at(place - 1).zip(writer_at(place));
+            for index in 1..list.len() {
+                let writer_at = |index| versions.writer_at(key, index);
+                let writers = writer_at(index - 1).zip(writer_at(index));
                 if let Some((first, second)) = writers.filter(|(first, second)| first != second) {
                     self.add_seen(first, Reason::Overwrote(key), second);
                 }
@@ -103,7 +103,7 @@ impl<'h> MomentOrder<'h> {
             self.add_seen(last, Reason::Saw(key), reader);
         }
         if let Some(next) = versions.writer_at(key, length).filter(|next| *next != reader) {
-            self.moments.add(snapshot(reader), Reason::Missed(key), commit(next));
+            self.graph.add(snapshot(reader), Reason::Missed(key), commit(next));
         }
     }
 
@@ -129,42 +129,42 @@ impl<'h> MomentOrder<'h> {
             transaction.recency == Recency::Newest || versions.has_taken_effect(transaction)
         };
         let mut events: Vec<(u64, bool, usize)> = Vec::new();
-        for (place, transaction) in history.iter().enumerate() {
+        for (index, transaction) in history.iter().enumerate() {
             // On a tie, starts sort before ends, so the transactions count as concurrent.
-            events.extend(has_to_see(transaction).then_some((transaction.begun, false, place)));
+            events.extend(has_to_see(transaction).then_some((transaction.begun, false, index)));
             let is_acknowledged = transaction.outcome == CommitOutcome::Committed;
-            events.extend(is_acknowledged.then_some((transaction.ended, true, place)));
+            events.extend(is_acknowledged.then_some((transaction.ended, true, index)));
         }
         events.sort_unstable();
         let mut latest: Vec<usize> = Vec::new();
-        for (_, is_end, place) in events {
+        for (_, is_end, index) in events {
             if is_end {
-                if has_to_see(&history[place]) {
-                    latest.retain(|before| history[*before].ended >= history[place].begun);
+                if has_to_see(&history[index]) {
+                    latest.retain(|before| history[*before].ended >= history[index].begun);
                 }
-                latest.push(place);
+                latest.push(index);
             } else {
                 latest
                     .iter()
-                    .for_each(|before| self.add_seen(*before, Reason::Acknowledged, place));
+                    .for_each(|before| self.add_seen(*before, Reason::Acknowledged, index));
             }
         }
     }
 
     /// Adds edges for the commit order that a change stream reported.
-    pub(super) fn add_stream(&mut self, told: &[usize]) {
-        for pair in told.windows(2) {
+    pub(super) fn add_stream(&mut self, streamed: &[usize]) {
+        for pair in streamed.windows(2) {
             if let [first, second] = pair {
-                self.moments.add(commit(*first), Reason::Streamed, commit(*second));
+                self.graph.add(commit(*first), Reason::Streamed, commit(*second));
             }
         }
     }
 
     /// Returns a cycle of transactions, preferring the lowest edge levels.
-    pub(super) fn circle(&self) -> Option<Vec<LabelledEdge<Reason>>> {
-        let circle =
-            (0..LEVELS).find_map(|level| self.moments.circle(|reason| reason.level() <= level))?;
-        let steps = circle.into_iter().filter(|(_, reason, _)| *reason != Reason::Own);
+    pub(super) fn cycle(&self) -> Option<Vec<LabelledEdge<Reason>>> {
+        let cycle =
+            (0..LEVELS).find_map(|level| self.graph.cycle(|reason| reason.level() <= level))?;
+        let steps = cycle.into_iter().filter(|(_, reason, _)| *reason != Reason::Own);
         Some(steps.map(|(from, reason, to)| (from / 2, reason, to / 2)).collect())
     }
 }

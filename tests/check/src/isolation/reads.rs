@@ -3,7 +3,7 @@
 //! A transaction's own appends are stripped from its reads. The remainder is its snapshot, which
 //! must be the same for all reads.
 
-use super::anomaly::{Anomaly, AnomalyKind, shown_list};
+use super::anomaly::{Anomaly, AnomalyKind, format_list};
 use super::history::{ListAction, ObservedTransaction};
 use super::versions::Versions;
 use std::collections::BTreeMap;
@@ -60,9 +60,9 @@ pub(super) fn seen_versions(
                 Ok(Some(below)) if versions.list(key).starts_with(below) => {
                     seen.push(SeenVersion { reader, key, length: below.len() });
                 }
-                Ok(Some(below)) => anomalies.push(never_there(reader, key, below, versions)),
+                Ok(Some(below)) => anomalies.push(invalid_read(reader, key, below, versions)),
                 Err(kind) => {
-                    let what = format!("T{reader} saw {} in {key}", shown_list(found));
+                    let what = format!("T{reader} saw {} in {key}", format_list(found));
                     anomalies.push(Anomaly { kind, what, transactions: vec![reader] });
                 }
             }
@@ -72,9 +72,9 @@ pub(super) fn seen_versions(
 }
 
 /// Returns the anomaly for a read that is not a prefix of the final list.
-fn never_there(reader: usize, key: i64, below: &[i64], versions: &Versions<'_>) -> Anomaly {
+fn invalid_read(reader: usize, key: i64, below: &[i64], versions: &Versions<'_>) -> Anomaly {
     let uncommitted = below.iter().find_map(|value| {
-        let known = versions.value(*value).filter(|known| known.place.is_none())?;
+        let known = versions.value(*value).filter(|known| known.position.is_none())?;
         Some((*value, known.writer))
     });
     match uncommitted {
@@ -87,7 +87,10 @@ fn never_there(reader: usize, key: i64, below: &[i64], versions: &Versions<'_>) 
         },
         None => Anomaly {
             kind: AnomalyKind::UnknownVersion,
-            what: format!("T{reader} saw {} in {key}, a version that never existed", shown_list(below)),
+            what: format!(
+                "T{reader} saw {} in {key}, a version that never existed",
+                format_list(below)
+            ),
             transactions: vec![reader],
         },
     }

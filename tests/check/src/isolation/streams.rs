@@ -15,34 +15,38 @@ use std::collections::BTreeMap;
 pub struct ObservedStream {
     /// The stream's name, used only in reports.
     pub name: &'static str,
-    pub told: Vec<i64>,
+    pub reported: Vec<i64>,
 }
 
 /// Returns the transactions that a stream reported, up to its first anomaly.
-pub(super) fn told_transactions(
+pub(super) fn reported_transactions(
     stream: &ObservedStream,
     history: &[ObservedTransaction],
     versions: &Versions<'_>,
 ) -> (Vec<usize>, Option<Anomaly>) {
-    let (mut transactions, mut heard) = (Vec::new(), BTreeMap::new());
-    let mut left = stream.told.as_slice();
+    let (mut transactions, mut progress) = (Vec::new(), BTreeMap::new());
+    let mut left = stream.reported.as_slice();
     while let Some(value) = left.first() {
         let writer = versions.value(*value).map(|known| known.writer);
-        match writer.map(|writer| told_whole(left, &history[writer], versions, &mut heard)) {
+        match writer
+            .map(|writer| check_transaction(left, &history[writer], versions, &mut progress))
+        {
             Some(Ok(count)) => {
                 transactions.extend(writer);
                 left = left.get(count..).unwrap_or_default();
             }
             wrong => {
-                let behind = stream.told.len() - left.len();
+                let preceding = stream.reported.len() - left.len();
                 let what = wrong.and_then(Result::err).unwrap_or("which no transaction wrote");
-                let what =
-                    format!("{} reported {value}, {what}, after {behind} other values", stream.name);
+                let what = format!(
+                    "{} reported {value}, {what}, after {preceding} other values",
+                    stream.name
+                );
                 return (transactions, Some(anomaly(what, writer)));
             }
         }
     }
-    let missing = missing(history, versions, &heard).map(|(value, writer)| {
+    let missing = missing(history, versions, &progress).map(|(value, writer)| {
         anomaly(format!("{} missed {value} of T{writer}", stream.name), Some(writer))
     });
     (transactions, missing)
@@ -54,22 +58,22 @@ fn anomaly(what: String, writer: Option<usize>) -> Anomaly {
 
 /// Checks that the stream continues with all of a transaction's values, and returns their number.
 /// The map tracks how much of each list has been reported.
-fn told_whole(
+fn check_transaction(
     left: &[i64],
     transaction: &ObservedTransaction,
     versions: &Versions<'_>,
-    heard: &mut BTreeMap<i64, usize>,
+    progress: &mut BTreeMap<i64, usize>,
 ) -> Result<usize, &'static str> {
-    let mut told = left.iter();
+    let mut reported = left.iter();
     let mut count = 0;
     for (key, value) in transaction.appended() {
-        if told.next() != Some(&value) {
+        if reported.next() != Some(&value) {
             return Err("without the rest of its transaction");
         }
-        let next = heard.entry(key).or_default();
-        match versions.value(value).and_then(|known| known.place) {
-            Some(place) if place == *next => *next += 1,
-            Some(place) if place < *next => return Err("for the second time"),
+        let next = progress.entry(key).or_default();
+        match versions.value(value).and_then(|known| known.position) {
+            Some(position) if position == *next => *next += 1,
+            Some(position) if position < *next => return Err("for the second time"),
             Some(_) => return Err("skipping an earlier value"),
             None => return Err("which was never committed"),
         }
@@ -82,12 +86,12 @@ fn told_whole(
 fn missing(
     history: &[ObservedTransaction],
     versions: &Versions<'_>,
-    heard: &BTreeMap<i64, usize>,
+    progress: &BTreeMap<i64, usize>,
 ) -> Option<(i64, usize)> {
     versions.lists().find_map(|(key, list)| {
-        let not_told = list.iter().skip(heard.get(&key).copied().unwrap_or_default());
-        let mut not_told =
-            not_told.filter_map(|value| Some((*value, versions.value(*value)?.writer)));
-        not_told.find(|(_, writer)| history[*writer].outcome == CommitOutcome::Committed)
+        let unreported = list.iter().skip(progress.get(&key).copied().unwrap_or_default());
+        let mut unreported =
+            unreported.filter_map(|value| Some((*value, versions.value(*value)?.writer)));
+        unreported.find(|(_, writer)| history[*writer].outcome == CommitOutcome::Committed)
     })
 }

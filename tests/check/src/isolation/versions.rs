@@ -13,7 +13,7 @@ pub(super) struct AppendedValue {
     pub(super) writer: usize,
     key: i64,
     /// Position in the final list, or `None` if the value is absent from it.
-    pub(super) place: Option<usize>,
+    pub(super) position: Option<usize>,
 }
 
 pub(super) struct Versions<'e> {
@@ -29,15 +29,15 @@ impl<'e> Versions<'e> {
         let mut values = HashMap::new();
         for (writer, transaction) in history.iter().enumerate() {
             for (key, value) in transaction.appended() {
-                values.insert(value, AppendedValue { writer, key, place: None });
+                values.insert(value, AppendedValue { writer, key, position: None });
             }
         }
         for (key, list) in end {
-            for (place, value) in list.iter().enumerate() {
+            for (position, value) in list.iter().enumerate() {
                 if let Some(known) = values.get_mut(value)
                     && known.key == *key
                 {
-                    known.place.get_or_insert(place);
+                    known.position.get_or_insert(position);
                 }
             }
         }
@@ -57,17 +57,17 @@ impl<'e> Versions<'e> {
     }
 
     /// Returns the transaction that wrote the value at the given position of a list.
-    pub(super) fn writer_at(&self, key: i64, place: usize) -> Option<usize> {
-        self.list(key).get(place).and_then(|value| self.value(*value)).map(|known| known.writer)
+    pub(super) fn writer_at(&self, key: i64, position: usize) -> Option<usize> {
+        self.list(key).get(position).and_then(|value| self.value(*value)).map(|known| known.writer)
     }
 
-    fn is_there(&self, value: i64) -> bool {
-        self.value(value).is_some_and(|known| known.place.is_some())
+    fn is_present(&self, value: i64) -> bool {
+        self.value(value).is_some_and(|known| known.position.is_some())
     }
 
     /// Returns whether any value appended by the transaction is in a final list.
     pub(super) fn has_taken_effect(&self, transaction: &ObservedTransaction) -> bool {
-        transaction.appended().any(|(_, value)| self.is_there(value))
+        transaction.appended().any(|(_, value)| self.is_present(value))
     }
 
     /// Returns the anomalies visible in the final lists: duplicate, unknown, lost, partial and
@@ -76,19 +76,28 @@ impl<'e> Versions<'e> {
         let mut found = Vec::new();
         for (key, list) in self.lists() {
             let values = list.iter().enumerate();
-            found.extend(values.filter_map(|(place, value)| self.misplaced(key, place, *value)));
+            found.extend(
+                values.filter_map(|(position, value)| self.misplaced(key, position, *value)),
+            );
         }
         let writers = history.iter().enumerate();
-        found.extend(writers.filter_map(|(writer, transaction)| self.broken(writer, transaction)));
+        found.extend(
+            writers.filter_map(|(writer, transaction)| self.atomicity_anomaly(writer, transaction)),
+        );
         found
     }
 
-    fn misplaced(&self, key: i64, place: usize, value: i64) -> Option<Anomaly> {
+    fn misplaced(&self, key: i64, position: usize, value: i64) -> Option<Anomaly> {
         let known = self.value(value);
         let (kind, what) = match known.filter(|known| known.key == key) {
-            Some(known) if known.place == Some(place) => return None,
-            Some(_) => (AnomalyKind::DoubledWrite, format!("{value} was appended twice to list {key}")),
-            None => (AnomalyKind::ForeignValue, format!("no transaction appended {value} to list {key}")),
+            Some(known) if known.position == Some(position) => return None,
+            Some(_) => {
+                (AnomalyKind::DuplicateWrite, format!("{value} was appended twice to list {key}"))
+            }
+            None => (
+                AnomalyKind::ForeignValue,
+                format!("no transaction appended {value} to list {key}"),
+            ),
         };
         Some(Anomaly {
             kind,
@@ -98,16 +107,24 @@ impl<'e> Versions<'e> {
     }
 
     /// Detects a partial commit, a lost write or a surviving aborted write of one transaction.
-    fn broken(&self, writer: usize, transaction: &ObservedTransaction) -> Option<Anomaly> {
+    fn atomicity_anomaly(
+        &self,
+        writer: usize,
+        transaction: &ObservedTransaction,
+    ) -> Option<Anomaly> {
         let (there, missing): (Vec<_>, Vec<_>) =
-            transaction.appended().partition(|(_, value)| self.is_there(*value));
+            transaction.appended().partition(|(_, value)| self.is_present(*value));
         let (kind, what) = match (there.first(), missing.first(), transaction.outcome) {
             (Some((_, there)), Some((_, missing)), _) => {
-                let what = format!("T{writer} committed partially: {there} took effect but {missing} did not");
-                (AnomalyKind::HalfCommit, what)
+                let what = format!(
+                    "T{writer} committed partially: {there} took effect but {missing} did not"
+                );
+                (AnomalyKind::PartialCommit, what)
             }
             (None, Some((key, value)), CommitOutcome::Committed) => {
-                let what = format!("T{writer} was acknowledged, but its append of {value} to list {key} was lost");
+                let what = format!(
+                    "T{writer} was acknowledged, but its append of {value} to list {key} was lost"
+                );
                 (AnomalyKind::LostWrite, what)
             }
             (Some((key, value)), None, CommitOutcome::Aborted) => {
@@ -116,13 +133,13 @@ impl<'e> Versions<'e> {
             }
             _ => return None,
         };
-        let instead = missing.first().and_then(|(key, _)| self.written_instead(*key, transaction));
+        let instead = missing.first().and_then(|(key, _)| self.overwriter(*key, transaction));
         Some(Anomaly { kind, what, transactions: [writer].into_iter().chain(instead).collect() })
     }
 
     /// Returns the writer of the value that follows the list prefix read by `transaction`. That
     /// writer may have overwritten the transaction's append.
-    fn written_instead(&self, key: i64, transaction: &ObservedTransaction) -> Option<usize> {
+    fn overwriter(&self, key: i64, transaction: &ObservedTransaction) -> Option<usize> {
         let seen = transaction.actions.iter().find_map(|action| match action {
             ListAction::Read { key: read, found } if *read == key => Some(found.len()),
             _ => None,

@@ -16,7 +16,7 @@ pub struct ObservedOperation<A> {
 }
 
 impl<A> ObservedOperation<A> {
-    pub fn answered(client: u32, called: u64, returned: u64, action: A) -> ObservedOperation<A> {
+    pub fn completed(client: u32, called: u64, returned: u64, action: A) -> ObservedOperation<A> {
         ObservedOperation { client, called, returned: Some(returned.max(called)), action }
     }
 

@@ -14,7 +14,7 @@ pub trait Model {
 
     /// Returns whether `action` never changes the state. The search linearizes such an action at
     /// the first point where its result is valid, without trying alternatives.
-    fn only_reads(&self, action: &Self::Action) -> bool;
+    fn is_read_only(&self, action: &Self::Action) -> bool;
 }
 
 /// A single-value register, initially empty.
@@ -90,7 +90,7 @@ impl Model for Register {
         }
     }
 
-    fn only_reads(&self, action: &RegisterAction) -> bool {
+    fn is_read_only(&self, action: &RegisterAction) -> bool {
         matches!(
             action,
             RegisterAction::Read(_)

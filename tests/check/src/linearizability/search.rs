@@ -13,12 +13,12 @@ use std::collections::HashSet;
 #[derive(Clone, Copy, Debug)]
 pub struct SearchLimits {
     /// Maximum number of distinct configurations to visit.
-    pub situations: usize,
+    pub configurations: usize,
 }
 
 impl Default for SearchLimits {
     fn default() -> SearchLimits {
-        SearchLimits { situations: 2_000_000 }
+        SearchLimits { configurations: 2_000_000 }
     }
 }
 
@@ -66,7 +66,7 @@ struct Node {
 }
 
 /// A linearized operation on the backtracking stack.
-struct Taken<S> {
+struct SearchFrame<S> {
     call: usize,
     /// The model state before the operation.
     before: S,
@@ -80,11 +80,11 @@ struct Search<'h, M: Model> {
     nodes: Vec<Node>,
     /// The response node of each operation.
     returns: Vec<Option<usize>>,
-    taken: Vec<Taken<M::State>>,
-    placed: Placed,
+    taken: Vec<SearchFrame<M::State>>,
+    linearized: LinearizedSet,
     state: M::State,
     /// Number of completed operations that are not yet linearized.
-    unexplained: usize,
+    remaining: usize,
     longest: Option<Witness>,
 }
 
@@ -114,25 +114,26 @@ impl<'h, M: Model> Search<'h, M> {
             model,
             history,
             nodes,
-            unexplained: returns.iter().flatten().count(),
+            remaining: returns.iter().flatten().count(),
             returns,
             taken: Vec::new(),
-            placed: Placed::none(history.len()),
+            linearized: LinearizedSet::none(history.len()),
             state: model.initial(),
             longest: None,
         }
     }
 
     fn run(mut self, limits: SearchLimits) -> SearchVerdict {
-        let mut seen: HashSet<(Placed, M::State)> = HashSet::new();
+        let mut seen: HashSet<(LinearizedSet, M::State)> = HashSet::new();
         let mut at = self.first();
-        while self.unexplained > 0 {
+        while self.remaining > 0 {
             match self.nodes[at].event {
                 Event::Call(position) => {
-                    let forced = self.only_reads(position);
+                    let forced = self.is_read_only(position);
                     let after = self.model.step(&self.state, &self.history[position].action);
-                    let fresh = after
-                        .filter(|after| seen.insert((self.placed.with(position), after.clone())));
+                    let fresh = after.filter(|after| {
+                        seen.insert((self.linearized.with(position), after.clone()))
+                    });
                     match fresh {
                         Some(after) => {
                             self.take(at, position, after, forced);
@@ -140,13 +141,13 @@ impl<'h, M: Model> Search<'h, M> {
                         }
                         None => at = self.nodes[at].next,
                     }
-                    if seen.len() > limits.situations {
+                    if seen.len() > limits.configurations {
                         return SearchVerdict::Undecided;
                     }
                 }
                 Event::Return(_) | Event::End => {
                     self.remember_if_longest(at);
-                    match self.go_back() {
+                    match self.backtrack() {
                         Some(next) => at = next,
                         None => return self.violation(),
                     }
@@ -156,8 +157,8 @@ impl<'h, M: Model> Search<'h, M> {
         SearchVerdict::Linearizable
     }
 
-    fn only_reads(&self, position: usize) -> bool {
-        self.model.only_reads(&self.history[position].action)
+    fn is_read_only(&self, position: usize) -> bool {
+        self.model.is_read_only(&self.history[position].action)
     }
 
     /// Returns the node to try first: a read that is valid in the current state, or else the first
@@ -166,7 +167,7 @@ impl<'h, M: Model> Search<'h, M> {
         let mut at = self.nodes[END].next;
         while let Event::Call(position) = self.nodes[at].event {
             let action = &self.history[position].action;
-            if self.model.only_reads(action) && self.model.step(&self.state, action).is_some() {
+            if self.model.is_read_only(action) && self.model.step(&self.state, action).is_some() {
                 return at;
             }
             at = self.nodes[at].next;
@@ -178,24 +179,24 @@ impl<'h, M: Model> Search<'h, M> {
         self.unlink(call);
         if let Some(answer) = self.returns[position] {
             self.unlink(answer);
-            self.unexplained -= 1;
+            self.remaining -= 1;
         }
-        self.placed.set(position, true);
+        self.linearized.set(position, true);
         let before = std::mem::replace(&mut self.state, after);
-        self.taken.push(Taken { call, before, forced });
+        self.taken.push(SearchFrame { call, before, forced });
     }
 
     /// Undoes choices up to the last unforced one and returns the next node to try.
-    fn go_back(&mut self) -> Option<usize> {
+    fn backtrack(&mut self) -> Option<usize> {
         loop {
-            let Taken { call, before, forced } = self.taken.pop()?;
+            let SearchFrame { call, before, forced } = self.taken.pop()?;
             let Event::Call(position) = self.nodes[call].event else { return None };
             if let Some(answer) = self.returns[position] {
                 self.link(answer);
-                self.unexplained += 1;
+                self.remaining += 1;
             }
             self.link(call);
-            self.placed.set(position, false);
+            self.linearized.set(position, false);
             self.state = before;
             if !forced {
                 return Some(self.nodes[call].next);
@@ -238,11 +239,11 @@ impl<'h, M: Model> Search<'h, M> {
 
 /// Bit set of the linearized operations.
 #[derive(Clone, PartialEq, Eq, Hash)]
-struct Placed(Vec<u64>);
+struct LinearizedSet(Vec<u64>);
 
-impl Placed {
-    fn none(operations: usize) -> Placed {
-        Placed(vec![0; operations.div_ceil(64)])
+impl LinearizedSet {
+    fn none(operations: usize) -> LinearizedSet {
+        LinearizedSet(vec![0; operations.div_ceil(64)])
     }
 
     fn set(&mut self, position: usize, taken: bool) {
@@ -254,7 +255,7 @@ impl Placed {
         }
     }
 
-    fn with(&self, position: usize) -> Placed {
+    fn with(&self, position: usize) -> LinearizedSet {
         let mut other = self.clone();
         other.set(position, true);
         other

@@ -10,7 +10,7 @@ impl<'a> Choices<'a> {
         Choices { rest: input }
     }
 
-    pub fn are_used_up(&self) -> bool {
+    pub fn is_exhausted(&self) -> bool {
         self.rest.is_empty()
     }
 

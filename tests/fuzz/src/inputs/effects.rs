@@ -4,7 +4,7 @@ use super::{Choices, stored, text};
 use crate::state::COLLECTION;
 use quire_bson::{Bson, DocBuf, Document, RawValue, difference, doc};
 use quire_documents::{
-    CollectionId, Effect, IndexId, Layout, Namespace, PriorRow, SessionKey, ShownChange,
+    CollectionId, Effect, FindAndModifyChange, IndexId, Layout, Namespace, PriorRow, SessionKey,
     StatementResult, Statements, TransactionPart, UpdatedRow, id_row_key,
 };
 use quire_log::Timestamp;
@@ -46,11 +46,11 @@ pub fn effect(choices: &mut Choices<'_>) -> Effect {
             id: choices.one_in(2).then(|| document(choices)),
             before: before(choices),
         },
-        11 => Effect::NoteArrivals {
+        11 => Effect::IndexInsertionOrder {
             collection,
             since: revision,
             earlier: rows(choices),
-            unnoted: choices.one_in(2).then(|| (row_key(choices), row_key(choices))),
+            unindexed: choices.one_in(2).then(|| (row_key(choices), row_key(choices))),
         },
         12 => Effect::IndexRows { collection, index: index(choices), rows: rows(choices) },
         13 => session_effect(choices, revision),
@@ -73,7 +73,7 @@ fn catalog_effect(choices: &mut Choices<'_>, collection: CollectionId) -> Effect
             drop_target: choices.one_in(2).then(|| self::collection(choices)),
         },
         7 => Effect::Noop { note: document(choices) },
-        8 => Effect::KeepImage { collection, doc: document(choices).into() },
+        8 => Effect::PreImage { collection, doc: document(choices).into() },
         9 => Effect::DropDatabase { name: namespace(choices).database().into() },
         _ => Effect::CreateCollection {
             id: self::collection(choices),
@@ -94,7 +94,7 @@ fn session_effect(choices: &mut Choices<'_>, revision: Timestamp) -> Effect {
         return match revision.increment() % 4 {
             0 => Effect::StagePart(part(session, revision)),
             1 => Effect::PublishParts { parts: 1 + u32::from(session.id[0]) },
-            _ => Effect::ForgetSession { session, revision },
+            _ => Effect::RemoveSession { session, revision },
         };
     }
     let statements = choices.some(3, |choices| Statements {
@@ -104,8 +104,8 @@ fn session_effect(choices: &mut Choices<'_>, revision: Timestamp) -> Effect {
             0 => StatementResult::Inserted,
             1 => StatementResult::Deleted,
             2 => StatementResult::Upserted(document(choices)),
-            _ => StatementResult::Shown {
-                change: ShownChange::Updated,
+            _ => StatementResult::FindAndModify {
+                change: FindAndModifyChange::Updated,
                 after: true,
                 reply: document(choices),
             },
@@ -113,7 +113,7 @@ fn session_effect(choices: &mut Choices<'_>, revision: Timestamp) -> Effect {
     });
     Effect::RecordStatements {
         session,
-        number: choices.pick(&[1, 2, 0, i64::MAX, -1]),
+        txn_number: choices.pick(&[1, 2, 0, i64::MAX, -1]),
         revision,
         statements,
     }
@@ -124,7 +124,7 @@ fn part(session: SessionKey, commit: Timestamp) -> TransactionPart {
     let before = u64::from(session.id[0]);
     TransactionPart {
         session,
-        number: 1,
+        txn_number: 1,
         commit,
         effects_before: before,
         operations_before: before,
@@ -165,7 +165,10 @@ fn partial(choices: &mut Choices<'_>) -> Vec<IndexId> {
 
 fn before(choices: &mut Choices<'_>) -> Option<PriorRow> {
     let lies = choices.one_in(8);
-    lies.then(|| PriorRow { bytes: choices.pick(&[10, 0, usize::MAX]), arrival: revision(choices) })
+    lies.then(|| PriorRow {
+        bytes: choices.pick(&[10, 0, usize::MAX]),
+        inserted_at: revision(choices),
+    })
 }
 
 /// Generates a diff of two documents, or occasionally a malformed diff.
@@ -178,10 +181,10 @@ fn updated_row(choices: &mut Choices<'_>) -> UpdatedRow {
     let doc = document(choices);
     if choices.one_in(2) {
         let (bytes, seen) = (doc.as_bytes().len(), revision(choices));
-        return UpdatedRow::Patched { seen, bytes, id: doc, made: None };
+        return UpdatedRow::Patched { seen, bytes, id: doc, result: None };
     }
-    let (bytes, arrival) = (choices.pick(&[10, 0, usize::MAX]), revision(choices));
-    UpdatedRow::Whole { doc: doc.into(), before: PriorRow { bytes, arrival } }
+    let (bytes, inserted_at) = (choices.pick(&[10, 0, usize::MAX]), revision(choices));
+    UpdatedRow::Whole { doc: doc.into(), before: PriorRow { bytes, inserted_at } }
 }
 
 fn document(choices: &mut Choices<'_>) -> DocBuf {

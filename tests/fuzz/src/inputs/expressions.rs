@@ -89,14 +89,14 @@ fn call(choices: &mut Choices<'_>, depth: usize) -> Document {
     let named = NAMED_ARGUMENTS.iter().find(|(name, _)| *name == operator);
     let operands = match named {
         Some((_, names)) => {
-            let mut given = Document::new();
+            let mut arguments = Document::new();
             for name in *names {
                 // Occasionally omit an argument.
                 if !choices.one_in(8) {
-                    given.insert(*name, argument(name, choices, depth));
+                    arguments.insert(*name, argument(name, choices, depth));
                 }
             }
-            Bson::Document(given)
+            Bson::Document(arguments)
         }
         None => match choices.below(4) {
             0 => expression(choices, depth),

@@ -4,10 +4,10 @@ use super::{Choices, expression, scalar, text, value};
 use quire_bson::{Bson, Document, doc};
 use std::sync::LazyLock;
 
-static OF_FIELDS: LazyLock<Vec<&str>> =
+static FIELD_OPERATORS: LazyLock<Vec<&str>> =
     LazyLock::new(|| quire_query::filter::field_operator_names().collect());
 
-static OF_TREES: LazyLock<Vec<&str>> =
+static TREE_OPERATORS: LazyLock<Vec<&str>> =
     LazyLock::new(|| quire_query::filter::tree_operator_names().collect());
 
 pub const PATHS: &[&str] = &["a", "b", "_id", "a.b", "a.0", "a.b.c", "c", "a.0.b", ""];
@@ -19,7 +19,7 @@ pub fn filter(choices: &mut Choices<'_>, depth: usize) -> Document {
     let mut clauses = Document::new();
     for _ in 0..1 + choices.below(3) {
         if depth > 0 && choices.one_in(3) {
-            let operator = choices.pick(&OF_TREES);
+            let operator = choices.pick(&TREE_OPERATORS);
             clauses.insert(operator, tree_operand(operator, choices, depth - 1));
         } else {
             clauses.insert(choices.pick(PATHS), condition(choices, depth));
@@ -49,7 +49,7 @@ fn condition(choices: &mut Choices<'_>, depth: usize) -> Bson {
 
 fn operators_of_field(choices: &mut Choices<'_>, count: usize, depth: usize) -> Document {
     let operators = (0..count).map(|_| {
-        let operator = choices.pick(&OF_FIELDS);
+        let operator = choices.pick(&FIELD_OPERATORS);
         (operator.to_owned(), operand(operator, choices, depth))
     });
     operators.collect()
@@ -71,7 +71,7 @@ fn operand(operator: &str, choices: &mut Choices<'_>, depth: usize) -> Bson {
 }
 
 fn schema(choices: &mut Choices<'_>, depth: usize) -> Document {
-    const WORDS: &[&str] = &[
+    const KEYWORDS: &[&str] = &[
         "bsonType",
         "type",
         "properties",
@@ -103,7 +103,7 @@ fn schema(choices: &mut Choices<'_>, depth: usize) -> Document {
     ];
     let mut schema = Document::new();
     for _ in 0..choices.below(4) {
-        let word = choices.pick(WORDS);
+        let word = choices.pick(KEYWORDS);
         let below = |choices: &mut Choices<'_>| match depth {
             0 => Document::new(),
             depth => self::schema(choices, depth - 1),

@@ -3,7 +3,7 @@
 use super::Choices;
 use crate::state::entry;
 use quire_bson::DocBuf;
-use quire_consensus::{Consensus, ConsensusKind, Membership, Message, PeerLocation};
+use quire_consensus::{Consensus, ConsensusKind, Membership, Message, PeerLogPosition};
 use quire_documents::Effect;
 use quire_log::{Entry, EntryKind, LogIndex, Term};
 use std::collections::BTreeSet;
@@ -17,7 +17,7 @@ const KINDS: &[ConsensusKind] = &[
     ConsensusKind::PreVote,
     ConsensusKind::PreVoteResponse,
     ConsensusKind::HeartbeatResponse,
-    ConsensusKind::CopyOffer,
+    ConsensusKind::SnapshotOffer,
     ConsensusKind::TimeoutNow,
 ];
 
@@ -33,21 +33,22 @@ pub fn message(
     let near = |choices: &mut Choices<'_>| number(choices, last.0);
     match choices.below(16) {
         9 => Message::Progress { applied: LogIndex(near(choices)) },
-        10 => {
-            Message::CopyFetch { token: choices.below(3) as u64, sequence: choices.below(3) as u64 }
-        }
-        11 => Message::CopyChunk {
+        10 => Message::SnapshotFetch {
+            token: choices.below(3) as u64,
+            sequence: choices.below(3) as u64,
+        },
+        11 => Message::SnapshotChunk {
             token: choices.below(3) as u64,
             sequence: choices.below(3) as u64,
             last: choices.one_in(2),
             chunk: choices.some(30, Choices::byte),
         },
-        12 => Message::CopyRefused { token: choices.below(3) as u64 },
-        13 => Message::CopyDone { token: choices.below(3) as u64 },
-        14 => Message::WhereAreYou { token: choices.byte().into() },
-        15 => Message::HereIAm {
+        12 => Message::SnapshotRejected { token: choices.below(3) as u64 },
+        13 => Message::SnapshotDone { token: choices.below(3) as u64 },
+        14 => Message::PositionRequest { token: choices.byte().into() },
+        15 => Message::PositionReport {
             token: choices.byte().into(),
-            here: PeerLocation {
+            position: PeerLogPosition {
                 term: Term(number(choices, term.0)),
                 last: (LogIndex(near(choices)), Term(number(choices, term.0))),
                 is_sure: choices.one_in(2),
@@ -69,9 +70,9 @@ fn consensus(
     let log_term = Term(number(choices, term.0));
     let mut entries = Vec::new();
     for next in 1..=choices.below(4) as u64 {
-        let place =
+        let entry_index =
             if choices.one_in(16) { number(choices, last.0) } else { index.0.wrapping_add(next) };
-        entries.push(Entry { term, ..an_entry(choices, place) });
+        entries.push(Entry { term, ..an_entry(choices, entry_index) });
     }
     Consensus {
         kind,

@@ -2,20 +2,20 @@
 //! no entry partially applied.
 
 use super::RuleVerdict;
-use crate::lists::{all_money, find_half};
+use crate::lists::{find_partial_operation, total_balance};
 use quire_documents::{Documents, EngineError};
 use quire_log::{AppliedPosition, LogIndex, StateMachine, Term};
 use std::collections::BTreeMap;
 
 #[derive(Default)]
-pub struct AppliedAlike {
+pub struct StateMachineSafety {
     entries: BTreeMap<LogIndex, u64>,
     states: BTreeMap<(LogIndex, Term), [u8; 16]>,
     /// Digests of the entries applied under a forced configuration.
     forced: BTreeMap<LogIndex, u64>,
 }
 
-impl AppliedAlike {
+impl StateMachineSafety {
     /// Starts the forced history from the survivor's applied entries and its log tail.
     pub fn forced(&mut self, applied: LogIndex, tail: impl Iterator<Item = (LogIndex, u64)>) {
         let mut kept: BTreeMap<LogIndex, u64> = BTreeMap::new();
@@ -46,12 +46,16 @@ impl AppliedAlike {
         let known = *self.states.entry((index, term)).or_insert(hash);
         if known == hash {
             check_indexes(node, documents)?;
-            if let Some(id) = find_half(documents) {
-                return Err(format!("{node} applied only half of operation {id:#x} at index {index}"));
+            if let Some(id) = find_partial_operation(documents) {
+                return Err(format!(
+                    "{node} applied only half of operation {id:#x} at index {index}"
+                ));
             }
-            return match all_money(&documents.view()) {
+            return match total_balance(&documents.view()) {
                 Ok(0) | Err(_) => Ok(()),
-                Ok(sum) => Err(format!("money is not conserved on {node}: balances sum to {sum} at index {index}")),
+                Ok(sum) => Err(format!(
+                    "money is not conserved on {node}: balances sum to {sum} at index {index}"
+                )),
             };
         }
         Err(format!("the state of {node} at index {index} differs from that of other members"))

@@ -2,7 +2,7 @@
 //! it in the leader's own term, and every later leader has it.
 
 use super::durable::Durable;
-use super::{RuleVerdict, Sight};
+use super::{MemberObservation, RuleVerdict};
 use quire_consensus::Membership;
 use quire_log::{LogIndex, Term};
 use std::collections::{BTreeMap, BTreeSet};
@@ -14,14 +14,14 @@ pub struct CommitRule {
     known: BTreeMap<u64, LogIndex>,
     leaders: BTreeSet<Term>,
     /// Whether a forced configuration has split the history.
-    parted: bool,
+    diverged: bool,
 }
 
 impl CommitRule {
     /// Starts the forced history at the survivor's commit index.
     pub fn forced(&mut self, commit: LogIndex, term: Term) {
         self.last[1] = (commit, term);
-        self.parted = true;
+        self.diverged = true;
     }
 
     /// Checks that a new leader has every committed entry.
@@ -33,21 +33,28 @@ impl CommitRule {
         Err(format!("{node} leads term {term} without the committed entry {index} of term {of}"))
     }
 
-    pub fn committed(&mut self, sight: &Sight<'_>, durable: &Durable, forced: bool) -> RuleVerdict {
-        let Sight { node, led, commit, memberships, .. } = *sight;
+    pub fn committed(
+        &mut self,
+        observation: &MemberObservation<'_>,
+        durable: &Durable,
+        forced: bool,
+    ) -> RuleVerdict {
+        let MemberObservation { node, led, commit, memberships, .. } = *observation;
         let known = self.known.insert(node, commit).unwrap_or_default();
         let (last, _) = self.last[usize::from(forced)];
         if commit <= known || commit <= last {
             return Ok(());
         }
         let Some(term) = led else {
-            return Err(format!("{node} takes {commit} as its commit index, but leaders have only committed up to \
-                 {last}"));
+            return Err(format!(
+                "{node} takes {commit} as its commit index, but leaders have only committed up to \
+                 {last}"
+            ));
         };
         // A voter that has switched to the forced history may have acknowledged this entry earlier.
-        let holds = |voter: &u64| match self.parted && !forced {
-            true => durable.held(*voter, commit, term),
-            false => durable.vouches(*voter, commit, term),
+        let holds = |voter: &u64| match self.diverged && !forced {
+            true => durable.ever_held(*voter, commit, term),
+            false => durable.acknowledged(*voter, commit, term),
         };
         let counted = memberships.iter().any(|members| {
             let Membership { voters, outgoing, .. } = members;

@@ -5,7 +5,7 @@ use quire_log::{Entry, HardState, LogIndex, Term};
 use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Default)]
-struct Promise {
+struct SyncedState {
     /// Entries up to this index are covered by the state, even if the log no longer has them.
     base: LogIndex,
     entries: BTreeMap<LogIndex, Term>,
@@ -14,53 +14,59 @@ struct Promise {
 
 #[derive(Default)]
 pub struct Durable {
-    promises: BTreeMap<u64, Promise>,
+    synced: BTreeMap<u64, SyncedState>,
     /// Entries that were overwritten or discarded, as (node, index, term).
-    given_up: BTreeSet<(u64, LogIndex, Term)>,
+    discarded: BTreeSet<(u64, LogIndex, Term)>,
     /// Acknowledged entries lost to disk damage. The member still votes as if it had them.
     taken: BTreeSet<(u64, LogIndex, Term)>,
 }
 
 impl Durable {
-    pub fn begins(&mut self, node: u64, before: LogIndex, entries: &[Entry], hard: HardState) {
+    pub fn record_start(
+        &mut self,
+        node: u64,
+        before: LogIndex,
+        entries: &[Entry],
+        hard: HardState,
+    ) {
         let entries = entries.iter().map(|entry| (entry.index, entry.term)).collect();
-        self.promises.insert(node, Promise { base: before, entries, term: hard.term });
+        self.synced.insert(node, SyncedState { base: before, entries, term: hard.term });
     }
 
     /// Marks all of the member's synced entries as lost to disk damage.
     pub fn damaged(&mut self, node: u64) {
-        let Some(promise) = self.promises.get_mut(&node) else { return };
+        let Some(promise) = self.synced.get_mut(&node) else { return };
         let taken = std::mem::take(&mut promise.entries);
         self.taken.extend(taken.into_iter().map(|(index, term)| (node, index, term)));
     }
 
     /// Drops everything recorded for the member, including its term.
     pub fn forget(&mut self, node: u64) {
-        self.promises.remove(&node);
+        self.synced.remove(&node);
     }
 
     pub fn appended(&mut self, node: u64, entries: &[Entry], hard: HardState) {
-        let promise = self.promises.entry(node).or_default();
+        let promise = self.synced.entry(node).or_default();
         if let Some(first) = entries.first() {
             let replaced = promise.entries.split_off(&first.index);
-            self.given_up.extend(replaced.into_iter().map(|(index, term)| (node, index, term)));
+            self.discarded.extend(replaced.into_iter().map(|(index, term)| (node, index, term)));
         }
         promise.entries.extend(entries.iter().map(|entry| (entry.index, entry.term)));
         promise.term = hard.term;
     }
 
     /// Stops expecting the entries at and after `from` to be durable.
-    pub fn unsure(&mut self, node: u64, from: Option<LogIndex>) {
-        if let (Some(promise), Some(from)) = (self.promises.get_mut(&node), from) {
+    pub fn mark_uncertain(&mut self, node: u64, from: Option<LogIndex>) {
+        if let (Some(promise), Some(from)) = (self.synced.get_mut(&node), from) {
             promise.entries.split_off(&from);
         }
     }
 
     pub fn restarted_after(&mut self, node: u64, after: LogIndex) {
-        let promise = self.promises.entry(node).or_default();
+        let promise = self.synced.entry(node).or_default();
         promise.base = after;
         let replaced = std::mem::take(&mut promise.entries);
-        self.given_up.extend(replaced.into_iter().map(|(index, term)| (node, index, term)));
+        self.discarded.extend(replaced.into_iter().map(|(index, term)| (node, index, term)));
     }
 
     /// Checks that a reopened log contains everything that was synced.
@@ -71,7 +77,7 @@ impl Durable {
         found: &[Entry],
         hard: HardState,
     ) -> RuleVerdict {
-        let Some(promise) = self.promises.get(&node) else { return Ok(()) };
+        let Some(promise) = self.synced.get(&node) else { return Ok(()) };
         let found: BTreeMap<LogIndex, Term> =
             found.iter().map(|entry| (entry.index, entry.term)).collect();
         for (index, term) in promise.entries.range(before.next()..) {
@@ -88,17 +94,17 @@ impl Durable {
 
     /// Returns whether the member holds the entry durably.
     pub fn holds(&self, node: u64, index: LogIndex, term: Term) -> bool {
-        let Some(promise) = self.promises.get(&node) else { return false };
+        let Some(promise) = self.synced.get(&node) else { return false };
         index <= promise.base || promise.entries.get(&index) == Some(&term)
     }
 
     /// Returns whether the member acknowledged the entry, even if its disk has since lost it.
-    pub fn vouches(&self, node: u64, index: LogIndex, term: Term) -> bool {
+    pub fn acknowledged(&self, node: u64, index: LogIndex, term: Term) -> bool {
         self.holds(node, index, term) || self.taken.contains(&(node, index, term))
     }
 
     /// Returns whether the member ever held the entry, even if it has since been discarded.
-    pub fn held(&self, node: u64, index: LogIndex, term: Term) -> bool {
-        self.vouches(node, index, term) || self.given_up.contains(&(node, index, term))
+    pub fn ever_held(&self, node: u64, index: LogIndex, term: Term) -> bool {
+        self.acknowledged(node, index, term) || self.discarded.contains(&(node, index, term))
     }
 }

@@ -52,15 +52,15 @@ struct Read {
 pub struct ClientHistory {
     /// The operations that survived the forced reconfiguration, if there was one.
     kept: Option<BTreeSet<i64>>,
-    moment: u64,
+    clock: u64,
     appends: BTreeMap<i64, Append>,
     reads: Vec<Read>,
 }
 
 impl ClientHistory {
     fn now(&mut self) -> u64 {
-        self.moment += 1;
-        self.moment
+        self.clock += 1;
+        self.clock
     }
 
     /// Records the start of an operation and returns its logical time.
@@ -80,13 +80,13 @@ impl ClientHistory {
         self.kept = Some(kept);
     }
 
-    fn is_given_up(&self, id: i64, append: &Append) -> bool {
+    fn is_lost_by_force(&self, id: i64, append: &Append) -> bool {
         let is_kept = self.kept.as_ref().is_none_or(|kept| kept.contains(&id));
         append.acknowledged.is_some() && !append.forced && !is_kept
     }
 
-    pub fn given_up_count(&self) -> usize {
-        self.appends.iter().filter(|(id, append)| self.is_given_up(**id, append)).count()
+    pub fn lost_by_force_count(&self) -> usize {
+        self.appends.iter().filter(|(id, append)| self.is_lost_by_force(**id, append)).count()
     }
 
     pub fn acknowledged(&mut self, id: OperationId, forced: bool, seen: SeenLists) {
@@ -112,26 +112,26 @@ impl ClientHistory {
     /// Checks the history against the final lists.
     pub fn check(&self, lists: &BTreeMap<i32, Vec<i64>>) -> RuleVerdict {
         let appends = self.appends.iter().map(|(id, append)| self.observed_append(*id, append));
-        let reads = self.reads.iter().filter(|read| self.is_explained(read.forced));
+        let reads = self.reads.iter().filter(|read| self.is_checkable(read.forced));
         let history: Vec<ObservedTransaction> = appends.chain(reads.map(observed_read)).collect();
         let end = lists.iter().map(|(key, list)| (i64::from(*key), list.clone()));
         let end: BTreeMap<i64, Vec<i64>> = end.collect();
         match anomalies(&history, &end, &[]).first() {
-            Some(anomaly) => Err(anomaly.story(&history, |moment| moment.to_string())),
+            Some(anomaly) => Err(anomaly.describe(&history, |clock| clock.to_string())),
             None => Ok(()),
         }
     }
 
     /// Returns whether a read can be checked against the final lists. After a forced
     /// reconfiguration, only reads under the new configuration can.
-    fn is_explained(&self, forced: bool) -> bool {
+    fn is_checkable(&self, forced: bool) -> bool {
         forced || self.kept.is_none()
     }
 
     fn observed_append(&self, id: i64, append: &Append) -> ObservedTransaction {
         let Append { key, begun, acknowledged, forced, .. } = *append;
-        let is_promised = acknowledged.is_some() && !self.is_given_up(id, append);
-        let seen = append.seen.iter().filter(|_| self.is_explained(forced));
+        let is_promised = acknowledged.is_some() && !self.is_lost_by_force(id, append);
+        let seen = append.seen.iter().filter(|_| self.is_checkable(forced));
         let seen = seen.map(|(key, list)| observed(*key, list));
         let own = ListAction::Append { key: i64::from(key), value: id };
         ObservedTransaction {

@@ -4,7 +4,7 @@
 //! agree across logs, the prefixes agree by induction.
 
 use super::RuleVerdict;
-use super::sight::digest_of;
+use super::observation::digest_of;
 use quire_log::{Entry, Term};
 use std::collections::BTreeMap;
 

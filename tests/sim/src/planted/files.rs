@@ -7,38 +7,40 @@ use std::sync::Arc;
 
 /// Log files that hold back the last write until the next operation while reporting it as synced.
 #[derive(Default)]
-pub struct ForgetfulFiles {
-    held: Mutex<Option<Held>>,
+pub struct UnsyncedFiles {
+    held: Mutex<Option<DeferredWrite>>,
 }
 
-struct Held {
+struct DeferredWrite {
     file: Arc<dyn SegmentFile>,
     offset: u64,
     bytes: Vec<u8>,
 }
 
-impl ForgetfulFiles {
-    pub fn over(files: Arc<MemorySegments>) -> InterceptedFiles<ForgetfulFiles> {
+impl UnsyncedFiles {
+    pub fn over(files: Arc<MemorySegments>) -> InterceptedFiles<UnsyncedFiles> {
         InterceptedFiles::new(files, Arc::default())
     }
 
-    fn write_what_is_held(&self) -> io::Result<()> {
-        let Some(Held { file, offset, bytes }) = self.held.lock().take() else { return Ok(()) };
+    fn flush_deferred(&self) -> io::Result<()> {
+        let Some(DeferredWrite { file, offset, bytes }) = self.held.lock().take() else {
+            return Ok(());
+        };
         file.write_at(offset, &bytes)?;
         file.sync()
     }
 }
 
-impl FileInterceptor for ForgetfulFiles {
+impl FileInterceptor for UnsyncedFiles {
     fn read_at(&self, file: &Arc<dyn SegmentFile>, offset: u64, into: &mut [u8]) -> io::Result<()> {
-        self.write_what_is_held()?;
+        self.flush_deferred()?;
         file.read_at(offset, into)
     }
 
     fn write_at(&self, file: &Arc<dyn SegmentFile>, offset: u64, bytes: &[u8]) -> io::Result<()> {
-        self.write_what_is_held()?;
+        self.flush_deferred()?;
         let (file, bytes) = (file.clone(), bytes.to_vec());
-        *self.held.lock() = Some(Held { file, offset, bytes });
+        *self.held.lock() = Some(DeferredWrite { file, offset, bytes });
         Ok(())
     }
 

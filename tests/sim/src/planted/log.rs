@@ -47,8 +47,8 @@ impl LogStore for BadLog {
         self.inner.first_since(time)
     }
 
-    fn first_since_about(&self, time: Timestamp) -> Result<LogIndex, LogError> {
-        self.inner.first_since_about(time)
+    fn first_since_lower_bound(&self, time: Timestamp) -> Result<LogIndex, LogError> {
+        self.inner.first_since_lower_bound(time)
     }
 
     fn hard_state(&self) -> HardState {

@@ -8,25 +8,25 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Observes incoming messages and rewrites outgoing ones to emulate a planted bug.
 #[derive(Default)]
-pub struct Spoken {
-    votes: Votes,
-    lesser: LesserVotes,
+pub struct MessageRewriter {
+    votes: DoubleVotes,
+    lesser: StaleLogVotes,
     old_terms: OldTerms,
 }
 
-impl Spoken {
+impl MessageRewriter {
     /// Observes a message about to be delivered to a member in `term`.
-    pub fn hears(&mut self, rule: Planted, message: &Message, term: Term, log: &dyn LogStore) {
+    pub fn on_receive(&mut self, rule: Planted, message: &Message, term: Term, log: &dyn LogStore) {
         match rule {
-            Planted::CountOldTerms => self.old_terms.hears(message),
-            Planted::VoteTwice => self.votes.asked(message, term, log),
-            Planted::VoteForLess => self.lesser.asked(message, term, log),
+            Planted::CountOldTerms => self.old_terms.on_receive(message),
+            Planted::VoteTwice => self.votes.requested(message, term, log),
+            Planted::VoteForLess => self.lesser.requested(message, term, log),
             _ => {}
         }
     }
 
     /// Rewrites a message sent by a member of a replica set with `voters` voters.
-    pub fn says(&mut self, rule: Planted, message: &mut Message, voters: usize, last: LogIndex) {
+    pub fn on_send(&mut self, rule: Planted, message: &mut Message, voters: usize, last: LogIndex) {
         match rule {
             Planted::CountOldTerms => self.old_terms.rewrite(message, voters, last),
             Planted::VoteTwice => self.votes.rewrite(message),
@@ -46,34 +46,37 @@ impl Spoken {
 
 /// Grants votes that were rejected because the candidate's log is behind.
 #[derive(Default)]
-struct LesserVotes {
-    asked: BTreeSet<(u64, u64, Term)>,
-    given: BTreeMap<(u64, Term), u64>,
+struct StaleLogVotes {
+    requested: BTreeSet<(u64, u64, Term)>,
+    granted: BTreeMap<(u64, Term), u64>,
 }
 
-impl LesserVotes {
-    fn asked(&mut self, message: &Message, term: Term, log: &dyn LogStore) {
+impl StaleLogVotes {
+    fn requested(&mut self, message: &Message, term: Term, log: &dyn LogStore) {
         let Message::Consensus(message) = message else { return };
         let last = log.last_index();
         let own = (log.term(last).ok().flatten().unwrap_or_default(), last);
         let is_less = (message.log_term, message.index) < own;
         let asks = matches!(message.kind, ConsensusKind::Vote | ConsensusKind::PreVote);
         if asks && message.term >= term && is_less {
-            self.asked.insert((message.to, message.from, message.term));
+            self.requested.insert((message.to, message.from, message.term));
         }
     }
 
     fn rewrite(&mut self, message: &mut Message) {
         let Message::Consensus(message) = message else { return };
-        let asked = |term| self.asked.contains(&(message.from, message.to, term));
+        let requested = |term| self.requested.contains(&(message.from, message.to, term));
         match message.kind {
             // A pre-vote rejection carries the responder's own term.
-            ConsensusKind::PreVoteResponse if message.reject && asked(Term(message.term.0 + 1)) => {
+            ConsensusKind::PreVoteResponse
+                if message.reject && requested(Term(message.term.0 + 1)) =>
+            {
                 (message.reject, message.term) = (false, Term(message.term.0 + 1));
             }
             ConsensusKind::VoteResponse => {
-                let given = *self.given.entry((message.from, message.term)).or_insert(message.to);
-                let may = given == message.to && asked(message.term);
+                let granted =
+                    *self.granted.entry((message.from, message.term)).or_insert(message.to);
+                let may = granted == message.to && requested(message.term);
                 message.reject &= !may;
             }
             _ => {}
@@ -83,11 +86,11 @@ impl LesserVotes {
 
 /// Grants votes that were rejected because the member had already voted.
 #[derive(Default)]
-struct Votes(BTreeSet<(u64, u64, Term)>);
+struct DoubleVotes(BTreeSet<(u64, u64, Term)>);
 
-impl Votes {
+impl DoubleVotes {
     /// Records a vote request that only an earlier vote could cause to be rejected.
-    fn asked(&mut self, message: &Message, term: Term, log: &dyn LogStore) {
+    fn requested(&mut self, message: &Message, term: Term, log: &dyn LogStore) {
         let Message::Consensus(message) = message else { return };
         let last = log.last_index();
         let own = (log.term(last).ok().flatten().unwrap_or_default(), last);
@@ -113,7 +116,7 @@ struct OldTerms(Mutex<BTreeMap<(u64, Term), BTreeMap<u64, LogIndex>>>);
 
 impl OldTerms {
     /// Records a follower's acknowledged index.
-    fn hears(&self, message: &Message) {
+    fn on_receive(&self, message: &Message) {
         let Message::Consensus(message) = message else { return };
         let Consensus { kind, from, to, term, index, reject, .. } = *message;
         if kind == ConsensusKind::AppendResponse && !reject {
@@ -143,7 +146,8 @@ impl OldTerms {
                 .map(|(_, index)| *index),
         );
         seen.sort();
-        let counted = seen.len().checked_sub(voters / 2 + 1).and_then(|place| seen.get(place));
+        let counted =
+            seen.len().checked_sub(voters / 2 + 1).and_then(|position| seen.get(position));
         if let Some(counted) = counted {
             message.commit = message.commit.max(*counted);
         }

@@ -8,8 +8,8 @@ mod log;
 mod messages;
 mod state;
 
-pub use files::ForgetfulFiles;
-pub use messages::Spoken;
+pub use files::UnsyncedFiles;
+pub use messages::MessageRewriter;
 
 use log::BadLog;
 use quire_log::{LogStore, StateMachine};
@@ -85,7 +85,7 @@ impl Planted {
         }
     }
 
-    pub fn state(self, inner: Arc<dyn StateMachine>, place: usize) -> Arc<dyn StateMachine> {
+    pub fn state(self, inner: Arc<dyn StateMachine>, slot: usize) -> Arc<dyn StateMachine> {
         let everywhere = matches!(
             self,
             Planted::CopyLosesPiece | Planted::CopyForgetsSessions | Planted::PublishFirst
@@ -98,7 +98,7 @@ impl Planted {
                 | Planted::OwnClock
                 | Planted::OwnOrder
         );
-        match everywhere || at_one_node && place == 0 {
+        match everywhere || at_one_node && slot == 0 {
             true => Arc::new(BadState::over(inner, self)),
             false => inner,
         }

@@ -16,18 +16,18 @@ pub(super) struct BadState {
     inner: Arc<dyn StateMachine>,
     rule: Planted,
     /// Whether a snapshot was installed and nothing has been applied since.
-    is_copy: AtomicBool,
+    snapshot_installed: AtomicBool,
 }
 
 /// Interval between corrupted entries, for bugs that affect only some.
-const STRUCK_EVERY: u64 = 50;
+const CORRUPT_EVERY: u64 = 50;
 
 /// Upper bound on the number of sessions in a run.
 const SESSIONS: u32 = 1000;
 
 impl BadState {
     pub(super) fn over(inner: Arc<dyn StateMachine>, rule: Planted) -> BadState {
-        BadState { inner, rule, is_copy: AtomicBool::new(false) }
+        BadState { inner, rule, snapshot_installed: AtomicBool::new(false) }
     }
 
     fn swap_two(entries: &mut [Entry]) {
@@ -61,7 +61,7 @@ impl BadState {
         effects.effects.extend(effects.effects.clone());
     }
 
-    fn note_another_time(effects: &mut Effects) {
+    fn shift_wall_clock(effects: &mut Effects) {
         effects.wall_millis = effects.wall_millis.saturating_add(1);
     }
 
@@ -71,7 +71,7 @@ impl BadState {
         }
     }
 
-    fn turn_fields_round(effects: &mut Effects) {
+    fn reverse_fields(effects: &mut Effects) {
         for effect in &mut effects.effects {
             if let Effect::InsertRow { doc, .. } | Effect::ReplaceRow { doc, .. } = effect {
                 let fields = doc.as_raw().to_document().into_iter().collect::<Vec<_>>();
@@ -81,7 +81,7 @@ impl BadState {
     }
 
     fn forget_sessions(effects: &mut Effects) {
-        let forget = |session| Effect::ForgetSession {
+        let forget = |session| Effect::RemoveSession {
             session: session_key(session),
             revision: Timestamp(u64::MAX),
         };
@@ -103,21 +103,23 @@ impl StateMachine for BadState {
         match self.rule {
             Planted::ApplyOutOfOrder => BadState::swap_two(&mut entries),
             Planted::SkipEntry => {
-                BadState::change_some(&mut entries, STRUCK_EVERY, BadState::skip);
+                BadState::change_some(&mut entries, CORRUPT_EVERY, BadState::skip);
             }
             Planted::ApplyTwice => {
-                BadState::change_some(&mut entries, STRUCK_EVERY, BadState::double);
+                BadState::change_some(&mut entries, CORRUPT_EVERY, BadState::double);
             }
             Planted::OwnClock => {
-                BadState::change_some(&mut entries, 1, BadState::note_another_time);
+                BadState::change_some(&mut entries, 1, BadState::shift_wall_clock);
             }
             Planted::OwnOrder => {
-                BadState::change_some(&mut entries, STRUCK_EVERY, BadState::turn_fields_round);
+                BadState::change_some(&mut entries, CORRUPT_EVERY, BadState::reverse_fields);
             }
             Planted::PublishFirst => {
                 BadState::change_some(&mut entries, 1, BadState::lose_unless_first);
             }
-            Planted::CopyForgetsSessions if self.is_copy.swap(false, Ordering::Relaxed) => {
+            Planted::CopyForgetsSessions
+                if self.snapshot_installed.swap(false, Ordering::Relaxed) =>
+            {
                 BadState::change_some(&mut entries, 1, BadState::forget_sessions);
             }
             _ => {}
@@ -140,7 +142,7 @@ impl StateMachine for BadState {
     fn export(&self) -> Result<Box<dyn SnapshotExport>, Fatal> {
         let inner = self.inner.export()?;
         match self.rule {
-            Planted::CopyLosesPiece => Ok(Box::new(WithoutOne { inner, given: 0 })),
+            Planted::CopyLosesPiece => Ok(Box::new(ChunkDroppingExport { inner, chunks_sent: 0 })),
             _ => Ok(inner),
         }
     }
@@ -154,7 +156,7 @@ impl StateMachine for BadState {
     }
 
     fn finish_install(&self) -> Result<AppliedPosition, Fatal> {
-        self.is_copy.store(true, Ordering::Relaxed);
+        self.snapshot_installed.store(true, Ordering::Relaxed);
         self.inner.finish_install()
     }
 
@@ -164,19 +166,19 @@ impl StateMachine for BadState {
 }
 
 /// A snapshot export that drops its third chunk.
-struct WithoutOne {
+struct ChunkDroppingExport {
     inner: Box<dyn SnapshotExport>,
-    given: u32,
+    chunks_sent: u32,
 }
 
-impl SnapshotExport for WithoutOne {
+impl SnapshotExport for ChunkDroppingExport {
     fn applied(&self) -> AppliedPosition {
         self.inner.applied()
     }
 
     fn next_chunk(&mut self, bytes_max: usize) -> Result<Option<Vec<u8>>, Fatal> {
-        self.given += 1;
-        if self.given == 3 {
+        self.chunks_sent += 1;
+        if self.chunks_sent == 3 {
             self.inner.next_chunk(bytes_max)?;
         }
         self.inner.next_chunk(bytes_max)

@@ -8,8 +8,8 @@
 use super::{Delay, Primary, edited, left_out_from, millis};
 use crate::checks::{OperationId, SeenLists};
 use crate::lists::{
-    Statement, Written, account_with, all_money, keys_beside, list_key, list_with, note_key,
-    note_of, read_list,
+    Statement, WorkloadCollections, account_with, list_key, list_with, note_key, note_of,
+    read_list, sibling_keys, total_balance,
 };
 use crate::planted::Planted;
 use quire_bson::{DocBuf, RawDoc, RawValue};
@@ -30,7 +30,7 @@ pub(super) struct OpenTransfer {
     key: i32,
     /// The node's clock time at the start of the transaction.
     begun: u32,
-    into: Written,
+    into: WorkloadCollections,
     transaction: Transaction,
     steps: u32,
     seen: SeenLists,
@@ -45,21 +45,21 @@ pub enum TransferStep {
     /// The transaction has already committed.
     Done,
     /// The transaction aborted and must be retried.
-    Ended(Delay),
+    Aborted(Delay),
     /// The transaction observed an invariant violation.
-    Wrong(String),
+    Violation(String),
 }
 
 impl Primary {
     /// Starts or advances the transaction of an operation.
-    pub fn go_on(
+    pub fn advance(
         &mut self,
         member: &mut Member,
         seconds: u32,
         (id, key): (OperationId, i32),
     ) -> TransferStep {
         self.catch_up();
-        self.end_forsaken(seconds);
+        self.abort_expired(seconds);
         let step = match self.open.remove(&id.0) {
             Some(open) if open.id == id => self.step(member, seconds, open),
             other => {
@@ -67,11 +67,11 @@ impl Primary {
                 self.begin(seconds, id, key)
             }
         };
-        step.unwrap_or_else(TransferStep::Ended)
+        step.unwrap_or_else(TransferStep::Aborted)
     }
 
     /// Aborts transactions that timed out or belong to an earlier epoch, releasing their row locks.
-    pub(super) fn end_forsaken(&mut self, seconds: u32) {
+    pub(super) fn abort_expired(&mut self, seconds: u32) {
         let epoch = self.control.progress().epoch;
         let is_over = |open: &OpenTransfer| {
             open.transaction.epoch() != epoch || seconds.abs_diff(open.begun) > LIFETIME_SECONDS
@@ -93,8 +93,8 @@ impl Primary {
     }
 
     fn begin(&mut self, seconds: u32, id: OperationId, key: i32) -> Result<TransferStep, Delay> {
-        let into = Written::find(&self.documents.catalog()).ok_or(Delay::Busy)?;
-        if self.unsure.contains_key(&id.0) {
+        let into = WorkloadCollections::find(&self.documents.catalog()).ok_or(Delay::Busy)?;
+        if self.in_flight.contains_key(&id.0) {
             return Err(Delay::Busy);
         }
         let (view, statement) = (self.documents.view(), Statement::of_transaction(id));
@@ -107,7 +107,7 @@ impl Primary {
             self.control.begin_transaction(state, statement.name(), left_out_from(id.0));
         let seen = SeenLists::new();
         let mut open = OpenTransfer { id, key, begun: seconds, into, transaction, steps: 0, seen };
-        self.look(&mut open, keys_beside(key).chain([key]));
+        self.record_reads(&mut open, sibling_keys(key).chain([key]));
         self.open.insert(id.0, open);
         Ok(TransferStep::More)
     }
@@ -135,19 +135,19 @@ impl Primary {
                 return Err(error.into());
             }
         };
-        match all_money(&view) {
+        match total_balance(&view) {
             Ok(0) | Err(_) => {
                 self.open.insert(open.id.0, open);
                 Ok(TransferStep::More)
             }
-            Ok(sum) => {
-                Ok(TransferStep::Wrong(format!("money is not conserved in a transaction's snapshot: balances sum to {sum}")))
-            }
+            Ok(sum) => Ok(TransferStep::Violation(format!(
+                "money is not conserved in a transaction's snapshot: balances sum to {sum}"
+            ))),
         }
     }
 
     /// Records the lists as the transaction sees them. Read errors are ignored.
-    fn look(&self, open: &mut OpenTransfer, keys: impl Iterator<Item = i32>) {
+    fn record_reads(&self, open: &mut OpenTransfer, keys: impl Iterator<Item = i32>) {
         let view = match self.planted {
             Some(Planted::SeeNewest) => Ok(self.documents.view()),
             _ => open.transaction.view(),
@@ -162,7 +162,7 @@ impl Primary {
         let before = OperationId(id.0, id.1.saturating_sub(1));
         let outdated = match self.planted {
             Some(Planted::ForgetSnapshot) => {
-                Some(self.begin_anew(open, &into.lists, &list_key(key))?)
+                Some(self.restart(open, &into.lists, &list_key(key))?)
             }
             _ => None,
         };
@@ -198,9 +198,9 @@ impl Primary {
         let Some(change) = edited(row, row_key, edit) else { return Ok(()) };
         let verdicts = transaction.write(collection, vec![change])?;
         if !matches!(verdicts.as_slice(), [ChangeVerdict::Accepted]) {
-            return Err(Delay::Overtaken);
+            return Err(Delay::Conflict);
         }
-        Ok(self.control.claim(&self.documents.live(), transaction)?)
+        Ok(self.control.acquire_locks(&self.documents.live(), transaction)?)
     }
 
     fn commit(
@@ -209,8 +209,8 @@ impl Primary {
         seconds: u32,
         mut open: OpenTransfer,
     ) -> Result<TransferStep, Delay> {
-        let beside = keys_beside(open.key);
-        self.look(&mut open, beside);
+        let siblings = sibling_keys(open.key);
+        self.record_reads(&mut open, siblings);
         let live = self.documents.live();
         let planned = self.control.commit(&live, &mut open.transaction, millis(seconds));
         self.end(&open);
@@ -219,13 +219,13 @@ impl Primary {
             Some(Planted::SplitTransaction) => self.propose_in_two(member, entry, &open.into.notes),
             _ => self.propose(member, &entry),
         };
-        let unsure = ProposedPosition { epoch: self.epoch, ..self.control.horizon() };
-        self.unsure.insert(open.id.0, unsure);
+        let unsure = ProposedPosition { epoch: self.epoch, ..self.control.last_proposed() };
+        self.in_flight.insert(open.id.0, unsure);
         Ok(TransferStep::Committing(ticket, open.seen))
     }
 
     /// Restarts the transaction on a fresh snapshot and returns the row as the old snapshot saw it.
-    fn begin_anew(
+    fn restart(
         &mut self,
         open: &mut OpenTransfer,
         collection: &Collection,

@@ -3,7 +3,7 @@
 //! Only public-key algorithms with SHA-256 or stronger are accepted. A key is used only with the
 //! algorithms of its own type, whatever the token's header says.
 
-use super::TokenFault;
+use super::TokenError;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use ring::signature::{self, EcdsaVerificationAlgorithm, RsaParameters};
@@ -88,11 +88,11 @@ impl TokenKeys {
         algorithm: TokenAlgorithm,
         signed: &[u8],
         signature: &[u8],
-    ) -> Result<(), TokenFault> {
-        match self.named(id).any(|key| key.has_signed(algorithm, signed, signature)) {
+    ) -> Result<(), TokenError> {
+        match self.named(id).any(|key| key.verify_signature(algorithm, signed, signature)) {
             true => Ok(()),
-            false if self.has(id) => Err(TokenFault::Signature),
-            false => Err(TokenFault::UnknownKey),
+            false if self.has(id) => Err(TokenError::Signature),
+            false => Err(TokenError::UnknownKey),
         }
     }
 }
@@ -117,7 +117,7 @@ impl PublicKey {
         }
     }
 
-    fn has_signed(&self, algorithm: TokenAlgorithm, signed: &[u8], signature: &[u8]) -> bool {
+    fn verify_signature(&self, algorithm: TokenAlgorithm, signed: &[u8], signature: &[u8]) -> bool {
         match (self, algorithm) {
             (PublicKey::Rsa { modulus, exponent }, TokenAlgorithm::Rsa(parameters)) => {
                 let key = RsaPublicKeyComponents { n: modulus, e: exponent };

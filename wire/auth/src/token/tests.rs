@@ -1,6 +1,6 @@
 //! JWT validation tests, using keys generated for these tests only.
 
-use super::{TokenClaims, TokenFault, TokenKeys, TokenOrigin, TokenRules};
+use super::{TokenClaims, TokenError, TokenKeys, TokenOrigin, TokenRules};
 
 /// The modulus of the test RSA key.
 const MODULUS: &str = concat!(
@@ -15,7 +15,7 @@ const Y: &str = "Rm9E6-gJDeBRS9fnGTa70EEOFl-6bwQvwsMtHkZz7Dw";
 
 /// Header `{"alg":"RS256","kid":"r"}`, issuer `https://id.example`, audiences `db` and `web`,
 /// subject `ada`.
-const BY_RSA: &str = concat!(
+const RS256_TOKEN: &str = concat!(
     "eyJhbGciOiJSUzI1NiIsImtpZCI6InIifQ.eyJpc3MiOiJodHRwczovL2lkLmV4YW1wbGUiLCJhdWQiOlsiZGI",
     "iLCJ3ZWIiXSwic3ViIjoiYWRhIiwiZ3JvdXBzIjpbImRldiIsIm9wcyJdLCJleHAiOjIwMDAwMDAwMDAsIm5iZ",
     "iI6MTAwMDAwMDAwMH0.c_Pxxla0wIvBEgvEMKSJf2LJnGwhZPvk4zbr6hg0cXQxOPqfHVWSak5xoLfwjbCU7wY",
@@ -26,7 +26,7 @@ const BY_RSA: &str = concat!(
 );
 
 /// The claims of the RS256 token, signed with ES256 and key `e`.
-const BY_CURVE: &str = concat!(
+const ES256_TOKEN: &str = concat!(
     "eyJhbGciOiJFUzI1NiIsImtpZCI6ImUifQ.eyJpc3MiOiJodHRwczovL2lkLmV4YW1wbGUiLCJhdWQiOlsiZGI",
     "iLCJ3ZWIiXSwic3ViIjoiYWRhIiwiZ3JvdXBzIjpbImRldiIsIm9wcyJdLCJleHAiOjIwMDAwMDAwMDAsIm5iZ",
     "iI6MTAwMDAwMDAwMH0.FA4ls1Bpvls1FQPrALWxcMkT_sVUs1ZcScU-0K1vkw8jsu8WNvVRO3yymUE3bK_P49L",
@@ -34,7 +34,7 @@ const BY_CURVE: &str = concat!(
 );
 
 /// The claims of the RS256 token, signed with PS256 and the same RSA key under the id `r2`.
-const BY_PSS: &str = concat!(
+const PS256_TOKEN: &str = concat!(
     "eyJhbGciOiJQUzI1NiIsImtpZCI6InIyIn0.eyJpc3MiOiJodHRwczovL2lkLmV4YW1wbGUiLCJhdWQiOlsiZG",
     "IiLCJ3ZWIiXSwic3ViIjoiYWRhIiwiZ3JvdXBzIjpbImRldiIsIm9wcyJdLCJleHAiOjIwMDAwMDAwMDAsIm5i",
     "ZiI6MTAwMDAwMDAwMH0.qCBBA0a-8jIwkDYKv6UJ61OlriidVEuU_Z8ZjM8_Gg3jwSOphS0vGP0ZJ2GdkdyEtx",
@@ -48,7 +48,7 @@ const RULES: TokenRules<'_> =
     TokenRules { issuer: "https://id.example", audience: "db", now: 1_500_000_000 };
 
 /// Returns the test key set, which includes an unsupported symmetric key.
-fn published(id_of_rsa: &str) -> TokenKeys {
+fn key_set(id_of_rsa: &str) -> TokenKeys {
     let text = format!(
         r#"{{"keys":[
             {{"kty":"oct","kid":"o","k":"AAAA"}},
@@ -61,8 +61,8 @@ fn published(id_of_rsa: &str) -> TokenKeys {
 
 #[test]
 fn validly_signed_token_is_accepted() {
-    for (token, id) in [(BY_RSA, "r"), (BY_CURVE, "r"), (BY_PSS, "r2")] {
-        let claims = TokenClaims::read(token, &published(id), &RULES).unwrap();
+    for (token, id) in [(RS256_TOKEN, "r"), (ES256_TOKEN, "r"), (PS256_TOKEN, "r2")] {
+        let claims = TokenClaims::read(token, &key_set(id), &RULES).unwrap();
         assert_eq!(claims.text("sub"), Some("ada"));
         assert_eq!(claims.texts("groups"), Some(vec!["dev", "ops"]));
         assert_eq!(claims.texts("sub"), Some(vec!["ada"]));
@@ -73,11 +73,11 @@ fn validly_signed_token_is_accepted() {
 
 #[test]
 fn origin_is_parsed_without_verification() {
-    let origin = TokenOrigin::read(BY_RSA).unwrap();
+    let origin = TokenOrigin::read(RS256_TOKEN).unwrap();
     let key = Some("r".to_owned());
     let audience = vec!["db".to_owned(), "web".to_owned()];
     assert_eq!(origin, TokenOrigin { issuer: "https://id.example".to_owned(), audience, key });
-    let keys = published("r");
+    let keys = key_set("r");
     assert!(keys.has(Some("r")) && keys.has(None) && !keys.has(Some("r2")));
     assert!(!keys.has(Some("o")) && !TokenKeys::default().has(None));
     for none in ["", "a.b", "e30.e30.", "a.b.c"] {
@@ -88,30 +88,30 @@ fn origin_is_parsed_without_verification() {
 #[test]
 fn invalid_tokens_are_rejected() {
     let read = |token: &str, rules: TokenRules<'_>| {
-        TokenClaims::read(token, &published("r"), &rules).unwrap_err()
+        TokenClaims::read(token, &key_set("r"), &rules).unwrap_err()
     };
     for (rules, fault) in [
-        (TokenRules { issuer: "https://id.example/", ..RULES }, TokenFault::Issuer),
-        (TokenRules { audience: "d", ..RULES }, TokenFault::Audience),
-        (TokenRules { now: 2_000_000_000, ..RULES }, TokenFault::Time),
-        (TokenRules { now: 999_999_999, ..RULES }, TokenFault::Time),
+        (TokenRules { issuer: "https://id.example/", ..RULES }, TokenError::Issuer),
+        (TokenRules { audience: "d", ..RULES }, TokenError::Audience),
+        (TokenRules { now: 2_000_000_000, ..RULES }, TokenError::Time),
+        (TokenRules { now: 999_999_999, ..RULES }, TokenError::Time),
     ] {
-        assert_eq!(read(BY_RSA, rules), fault, "{rules:?}");
+        assert_eq!(read(RS256_TOKEN, rules), fault, "{rules:?}");
     }
-    assert_eq!(read(BY_PSS, RULES), TokenFault::UnknownKey);
-    let (signed, signature) = BY_RSA.rsplit_once('.').unwrap();
+    assert_eq!(read(PS256_TOKEN, RULES), TokenError::UnknownKey);
+    let (signed, signature) = RS256_TOKEN.rsplit_once('.').unwrap();
     let (header, claims) = signed.split_once('.').unwrap();
     let none = "eyJhbGciOiJub25lIn0";
-    let (_, of_curve) = BY_CURVE.rsplit_once('.').unwrap();
+    let (_, of_curve) = ES256_TOKEN.rsplit_once('.').unwrap();
     for (token, fault) in [
-        (String::new(), TokenFault::Malformed),
-        (signed.to_owned(), TokenFault::Malformed),
-        (format!("{signed}.{of_curve}"), TokenFault::Signature),
-        (format!("{signed}."), TokenFault::Signature),
-        (format!("{header}.e30.{signature}"), TokenFault::Signature),
-        (format!("{none}.{claims}."), TokenFault::Algorithm),
-        (format!("{none}.{claims}.{signature}"), TokenFault::Algorithm),
-        ("a".repeat(1 << 20), TokenFault::Malformed),
+        (String::new(), TokenError::Malformed),
+        (signed.to_owned(), TokenError::Malformed),
+        (format!("{signed}.{of_curve}"), TokenError::Signature),
+        (format!("{signed}."), TokenError::Signature),
+        (format!("{header}.e30.{signature}"), TokenError::Signature),
+        (format!("{none}.{claims}."), TokenError::Algorithm),
+        (format!("{none}.{claims}.{signature}"), TokenError::Algorithm),
+        ("a".repeat(1 << 20), TokenError::Malformed),
     ] {
         assert_eq!(read(&token, RULES), fault, "{token}");
     }
@@ -120,11 +120,11 @@ fn invalid_tokens_are_rejected() {
 
 #[test]
 fn key_parameters_round_trip() {
-    let shown: Vec<_> = published("r").fields().collect();
+    let reported: Vec<_> = key_set("r").fields().collect();
     let owned = |fields: &[(&'static str, &str)]| -> Vec<(&'static str, String)> {
         fields.iter().map(|(name, value)| (*name, (*value).to_owned())).collect()
     };
     let of_rsa = owned(&[("kid", "r"), ("kty", "RSA"), ("n", MODULUS), ("e", "AQAB")]);
     let of_curve = owned(&[("kid", "e"), ("kty", "EC"), ("crv", "P-256"), ("x", X), ("y", Y)]);
-    assert_eq!(shown, [of_rsa, of_curve]);
+    assert_eq!(reported, [of_rsa, of_curve]);
 }

@@ -23,7 +23,7 @@ fn with_scope(code: &str, scope: Document) -> Bson {
 }
 
 /// Returns groups of equal values, in ascending order.
-fn ladder() -> Vec<Vec<Bson>> {
+fn ordered_groups() -> Vec<Vec<Bson>> {
     let id = |n| Bson::ObjectId(ObjectId::from_bytes([n; 12]));
     let ts = |time, increment| Bson::Timestamp(Timestamp { time, increment });
     let date = |n| Bson::DateTime(DateTime::from_millis(n));
@@ -109,9 +109,9 @@ fn ladder() -> Vec<Vec<Bson>> {
 
 #[test]
 fn all_value_pairs_compare_in_order() {
-    let ladder = ladder();
-    for (i, left) in ladder.iter().enumerate() {
-        for (j, right) in ladder.iter().enumerate() {
+    let ordered_groups = ordered_groups();
+    for (i, left) in ordered_groups.iter().enumerate() {
+        for (j, right) in ordered_groups.iter().enumerate() {
             for (a, b) in left.iter().flat_map(|a| right.iter().map(move |b| (a, b))) {
                 assert_eq!(compare_bson(a, b), i.cmp(&j), "decoded: {a:?} and {b:?}");
                 let (x, y) = (DocBuf::of_value(a), DocBuf::of_value(b));

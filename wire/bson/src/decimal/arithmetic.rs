@@ -56,32 +56,32 @@ impl Add for Decimal {
 type Parts = (bool, u128, i32);
 
 /// Adds two finite numbers. The first must have the larger exponent.
-fn add_finite((high_sign, high, exponent): Parts, (low_sign, low, below): Parts) -> Decimal {
-    let shift = exponent.saturating_sub(below).unsigned_abs();
+fn add_finite((high_sign, high, exponent): Parts, (low_sign, low, low_exponent): Parts) -> Decimal {
+    let shift = exponent.saturating_sub(low_exponent).unsigned_abs();
     if high == 0 {
         // The sum has the sign of `low`, except that a zero sum is negative only if both operands
         // are.
         let negative = low_sign && (low != 0 || high_sign);
-        return fit(negative, low.into(), below.into());
+        return fit(negative, low.into(), low_exponent.into());
     }
     let digits = digit_count(high);
     if digits + shift < WIDE_DIGITS_MAX {
         let sum = signed_sum(high_sign, Wide::from(high).scaled_up(shift), low_sign, low.into());
-        return fit(sum.0, sum.1, below.into());
+        return fit(sum.0, sum.1, low_exponent.into());
     }
     if low == 0 {
-        let room = DIGITS_MAX - digits;
+        let spare_digits = DIGITS_MAX - digits;
         return fit(
             high_sign,
-            Wide::from(high).scaled_up(room),
-            i64::from(exponent) - i64::from(room),
+            Wide::from(high).scaled_up(spare_digits),
+            i64::from(exponent) - i64::from(spare_digits),
         );
     }
     // `low` is so small that it only affects rounding, so replace it with a sticky digit.
-    let room = WIDE_DIGITS_MAX - 1 - digits;
-    let scaled = Wide::from(high).scaled_up(room);
+    let spare_digits = WIDE_DIGITS_MAX - 1 - digits;
+    let scaled = Wide::from(high).scaled_up(spare_digits);
     let sum = signed_sum(high_sign, scaled, low_sign, 1.into());
-    fit(sum.0, sum.1, i64::from(exponent) - i64::from(room))
+    fit(sum.0, sum.1, i64::from(exponent) - i64::from(spare_digits))
 }
 
 fn signed_sum(a_sign: bool, a: Wide, b_sign: bool, b: Wide) -> (bool, Wide) {
@@ -143,7 +143,7 @@ impl Div for Decimal {
 fn divide(negative: bool, a: u128, b: u128, preferred: i64) -> Decimal {
     // Scale the dividend so that the quotient has at least 35 digits: one guard digit for rounding.
     let scale = (DIGITS_MAX + 1 + digit_count(b)).saturating_sub(digit_count(a));
-    let (quotient, remainder) = Wide::from(a).scaled_up(scale).divided(b);
+    let (quotient, remainder) = Wide::from(a).scaled_up(scale).div_rem(b);
     let mut exponent = preferred - i64::from(scale);
     if remainder != 0 {
         // Append a sticky digit to represent the non-zero remainder.
@@ -151,7 +151,7 @@ fn divide(negative: bool, a: u128, b: u128, preferred: i64) -> Decimal {
     }
     let mut exact = quotient;
     while exponent < preferred && !exact.is_zero() {
-        let (shorter, digit) = exact.divided(10);
+        let (shorter, digit) = exact.div_rem(10);
         if digit != 0 {
             break;
         }
@@ -183,18 +183,18 @@ impl Rem for Decimal {
 }
 
 /// Returns `(a * 10^shift) mod b`, or `a mod (b * 10^-shift)` if `shift` is negative.
-fn remainder(a: u128, b: u128, apart: i32) -> u128 {
-    if apart < 0 {
-        let scale = apart.unsigned_abs();
+fn remainder(a: u128, b: u128, shift: i32) -> u128 {
+    if shift < 0 {
+        let scale = shift.unsigned_abs();
         // A divisor of more than 34 digits is larger than the dividend.
         let fits = digit_count(b) + scale.min(DIGITS_MAX) <= DIGITS_MAX;
         return if fits { a % (b * pow10(scale)) } else { a };
     }
     let mut rest = a % b;
-    let mut left = apart.unsigned_abs();
+    let mut left = shift.unsigned_abs();
     while left > 0 && rest != 0 {
         let step = left.min(DIGITS_MAX);
-        rest = Wide::product(rest, pow10(step)).divided(b).1;
+        rest = Wide::product(rest, pow10(step)).div_rem(b).1;
         left -= step;
     }
     rest

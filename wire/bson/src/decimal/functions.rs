@@ -22,7 +22,7 @@ const EXPONENTIAL_END: f64 = 15_000.0;
 /// Beyond this magnitude `tanh` is ±1 to all 34 digits.
 const TANGENT_END: f64 = 100.0;
 /// A result whose base-10 logarithm exceeds this magnitude overflows or underflows.
-const PLACES_END: f64 = 6_250.0;
+const LOG10_LIMIT: f64 = 6_250.0;
 
 impl Decimal {
     pub const RADIANS_IN_DEGREE: Decimal =
@@ -110,8 +110,8 @@ impl Decimal {
         let exact = 2 * digit_count(digits) <= DIGITS_MAX + 1 && root * root == self;
         let wanted = if exact { preferred } else { EXPONENT_MIN };
         // Pad with trailing zeros towards the preferred exponent, up to 34 digits.
-        let room = (DIGITS_MAX - digit_count(digits)) as i32;
-        let exponent = wanted.max(from - room);
+        let spare_digits = (DIGITS_MAX - digit_count(digits)) as i32;
+        let exponent = wanted.max(from - spare_digits);
         root.quantize(exponent, Rounding::HalfEven).unwrap_or(root)
     }
 
@@ -164,16 +164,18 @@ impl Decimal {
         }
         let is_odd = (exponent % Decimal::from(2)).abs() == Decimal::ONE;
         let negative = self.negative && is_odd;
-        let size = match (self.places(), exponent.is_infinite()) {
+        let size = match (self.approximate_log10(), exponent.is_infinite()) {
             (0.0, true) => return Decimal::ONE,
-            (places, true) if (places > 0.0) != exponent.negative => f64::INFINITY,
+            (approximate_log10, true) if (approximate_log10 > 0.0) != exponent.negative => {
+                f64::INFINITY
+            }
             (_, true) => f64::NEG_INFINITY,
-            (places, false) => places * exponent.to_f64(),
+            (approximate_log10, false) => approximate_log10 * exponent.to_f64(),
         };
-        if size > PLACES_END {
+        if size > LOG10_LIMIT {
             return Decimal::infinity(negative);
         }
-        if size < -PLACES_END {
+        if size < -LOG10_LIMIT {
             return Decimal::finite(negative, 0, EXPONENT_MIN);
         }
         let (Some(x), Some(y)) =
@@ -188,7 +190,7 @@ impl Decimal {
     }
 
     /// Returns the approximate base-10 logarithm of the magnitude; infinite for zero and infinity.
-    fn places(self) -> f64 {
+    fn approximate_log10(self) -> f64 {
         match self.scientific() {
             None => f64::INFINITY,
             Some((_, 0)) => f64::NEG_INFINITY,

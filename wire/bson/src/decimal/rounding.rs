@@ -27,7 +27,7 @@ fn drop_digits(coefficient: Wide, count: u32, negative: bool, rounding: Rounding
         let step = left.min(DROP_MAX);
         sticky |= part != 0;
         scale = pow10(step);
-        (kept, part) = kept.divided(scale);
+        (kept, part) = kept.div_rem(scale);
         left -= step;
     }
     if part == 0 && !sticky {
@@ -69,8 +69,8 @@ pub(super) fn fit(negative: bool, coefficient: Wide, exponent: i64) -> Decimal {
     let above = exponent.saturating_sub(i64::from(EXPONENT_MAX));
     if above > 0 {
         // A short coefficient can be padded with zeros to bring the exponent into range.
-        let room = i64::from(DIGITS_MAX - digit_count(kept));
-        if above > room {
+        let spare_digits = i64::from(DIGITS_MAX - digit_count(kept));
+        if above > spare_digits {
             return Decimal::infinity(negative);
         }
         kept *= pow10(above as u32);

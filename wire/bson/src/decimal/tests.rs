@@ -8,7 +8,7 @@ fn decimal(text: &str) -> Decimal {
 
 #[test]
 fn text_and_bytes_match_bson_crate() {
-    for (text, shown) in [
+    for (text, formatted) in [
         ("0", "0"),
         ("-0", "-0"),
         ("0.10", "0.10"),
@@ -42,9 +42,9 @@ fn text_and_bytes_match_bson_crate() {
         ("-nan", "NaN"),
     ] {
         let value = decimal(text);
-        assert_eq!(value.to_string(), shown, "{text}");
-        assert_eq!(Decimal::from_bytes(value.to_bytes()).to_string(), shown, "{text}");
-        let theirs: bson::Decimal128 = shown.parse().unwrap();
+        assert_eq!(value.to_string(), formatted, "{text}");
+        assert_eq!(Decimal::from_bytes(value.to_bytes()).to_string(), formatted, "{text}");
+        let theirs: bson::Decimal128 = formatted.parse().unwrap();
         assert_eq!(theirs.bytes(), value.to_bytes(), "{text}");
     }
 }
@@ -113,8 +113,8 @@ fn results_have_preferred_exponent() {
         ("rem", rem, "1", "0", "NaN"),
         ("rem", rem, "3", "Infinity", "3"),
     ] {
-        let shown = op(decimal(a), decimal(b)).to_string();
-        assert_eq!(shown, result, "{a} {name} {b}");
+        let formatted = op(decimal(a), decimal(b)).to_string();
+        assert_eq!(formatted, result, "{a} {name} {b}");
     }
 }
 
@@ -135,9 +135,9 @@ fn round_follows_rounding_mode() {
         ("1E+40", 0, "1E+40", "1E+40", "1E+40", "1E+40"),
         ("Infinity", 0, "Infinity", "Infinity", "Infinity", "Infinity"),
     ] {
-        let shown = |rounding| decimal(value).round(places, rounding).to_string();
+        let formatted = |rounding| decimal(value).round(places, rounding).to_string();
         assert_eq!(
-            [shown(HalfEven), shown(TowardZero), shown(Floor), shown(Ceiling)],
+            [formatted(HalfEven), formatted(TowardZero), formatted(Floor), formatted(Ceiling)],
             [half_even, toward_zero, floor, ceiling],
             "{value} to {places}"
         );
@@ -146,7 +146,7 @@ fn round_follows_rounding_mode() {
 
 #[test]
 fn doubles_keep_fifteen_digits() {
-    for (double, shown) in [
+    for (double, formatted) in [
         (0.1, "0.100000000000000"),
         (2.5, "2.50000000000000"),
         (5.0, "5.00000000000000"),
@@ -159,7 +159,7 @@ fn doubles_keep_fifteen_digits() {
         (f64::INFINITY, "Infinity"),
         (f64::NAN, "NaN"),
     ] {
-        assert_eq!(Decimal::from_f64(double).to_string(), shown, "{double}");
+        assert_eq!(Decimal::from_f64(double).to_string(), formatted, "{double}");
     }
 }
 

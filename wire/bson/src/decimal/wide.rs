@@ -85,7 +85,7 @@ impl Wide {
     }
 
     /// Returns quotient and remainder. The divisor must be non-zero and below 2^127.
-    pub(super) fn divided(self, divisor: u128) -> (Wide, u128) {
+    pub(super) fn div_rem(self, divisor: u128) -> (Wide, u128) {
         if divisor == 0 {
             return (Wide::from(0), 0);
         }
@@ -110,7 +110,7 @@ impl Wide {
         match self.narrow() {
             Some(low) => digit_count(low),
             None => {
-                let (top, _) = self.divided(pow10(37));
+                let (top, _) = self.div_rem(pow10(37));
                 37 + top.digits()
             }
         }

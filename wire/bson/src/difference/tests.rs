@@ -1,4 +1,4 @@
-use super::{WholeValues, apply, between, by_operators};
+use super::{ReplacedPaths, apply, between, by_operators};
 use crate::{Bson, DocBuf, Document, RawDoc, RawValue, doc};
 use proptest::prelude::*;
 
@@ -109,8 +109,8 @@ fn diff_records_innermost_changes() {
     }
 }
 
-fn whole<'a>(paths: impl IntoIterator<Item = &'a str>) -> WholeValues {
-    let mut whole = WholeValues::default();
+fn whole<'a>(paths: impl IntoIterator<Item = &'a str>) -> ReplacedPaths {
+    let mut whole = ReplacedPaths::default();
     paths.into_iter().for_each(|path| whole.add(path));
     whole
 }
@@ -159,7 +159,7 @@ fn replaced_path_components_are_limited() {
     let below = ".a".repeat(149);
     let paths: Vec<String> = (0..201).map(|n| format!("{n}{below}")).collect();
     let whole = whole(paths.iter().map(String::as_str));
-    let nothing = WholeValues::default();
+    let nothing = ReplacedPaths::default();
     assert!(whole.below("199").is_some_and(|values| *values != nothing));
     assert_eq!(whole.below("200"), Some(&nothing));
 }

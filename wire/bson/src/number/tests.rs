@@ -2,7 +2,7 @@ use super::*;
 use proptest::prelude::*;
 
 /// Formats a number with its type, so that assertions compare both.
-fn shown(number: Number) -> String {
+fn describe(number: Number) -> String {
     match number {
         Number::Int32(n) => format!("int {n}"),
         Number::Int64(n) => format!("long {n}"),
@@ -12,7 +12,7 @@ fn shown(number: Number) -> String {
 }
 
 fn optional(number: Option<Number>) -> String {
-    number.map_or("none".into(), shown)
+    number.map_or("none".into(), describe)
 }
 
 fn int(n: i32) -> Number {
@@ -44,24 +44,28 @@ fn sums_promote_and_widen_on_overflow() {
         (double(0.1), decimal("1"), "decimal 1.100000000000000", "decimal 1.100000000000000"),
     ] {
         assert_eq!(optional(a.checked_add(b)), checked, "{a:?} + {b:?}");
-        assert_eq!(shown(a + b), widened, "{a:?} + {b:?}");
+        assert_eq!(describe(a + b), widened, "{a:?} + {b:?}");
     }
 }
 
 #[test]
 fn differences_and_products_widen_on_overflow() {
-    assert_eq!(shown(int(i32::MIN) - int(1)), "long -2147483649");
-    assert_eq!(shown(long(i64::MIN) - int(1)), "double -9.223372036854776e18");
+    assert_eq!(describe(int(i32::MIN) - int(1)), "long -2147483649");
+    assert_eq!(describe(long(i64::MIN) - int(1)), "double -9.223372036854776e18");
     assert_eq!(optional(long(i64::MIN).checked_sub(int(1))), "none");
-    assert_eq!(shown(int(65536) * int(65536)), "long 4294967296");
-    assert_eq!(shown(long(1 << 40) * long(1 << 40)), "double 1.2089258196146292e24");
+    assert_eq!(describe(int(65536) * int(65536)), "long 4294967296");
+    assert_eq!(describe(long(1 << 40) * long(1 << 40)), "double 1.2089258196146292e24");
     let odd = long((1 << 53) + 1);
-    assert_eq!(shown(int(i32::MAX) * odd), "double 1.9342813104826868e25", "operands are converted to doubles first");
+    assert_eq!(
+        describe(int(i32::MAX) * odd),
+        "double 1.9342813104826868e25",
+        "operands are converted to doubles first"
+    );
     assert_eq!(optional(long(1 << 40).checked_mul(int(1 << 30))), "none");
-    assert_eq!(shown(decimal("1.20") * int(2)), "decimal 2.40");
-    assert_eq!(shown(-int(i32::MIN)), "long 2147483648");
-    assert_eq!(shown(-long(i64::MIN)), "double 9.223372036854776e18");
-    assert_eq!(shown(-double(0.0)), "double -0.0");
+    assert_eq!(describe(decimal("1.20") * int(2)), "decimal 2.40");
+    assert_eq!(describe(-int(i32::MIN)), "long 2147483648");
+    assert_eq!(describe(-long(i64::MIN)), "double 9.223372036854776e18");
+    assert_eq!(describe(-double(0.0)), "double -0.0");
 }
 
 #[test]
@@ -145,8 +149,8 @@ fn clamped_conversion_matches_mongodb() {
 #[test]
 fn numbers_round_trip_through_values() {
     for number in [int(1), long(2), double(0.5), decimal("-1.50")] {
-        assert_eq!(optional(Number::from_raw(number.to_raw())), shown(number));
-        assert_eq!(optional(Number::from_bson(&number.to_bson())), shown(number));
+        assert_eq!(optional(Number::from_raw(number.to_raw())), describe(number));
+        assert_eq!(optional(Number::from_bson(&number.to_bson())), describe(number));
     }
     assert!(Number::from_bson(&Bson::Null).is_none());
 }

@@ -8,7 +8,7 @@ fn check(bytes: &[u8]) -> Result<(), InvalidReason> {
 }
 
 /// Wraps encoded elements in a document with the correct length.
-fn around(elements: &[u8]) -> Vec<u8> {
+fn wrap_elements(elements: &[u8]) -> Vec<u8> {
     let mut bytes = i32::try_from(elements.len() + 5).unwrap().to_le_bytes().to_vec();
     bytes.extend_from_slice(elements);
     bytes.push(0);
@@ -16,10 +16,10 @@ fn around(elements: &[u8]) -> Vec<u8> {
 }
 
 fn nested(levels: usize, tag: u8) -> Vec<u8> {
-    (1..levels).fold(around(&[]), |inner, _| {
+    (1..levels).fold(wrap_elements(&[]), |inner, _| {
         let mut element = vec![tag, b'a', 0];
         element.extend_from_slice(&inner);
-        around(&element)
+        wrap_elements(&element)
     })
 }
 
@@ -78,31 +78,31 @@ fn malformed_input_reports_reason() {
         ("bytes beyond the length", vec![5, 0, 0, 0, 0, 0], Length),
         ("no final NUL", vec![5, 0, 0, 0, 1], Unterminated),
         ("a NUL too early", vec![6, 0, 0, 0, 0, 0], Length),
-        ("key without end", around(b"\x0Aabc"), Unterminated),
-        ("key not UTF-8", around(b"\x0A\xFF\0"), Utf8),
-        ("unknown type", around(b"\x14a\0"), UnknownType(0x14)),
-        ("int32 cut", around(b"\x10a\0\x01\0\0"), Truncated),
-        ("double cut", around(b"\x01a\0\x01\0\0"), Truncated),
-        ("object id cut", around(b"\x07a\0\x01\0\0"), Truncated),
-        ("decimal cut", around(b"\x13a\0\x01\0\0"), Truncated),
-        ("boolean 2", around(b"\x08a\0\x02"), Boolean(2)),
-        ("boolean missing", around(b"\x08a\0"), Truncated),
-        ("text of length zero", around(b"\x02a\0\0\0\0\0"), Unterminated),
-        ("text of negative length", around(b"\x02a\0\xFF\xFF\xFF\xFF"), Truncated),
-        ("text beyond the document", around(b"\x02a\0\x09\0\0\0ab\0"), Truncated),
-        ("text without NUL", around(b"\x02a\0\x02\0\0\0ab"), Unterminated),
-        ("text not UTF-8", around(b"\x02a\0\x02\0\0\0\xC0\0"), Utf8),
-        ("text with a surrogate", around(b"\x02a\0\x04\0\0\0\xED\xA0\x80\0"), Utf8),
-        ("binary beyond", around(b"\x05a\0\x09\0\0\0\0ab"), Truncated),
-        ("binary 2 too short", around(b"\x05a\0\x02\0\0\0\x02ab"), BinaryLength),
-        ("binary 2 wrong", around(b"\x05a\0\x05\0\0\0\x02\x02\0\0\0a"), BinaryLength),
-        ("document too short", around(b"\x03a\0\x04\0\0\0"), Length),
-        ("document beyond", around(b"\x03a\0\x20\0\0\0\0"), Truncated),
-        ("document without NUL", around(b"\x03a\0\x05\0\0\0\x01"), Unterminated),
-        ("regex without options", around(b"\x0Ba\0x\0"), Unterminated),
-        ("regex without end", around(b"\x0Ba\0xyz"), Unterminated),
-        ("scope too long", around(b"\x0Fa\0\x0E\0\0\0\x01\0\0\0\0\x06\0\0\0\0\0"), Length),
-        ("scope missing", around(b"\x0Fa\0\x09\0\0\0\x01\0\0\0\0"), Truncated),
+        ("key without end", wrap_elements(b"\x0Aabc"), Unterminated),
+        ("key not UTF-8", wrap_elements(b"\x0A\xFF\0"), Utf8),
+        ("unknown type", wrap_elements(b"\x14a\0"), UnknownType(0x14)),
+        ("int32 cut", wrap_elements(b"\x10a\0\x01\0\0"), Truncated),
+        ("double cut", wrap_elements(b"\x01a\0\x01\0\0"), Truncated),
+        ("object id cut", wrap_elements(b"\x07a\0\x01\0\0"), Truncated),
+        ("decimal cut", wrap_elements(b"\x13a\0\x01\0\0"), Truncated),
+        ("boolean 2", wrap_elements(b"\x08a\0\x02"), Boolean(2)),
+        ("boolean missing", wrap_elements(b"\x08a\0"), Truncated),
+        ("text of length zero", wrap_elements(b"\x02a\0\0\0\0\0"), Unterminated),
+        ("text of negative length", wrap_elements(b"\x02a\0\xFF\xFF\xFF\xFF"), Truncated),
+        ("text beyond the document", wrap_elements(b"\x02a\0\x09\0\0\0ab\0"), Truncated),
+        ("text without NUL", wrap_elements(b"\x02a\0\x02\0\0\0ab"), Unterminated),
+        ("text not UTF-8", wrap_elements(b"\x02a\0\x02\0\0\0\xC0\0"), Utf8),
+        ("text with a surrogate", wrap_elements(b"\x02a\0\x04\0\0\0\xED\xA0\x80\0"), Utf8),
+        ("binary beyond", wrap_elements(b"\x05a\0\x09\0\0\0\0ab"), Truncated),
+        ("binary 2 too short", wrap_elements(b"\x05a\0\x02\0\0\0\x02ab"), BinaryLength),
+        ("binary 2 wrong", wrap_elements(b"\x05a\0\x05\0\0\0\x02\x02\0\0\0a"), BinaryLength),
+        ("document too short", wrap_elements(b"\x03a\0\x04\0\0\0"), Length),
+        ("document beyond", wrap_elements(b"\x03a\0\x20\0\0\0\0"), Truncated),
+        ("document without NUL", wrap_elements(b"\x03a\0\x05\0\0\0\x01"), Unterminated),
+        ("regex without options", wrap_elements(b"\x0Ba\0x\0"), Unterminated),
+        ("regex without end", wrap_elements(b"\x0Ba\0xyz"), Unterminated),
+        ("scope too long", wrap_elements(b"\x0Fa\0\x0E\0\0\0\x01\0\0\0\0\x06\0\0\0\0\0"), Length),
+        ("scope missing", wrap_elements(b"\x0Fa\0\x09\0\0\0\x01\0\0\0\0"), Truncated),
     ];
     for (name, bytes, reason) in cases {
         assert_eq!(check(&bytes), Err(reason), "{name}");
@@ -112,7 +112,7 @@ fn malformed_input_reports_reason() {
 #[test]
 fn keys_are_validated_to_their_end() {
     for length in 0..20 {
-        let null = |end: &[u8]| around(&[&[0x0A][..], &vec![b'a'; length], end].concat());
+        let null = |end: &[u8]| wrap_elements(&[&[0x0A][..], &vec![b'a'; length], end].concat());
         assert_eq!(check(&null("é\0".as_bytes())), Ok(()), "{length}");
         assert_eq!(check(&null(b"\xFF\0")), Err(InvalidReason::Utf8), "{length}");
         assert_eq!(check(&null(b"a")), Err(InvalidReason::Unterminated), "{length}");
@@ -147,8 +147,8 @@ fn empty_documents_do_not_count_as_levels() {
 #[test]
 fn minimal_size_levels_are_counted() {
     let deep = |levels: usize| {
-        let innermost = around(&[0x0A, 0]);
-        (1..levels).fold(innermost, |inner, _| around(&[&[0x03, 0][..], &inner].concat()))
+        let innermost = wrap_elements(&[0x0A, 0]);
+        (1..levels).fold(innermost, |inner, _| wrap_elements(&[&[0x03, 0][..], &inner].concat()))
     };
     for levels_max in [1, 2, 30] {
         for (levels, deeper) in [(levels_max, false), (levels_max + 1, true)] {
@@ -210,9 +210,9 @@ proptest! {
 
     #[test]
     fn arbitrary_bytes_do_not_panic(bytes in vec(prop_oneof![0u8..0x20, any::<u8>()], 0..64)) {
-        let _ = validate(&around(&bytes), DocumentLimits::default());
+        let _ = validate(&wrap_elements(&bytes), DocumentLimits::default());
         let _ = validate(&bytes, DocumentLimits::default());
-        read_all(RawDoc::from_validated(&around(&bytes)));
+        read_all(RawDoc::from_validated(&wrap_elements(&bytes)));
     }
 }
 

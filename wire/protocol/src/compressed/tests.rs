@@ -19,7 +19,7 @@ fn hex(text: &str) -> Vec<u8> {
 
 fn wrapped(op_code: i32, claimed: i32, compressor: u8, payload: &[u8]) -> Vec<u8> {
     let header = Header {
-        message_bytes: PAYLOAD_AT + payload.len(),
+        message_bytes: PAYLOAD_OFFSET + payload.len(),
         request_id: 7,
         response_to: 0,
         op_code: OpCode::Compressed.number(),
@@ -161,7 +161,7 @@ fn unknown_inner_op_code_closes_connection() {
 #[test]
 fn truncated_wrapper_closes_connection() {
     let whole = wrapped(2013, 0, 0, &[]);
-    for length in 16..PAYLOAD_AT {
+    for length in 16..PAYLOAD_OFFSET {
         let mut cut = whole[..length].to_vec();
         cut[0] = u8::try_from(length).unwrap();
         let violation = Violation::Truncated("OP_COMPRESSED");

@@ -28,15 +28,19 @@ fn best_compression_ratio_is_accepted() {
     let zeros = vec![0; 1_000_000];
     for compressor in Compressor::ALL {
         let dense = compressor.compress(&zeros).unwrap();
-        assert!(compressor.can_yield(dense.len(), zeros.len()), "{compressor:?} {}", dense.len());
+        assert!(
+            compressor.can_expand_to(dense.len(), zeros.len()),
+            "{compressor:?} {}",
+            dense.len()
+        );
     }
 }
 
 #[test]
 fn impossible_ratio_is_rejected() {
-    assert!(!Compressor::Noop.can_yield(10, 11));
-    assert!(!Compressor::Snappy.can_yield(10, 221));
-    assert!(!Compressor::Zlib.can_yield(10, 10_321));
+    assert!(!Compressor::Noop.can_expand_to(10, 11));
+    assert!(!Compressor::Snappy.can_expand_to(10, 221));
+    assert!(!Compressor::Zlib.can_expand_to(10, 10_321));
 }
 
 proptest! {

@@ -31,9 +31,9 @@ fn decoded(message: Vec<u8>) -> Result<Request, Rejected> {
     decode(message, DecodeLimits::default())
 }
 
-fn refusal(message: Vec<u8>) -> MessageRefusal {
+fn rejection(message: Vec<u8>) -> MessageRejection {
     match decoded(message) {
-        Err(Rejected::Refused(refusal)) => refusal,
+        Err(Rejected::WithReply(rejection)) => rejection,
         other => panic!("expected a rejection: {other:?}"),
     }
 }
@@ -83,8 +83,8 @@ fn legacy_mode_allows_any_op_query_command() {
     };
     let mut message = Vec::new();
     query.write(&mut message);
-    assert_eq!(refusal(message.clone()).error.code(), Code::UnsupportedOpQueryCommand);
-    let limits = DecodeLimits { old_op_codes: true, ..DecodeLimits::default() };
+    assert_eq!(rejection(message.clone()).error.code(), Code::UnsupportedOpQueryCommand);
+    let limits = DecodeLimits { legacy_op_codes: true, ..DecodeLimits::default() };
     let request = decode(message, limits).unwrap();
     assert_eq!((request.command_name(), request.database()), ("find", "test"));
     assert!(request.secondary_ok());
@@ -176,9 +176,9 @@ fn invalid_content_gets_error_reply() {
         ),
     ];
     for (what, sections, code) in cases {
-        let refusal = refusal(op_msg("00000000", sections));
-        assert_eq!(refusal.error.code(), *code, "{what}: {}", refusal.error);
-        assert_eq!(refusal.reply_to, Some(ReplyTo::msg(7, MessageFlags::NONE, None)), "{what}");
+        let rejection = rejection(op_msg("00000000", sections));
+        assert_eq!(rejection.error.code(), *code, "{what}: {}", rejection.error);
+        assert_eq!(rejection.reply_to, Some(ReplyTo::msg(7, MessageFlags::NONE, None)), "{what}");
     }
 }
 
@@ -190,20 +190,20 @@ fn error_messages_match_mongodb() {
         ("00 0500000000", "OP_MSG requests require a $db argument"),
         ("00 0e000000 10 24646200 01000000 00", "wrong type for field ($db) int != string"),
     ] {
-        assert_eq!(refusal(op_msg("00000000", sections)).error.message(), message);
+        assert_eq!(rejection(op_msg("00000000", sections)).error.message(), message);
     }
 }
 
 #[test]
 fn rejected_more_to_come_gets_no_reply() {
-    assert_eq!(refusal(op_msg("02000000", "")).reply_to, None);
+    assert_eq!(rejection(op_msg("02000000", "")).reply_to, None);
 }
 
 #[test]
 fn missing_checksum_gets_error_reply() {
     for sections in ["", "00", "00000000"] {
-        let refusal = refusal(op_msg("01000000", sections));
-        assert_eq!(refusal.error.code(), Code::Location(51252), "{sections}");
+        let rejection = rejection(op_msg("01000000", sections));
+        assert_eq!(rejection.error.code(), Code::Location(51252), "{sections}");
     }
 }
 
@@ -267,7 +267,7 @@ fn oversized_document_error_reports_size() {
     message.resize(21 + length, 0);
     let total = i32::try_from(message.len()).unwrap();
     message[..4].copy_from_slice(&total.to_le_bytes());
-    let error = refusal(message).error;
+    let error = rejection(message).error;
     assert_eq!(error.code(), Code::BSONObjectTooLarge);
     assert_eq!(
         error.message(),
@@ -334,15 +334,15 @@ fn invalid_op_query_gets_op_reply_error() {
         (framed("07000000 00000000 d4070000"), Code::Overflow),
     ];
     for (message, code) in cases {
-        let refusal = refusal(message);
-        assert_eq!(refusal.error.code(), code, "{}", refusal.error);
-        assert_eq!(refusal.reply_to, Some(ReplyTo::query(7, None)));
+        let rejection = rejection(message);
+        assert_eq!(rejection.error.code(), code, "{}", rejection.error);
+        assert_eq!(rejection.reply_to, Some(ReplyTo::query(7, None)));
     }
 }
 
 #[test]
 fn unsupported_op_query_suggests_driver_upgrade() {
-    let error = refusal(op_query("admin.$cmd", -1, 0, &doc! {"find": "c"})).error;
+    let error = rejection(op_query("admin.$cmd", -1, 0, &doc! {"find": "c"})).error;
     assert_eq!(
         (error.code().number(), error.code().name().as_ref()),
         (352, "UnsupportedOpQueryCommand")
@@ -361,7 +361,7 @@ fn legacy_reads_get_query_failure() {
         [(op_query("a.b", 0, 0, &doc! {}), "OP_QUERY"), (get_more, "OP_GET_MORE")]
     {
         let mut out = Vec::new();
-        refusal(message).write(&mut out, 9).unwrap();
+        rejection(message).write(&mut out, 9).unwrap();
         let reply = crate::ClientReply::decode(out, DecodeLimits::default()).unwrap();
         assert_eq!((reply.header().op_code, reply.header().response_to), (1, 7));
         assert_eq!(reply.flags(), 2);

@@ -36,7 +36,7 @@ fn message_may_arrive_byte_by_byte() {
     for (n, &byte) in message.iter().enumerate() {
         assert_eq!(frames.next_message(MESSAGE_BYTES_MAX), Ok(None));
         assert_eq!(frames.pending_bytes(), n);
-        frames.room().push(byte);
+        frames.read_buffer().push(byte);
     }
     assert_eq!(drain(&mut frames), [message]);
     assert_eq!(frames.pending_bytes(), 0);
@@ -47,38 +47,38 @@ fn pipelined_messages_are_split() {
     let mut frames = FrameBuffer::new();
     let messages = [message(16, 1), message(40, 2), message(17, 3)];
     let last = message(50, 4);
-    frames.room().extend_from_slice(&messages.concat());
-    frames.room().extend_from_slice(&last[..30]);
+    frames.read_buffer().extend_from_slice(&messages.concat());
+    frames.read_buffer().extend_from_slice(&last[..30]);
     assert_eq!(drain(&mut frames), messages);
     assert_eq!(frames.pending_bytes(), 30);
-    frames.room().extend_from_slice(&last[30..]);
+    frames.read_buffer().extend_from_slice(&last[30..]);
     assert_eq!(drain(&mut frames), [last]);
 }
 
 #[test]
 fn single_message_reuses_buffer() {
     let mut frames = FrameBuffer::new();
-    frames.room().extend_from_slice(&message(100, 1));
+    frames.read_buffer().extend_from_slice(&message(100, 1));
     let first = frames.next_message(MESSAGE_BYTES_MAX).unwrap().unwrap();
     let address = first.as_ptr();
     frames.recycle(first);
-    let room = frames.room();
-    assert!(room.is_empty());
-    assert_eq!(room.as_ptr(), address);
+    let buffer = frames.read_buffer();
+    assert!(buffer.is_empty());
+    assert_eq!(buffer.as_ptr(), address);
 }
 
 #[test]
 fn large_buffer_is_not_recycled() {
     let mut frames = FrameBuffer::new();
     frames.recycle(Vec::with_capacity(READ_BYTES_MAX + 1));
-    assert!(frames.room().capacity() <= READ_BYTES_MAX);
+    assert!(frames.read_buffer().capacity() <= READ_BYTES_MAX);
 }
 
 #[test]
 fn declared_length_allocates_little() {
     let mut frames = FrameBuffer::new();
-    frames.room().extend_from_slice(&message(48_000_000, 0)[..16]);
-    assert!(frames.room().capacity() <= 16 + READ_BYTES_MAX);
+    frames.read_buffer().extend_from_slice(&message(48_000_000, 0)[..16]);
+    assert!(frames.read_buffer().capacity() <= 16 + READ_BYTES_MAX);
 }
 
 #[test]
@@ -90,17 +90,17 @@ fn large_message_buffer_grows_in_few_steps() {
     let mut next = message(length, 0);
     next.truncate(16);
     while received < length {
-        let room = frames.room();
-        let take = (room.capacity() - room.len()).min(32 * 1024);
+        let buffer = frames.read_buffer();
+        let take = (buffer.capacity() - buffer.len()).min(32 * 1024);
         assert!(take > 0, "a read must have spare capacity");
-        room.resize(room.len() + take, 0);
+        buffer.resize(buffer.len() + take, 0);
         if received == 0 {
-            room[..16].copy_from_slice(&next);
+            buffer[..16].copy_from_slice(&next);
         }
         received += take;
-        let is_much = room.len() > WHOLE_FROM_BYTES;
-        assert!(is_much || room.capacity() <= 2 * room.len() + READ_BYTES_MAX);
-        capacities.insert(room.capacity());
+        let is_much = buffer.len() > FULL_RESERVE_BYTES;
+        assert!(is_much || buffer.capacity() <= 2 * buffer.len() + READ_BYTES_MAX);
+        capacities.insert(buffer.capacity());
     }
     assert!(capacities.len() < 10, "{capacities:?}");
     assert_eq!(received, length, "no capacity may be reserved past the message");
@@ -110,15 +110,15 @@ fn large_message_buffer_grows_in_few_steps() {
 #[test]
 fn read_has_capacity_with_pending_messages() {
     let mut frames = FrameBuffer::new();
-    frames.room().extend_from_slice(&message(READ_BYTES_MIN, 1));
-    let room = frames.room();
-    assert!(room.capacity() > room.len());
+    frames.read_buffer().extend_from_slice(&message(READ_BYTES_MIN, 1));
+    let buffer = frames.read_buffer();
+    assert!(buffer.capacity() > buffer.len());
 }
 
 #[test]
 fn invalid_length_after_valid_message_is_detected() {
     let mut frames = FrameBuffer::new();
-    frames.room().extend_from_slice(&[message(16, 1), vec![15, 0, 0, 0]].concat());
+    frames.read_buffer().extend_from_slice(&[message(16, 1), vec![15, 0, 0, 0]].concat());
     assert!(frames.next_message(MESSAGE_BYTES_MAX).unwrap().is_some());
     let violation = Violation::Length { length: 15, message_bytes_max: MESSAGE_BYTES_MAX };
     assert_eq!(frames.next_message(MESSAGE_BYTES_MAX), Err(violation));
@@ -127,12 +127,14 @@ fn invalid_length_after_valid_message_is_detected() {
 #[test]
 fn shrink_releases_spare_capacity() {
     let mut frames = FrameBuffer::new();
-    frames.room().extend_from_slice(&[message(16, 1), message(20, 2)[..5].to_vec()].concat());
+    frames
+        .read_buffer()
+        .extend_from_slice(&[message(16, 1), message(20, 2)[..5].to_vec()].concat());
     let first = frames.next_message(MESSAGE_BYTES_MAX).unwrap().unwrap();
     frames.recycle(first);
     frames.shrink();
     assert_eq!((frames.bytes.capacity(), frames.spare.capacity()), (5, 0));
-    frames.room().extend_from_slice(&message(20, 2)[5..]);
+    frames.read_buffer().extend_from_slice(&message(20, 2)[5..]);
     assert_eq!(drain(&mut frames), [message(20, 2)]);
 }
 
@@ -154,7 +156,7 @@ proptest! {
                 break;
             }
             let (chunk, tail) = rest.split_at((*cut).min(rest.len()));
-            frames.room().extend_from_slice(chunk);
+            frames.read_buffer().extend_from_slice(chunk);
             rest = tail;
             while let Some(message) = frames.next_message(MESSAGE_BYTES_MAX).unwrap() {
                 got.push(message.clone());
@@ -177,16 +179,19 @@ fn skipped_message_is_answered_and_discarded() {
     for (first, is_answered) in [(skipped, true), (unanswered, false)] {
         for arrived in [20, 70_000, 99_999] {
             let mut frames = FrameBuffer::new();
-            frames.room().extend_from_slice(&first[..arrived]);
+            frames.read_buffer().extend_from_slice(&first[..arrived]);
             assert_eq!(frames.next_message(MESSAGE_BYTES_MAX), Ok(None));
-            let refusal = frames.skip_message(CommandError::bad_value("too much")).unwrap();
-            assert_eq!(refusal.reply_to.is_some(), is_answered);
+            let rejection = frames.skip_message(CommandError::bad_value("too much")).unwrap();
+            assert_eq!(rejection.reply_to.is_some(), is_answered);
             let rest = [&first[arrived..], next.as_slice()].concat();
             let mut got = Vec::new();
             for part in rest.chunks(1000) {
-                let room = frames.room();
-                assert!(room.capacity() <= READ_BYTES_MAX, "a skipped message must not be buffered");
-                room.extend_from_slice(part);
+                let buffer = frames.read_buffer();
+                assert!(
+                    buffer.capacity() <= READ_BYTES_MAX,
+                    "a skipped message must not be buffered"
+                );
+                buffer.extend_from_slice(part);
                 got.extend(drain(&mut frames));
             }
             assert_eq!(got, std::slice::from_ref(&next), "{arrived}");
@@ -197,7 +202,7 @@ fn skipped_message_is_answered_and_discarded() {
 #[test]
 fn skip_requires_complete_header() {
     let mut frames = FrameBuffer::new();
-    frames.room().extend_from_slice(&message(100, 0)[..15]);
+    frames.read_buffer().extend_from_slice(&message(100, 0)[..15]);
     assert!(frames.skip_message(CommandError::bad_value("too much")).is_none());
     assert_eq!(frames.pending_bytes(), 15);
 }

@@ -68,7 +68,7 @@ fn exhaust_replies_chain_response_ids() {
     assert!(first.more_to_come());
 
     let mut out = Vec::new();
-    write_reply(&mut out, reply_to.following(9), 10, MESSAGE_BYTES_MAX, ok).unwrap();
+    write_reply(&mut out, reply_to.next_in_stream(9), 10, MESSAGE_BYTES_MAX, ok).unwrap();
     let last = ClientReply::decode(out, DecodeLimits::default()).unwrap();
     assert!(!last.more_to_come());
     assert_eq!((last.header().response_to, last.body().to_document()), (9, doc! {"ok": 1.0}));
@@ -97,13 +97,13 @@ fn external_body_requires_verbatim_reply() {
         [(ReplyTo::msg(7, MessageFlags::NONE, None), 3), (ReplyTo::query(7, None), 3)]
     {
         let (mut out, open) = begin(reply_to);
-        assert!(open.leaves_body_alone());
-        open.finish_before(&mut out, body.len(), MESSAGE_BYTES_MAX).unwrap();
+        assert!(open.is_body_verbatim());
+        open.finish_with_external_body(&mut out, body.len(), MESSAGE_BYTES_MAX).unwrap();
         out.extend_from_slice(&body);
         assert_eq!(out[starts_at..], written(reply_to));
     }
     let (mut out, open) = begin(ReplyTo::msg(7, MessageFlags::NONE, None));
-    let result = open.finish_before(&mut out, body.len(), 37);
+    let result = open.finish_with_external_body(&mut out, body.len(), 37);
     assert_eq!(result, Err(ReplyTooLarge { reply_bytes: 38 }));
     assert_eq!(out, [1, 2, 3]);
     for reply_to in [
@@ -111,6 +111,6 @@ fn external_body_requires_verbatim_reply() {
         ReplyTo::msg(7, MessageFlags::NONE, Some(Compressor::Snappy)),
         ReplyTo::documents(7, 0, None),
     ] {
-        assert!(!begin(reply_to).1.leaves_body_alone());
+        assert!(!begin(reply_to).1.is_body_verbatim());
     }
 }

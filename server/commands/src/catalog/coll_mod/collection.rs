@@ -1,7 +1,7 @@
 //! The collection and view options of `collMod`.
 
 use super::super::create::{
-    LEVELS, actions, append_images, append_whole, capped_size, check_encryption_is_enforced,
+    LEVELS, actions, append_images, append_integer, capped_size, check_encryption_is_enforced,
     check_series_expiry, check_validator, enumeration, expiry, read_images,
 };
 use super::super::time_series;
@@ -26,9 +26,9 @@ pub struct CollectionChange {
     capped_max: Option<i64>,
     /// `expireAfterSeconds` of a clustered or time series collection; `Some(None)` means `"off"`.
     expire_after: Option<Option<i64>>,
-    keeps_images: Option<bool>,
+    records_images: Option<bool>,
     /// The new bucket span of a time series.
-    bucket_span: Option<time_series::AskedSpan>,
+    bucket_span: Option<time_series::RequestedBucketSpan>,
 }
 
 impl CollectionChange {
@@ -69,7 +69,7 @@ impl CollectionChange {
                     arguments.wrong_type("expireAfterSeconds", value, "[string, long]")
                 })?),
             },
-            keeps_images: read_images(arguments)?,
+            records_images: read_images(arguments)?,
             bucket_span: arguments.optional_doc("timeseries")?.map(read_span).transpose()?,
         };
         if let Some(validator) = &change.validator {
@@ -85,23 +85,23 @@ impl CollectionChange {
     }
 
     pub fn is_empty(&self) -> bool {
-        !self.is_about_views()
-            && !self.is_about_caps()
-            && !self.is_about_validation()
+        !self.has_view_options()
+            && !self.has_capped_options()
+            && !self.has_validation_options()
             && self.expire_after.is_none()
-            && self.keeps_images.is_none()
+            && self.records_images.is_none()
             && self.bucket_span.is_none()
     }
 
-    fn is_about_views(&self) -> bool {
+    fn has_view_options(&self) -> bool {
         self.view_on.is_some() || self.pipeline.is_some()
     }
 
-    fn is_about_caps(&self) -> bool {
+    fn has_capped_options(&self) -> bool {
         self.capped_size.is_some() || self.capped_max.is_some()
     }
 
-    fn is_about_validation(&self) -> bool {
+    fn has_validation_options(&self) -> bool {
         self.validator.is_some() || self.level.is_some() || self.action.is_some()
     }
 
@@ -109,13 +109,13 @@ impl CollectionChange {
     pub fn check_pipeline(
         &self,
         server: &Server,
-        there: &Collection,
+        existing: &Collection,
         constants: &Arc<Constants>,
     ) -> Result<()> {
-        self.check_kind(there)?;
+        self.check_kind(existing)?;
         match &self.pipeline {
             Some(pipeline) => {
-                let (namespace, stages) = (&there.namespace, pipeline.as_raw());
+                let (namespace, stages) = (&existing.namespace, pipeline.as_raw());
                 view_definition::check_pipeline(server, namespace, stages, constants)
             }
             None => Ok(()),
@@ -123,16 +123,20 @@ impl CollectionChange {
     }
 
     /// Rejects options that do not apply to this type of collection or view.
-    fn check_kind(&self, there: &Collection) -> Result<()> {
-        let is_for_rows =
-            self.is_about_caps() || self.is_about_validation() || self.keeps_images.is_some();
-        if there.is_view() && is_for_rows {
-            return Err(invalid(format!("option not supported on the view {}", there.namespace)));
+    fn check_kind(&self, existing: &Collection) -> Result<()> {
+        let is_for_rows = self.has_capped_options()
+            || self.has_validation_options()
+            || self.records_images.is_some();
+        if existing.is_view() && is_for_rows {
+            return Err(invalid(format!(
+                "option not supported on the view {}",
+                existing.namespace
+            )));
         }
-        if !there.is_view() && self.is_about_views() {
+        if !existing.is_view() && self.has_view_options() {
             return Err(invalid("'viewOn' and 'pipeline' are only supported on views"));
         }
-        let is_series = there.time_series().is_some();
+        let is_series = existing.time_series().is_some();
         if is_series && is_for_rows {
             return Err(invalid("option not supported on a time-series collection"));
         }
@@ -145,25 +149,25 @@ impl CollectionChange {
     pub fn plan(
         &self,
         catalog: &Catalog,
-        there: &Collection,
+        existing: &Collection,
         now_millis: i64,
     ) -> Result<Vec<Effect>> {
-        self.check_kind(there)?;
-        if there.is_view() {
-            let view_on = there.option("viewOn").and_then(RawValue::as_str).unwrap_or_default();
+        self.check_kind(existing)?;
+        if existing.is_view() {
+            let view_on = existing.option("viewOn").and_then(RawValue::as_str).unwrap_or_default();
             let view_on = self.view_on.as_deref().unwrap_or(view_on).to_owned();
-            let stages = there.option("pipeline").and_then(RawValue::as_array);
+            let stages = existing.option("pipeline").and_then(RawValue::as_array);
             let stages = || stages.map(DocBuf::from).unwrap_or_default();
             let view =
                 ViewDefinition { view_on, pipeline: self.pipeline.clone().unwrap_or_else(stages) };
-            view_definition::check_base(catalog, &there.namespace, &view, &there.order())?;
+            view_definition::check_base(catalog, &existing.namespace, &view, &existing.order())?;
         }
-        if self.is_about_caps() && there.capped().is_none() {
+        if self.has_capped_options() && existing.capped().is_none() {
             return Err(invalid("this option is only supported on a capped collection"));
         }
-        let series = there.time_series();
+        let series = existing.time_series();
         match self.expire_after {
-            Some(_) if series.is_none() && there.option("clusteredIndex").is_none() => {
+            Some(_) if series.is_none() && existing.option("clusteredIndex").is_none() => {
                 return Err(invalid(
                     "'expireAfterSeconds' option is only supported on collections clustered by _id",
                 ));
@@ -174,17 +178,17 @@ impl CollectionChange {
         if self.is_empty() {
             return Ok(Vec::new());
         }
-        let options = self.merged(there.options.as_raw())?;
+        let options = self.merged(existing.options.as_raw())?;
         let mut effects = Vec::new();
-        if let Some((series, index)) = series.zip(there.indexes.first()) {
+        if let Some((series, index)) = series.zip(existing.indexes.first()) {
             // Time series expiry is implemented by a TTL on the time index.
             let spec = series.time_index(options.as_raw().get("expireAfterSeconds"));
             if spec != index.spec.document {
-                let (collection, index) = (there.id, index.id);
+                let (collection, index) = (existing.id, index.id);
                 effects.push(Effect::ModifyIndex { collection, index, spec });
             }
         }
-        effects.push(Effect::ModifyCollection { id: there.id, options });
+        effects.push(Effect::ModifyCollection { id: existing.id, options });
         Ok(effects)
     }
 
@@ -197,23 +201,23 @@ impl CollectionChange {
             }
         }
         if let Some(size) = self.capped_size {
-            append_whole(&mut b, "size", size);
+            append_integer(&mut b, "size", size);
         }
         if let Some(max) = self.capped_max.filter(|max| *max > 0) {
-            append_whole(&mut b, "max", max);
+            append_integer(&mut b, "max", max);
         }
         if let Some(Some(seconds)) = self.expire_after {
             b.append_i64("expireAfterSeconds", seconds);
         }
         let series = before.get("timeseries").and_then(RawValue::as_document);
-        if let Some((asked, series)) = self.bucket_span.zip(series) {
-            b.append_doc("timeseries", time_series::changed(series, asked)?.as_raw());
+        if let Some((span, series)) = self.bucket_span.zip(series) {
+            b.append_doc("timeseries", time_series::apply_change(series, span)?.as_raw());
         }
         let validator = self.validator.as_ref().filter(|v| !v.as_raw().is_empty());
         if let Some(validator) = validator {
             b.append_doc("validator", validator.as_raw());
         }
-        if self.keeps_images == Some(true) {
+        if self.records_images == Some(true) {
             append_images(&mut b);
         }
         let texts = [
@@ -228,7 +232,7 @@ impl CollectionChange {
         }
         // As in MongoDB, setting one validation option makes the defaults of the others explicit.
         for (name, value) in [("validationLevel", "strict"), ("validationAction", "error")] {
-            if self.is_about_validation() && before.get(name).is_none() && !self.replaces(name) {
+            if self.has_validation_options() && before.get(name).is_none() && !self.replaces(name) {
                 b.append_str(name, value);
             }
         }
@@ -256,16 +260,16 @@ impl CollectionChange {
             "size" => self.capped_size.is_some(),
             "max" => self.capped_max.is_some(),
             "expireAfterSeconds" => self.expire_after.is_some(),
-            Collection::IMAGES => self.keeps_images.is_some(),
+            Collection::IMAGES => self.records_images.is_some(),
             "timeseries" => self.bucket_span.is_some(),
             _ => false,
         }
     }
 }
 
-fn read_span(given: RawDoc<'_>) -> Result<time_series::AskedSpan> {
-    let mut given = FieldReader::arguments("collMod.timeseries", given)?;
-    let span = time_series::AskedSpan::read("collMod.timeseries", &mut given)?;
-    given.finish()?;
+fn read_span(options: RawDoc<'_>) -> Result<time_series::RequestedBucketSpan> {
+    let mut options = FieldReader::arguments("collMod.timeseries", options)?;
+    let span = time_series::RequestedBucketSpan::read("collMod.timeseries", &mut options)?;
+    options.finish()?;
     Ok(span)
 }

@@ -15,7 +15,7 @@ use std::sync::Arc;
 const VIOLATIONS_MAX: usize = 1000;
 
 #[derive(Clone, Debug)]
-enum Wanted {
+enum IndexSelector {
     Name(String),
     Key(DocBuf),
 }
@@ -23,7 +23,7 @@ enum Wanted {
 /// The index that a `collMod` request names, and the options to change.
 #[derive(Clone, Debug)]
 pub struct IndexChange {
-    wanted: Wanted,
+    selector: IndexSelector,
     expire_after: Option<i32>,
     hidden: Option<bool>,
     prepare_unique: Option<bool>,
@@ -33,8 +33,8 @@ pub struct IndexChange {
 }
 
 impl IndexChange {
-    pub fn read(given: RawDoc<'_>) -> Result<IndexChange> {
-        let mut arguments = FieldReader::arguments("collMod.index", given)?;
+    pub fn read(options: RawDoc<'_>) -> Result<IndexChange> {
+        let mut arguments = FieldReader::arguments("collMod.index", options)?;
         let name = arguments.optional_str("name")?;
         let key = arguments.optional_doc("keyPattern")?;
         let expire = arguments.take("expireAfterSeconds").filter(|value| !is_absent(*value));
@@ -46,11 +46,11 @@ impl IndexChange {
             return Err(arguments.wrong_type("expireAfterSeconds", value, "long"));
         }
         arguments.finish()?;
-        let wanted = match (name, key) {
+        let selector = match (name, key) {
             (Some(_), Some(_)) => return Err(invalid("Cannot specify both key pattern and name.")),
             (None, None) => return Err(invalid("Must specify either index name or key pattern.")),
-            (Some(name), None) => Wanted::Name(name.to_owned()),
-            (None, Some(key)) => Wanted::Key(key.into()),
+            (Some(name), None) => IndexSelector::Name(name.to_owned()),
+            (None, Some(key)) => IndexSelector::Key(key.into()),
         };
         let flags = [hidden, prepare_unique, unique, not_unique];
         if expire.is_none() && flags.iter().all(Option::is_none) {
@@ -65,7 +65,7 @@ impl IndexChange {
             return Err(invalid("'unique' and 'forceNonUnique' cannot be set together"));
         }
         Ok(IndexChange {
-            wanted,
+            selector,
             expire_after: expire.map(expire_after).transpose()?,
             hidden,
             prepare_unique,
@@ -96,14 +96,14 @@ impl IndexChange {
                 format!("cannot find index {what} for ns {namespace}"),
             )
         };
-        match &self.wanted {
-            Wanted::Name(name) => {
+        match &self.selector {
+            IndexSelector::Name(name) => {
                 collection.index_by_name(name).cloned().ok_or_else(|| not_found(name.clone()))
             }
-            Wanted::Key(key) => {
+            IndexSelector::Key(key) => {
                 let key = key.as_raw();
                 let mut like =
-                    collection.shown_indexes().iter().filter(|i| same_pattern(i.spec.key(), key));
+                    collection.visible_indexes().iter().filter(|i| same_pattern(i.spec.key(), key));
                 match (like.next(), like.next()) {
                     (Some(index), None) => Ok(index.clone()),
                     (None, _) => Err(not_found(shell_text(key))),

@@ -3,7 +3,7 @@
 //! Ordinary collections are already stored in `_id` order. A clustered collection additionally has
 //! no separate `_id` index and can expire documents by `_id`.
 
-use super::options::{AskedCap, invalid};
+use super::options::{CappedOptions, invalid};
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use quire_request::arguments::number;
@@ -11,27 +11,27 @@ use quire_request::arguments::number;
 /// Parses the option into its normalised form and rejects incompatible options.
 pub(super) fn read(
     arguments: &mut FieldReader<'_>,
-    cap: &AskedCap,
+    cap: &CappedOptions,
     is_view: bool,
 ) -> Result<Option<DocBuf>> {
     let Some(option) = arguments.take("clusteredIndex") else { return Ok(None) };
-    let refuse = |code, message: &str| Err(CommandError::location(code, message));
+    let reject = |code, message: &str| Err(CommandError::location(code, message));
     if cap.size.is_some() {
-        return refuse(6_049_200, "'size' is not allowed on clustered collections");
+        return reject(6_049_200, "'size' is not allowed on clustered collections");
     }
     if cap.max.is_some() {
-        return refuse(6_049_204, "'max' is not allowed on clustered collections");
+        return reject(6_049_204, "'max' is not allowed on clustered collections");
     }
     if cap.capped {
-        return refuse(6_127_800, "Clustered collections cannot be capped");
+        return reject(6_127_800, "Clustered collections cannot be capped");
     }
     if is_view {
-        return refuse(6_026_500, "The 'clusteredIndex' option is not supported with views");
+        return reject(6_026_500, "The 'clusteredIndex' option is not supported with views");
     }
     match option {
         RawValue::Document(option) => describe(option).map(Some),
         RawValue::Boolean(false) => Ok(None),
-        value if value.is_number() || value.as_bool().is_some() => refuse(
+        value if value.is_number() || value.as_bool().is_some() => reject(
             5_979_703,
             "'clusteredIndex: true' is only supported on time-series buckets collections",
         ),
@@ -57,15 +57,15 @@ fn describe(option: RawDoc<'_>) -> Result<DocBuf> {
             "The clusteredIndex option supports only the key pattern {_id: 1}",
         ));
     }
-    let refuse = |code, message: &str| Err(CommandError::location(code, message));
+    let reject = |code, message: &str| Err(CommandError::location(code, message));
     if !unique {
-        return refuse(
+        return reject(
             5_979_700,
             "The clusteredIndex option requires unique: true to be specified",
         );
     }
     if version.is_some_and(|v| v != 2) {
-        return refuse(5_979_704, "The clusteredIndex option requires v: 2");
+        return reject(5_979_704, "The clusteredIndex option requires v: 2");
     }
     if name.is_empty() {
         return Err(invalid("the name of a clustered index cannot be empty"));

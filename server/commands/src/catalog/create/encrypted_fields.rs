@@ -1,7 +1,7 @@
 //! The `encryptedFields` option of `create` (Queryable Encryption). It is validated as in MongoDB
 //! and then rejected as unsupported.
 
-use super::options::{AskedCap, unsupported};
+use super::options::{CappedOptions, unsupported};
 use quire_bson::{FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 
@@ -37,19 +37,19 @@ fn check_field(field: RawDoc<'_>) -> Result<()> {
 }
 
 /// Returns the error for creating a collection with encrypted fields.
-pub(super) fn refusal(cap: &AskedCap, is_plain: bool, in_a_set: bool) -> CommandError {
-    let refused = |code, text: &str| CommandError::location(code, text);
+pub(super) fn rejection(cap: &CappedOptions, is_plain: bool, in_replica_set: bool) -> CommandError {
+    let error = |code, text: &str| CommandError::location(code, text);
     if cap.capped {
-        return refused(6_367_301, "Encrypted fields cannot be used with capped collections");
+        return error(6_367_301, "Encrypted fields cannot be used with capped collections");
     }
     if !is_plain {
-        return refused(
+        return error(
             6_346_401,
             "Encrypted fields cannot be used with views or timeseries collections",
         );
     }
-    if !in_a_set {
-        return refused(6_346_402, "Encrypted collections are not supported on standalone");
+    if !in_replica_set {
+        return error(6_346_402, "Encrypted collections are not supported on standalone");
     }
     unsupported("collections with encrypted fields")
 }

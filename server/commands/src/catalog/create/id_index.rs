@@ -14,11 +14,11 @@ const OPTIONS: [&str; 5] = ["v", "key", "name", "ns", "collation"];
 
 pub(super) fn check(
     arguments: &mut FieldReader<'_>,
-    is_there: bool,
+    has_id_index: bool,
     order: &ValueOrder,
 ) -> Result<()> {
     let Some(spec) = arguments.optional_doc("idIndex")? else { return Ok(()) };
-    if !is_there {
+    if !has_id_index {
         return Err(invalid("'idIndex' is not allowed with views and clustered collections"));
     }
     for required in ["key", "name"] {

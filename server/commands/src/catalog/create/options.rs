@@ -23,7 +23,7 @@ const CAPPED_BYTES_MAX: i64 = 1 << 50;
 #[derive(Debug)]
 pub struct CreateOptions {
     /// The normalised options, as `listCollections` returns them.
-    pub shown: DocBuf,
+    pub normalised: DocBuf,
     pub view: Option<ViewDefinition>,
     capped: bool,
     pub is_series: bool,
@@ -36,21 +36,21 @@ impl CreateOptions {
         namespace: &Namespace,
         mut arguments: FieldReader<'_>,
         constants: &Arc<Constants>,
-        in_a_set: bool,
+        in_replica_set: bool,
     ) -> Result<CreateOptions> {
         let mut b = DocBuilder::new();
         let view = read_view(&mut arguments)?;
-        let cap = AskedCap::read(&mut arguments)?;
+        let cap = CappedOptions::read(&mut arguments)?;
         let encrypted = encrypted_fields::read(&mut arguments)?;
         let series = arguments.optional_doc("timeseries")?;
         let series =
             series.map(|given| time_series::describe("create.timeseries", given)).transpose()?;
         if series.is_some() {
             if namespace.collection().starts_with(BUCKETS) {
-                ignore_of_buckets(&mut arguments);
+                ignore_bucket_options(&mut arguments);
             }
             let is_given = |name| arguments.peek(name).is_some_and(|value| !is_absent(value));
-            time_series::check_beside(
+            time_series::check_incompatible_options(
                 &["autoIndexId", Collection::IMAGES, "clusteredIndex"]
                     .map(|name| (is_given(name), name)),
             )?;
@@ -60,12 +60,12 @@ impl CreateOptions {
         let capped = cap.capped;
         if encrypted {
             let is_plain = view.is_none() && series.is_none();
-            return Err(encrypted_fields::refusal(&cap, is_plain, in_a_set));
+            return Err(encrypted_fields::rejection(&cap, is_plain, in_replica_set));
         }
         read_ignored(&mut arguments)?;
         read_storage(&mut arguments, &mut b)?;
-        let keeps_images = read_images(&mut arguments)? == Some(true);
-        if keeps_images {
+        let records_images = read_images(&mut arguments)? == Some(true);
+        if records_images {
             append_images(&mut b);
         }
         let validates = read_validation(namespace, &mut arguments, &mut b, constants)?;
@@ -84,7 +84,7 @@ impl CreateOptions {
         }
         arguments.finish()?;
         if let Some(series) = &series {
-            time_series::check_beside(&[
+            time_series::check_incompatible_options(&[
                 (view.is_some(), "viewOn"),
                 (capped, "capped"),
                 (validates, "validator"),
@@ -92,9 +92,12 @@ impl CreateOptions {
             b.append_doc("timeseries", series.as_raw());
         }
         if let Some(view) = &view {
-            let unfit =
-                [(capped, "capped"), (validates, "validator"), (keeps_images, Collection::IMAGES)];
-            if let Some((_, option)) = unfit.into_iter().find(|(given, _)| *given) {
+            let incompatible = [
+                (capped, "capped"),
+                (validates, "validator"),
+                (records_images, Collection::IMAGES),
+            ];
+            if let Some((_, option)) = incompatible.into_iter().find(|(given, _)| *given) {
                 return Err(invalid(format!("Cannot create a view with the '{option}' option")));
             }
             b.append_str("viewOn", &view.view_on);
@@ -107,7 +110,7 @@ impl CreateOptions {
             return Err(unsupported("clustered collections with a collation"));
         }
         let is_series = series.is_some();
-        Ok(CreateOptions { shown: b.finish(), view, capped, is_series, order: collation })
+        Ok(CreateOptions { normalised: b.finish(), view, capped, is_series, order: collation })
     }
 
     pub fn layout(&self) -> Layout {
@@ -166,14 +169,14 @@ pub fn append_images(b: &mut DocBuilder) {
 }
 
 /// The requested capped collection options.
-pub(super) struct AskedCap {
+pub(super) struct CappedOptions {
     pub capped: bool,
     pub size: Option<i64>,
     pub max: Option<i64>,
 }
 
-impl AskedCap {
-    fn read(arguments: &mut FieldReader<'_>) -> Result<AskedCap> {
+impl CappedOptions {
+    fn read(arguments: &mut FieldReader<'_>) -> Result<CappedOptions> {
         let capped = arguments.flag("capped")?;
         let size = arguments.optional_i64("size")?.map(capped_size).transpose()?;
         let max = arguments.optional_i64("max")?;
@@ -182,7 +185,7 @@ impl AskedCap {
                 "max in a capped collection has to be < 2^31 or not set, actual value '{max}'"
             )));
         }
-        Ok(AskedCap { capped, size, max })
+        Ok(CappedOptions { capped, size, max })
     }
 
     /// Appends the options of a capped collection.
@@ -190,9 +193,9 @@ impl AskedCap {
         match (self.capped, self.size) {
             (true, Some(size)) => {
                 b.append_bool("capped", true);
-                append_whole(b, "size", size);
+                append_integer(b, "size", size);
                 if let Some(max) = self.max.filter(|max| *max > 0) {
-                    append_whole(b, "max", max);
+                    append_integer(b, "max", max);
                 }
                 Ok(())
             }
@@ -217,7 +220,7 @@ pub fn capped_size(size: i64) -> Result<i64> {
 }
 
 /// Appends an integer as int32 if it fits, as MongoDB does.
-pub fn append_whole(b: &mut DocBuilder, name: &str, value: i64) {
+pub fn append_integer(b: &mut DocBuilder, name: &str, value: i64) {
     match i32::try_from(value) {
         Ok(small) => b.append_i32(name, small),
         Err(_) => b.append_i64(name, value),
@@ -226,7 +229,7 @@ pub fn append_whole(b: &mut DocBuilder, name: &str, value: i64) {
 
 /// Ignores the options that `listCollections` reports for time series buckets and that restore
 /// tools send back.
-fn ignore_of_buckets(arguments: &mut FieldReader<'_>) {
+fn ignore_bucket_options(arguments: &mut FieldReader<'_>) {
     if matches!(arguments.peek("clusteredIndex"), Some(RawValue::Boolean(true))) {
         arguments.ignore("clusteredIndex");
     }
@@ -245,8 +248,8 @@ fn read_ignored(arguments: &mut FieldReader<'_>) -> Result<()> {
 
 /// Parses `expireAfterSeconds`, which only time series and clustered collections support.
 fn read_expiry(arguments: &mut FieldReader<'_>, expires: bool) -> Result<Option<i64>> {
-    let given = arguments.take("expireAfterSeconds").filter(|value| !is_absent(*value));
-    let Some(value) = given else { return Ok(None) };
+    let option = arguments.take("expireAfterSeconds").filter(|value| !is_absent(*value));
+    let Some(value) = option else { return Ok(None) };
     if !value.is_number() {
         let expected = "[long, int, decimal, double]";
         return Err(arguments.wrong_type("expireAfterSeconds", value, expected));
@@ -316,7 +319,7 @@ pub const LEVELS: &[&str] = &["off", "strict", "moderate"];
 /// Returns the allowed values of `validationAction` in the emulated version.
 pub fn actions(vocabulary: Vocabulary) -> &'static [&'static str] {
     match vocabulary {
-        Vocabulary::Of8_0 => &["error", "warn"],
+        Vocabulary::V8_0 => &["error", "warn"],
         _ => &["error", "warn", "errorAndLog"],
     }
 }

@@ -3,8 +3,8 @@
 //! Allowed only on an empty collection that the transaction created, so no index build or
 //! coordination is needed.
 
-use super::{built, count_with, missing_in, nothing_to_do};
-use crate::catalog::{listed, target};
+use super::{built, count_with, missing_indexes, nothing_to_do};
+use crate::catalog::{listing, target};
 use quire_bson::DocBuf;
 use quire_context::Context;
 use quire_documents::{Collection, IndexSpec, Layout, Namespace};
@@ -18,27 +18,27 @@ pub(super) async fn create(
     namespace: &Namespace,
     specs: &[IndexSpec],
 ) -> Result<Reply> {
-    let (patience, server) = (context.concerns.deadline(), context.server.as_ref());
+    let (deadline, server) = (context.concerns.deadline(), context.server.as_ref());
     let (namespace, options) = (namespace.clone(), DocBuf::new());
     let new = NewCollection { namespace, options, layout: Layout::ById };
-    let creation = transaction.create(patience, server, &new).await?;
+    let creation = transaction.create(deadline, server, &new).await?;
     let created = matches!(creation, Creation::Created);
     let catalog = transaction.catalog();
     let collection = target::existing(&catalog, &new.namespace, String::new)?;
-    let (wanted, unfinished) = missing_in(collection, specs)?;
-    let before = listed::index_count(collection);
+    let (wanted, unfinished) = missing_indexes(collection, specs)?;
+    let before = listing::index_count(collection);
     if wanted.is_empty() && unfinished.is_empty() {
         return Ok(nothing_to_do(before, created));
     }
-    check_untouched(transaction, collection)?;
+    check_new_and_empty(transaction, collection)?;
     let after = count_with(collection, &wanted)?;
-    transaction.create_indexes(patience, collection.id, &wanted).await?;
+    transaction.create_indexes(deadline, collection.id, &wanted).await?;
     Ok(built(before, after, created))
 }
 
-fn check_untouched(transaction: &OpenTransaction, collection: &Collection) -> Result<()> {
+fn check_new_and_empty(transaction: &OpenTransaction, collection: &Collection) -> Result<()> {
     let counts = transaction.view()?.counts(collection.id).map_err(local_failure)?;
-    let which = match transaction.has_made(collection.id) {
+    let which = match transaction.has_created(collection.id) {
         false => "existing",
         true if counts.documents > 0 => "non-empty",
         true => return Ok(()),

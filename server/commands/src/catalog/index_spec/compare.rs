@@ -9,14 +9,14 @@ use std::sync::Arc;
 
 /// Larger partial filters are compared without normalisation, because catalog changes block other
 /// writers.
-const REARRANGED_BYTES_MAX: usize = 16 << 10;
+const NORMALISED_FILTER_BYTES_MAX: usize = 16 << 10;
 
 /// Why an index cannot be created.
 #[derive(Debug)]
 pub enum Conflict {
     /// An identical index already exists.
     Same(Arc<Index>),
-    Refused(CommandError),
+    Rejected(CommandError),
 }
 
 /// How a requested index relates to an existing one, ignoring names.
@@ -31,81 +31,83 @@ enum Relation {
 
 /// Returns the conflict, if any, between a requested index and the existing indexes.
 pub fn compare(indexes: &[Arc<Index>], wanted: &IndexSpec) -> Option<Conflict> {
-    if let Some(there) = indexes.iter().find(|index| index.spec.name == wanted.name) {
-        return Some(match relation(&there.spec, wanted) {
-            Relation::Identical => Conflict::Same(there.clone()),
+    if let Some(existing) = indexes.iter().find(|index| index.spec.name == wanted.name) {
+        return Some(match relation(&existing.spec, wanted) {
+            Relation::Identical => Conflict::Same(existing.clone()),
             Relation::Equivalent => options_conflict(
                 "An equivalent index already exists with the same name but different options.",
                 wanted,
-                &there.spec,
+                &existing.spec,
             ),
-            Relation::Different => Conflict::Refused(CommandError::new(
+            Relation::Different => Conflict::Rejected(CommandError::new(
                 Code::IndexKeySpecsConflict,
                 format!(
                     "An existing index has the same name as the requested index. When index names \
                      are not specified, they are auto generated and can cause conflicts. Please \
                      refer to our documentation. {}",
-                    both(wanted, &there.spec)
+                    describe_both(wanted, &existing.spec)
                 ),
             )),
         });
     }
     let like = |index: &&Arc<Index>| relation(&index.spec, wanted) != Relation::Different;
-    let Some(there) = indexes.iter().find(like) else { return second_text(indexes, wanted) };
-    Some(match relation(&there.spec, wanted) {
-        Relation::Identical => Conflict::Refused(CommandError::new(
+    let Some(existing) = indexes.iter().find(like) else {
+        return second_text_index_conflict(indexes, wanted);
+    };
+    Some(match relation(&existing.spec, wanted) {
+        Relation::Identical => Conflict::Rejected(CommandError::new(
             Code::IndexOptionsConflict,
-            format!("Index already exists with a different name: {}", there.spec.name),
+            format!("Index already exists with a different name: {}", existing.spec.name),
         )),
         _ => options_conflict(
             "An equivalent index already exists with a different name and options.",
             wanted,
-            &there.spec,
+            &existing.spec,
         ),
     })
 }
 
 /// Rejects a second text index: a `$text` query cannot choose between several.
-fn second_text(indexes: &[Arc<Index>], wanted: &IndexSpec) -> Option<Conflict> {
-    let there = indexes.iter().find(|index| are_texts(&index.spec, wanted))?;
-    Some(Conflict::Refused(CommandError::new(
+fn second_text_index_conflict(indexes: &[Arc<Index>], wanted: &IndexSpec) -> Option<Conflict> {
+    let existing = indexes.iter().find(|index| are_text_indexes(&index.spec, wanted))?;
+    Some(Conflict::Rejected(CommandError::new(
         Code::CannotCreateIndex,
         format!(
             "only one text index per collection allowed, found existing text index \"{}\"",
-            there.spec.name
+            existing.spec.name
         ),
     )))
 }
 
-fn are_texts(a: &IndexSpec, b: &IndexSpec) -> bool {
+fn are_text_indexes(a: &IndexSpec, b: &IndexSpec) -> bool {
     a.text_rules().is_some() && b.text_rules().is_some()
 }
 
-fn options_conflict(text: &str, wanted: &IndexSpec, there: &IndexSpec) -> Conflict {
-    let message = format!("{text} {}", both(wanted, there));
-    Conflict::Refused(CommandError::new(Code::IndexOptionsConflict, message))
+fn options_conflict(text: &str, wanted: &IndexSpec, existing: &IndexSpec) -> Conflict {
+    let message = format!("{text} {}", describe_both(wanted, existing));
+    Conflict::Rejected(CommandError::new(Code::IndexOptionsConflict, message))
 }
 
-fn both(wanted: &IndexSpec, there: &IndexSpec) -> String {
+fn describe_both(wanted: &IndexSpec, existing: &IndexSpec) -> String {
     format!(
         "Requested index: {}, existing index: {}",
         shell_text(wanted.document.as_raw()),
-        shell_text(there.document.as_raw())
+        shell_text(existing.document.as_raw())
     )
 }
 
 /// Compares key pattern, collation, uniqueness, sparseness and partial filter, which determine the
 /// entries of an index.
 fn relation(a: &IndexSpec, b: &IndexSpec) -> Relation {
-    if are_texts(a, b) {
-        return relation_of_texts(a, b);
+    if are_text_indexes(a, b) {
+        return text_index_relation(a, b);
     }
     let same_entries = same_pattern(a.key(), b.key())
         && a.kind == b.kind
         && a.order == b.order
         && a.unique == b.unique
         && a.sparse == b.sparse
-        && have_same_members(a.partial_filter.as_ref(), b.partial_filter.as_ref());
+        && are_filters_equivalent(a.partial_filter.as_ref(), b.partial_filter.as_ref());
     if !same_entries {
         return Relation::Different;
     }
@@ -118,25 +120,25 @@ fn relation(a: &IndexSpec, b: &IndexSpec) -> Relation {
 
 /// Compares text indexes. As in MongoDB, the indexed text fields count as an option, not as part of
 /// the key pattern.
-fn relation_of_texts(a: &IndexSpec, b: &IndexSpec) -> Relation {
+fn text_index_relation(a: &IndexSpec, b: &IndexSpec) -> Relation {
     if !same_pattern(a.key(), b.key()) {
         return Relation::Different;
     }
     let same = a.kind == b.kind
         && a.unique == b.unique
         && a.hidden == b.hidden
-        && have_same_members(a.partial_filter.as_ref(), b.partial_filter.as_ref());
+        && are_filters_equivalent(a.partial_filter.as_ref(), b.partial_filter.as_ref());
     if same { Relation::Identical } else { Relation::Equivalent }
 }
 
 /// Returns whether two partial filters are equivalent, ignoring the order and notation of their
 /// conditions.
-fn have_same_members(a: Option<&DocBuf>, b: Option<&DocBuf>) -> bool {
+fn are_filters_equivalent(a: Option<&DocBuf>, b: Option<&DocBuf>) -> bool {
     let same = |a: &DocBuf, b: &DocBuf| compare_docs(a.as_raw(), b.as_raw()).is_eq();
     match (a, b) {
         (None, None) => true,
         (Some(a), Some(b)) => {
-            let is_short = |filter: &DocBuf| filter.as_bytes().len() <= REARRANGED_BYTES_MAX;
+            let is_short = |filter: &DocBuf| filter.as_bytes().len() <= NORMALISED_FILTER_BYTES_MAX;
             same(a, b)
                 || is_short(a) && is_short(b) && {
                     let (a, b) = (conditions(a), conditions(b));
@@ -169,8 +171,8 @@ fn add_conditions(filter: RawDoc<'_>, found: &mut Vec<DocBuf>) {
 }
 
 /// Returns whether two indexes cannot coexist: they are equivalent, or both are text indexes.
-pub fn hold_the_same(a: &IndexSpec, b: &IndexSpec) -> bool {
-    relation(a, b) != Relation::Different || are_texts(a, b)
+pub fn are_redundant(a: &IndexSpec, b: &IndexSpec) -> bool {
+    relation(a, b) != Relation::Different || are_text_indexes(a, b)
 }
 
 /// Returns whether two key patterns have the same fields and values, ignoring numeric types.

@@ -52,7 +52,7 @@ const OPTIONS: &[(&str, Kind, bool)] = &[
 ];
 
 /// Options allowed on the `_id` index.
-const ON_ID: [&str; 5] = ["key", "name", "ns", "v", "collation"];
+const ID_INDEX_OPTIONS: [&str; 5] = ["key", "name", "ns", "v", "collation"];
 
 fn find(name: &str) -> Option<&'static (&'static str, Kind, bool)> {
     OPTIONS.iter().find(|(option, _, _)| *option == name)
@@ -60,32 +60,32 @@ fn find(name: &str) -> Option<&'static (&'static str, Kind, bool)> {
 
 /// Rejects options that are unknown, have the wrong type, or conflict with each other.
 pub fn check(
-    given: RawDoc<'_>,
+    spec: RawDoc<'_>,
     key: RawDoc<'_>,
     on_id: bool,
     constants: &Arc<Constants>,
 ) -> Result<()> {
-    for element in given {
+    for element in spec {
         let (name, value) = (element.key(), element.value());
         let Some((_, kind, _)) = find(name) else {
-            return Err(not_valid(given, name, "an"));
+            return Err(not_valid(spec, name, "an"));
         };
-        if on_id && !ON_ID.contains(&name) {
-            return Err(not_valid(given, name, "an _id"));
+        if on_id && !ID_INDEX_OPTIONS.contains(&name) {
+            return Err(not_valid(spec, name, "an _id"));
         }
         if name != "expireAfterSeconds" {
             check_kind(name, value, *kind)?;
         }
     }
-    check_kinds_of_index(given, key)?;
-    if let Some(settings) = given.get("storageEngine").and_then(RawValue::as_document) {
+    check_type_specific_options(spec, key)?;
+    if let Some(settings) = spec.get("storageEngine").and_then(RawValue::as_document) {
         if settings.is_empty() {
             return Err(cannot_create("Empty \"storageEngine\" options are invalid."));
         }
         engine_settings::check(settings)?;
     }
-    wildcard::check(given, key, constants)?;
-    let flag = |name: &str| given.get(name).is_some_and(is_true);
+    wildcard::check(spec, key, constants)?;
+    let flag = |name: &str| spec.get(name).is_some_and(is_true);
     let hashed = key.iter().any(|field| field.value().as_str() == Some("hashed"));
     if hashed && flag("unique") {
         return Err(CommandError::location(
@@ -96,7 +96,7 @@ pub fn check(
     if flag("unique") && flag("prepareUnique") {
         return Err(cannot_create("index cannot be both unique and prepared to be unique"));
     }
-    if let Some(filter) = given.get("partialFilterExpression").and_then(RawValue::as_document) {
+    if let Some(filter) = spec.get("partialFilterExpression").and_then(RawValue::as_document) {
         if flag("sparse") {
             return Err(cannot_create(
                 "cannot mix \"partialFilterExpression\" and \"sparse\" options",
@@ -104,15 +104,15 @@ pub fn check(
         }
         partial::check(filter, constants)?;
     }
-    check_expiry(given, key)
+    check_expiry(spec, key)
 }
 
 /// Rejects options that belong to a different index type.
-fn check_kinds_of_index(given: RawDoc<'_>, key: RawDoc<'_>) -> Result<()> {
-    if given.get("weights").is_some() && !text::is_text(key) {
+fn check_type_specific_options(spec: RawDoc<'_>, key: RawDoc<'_>) -> Result<()> {
+    if spec.get("weights").is_some() && !text::is_text(key) {
         return Err(cannot_create("The field 'weights' is only allowed in a text index"));
     }
-    if given.get("wildcardProjection").is_some() && wildcard::wildcard(key).is_none() {
+    if spec.get("wildcardProjection").is_some() && wildcard::wildcard(key).is_none() {
         return Err(CommandError::bad_value(
             "The field 'wildcardProjection' is only allowed in a wildcard index",
         ));
@@ -121,29 +121,29 @@ fn check_kinds_of_index(given: RawDoc<'_>, key: RawDoc<'_>) -> Result<()> {
 }
 
 /// Returns the specification with unknown options removed.
-pub fn known_only(given: RawDoc<'_>) -> DocBuf {
+pub fn strip_unknown_options(spec: RawDoc<'_>) -> DocBuf {
     let mut b = DocBuilder::new();
-    for element in given.iter().filter(|element| find(element.key()).is_some()) {
+    for element in spec.iter().filter(|element| find(element.key()).is_some()) {
         b.append_element(element);
     }
     b.finish()
 }
 
 /// Returns the index's collation, defaulting to the collection's.
-pub fn order(given: RawDoc<'_>, inherited: &ValueOrder) -> Result<ValueOrder> {
-    let own = given.get("collation").and_then(RawValue::as_document);
+pub fn order(spec: RawDoc<'_>, inherited: &ValueOrder) -> Result<ValueOrder> {
+    let own = spec.get("collation").and_then(RawValue::as_document);
     if own.is_some_and(RawDoc::is_empty) {
         return Err(CommandError::bad_value("The field 'collation' cannot be an empty object."));
     }
     Ok(crate::crud::read_collation(own)?.unwrap_or_else(|| inherited.clone()))
 }
 
-fn not_valid(given: RawDoc<'_>, name: &str, kind: &str) -> CommandError {
+fn not_valid(spec: RawDoc<'_>, name: &str, kind: &str) -> CommandError {
     CommandError::new(
         Code::InvalidIndexSpecificationOption,
         format!(
             "The field '{name}' is not valid for {kind} index specification. Specification: {}",
-            shell_text(given)
+            shell_text(spec)
         ),
     )
 }
@@ -180,10 +180,10 @@ pub fn is_true(value: RawValue<'_>) -> bool {
 }
 
 /// Validates a TTL index: it needs a valid `expireAfterSeconds` and a single field.
-fn check_expiry(given: RawDoc<'_>, key: RawDoc<'_>) -> Result<()> {
-    let Some(seconds) = given.get("expireAfterSeconds") else { return Ok(()) };
+fn check_expiry(spec: RawDoc<'_>, key: RawDoc<'_>) -> Result<()> {
+    let Some(seconds) = spec.get("expireAfterSeconds") else { return Ok(()) };
     let with_spec =
-        |text: String| cannot_create(format!("{text}. Index spec: {}", shell_text(given)));
+        |text: String| cannot_create(format!("{text}. Index spec: {}", shell_text(spec)));
     if !seconds.is_number() {
         return Err(with_spec(format!(
             "TTL index 'expireAfterSeconds' option must be numeric, but received a type of '{}'",
@@ -226,18 +226,18 @@ pub fn expire_after(value: RawValue<'_>) -> Result<i32> {
 }
 
 /// Returns the index version to report. All versions have the same storage format.
-pub fn version(given: RawDoc<'_>) -> Result<i32> {
-    if given.get("v").is_some_and(|v| as_exact_i64(v).is_none()) {
+pub fn version(spec: RawDoc<'_>) -> Result<i32> {
+    if spec.get("v").is_some_and(|v| as_exact_i64(v).is_none()) {
         return Err(CommandError::bad_value(
             "Index version must be representable as a 32-bit integer",
         ));
     }
-    match given.get("v").map(integer) {
+    match spec.get("v").map(integer) {
         None | Some(Some(2)) => Ok(2),
         Some(Some(1)) => Ok(1),
         Some(other) => Err(cannot_create(format!(
             "Invalid index specification {}; cannot create an index with v={}",
-            shell_text(given),
+            shell_text(spec),
             other.unwrap_or(0)
         ))),
     }
@@ -245,8 +245,8 @@ pub fn version(given: RawDoc<'_>) -> Result<i32> {
 
 /// Appends the stored options in the client's order, skipping those in `own`, which the index type
 /// normalises itself.
-pub fn append(given: RawDoc<'_>, own: &[&str], b: &mut DocBuilder) {
-    for element in given.iter().filter(|element| !own.contains(&element.key())) {
+pub fn append(spec: RawDoc<'_>, own: &[&str], b: &mut DocBuilder) {
+    for element in spec.iter().filter(|element| !own.contains(&element.key())) {
         match (element.key(), find(element.key())) {
             ("expireAfterSeconds", _) => {
                 let seconds = expire_after(element.value()).unwrap_or(i32::MAX);

@@ -2,12 +2,12 @@
 
 use super::{Conflict, compare, parse};
 use quire_bson::{DocBuf, Document, doc};
-use quire_documents::{CollectionId, Index, IndexId, IndexPlace, IndexSpec, IndexState};
+use quire_documents::{CollectionId, Index, IndexId, IndexSpec, IndexState, IndexStorage};
 use quire_errors::CommandError;
 use quire_query::{Constants, ValueOrder};
 use std::sync::Arc;
 
-fn parsed_as_given(given: &Document) -> Result<IndexSpec, CommandError> {
+fn parse_unnamed(given: &Document) -> Result<IndexSpec, CommandError> {
     parse(DocBuf::from(given).as_raw(), &ValueOrder::BYTES, &Arc::new(Constants::default()))
 }
 
@@ -18,13 +18,13 @@ fn parsed(given: &Document) -> Result<IndexSpec, CommandError> {
         let parts: Vec<String> = key.iter().map(|(path, kind)| format!("{path}_{kind}")).collect();
         named.insert("name", parts.join("_"));
     }
-    parsed_as_given(&named)
+    parse_unnamed(&named)
 }
 
 #[test]
 fn key_and_name_are_required() {
     for (given, missing) in [(doc! {"name": "a"}, "key"), (doc! {"key": {"a": 1}}, "name")] {
-        let error = parsed_as_given(&given).unwrap_err();
+        let error = parse_unnamed(&given).unwrap_err();
         let text =
             format!("The '{missing}' field is a required property of an index specification");
         assert_eq!((error.code().number(), error.message()), (9, text.as_str()));
@@ -234,7 +234,7 @@ fn conflicts_with_existing_indexes_are_detected() {
             collection: CollectionId(1),
             spec: Arc::new(parsed(given).unwrap()),
             state: IndexState::Ready,
-            place: IndexPlace::Entries,
+            storage: IndexStorage::Entries,
             multikey: 0,
             uses: Default::default(),
         })
@@ -282,7 +282,7 @@ fn conflicts_with_existing_indexes_are_detected() {
         let got = match compare(&there, &parsed(&wanted).unwrap()) {
             None => -1,
             Some(Conflict::Same(_)) => 0,
-            Some(Conflict::Refused(error)) => error.code().number(),
+            Some(Conflict::Rejected(error)) => error.code().number(),
         };
         assert_eq!(got, code, "{wanted}");
     }

@@ -16,11 +16,11 @@ use quire_request::arguments::{integer, number};
 use std::collections::BTreeMap;
 
 /// The key pattern field for the terms. `_ftsx` holds their scores.
-const WORDS: &str = "_fts";
-const SCORE: &str = "_ftsx";
+const TERMS_FIELD: &str = "_fts";
+const SCORE_FIELD: &str = "_ftsx";
 const TEXT: &str = "text";
 /// The wildcard path that indexes every string field.
-const EVERYWHERE: &str = "$**";
+const ALL_FIELDS: &str = "$**";
 /// The text index version in effect, regardless of the requested one.
 const VERSION: i32 = 3;
 /// Exclusive upper bound of a field's weight.
@@ -31,20 +31,20 @@ pub fn is_text(key: RawDoc<'_>) -> bool {
 }
 
 /// Returns the stored form of a text index's key pattern.
-pub fn key(given: RawDoc<'_>) -> Result<DocBuf> {
+pub fn key(spec: RawDoc<'_>) -> Result<DocBuf> {
     let mut key = DocBuilder::new();
-    let mut has_words = false;
-    let mut is_among_words = false;
-    for field in given {
-        let is_word = field.value().as_str() == Some(TEXT) || field.key() == SCORE;
-        if is_word && !is_among_words {
-            if has_words {
+    let mut has_text = false;
+    let mut in_text_fields = false;
+    for field in spec {
+        let is_text_field = field.value().as_str() == Some(TEXT) || field.key() == SCORE_FIELD;
+        if is_text_field && !in_text_fields {
+            if has_text {
                 return Err(cannot_create("'text' fields in index must all be adjacent"));
             }
-            key.append_str(WORDS, TEXT).append_i32(SCORE, 1);
-            has_words = true;
+            key.append_str(TERMS_FIELD, TEXT).append_i32(SCORE_FIELD, 1);
+            has_text = true;
         }
-        if !is_word {
+        if !is_text_field {
             if number(field.value()).is_none_or(|order| order.abs() != 1.0) {
                 return Err(cannot_create(
                     "expected value 1 or -1 for non-text key in compound index",
@@ -52,20 +52,20 @@ pub fn key(given: RawDoc<'_>) -> Result<DocBuf> {
             }
             key.append_element(field);
         }
-        is_among_words = is_word;
+        in_text_fields = is_text_field;
     }
     Ok(key.finish())
 }
 
 /// Validates and appends the text index options, filling in defaults.
-pub fn append(given: RawDoc<'_>, b: &mut DocBuilder) -> Result<()> {
-    let weights = weights(given)?;
+pub fn append(spec: RawDoc<'_>, b: &mut DocBuilder) -> Result<()> {
+    let weights = weights(spec)?;
     b.append_with("weights", |kept| {
         for (path, weight) in &weights {
             kept.append_i32(path, *weight);
         }
     });
-    let text = |name: &str| given.get(name).and_then(RawValue::as_str);
+    let text = |name: &str| spec.get(name).and_then(RawValue::as_str);
     let language = text("default_language").unwrap_or("english");
     if TextLanguage::find(language).is_none() {
         return Err(cannot_create("default_language is not valid"));
@@ -74,7 +74,7 @@ pub fn append(given: RawDoc<'_>, b: &mut DocBuilder) -> Result<()> {
     if field.is_empty() || field.starts_with('$') || field.contains('.') {
         return Err(cannot_create("language_override is not valid"));
     }
-    let version = given.get("textIndexVersion").map_or(Some(i64::from(VERSION)), integer);
+    let version = spec.get("textIndexVersion").map_or(Some(i64::from(VERSION)), integer);
     let Some(Ok(version @ 1..=VERSION)) = version.map(i32::try_from) else {
         return Err(cannot_create(format!("bad textIndexVersion: {}", version.unwrap_or(0))));
     };
@@ -89,15 +89,15 @@ pub const OWN_OPTIONS: &[&str] =
     &["weights", "default_language", "language_override", "textIndexVersion"];
 
 /// Returns the weight of each indexed text field.
-fn weights(given: RawDoc<'_>) -> Result<BTreeMap<String, i32>> {
-    let key = given.get("key").and_then(RawValue::as_document).unwrap_or(RawDoc::EMPTY);
+fn weights(spec: RawDoc<'_>) -> Result<BTreeMap<String, i32>> {
+    let key = spec.get("key").and_then(RawValue::as_document).unwrap_or(RawDoc::EMPTY);
     let fields = key.iter().filter(|field| field.value().as_str() == Some(TEXT));
-    let fields = fields.filter(|field| field.key() != WORDS);
+    let fields = fields.filter(|field| field.key() != TERMS_FIELD);
     let mut weights: BTreeMap<String, i32> =
         fields.map(|field| (field.key().to_owned(), 1)).collect();
-    match given.get("weights") {
+    match spec.get("weights") {
         None => {}
-        Some(RawValue::String(EVERYWHERE)) => _ = weights.insert(EVERYWHERE.to_owned(), 1),
+        Some(RawValue::String(ALL_FIELDS)) => _ = weights.insert(ALL_FIELDS.to_owned(), 1),
         Some(RawValue::Document(own)) => {
             for field in own {
                 check_path(field.key())?;
@@ -127,7 +127,7 @@ fn weight(value: RawValue<'_>) -> Result<i32> {
 
 fn check_path(path: &str) -> Result<()> {
     let is_bad = |part: &str| part.is_empty() || part.starts_with('$');
-    match path != EVERYWHERE && path.split('.').any(is_bad) {
+    match path != ALL_FIELDS && path.split('.').any(is_bad) {
         true => Err(cannot_create(format!("Invalid field path '{path}' in text index weights"))),
         false => Ok(()),
     }

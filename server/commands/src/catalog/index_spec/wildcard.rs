@@ -10,7 +10,7 @@ use quire_query::projection::{Projection, ProjectionMode};
 use quire_request::arguments::{integer, number};
 use std::sync::Arc;
 
-const EVERYTHING: &str = "$**";
+const ALL_FIELDS: &str = "$**";
 
 /// Limits the total bytes of path prefixes that nested projection fields repeat, since every member
 /// holds each full path in memory.
@@ -24,7 +24,7 @@ pub fn wildcard(key: RawDoc<'_>) -> Option<&str> {
 }
 
 /// Rejects options that are invalid for a wildcard index.
-pub fn check(given: RawDoc<'_>, key: RawDoc<'_>, constants: &Arc<Constants>) -> Result<()> {
+pub fn check(spec: RawDoc<'_>, key: RawDoc<'_>, constants: &Arc<Constants>) -> Result<()> {
     let Some(wildcard) = wildcard(key) else { return Ok(()) };
     let is_wild = |name: &str| quire_keys::is_wildcard(name);
     if key.iter().filter(|field| is_wild(field.key())).count() > 1 {
@@ -33,20 +33,20 @@ pub fn check(given: RawDoc<'_>, key: RawDoc<'_>, constants: &Arc<Constants>) -> 
             "wildcard indexes do not allow more than one wildcard field",
         ));
     }
-    if given.get("v").and_then(integer) == Some(1) {
+    if spec.get("v").and_then(integer) == Some(1) {
         return Err(cannot_create("Wildcard indexes require index version v=2"));
     }
     for option in ["unique", "sparse", "prepareUnique"] {
-        if given.get(option).is_some_and(is_true) {
+        if spec.get(option).is_some_and(is_true) {
             return Err(unsupported(option));
         }
     }
-    if given.get("expireAfterSeconds").is_some() {
+    if spec.get("expireAfterSeconds").is_some() {
         return Err(unsupported("expireAfterSeconds"));
     }
-    let projection = given.get("wildcardProjection").and_then(RawValue::as_document);
+    let projection = spec.get("wildcardProjection").and_then(RawValue::as_document);
     match projection {
-        Some(_) if wildcard != EVERYTHING => Err(CommandError::failed_to_parse(
+        Some(_) if wildcard != ALL_FIELDS => Err(CommandError::failed_to_parse(
             "The field 'wildcardProjection' is only allowed when 'key' has the field '$**'",
         )),
         Some(projection) if projection.is_empty() => Err(CommandError::failed_to_parse(
@@ -54,15 +54,15 @@ pub fn check(given: RawDoc<'_>, key: RawDoc<'_>, constants: &Arc<Constants>) -> 
         )),
         Some(projection) => {
             if key.count() > 1 {
-                check_apart(projection, &others(key))?;
+                check_no_overlap(projection, &regular_fields(key))?;
             }
             check_projection(projection, constants)
         }
-        None if key.count() > 1 && wildcard == EVERYTHING => Err(cannot_create(
+        None if key.count() > 1 && wildcard == ALL_FIELDS => Err(cannot_create(
             "A compound wildcard index on '$**' needs a 'wildcardProjection' that excludes its \
              regular fields",
         )),
-        None => check_root(wildcard, &others(key)),
+        None => check_root(wildcard, &regular_fields(key)),
     }
 }
 
@@ -104,14 +104,14 @@ fn has_flags_only(projection: RawDoc<'_>) -> bool {
 }
 
 /// Returns the non-wildcard fields of a key pattern.
-fn others(key: RawDoc<'_>) -> Vec<&str> {
+fn regular_fields(key: RawDoc<'_>) -> Vec<&str> {
     key.iter().map(|field| field.key()).filter(|name| !quire_keys::is_wildcard(name)).collect()
 }
 
 /// Rejects a regular key field that the wildcard path also covers.
-fn check_root(wildcard: &str, others: &[&str]) -> Result<()> {
+fn check_root(wildcard: &str, regular_fields: &[&str]) -> Result<()> {
     let root = wildcard.strip_suffix(".$**").unwrap_or(wildcard);
-    match others.iter().find(|name| quire_keys::is_within(name, root)) {
+    match regular_fields.iter().find(|name| quire_keys::is_within(name, root)) {
         Some(name) => Err(CommandError::location(
             7_246_204,
             format!("The field '{name}' of a compound wildcard index overlaps the wildcard path"),
@@ -121,18 +121,20 @@ fn check_root(wildcard: &str, others: &[&str]) -> Result<()> {
 }
 
 /// Rejects a projection under which the wildcard covers a regular key field.
-fn check_apart(projection: RawDoc<'_>, others: &[&str]) -> Result<()> {
-    let (shown, hidden) = sides(projection)?;
-    if let Some(name) = others.iter().find(|name| is_in(name, &shown)) {
+fn check_no_overlap(projection: RawDoc<'_>, regular_fields: &[&str]) -> Result<()> {
+    let (included, excluded) = split_projection(projection)?;
+    if let Some(name) = regular_fields.iter().find(|name| is_in(name, &included)) {
         return Err(CommandError::location(
             7_246_208,
-            format!("The regular index field '{name}' must not be included by the wildcardProjection"),
+            format!(
+                "The regular index field '{name}' must not be included by the wildcardProjection"
+            ),
         ));
     }
-    let left = others.iter().filter(|name| shown.is_empty() && !is_in(name, &hidden));
+    let left = regular_fields.iter().filter(|name| included.is_empty() && !is_in(name, &excluded));
     let Some(name) = left.min_by(|a, b| a.split('.').cmp(b.split('.'))) else { return Ok(()) };
     // MongoDB merges the two sorted lists; its error code depends on which list ends first.
-    let has_more = hidden.iter().any(|path| path.split('.').gt(name.split('.')));
+    let has_more = excluded.iter().any(|path| path.split('.').gt(name.split('.')));
     Err(CommandError::location(
         if has_more { 7_246_209 } else { 7_246_210 },
         format!("The wildcardProjection must exclude the regular index field '{name}'"),
@@ -140,24 +142,27 @@ fn check_apart(projection: RawDoc<'_>, others: &[&str]) -> Result<()> {
 }
 
 /// Returns the included and excluded paths of a projection. At most one list is non-empty.
-fn sides(projection: RawDoc<'_>) -> Result<(Vec<&str>, Vec<&str>)> {
-    let (mut shown, mut hidden): (Vec<&str>, Vec<&str>) = (Vec::new(), Vec::new());
+fn split_projection(projection: RawDoc<'_>) -> Result<(Vec<&str>, Vec<&str>)> {
+    let (mut included, mut excluded): (Vec<&str>, Vec<&str>) = (Vec::new(), Vec::new());
     for field in projection {
         checkpoint()?;
-        let side = if is_shown(field.value()) { &mut shown } else { &mut hidden };
+        let side = if is_included(field.value()) { &mut included } else { &mut excluded };
         if let Some(other) = side.iter().find(|other| overlap(field.key(), other)) {
             return Err(CommandError::location(
                 7_246_200,
-                format!("The wildcardProjection has overlapping paths '{other}' and '{}'", field.key()),
+                format!(
+                    "The wildcardProjection has overlapping paths '{other}' and '{}'",
+                    field.key()
+                ),
             ));
         }
         side.push(field.key());
     }
-    match (&*shown, &*hidden) {
-        ([], _) | (_, []) => Ok((shown, hidden)),
+    match (&*included, &*excluded) {
+        ([], _) | (_, []) => Ok((included, excluded)),
         // `_id` does not determine whether the projection is an inclusion or an exclusion.
-        (_, ["_id"]) => Ok((shown, Vec::new())),
-        (["_id"], _) => Ok((Vec::new(), hidden)),
+        (_, ["_id"]) => Ok((included, Vec::new())),
+        (["_id"], _) => Ok((Vec::new(), excluded)),
         _ => Err(CommandError::location(
             7_246_211,
             "A wildcardProjection cannot mix inclusion and exclusion, except for _id",
@@ -173,6 +178,6 @@ fn overlap(a: &str, b: &str) -> bool {
     quire_keys::is_within(a, b) || quire_keys::is_within(b, a)
 }
 
-fn is_shown(value: RawValue<'_>) -> bool {
+fn is_included(value: RawValue<'_>) -> bool {
     value.as_bool().unwrap_or_else(|| number(value).is_none_or(|flag| flag != 0.0))
 }

@@ -44,7 +44,7 @@ fn clone_as_capped_preserves_source() {
     assert_eq!(ids(&rig, "copy"), (0..100).collect::<Vec<_>>());
     assert_eq!(ids(&rig, "c").len(), 100);
     assert!(options(&rig, "c").is_empty());
-    assert_eq!(rig.refused("db", clone).0, 48);
+    assert_eq!(rig.rejected("db", clone).0, 48);
     let profile =
         doc! {"cloneCollectionAsCapped": "c", "toCollection": "system.profile", "size": 1};
     rig.ok("db", profile);
@@ -63,7 +63,7 @@ fn invalid_capped_conversions_are_rejected() {
         (doc! {"cloneCollectionAsCapped": "c", "toCollection": 1, "size": 4096}, 14),
         (doc! {"cloneCollectionAsCapped": "none", "toCollection": "d", "size": 4096}, 26),
     ] {
-        assert_eq!(rig.refused("db", command.clone()).0, code, "{command}");
+        assert_eq!(rig.rejected("db", command.clone()).0, code, "{command}");
     }
     assert_eq!(ids(&rig, "c").len(), 100);
 }

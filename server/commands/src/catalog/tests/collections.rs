@@ -38,7 +38,7 @@ fn repeated_create_requires_same_options() {
     let capped = doc! {"create": "c", "capped": true, "size": 1000, "max": 5};
     rig.ok("db", capped.clone());
     rig.ok("db", capped);
-    let (code, message) = rig.refused("db", doc! {"create": "c"});
+    let (code, message) = rig.rejected("db", doc! {"create": "c"});
     assert_eq!(code, 48);
     assert!(message.starts_with("namespace db.c already exists, but with different options: {"));
     let shown = first_batch(&rig.ok("db", doc! {"listCollections": 1}));
@@ -47,7 +47,7 @@ fn repeated_create_requires_same_options() {
         &doc! {"capped": true, "size": 1000, "max": 5}
     );
     assert_eq!(
-        rig.refused("db", doc! {"create": "c", "capped": true, "size": 700, "max": 5}).0,
+        rig.rejected("db", doc! {"create": "c", "capped": true, "size": 700, "max": 5}).0,
         48
     );
 }
@@ -114,10 +114,10 @@ fn invalid_create_options_are_rejected() {
     ] {
         let mut command = doc! {"create": "c"};
         command.extend(options);
-        let (refused, message) = rig.refused("db", command.clone());
+        let (refused, message) = rig.rejected("db", command.clone());
         assert_eq!(refused, code, "{command}: {message}");
     }
-    assert_eq!(rig.refused("db", doc! {"create": "system.mine"}).0, 73);
+    assert_eq!(rig.rejected("db", doc! {"create": "system.mine"}).0, 73);
 }
 
 #[test]
@@ -133,7 +133,7 @@ fn views_are_listed_and_cycles_rejected() {
             "info": {"readOnly": true},
         }
     );
-    let (code, message) = rig.refused("db", doc! {"create": "b", "viewOn": "a"});
+    let (code, message) = rig.rejected("db", doc! {"create": "b", "viewOn": "a"});
     assert_eq!((code, message.as_str()), (5, "View cycle detected: db.b => db.a => db.b"));
     let mut below = "b".to_owned();
     for n in 0..19 {
@@ -142,7 +142,7 @@ fn views_are_listed_and_cycles_rejected() {
         below = name;
     }
     rig.ok("db", doc! {"create": "v19", "viewOn": &below});
-    assert_eq!(rig.refused("db", doc! {"create": "v20", "viewOn": "v19"}).0, 165);
+    assert_eq!(rig.rejected("db", doc! {"create": "v20", "viewOn": "v19"}).0, 165);
     assert_eq!(rig.ok("db", doc! {"drop": "a"}), doc! {"ns": "db.a", "ok": 1.0});
 }
 
@@ -191,13 +191,13 @@ fn list_and_drop_databases() {
     let named =
         rig.ok("admin", doc! {"listDatabases": 1, "nameOnly": true, "filter": {"name": "two"}});
     assert_eq!(named, doc! {"databases": [{"name": "two"}], "ok": 1.0});
-    assert_eq!(rig.refused("one", doc! {"listDatabases": 1}).0, 13);
+    assert_eq!(rig.rejected("one", doc! {"listDatabases": 1}).0, 13);
     for _ in 0..2 {
         assert_eq!(rig.ok("one", doc! {"dropDatabase": 1}), doc! {"ok": 1.0});
     }
     let left =
         rig.ok("admin", doc! {"listDatabases": 1, "nameOnly": true, "filter": {"name": "one"}});
     assert_eq!(left, doc! {"databases": [], "ok": 1.0});
-    assert_eq!(rig.refused("admin", doc! {"dropDatabase": 1}).0, 20);
-    assert_eq!(rig.refused("two", doc! {"dropDatabase": 2}).0, 5_255_100);
+    assert_eq!(rig.rejected("admin", doc! {"dropDatabase": 1}).0, 20);
+    assert_eq!(rig.rejected("two", doc! {"dropDatabase": 2}).0, 5_255_100);
 }

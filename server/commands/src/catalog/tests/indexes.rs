@@ -65,7 +65,7 @@ fn failed_create_indexes_creates_no_collection() {
     let rig = Rig::new();
     let specs: Vec<Document> =
         (0..64).map(|n| doc! {"key": {format!("f{n}"): 1}, "name": format!("f{n}")}).collect();
-    assert_eq!(rig.refused("db", doc! {"createIndexes": "c", "indexes": specs}).0, 67);
+    assert_eq!(rig.rejected("db", doc! {"createIndexes": "c", "indexes": specs}).0, 67);
     assert!(rig.server.groups().replicated().documents.catalog().find_by_name("db", "c").is_none());
 }
 
@@ -123,7 +123,7 @@ fn duplicate_key_error_names_array_element() {
 fn ignore_unknown_index_options_drops_them() {
     let rig = Rig::new();
     let spec = doc! {"key": {"a": 1}, "name": "a_1", "safe": true};
-    assert_eq!(rig.refused("db", create(spec.clone())).0, 197);
+    assert_eq!(rig.rejected("db", create(spec.clone())).0, 197);
     let mut lenient = create(spec);
     lenient.insert("ignoreUnknownIndexOptions", true);
     rig.ok("db", lenient);
@@ -150,7 +150,7 @@ fn clustered_index_is_not_regular_index() {
         (create(doc! {"key": {"b": 1}, "name": "b", "clustered": false}), 6_492_800),
         (doc! {"collMod": "c", "index": {"name": "_id_", "hidden": true}}, 6_011_800),
     ] {
-        assert_eq!(rig.refused("db", command.clone()).0, code, "{command}");
+        assert_eq!(rig.rejected("db", command.clone()).0, code, "{command}");
     }
 }
 
@@ -165,7 +165,7 @@ fn clustered_index_can_be_named() {
         (doc! {"collMod": "c", "index": {"name": "by id", "hidden": true}}, 6_011_800),
         (create(doc! {"key": {"a": 1}, "name": "by id"}), 6_100_906),
     ] {
-        assert_eq!(rig.refused("db", command.clone()).0, code, "{command}");
+        assert_eq!(rig.rejected("db", command.clone()).0, code, "{command}");
     }
 }
 
@@ -173,7 +173,7 @@ fn clustered_index_can_be_named() {
 fn unindexable_document_fails_build() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"a": [1], "b": [2]}]});
-    let (code, message) = rig.refused("db", create(doc! {"key": {"a": 1, "b": 1}, "name": "ab"}));
+    let (code, message) = rig.rejected("db", create(doc! {"key": {"a": 1, "b": 1}, "name": "ab"}));
     assert_eq!(code, 171, "{message}");
     assert_eq!(names(&rig), ["_id_"]);
 }
@@ -206,7 +206,7 @@ fn invalid_index_requests_are_rejected() {
         (doc! {"listIndexes": "none"}, 26),
         (doc! {"dropIndexes": "none", "index": "*"}, 26),
     ] {
-        let (refused, message) = rig.refused("db", command.clone());
+        let (refused, message) = rig.rejected("db", command.clone());
         assert_eq!(refused, code, "{command}: {message}");
     }
 }
@@ -217,7 +217,7 @@ fn index_count_is_limited() {
     let specs: Vec<Document> =
         (0..63).map(|n| doc! {"key": {format!("f{n}"): 1}, "name": format!("f{n}")}).collect();
     rig.ok("db", doc! {"createIndexes": "c", "indexes": specs});
-    let (code, message) = rig.refused("db", create(doc! {"key": {"g": 1}, "name": "g_1"}));
+    let (code, message) = rig.rejected("db", create(doc! {"key": {"g": 1}, "name": "g_1"}));
     assert_eq!(
         (code, message.as_str()),
         (67, "add index fails, too many indexes for db.c key:{ g: 1 }")
@@ -237,7 +237,7 @@ fn drop_indexes_by_name_key_or_wildcard() {
     let reply = rig.ok("db", drop("a_1".into()));
     assert_eq!(reply, doc! {"nIndexesWas": 7, "ok": 1.0});
     rig.ok("db", drop(doc! {"b": 1.0}.into()));
-    assert_eq!(rig.refused("db", drop(doc! {"e": 1}.into())).0, 181);
+    assert_eq!(rig.rejected("db", drop(doc! {"e": 1}.into())).0, 181);
     rig.ok("db", drop(vec!["c_1", "d_1"].into()));
     assert_eq!(names(&rig), ["_id_", "e_1", "unique_e"]);
     for (index, code) in [
@@ -248,7 +248,7 @@ fn drop_indexes_by_name_key_or_wildcard() {
         (3.into(), 14),
         (quire_bson::Bson::from(vec!["e_1", "nonesuch"]), 27),
     ] {
-        assert_eq!(rig.refused("db", drop(index)).0, code);
+        assert_eq!(rig.rejected("db", drop(index)).0, code);
     }
     let reply = rig.ok("db", drop("*".into()));
     assert_eq!(reply.get_str("msg").unwrap(), "non-_id indexes dropped for collection");

@@ -88,10 +88,10 @@ fn updates_may_change_only_meta_field() {
         doc! {"q": {}, "u": {"$set": {"x": 7}}, "multi": true},
         doc! {"q": {}, "u": [{"$set": {"of": 7}}], "multi": true},
     ] {
-        assert_eq!(rig.refused("db", update(refused.clone())).0, 72, "{refused}");
+        assert_eq!(rig.rejected("db", update(refused.clone())).0, 72, "{refused}");
     }
     let modify = doc! {"findAndModify": "s", "query": {}, "update": {"$set": {"of": 7}}};
-    assert_eq!(rig.refused("db", modify).0, 72);
+    assert_eq!(rig.rejected("db", modify).0, 72);
     rig.ok("db", doc! {"delete": "s", "deletes": [{"q": {"at": {"$lt": at(2)}}, "limit": 0}]});
     assert_eq!(count(&rig, doc! {}), 4);
 }
@@ -133,13 +133,13 @@ fn unsupported_time_series_operations_are_rejected() {
         (index(doc! {"key": {"$**": 1}, "name": "x"}), 67),
         (doc! {"collMod": "s", "index": {"name": "of_1_at_1", "expireAfterSeconds": 5}}, 72),
     ] {
-        let (refused, message) = rig.refused("db", command.clone());
+        let (refused, message) = rig.rejected("db", command.clone());
         assert_eq!(refused, code, "{command}: {message}");
     }
     rig.ok("db", doc! {"create": "other"});
     let over = doc! {"renameCollection": "db.other", "to": "db.s", "dropTarget": true};
-    assert_eq!(rig.refused("admin", over).0, 48);
-    assert_eq!(rig.refused("db", doc! {"reIndex": "s"}).0, 166);
+    assert_eq!(rig.rejected("admin", over).0, 48);
+    assert_eq!(rig.rejected("db", doc! {"reIndex": "s"}).0, 166);
     for key in [doc! {"of": "hashed"}, doc! {"x": 1}, doc! {"place": "2dsphere"}] {
         let name = key.to_string();
         rig.ok("db", index(doc! {"key": key, "name": name}));
@@ -152,7 +152,7 @@ fn unsupported_time_series_operations_are_rejected() {
         }),
     );
     let rename = doc! {"renameCollection": "db.s", "to": "db.t"};
-    assert_eq!(rig.refused("admin", rename).0, 166);
+    assert_eq!(rig.rejected("admin", rename).0, 166);
 }
 
 #[test]
@@ -160,7 +160,7 @@ fn coll_mod_changes_granularity_and_expiry() {
     let rig = rig();
     let granularity = |name: &str| doc! {"collMod": "s", "timeseries": {"granularity": name}};
     rig.ok("db", granularity("hours"));
-    assert_eq!(rig.refused("db", granularity("minutes")).0, 72);
+    assert_eq!(rig.rejected("db", granularity("minutes")).0, 72);
     rig.ok(
         "db",
         doc! {"createIndexes": "s", "indexes": [
@@ -181,17 +181,17 @@ fn coll_mod_changes_granularity_and_expiry() {
 #[derive(Clone, Debug)]
 enum Change {
     /// Inserts `count` measurements, one per second starting at `from`.
-    Measured {
+    Insert {
         of: i32,
         from: i64,
         count: i32,
     },
     /// Changes the meta value from `of` to `to`.
-    Moved {
+    UpdateMeta {
         of: i32,
         to: i32,
     },
-    Forgotten {
+    Delete {
         of: i32,
         before: i64,
     },
@@ -200,16 +200,16 @@ enum Change {
 fn change() -> impl Strategy<Value = Change> {
     prop_oneof![
         3 => (0_i32..3, 0_i64..400, 1_i32..200)
-            .prop_map(|(of, from, count)| Change::Measured { of, from, count }),
-        1 => (0_i32..3, 0_i32..3).prop_map(|(of, to)| Change::Moved { of, to }),
-        1 => (0_i32..3, 0_i64..600).prop_map(|(of, before)| Change::Forgotten { of, before }),
+            .prop_map(|(of, from, count)| Change::Insert { of, from, count }),
+        1 => (0_i32..3, 0_i32..3).prop_map(|(of, to)| Change::UpdateMeta { of, to }),
+        1 => (0_i32..3, 0_i64..600).prop_map(|(of, before)| Change::Delete { of, before }),
     ]
 }
 
 /// Returns the command that applies a change. Inserted measurements get ids starting at `next`.
 fn command(change: &Change, collection: &str, next: i32) -> Document {
     match *change {
-        Change::Measured { of, from, count } => {
+        Change::Insert { of, from, count } => {
             let measured = |n: i32| {
                 let value = f64::from((next + n) * 37 % 100) / 10.0;
                 doc! {"_id": next + n, "at": at(from + i64::from(n)), "of": {"no": of}, "x": value}
@@ -217,11 +217,11 @@ fn command(change: &Change, collection: &str, next: i32) -> Document {
             let documents: Vec<Document> = (0..count).map(measured).collect();
             doc! {"insert": collection, "documents": documents}
         }
-        Change::Moved { of, to } => {
+        Change::UpdateMeta { of, to } => {
             let moved = doc! {"q": {"of.no": of}, "u": {"$set": {"of.no": to}}, "multi": true};
             doc! {"update": collection, "updates": [moved]}
         }
-        Change::Forgotten { of, before } => {
+        Change::Delete { of, before } => {
             let query = doc! {"of.no": of, "at": {"$lt": at(before)}};
             doc! {"delete": collection, "deletes": [{"q": query, "limit": 0}]}
         }

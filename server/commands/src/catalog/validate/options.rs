@@ -14,15 +14,17 @@ pub(super) enum SetMembership {
     Standalone,
     /// A single-node replica set that is advertised to this client. Both standalone and replica set
     /// options are accepted.
-    Shown,
+    Advertised,
     Member,
 }
 
 impl SetMembership {
     pub(super) fn of(context: &Context<'_>) -> SetMembership {
         match context.server.replica_set() {
-            Some(set) if !set.is_lone() => SetMembership::Member,
-            Some(set) if set.is_shown_at(context.client.reached) => SetMembership::Shown,
+            Some(set) if !set.is_standalone() => SetMembership::Member,
+            Some(set) if set.is_advertised_at(context.client.local_address) => {
+                SetMembership::Advertised
+            }
             _ => SetMembership::Standalone,
         }
     }
@@ -51,7 +53,7 @@ impl Repair {
         let conforms = conformance.is_some_and(is_true);
         let fix_multikey = multikey.is_some_and(is_true);
         let with_others = full || background || repair || fast_count || conforms;
-        let refused = [
+        let conflicts = [
             (background && full, "both { background: true } and { full: true }"),
             (background && fast_count, "both { background: true } and { enforceFastCount: true }"),
             (
@@ -66,7 +68,7 @@ impl Repair {
             (is_off(multikey) && repair, "both { fixMultikey: false } and { repair: true }"),
             (metadata && with_others, "{ metadata: true } and any other options"),
         ];
-        if let Some((_, what)) = refused.iter().find(|(is_refused, _)| *is_refused) {
+        if let Some((_, what)) = conflicts.iter().find(|(is_conflict, _)| *is_conflict) {
             return Err(not_supported(Code::InvalidOptions, what));
         }
         if background && set == SetMembership::Standalone {

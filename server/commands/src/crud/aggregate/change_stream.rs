@@ -4,9 +4,9 @@
 #[cfg(test)]
 mod tests;
 
-use super::{AggregateRequest, DATABASE_TARGET, Planned, check_database_target, sources};
+use super::{AggregateRequest, DATABASE_TARGET, PlannedAggregate, check_database_target, sources};
 use crate::administration::image_lifetime;
-use crate::crud::reading::PreparedQuery;
+use crate::crud::preparation::PreparedQuery;
 use quire_bson::RawValue;
 use quire_context::Context;
 use quire_context::namespaces::target_of;
@@ -24,7 +24,7 @@ pub fn prepare(
     context: &Context<'_>,
     target: RawValue<'_>,
     request: &AggregateRequest<'_>,
-) -> Result<Planned> {
+) -> Result<PlannedAggregate> {
     if context.generic.in_transaction {
         return Err(CommandError::new(
             Code::OperationNotSupportedInTransaction,
@@ -32,7 +32,7 @@ pub fn prepare(
         ));
     }
     if context.server.replica_set().is_none() {
-        return Err(sources::refuse_changes());
+        return Err(sources::standalone_change_stream_error());
     }
     let order = request.collation.clone().unwrap_or_default();
     let constants = context.constants_with(request.variables, order, request.allow_disk_use)?;
@@ -47,14 +47,14 @@ pub fn prepare(
         StreamScope::Deployment => AccessTarget::AnyNormal,
     };
     context.require(watched, &[PrivilegeAction::ChangeStream, PrivilegeAction::Find])?;
-    pipeline.check_for_changes()?;
+    pipeline.validate_for_change_stream()?;
     check_catch_up(&scope, &options, &pipeline)?;
     let applied = context.group().replica().applied();
     let memory = &context.server.workspace().memory;
     let large = LargeEvents::new(pipeline.splits_events(), &options.start, memory);
     let changes = ChangeStream::open(context.server.changes().clone(), scope, options, applied);
     let prepared = PreparedQuery::of_changes(changes, large, pipeline);
-    Ok(Planned { namespace: shown, prepared, sink: None, constants })
+    Ok(PlannedAggregate { namespace: shown, prepared, sink: None, constants })
 }
 
 /// Returns the stream's scope and its cursor namespace.

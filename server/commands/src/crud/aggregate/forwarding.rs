@@ -15,14 +15,14 @@ use quire_security::access::{IMPERSONATION_ARGUMENT, append_impersonation};
 use std::time::Duration;
 
 /// How long to wait for this member to apply the primary's writes before replying.
-const PATIENCE: Duration = Duration::from_secs(5);
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Reply fields that this member adds itself, so they are not copied from the primary's reply.
-const OF_THE_REPLY: &[&str] =
+const LOCAL_REPLY_FIELDS: &[&str] =
     &["$clusterTime", "$configTime", "$topologyTime", "ok", "operationTime", "topologyVersion"];
 
 /// Runs the command on the primary and relays its reply.
-pub(super) async fn ask_primary(context: &Context<'_>) -> Result<Reply> {
+pub(super) async fn forward_to_primary(context: &Context<'_>) -> Result<Reply> {
     let not_primary = || CommandError::new(Code::NotWritablePrimary, "not primary");
     let set = context.server.replica_set().ok_or_else(not_primary)?;
     let local_status = set.local_status();
@@ -31,26 +31,26 @@ pub(super) async fn ask_primary(context: &Context<'_>) -> Result<Reply> {
         return Err(not_primary());
     }
     let host = local_status.primary_host().ok_or_else(not_primary)?.to_string();
-    context.operation.outlast_step_down();
-    let answered = context.server.host().ask(host.clone(), command(context));
+    context.operation.survive_step_down();
+    let answered = context.server.host().send_command(host.clone(), command(context));
     // A paused or partitioned primary neither replies nor closes the connection.
-    let answer = match race(answered, set.await_deposition(&local_status)).await {
+    let answer = match race(answered, set.await_primary_change(&local_status)).await {
         Either::First(answer) => answer.map_err(|why| {
             CommandError::new(Code::HostUnreachable, format!("Error connecting to {host} :: {why}"))
         })?,
-        Either::Second(()) => return Err(deposed(&host)),
+        Either::Second(()) => return Err(step_down_error(&host)),
     };
     catch_up(context, set, answer.as_raw()).await;
     if answer.as_raw().get("ok").and_then(integer) != Some(1) {
-        return Err(refusal(answer.as_raw()));
+        return Err(error_from_reply(answer.as_raw()));
     }
-    let mut reply = Reply::with(|reply| append_but(reply, answer.as_raw(), OF_THE_REPLY));
+    let mut reply = Reply::with(|reply| append_except(reply, answer.as_raw(), LOCAL_REPLY_FIELDS));
     reply.is_from_primary = true;
     Ok(reply)
 }
 
 /// Returns the error that clients get when a primary steps down during their write.
-fn deposed(host: &str) -> CommandError {
+fn step_down_error(host: &str) -> CommandError {
     CommandError::new(
         Code::InterruptedDueToReplStateChange,
         format!("operation was interrupted :: caused by :: {host} is no longer primary"),
@@ -59,14 +59,14 @@ fn deposed(host: &str) -> CommandError {
 
 /// Fields that are rewritten or dropped when forwarding, because the primary trusts a member more
 /// than a client.
-const SAID_ANEW: &[&str] =
+const REWRITTEN_FIELDS: &[&str] =
     &[IMPERSONATION_ARGUMENT, "$clusterTime", "$readPreference", "lsid", "maxTimeMS"];
 
 /// Builds the forwarded command with the remaining `maxTimeMS`. A recipient that is not primary
 /// rejects it.
 fn command(context: &Context<'_>) -> DocBuf {
     let mut command = DocBuilder::new();
-    append_but(&mut command, context.body(), SAID_ANEW);
+    append_except(&mut command, context.body(), REWRITTEN_FIELDS);
     if let Some(lsid) = &context.generic.lsid {
         // This `lsid` includes the session's user, which differs from the forwarding member's
         // identity.
@@ -84,7 +84,7 @@ fn command(context: &Context<'_>) -> DocBuf {
     command.finish()
 }
 
-fn append_but(builder: &mut DocBuilder, doc: RawDoc<'_>, left_out: &[&str]) {
+fn append_except(builder: &mut DocBuilder, doc: RawDoc<'_>, left_out: &[&str]) {
     for element in doc.iter().filter(|element| !left_out.contains(&element.key())) {
         builder.append_element(element);
     }
@@ -99,17 +99,17 @@ async fn catch_up(context: &Context<'_>, set: &ReplicaSet, answer: RawDoc<'_>) {
     let written = Timestamp { time, increment };
     if set.advance_cluster_time(written).is_ok() {
         let waited = set.await_time("operationTime", written);
-        race(waited, context.server.host().sleep(PATIENCE)).await;
+        race(waited, context.server.host().sleep(CATCH_UP_TIMEOUT)).await;
     }
 }
 
 /// Converts the primary's error reply into an error for the client.
-fn refusal(answer: RawDoc<'_>) -> CommandError {
+fn error_from_reply(answer: RawDoc<'_>) -> CommandError {
     let code = answer.get("code").and_then(integer).and_then(|code| i32::try_from(code).ok());
     let code = code.map_or(Code::InternalError, Code::from_number);
     let message = answer.get("errmsg").and_then(RawValue::as_str).unwrap_or_default();
     let mut extra = DocBuilder::new();
     let own = ["code", "codeName", "errmsg", "errorLabels"];
-    append_but(&mut extra, answer, &[OF_THE_REPLY, &own].concat());
+    append_except(&mut extra, answer, &[LOCAL_REPLY_FIELDS, &own].concat());
     CommandError::new(code, message).with_extra(extra.finish().into_bytes())
 }

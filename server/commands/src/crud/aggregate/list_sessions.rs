@@ -3,11 +3,11 @@
 
 use quire_bson::{ArrayBuilder, DocBuf, RawDoc, doc};
 use quire_context::Context;
-use quire_context::views::{self, Resolved};
+use quire_context::views::{self, ResolvedNamespace};
 use quire_documents::Namespace;
 use quire_errors::{Code, CommandError, Result};
 use quire_security::access::own_digest;
-use quire_transactions::sessions::{Listing, collection_namespace};
+use quire_transactions::sessions::{SessionListing, collection_namespace};
 
 const STAGE: &str = "$listSessions";
 
@@ -17,11 +17,11 @@ pub fn open(
     context: &Context<'_>,
     namespace: &Namespace,
     stages: RawDoc<'_>,
-) -> Result<Option<(Resolved, DocBuf)>> {
+) -> Result<Option<(ResolvedNamespace, DocBuf)>> {
     let first = stages.nth(0).and_then(|first| first.value().as_document());
     let only = first.filter(|first| first.iter().count() == 1).and_then(|first| first.nth(0));
     let Some(stage) = only.filter(|stage| stage.key() == STAGE) else { return Ok(None) };
-    let listing = Listing::parse(
+    let listing = SessionListing::parse(
         STAGE,
         stage.value(),
         own_digest(context.server.security(), context.client),

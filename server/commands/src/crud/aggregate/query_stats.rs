@@ -4,7 +4,7 @@ use quire_bson::{DocBuf, FieldReader, RawValue};
 use quire_context::Context;
 use quire_errors::{Code, CommandError, Result};
 use quire_request::command::{AccessTarget, PrivilegeAction};
-use quire_telemetry::query_stats::Disguise;
+use quire_telemetry::query_stats::IdentifierHasher;
 
 pub fn documents(context: &Context<'_>, options: RawValue<'_>) -> Result<Vec<DocBuf>> {
     let RawValue::Document(options) = options else {
@@ -14,9 +14,9 @@ pub fn documents(context: &Context<'_>, options: RawValue<'_>) -> Result<Vec<Doc
         )));
     };
     let mut arguments = FieldReader::arguments("$queryStats", options)?;
-    let disguise = match arguments.take("transformIdentifiers") {
+    let transform = match arguments.take("transformIdentifiers") {
         None => None,
-        Some(RawValue::Document(given)) => Some(Disguise::parse(given)?),
+        Some(RawValue::Document(given)) => Some(IdentifierHasher::parse(given)?),
         Some(wrong) => return Err(arguments.wrong_type("transformIdentifiers", wrong, "object")),
     };
     arguments.finish()?;
@@ -26,12 +26,12 @@ pub fn documents(context: &Context<'_>, options: RawValue<'_>) -> Result<Vec<Doc
             "$queryStats must be run against the 'admin' database with {aggregate: 1}",
         ));
     }
-    let action = match disguise {
+    let action = match transform {
         Some(_) => PrivilegeAction::QueryStatsReadTransformed,
         None => PrivilegeAction::QueryStatsRead,
     };
     context.require(AccessTarget::Cluster, &[action])?;
-    Ok(context.server.query_stats().documents(context.server.now_millis(), disguise.as_ref()))
+    Ok(context.server.query_stats().documents(context.server.now_millis(), transform.as_ref()))
 }
 
 #[cfg(test)]
@@ -40,7 +40,7 @@ mod tests {
     use quire_rig::{Rig, first_batch};
 
     /// Returns the `$queryStats` entries, excluding those of aggregations.
-    fn told(rig: &Rig, options: Document) -> Vec<Document> {
+    fn query_stats(rig: &Rig, options: Document) -> Vec<Document> {
         let stage = doc! {"$queryStats": options};
         let all = rig.ok("admin", doc! {"aggregate": 1, "pipeline": [stage], "cursor": {}});
         let mut all = first_batch(&all);
@@ -51,7 +51,7 @@ mod tests {
         all
     }
 
-    fn figure(entry: &Document, name: &str, part: &str) -> i64 {
+    fn metric(entry: &Document, name: &str, part: &str) -> i64 {
         let metrics = entry.get_document("metrics").unwrap();
         metrics.get_document(name).unwrap().get_i64(part).unwrap()
     }
@@ -66,21 +66,26 @@ mod tests {
             let reply = rig.ok("db", find);
             let id = reply.get_document("cursor").unwrap().get_i64("id").unwrap();
             if id != 0 {
-                assert_eq!(told(&rig, doc! {}), [], "the query is not recorded while its cursor is open");
+                assert_eq!(
+                    query_stats(&rig, doc! {}),
+                    [],
+                    "the query is not recorded while its cursor is open"
+                );
                 rig.ok("db", doc! {"getMore": id, "collection": "c"});
             }
         }
-        assert_eq!(rig.refused("db", doc! {"find": "c", "filter": {"$no": 1}}).0, 2);
-        let all = told(&rig, doc! {});
+        assert_eq!(rig.rejected("db", doc! {"find": "c", "filter": {"$no": 1}}).0, 2);
+        let all = query_stats(&rig, doc! {});
         assert_eq!(all.len(), 1, "{all:?}");
         let entry = &all[0];
         assert_eq!(entry.get_document("metrics").unwrap().get_i64("execCount").unwrap(), 2);
-        let returned = ["sum", "max", "min"].map(|part| figure(entry, "docsReturned", part));
+        let returned = ["sum", "max", "min"].map(|part| metric(entry, "docsReturned", part));
         assert_eq!(returned, [8, 6, 2]);
-        assert!(figure(entry, "docsExamined", "sum") >= 12);
+        assert!(metric(entry, "docsExamined", "sum") >= 12);
         let explain = doc! {"explain": {"find": "c", "filter": {"a": {"$gte": 9}}}};
         let explained = rig.ok("db", explain);
-        let hash = |told: &Document| told.get_str("queryShapeHash").unwrap().to_owned();
+        let hash =
+            |query_stats: &Document| query_stats.get_str("queryShapeHash").unwrap().to_owned();
         assert_eq!(hash(entry), hash(&explained));
     }
 
@@ -95,9 +100,9 @@ mod tests {
         let disguised = |key: Binary| {
             doc! {"transformIdentifiers": {"algorithm": "hmac-sha-256", "hmacKey": key}}
         };
-        let plain = told(&rig, doc! {})[0].to_string();
+        let plain = query_stats(&rig, doc! {})[0].to_string();
         assert!(plain.contains("people") && plain.contains("foo") && !plain.contains("secret"));
-        let all = told(&rig, disguised(key(BinarySubtype::Sensitive)));
+        let all = query_stats(&rig, disguised(key(BinarySubtype::Sensitive)));
         let shown = all[0].get("key").unwrap().to_string();
         assert!(shown.contains("fNWkKfogMv6MJ77LpBcuPrO7Nq+R+7TqtD+Lgu3Umc4="), "{shown}");
         assert!(!shown.contains("people") && !shown.contains("foo"), "{shown}");
@@ -109,7 +114,7 @@ mod tests {
         ] {
             let pipeline = [doc! {"$queryStats": options}];
             let command = doc! {"aggregate": 1, "pipeline": pipeline.to_vec(), "cursor": {}};
-            assert_eq!(rig.refused("admin", command.clone()).0, code, "{command}");
+            assert_eq!(rig.rejected("admin", command.clone()).0, code, "{command}");
         }
     }
 
@@ -118,9 +123,9 @@ mod tests {
         let rig = Rig::new();
         rig.ok("admin", doc! {"setParameter": 1, "internalQueryStatsRateLimit": 0});
         rig.ok("db", doc! {"find": "c"});
-        assert_eq!(told(&rig, doc! {}), []);
+        assert_eq!(query_stats(&rig, doc! {}), []);
         rig.ok("admin", doc! {"setParameter": 1, "internalQueryStatsRateLimit": -1});
         rig.ok("db", doc! {"find": "c", "filter": {"_id": 1}});
-        assert_eq!(told(&rig, doc! {}).len(), 1);
+        assert_eq!(query_stats(&rig, doc! {}).len(), 1);
     }
 }

@@ -3,23 +3,23 @@
 //! Output is written in batches. All input comes from one snapshot, so a pipeline never reads its
 //! own writes.
 
+mod match_fields;
 mod merge;
-mod on;
 mod out;
 mod spec;
 #[cfg(test)]
 mod tests;
 
-use crate::crud::foreign::Foreign;
-use crate::crud::reading::{PreparedQuery, prepare_pipeline};
+use crate::crud::foreign::RequestForeignPlanner;
+use crate::crud::preparation::{PreparedQuery, prepare_pipeline};
 use quire_bson::{DocBuf, RawDoc, RawValue};
-use quire_compat::persona::Behaviour;
+use quire_compat::emulated_version::Behaviour;
 use quire_context::Context;
-use quire_context::views::Resolved;
+use quire_context::views::ResolvedNamespace;
 use quire_documents::{Collection, Namespace, NamespaceError, ReadView};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{BoxedFuture, yield_now};
-use quire_execution::{Hint, Query, QueryTurn, TimeSlice, Watch};
+use quire_execution::{Hint, Query, QueryStep, TimeSlice, Watch};
 use quire_query::pipeline::{Endpoint, Flow, Stopped};
 use quire_query::{Constants, PipelineRow};
 use std::sync::Arc;
@@ -40,7 +40,7 @@ pub(super) trait Sink: Send + Sync {
     /// Writes all output documents.
     fn fill<'a>(
         &'a self,
-        asked: &'a SinkContext<'a>,
+        sink_context: &'a SinkContext<'a>,
         documents: PipelineDocuments<'a>,
     ) -> BoxedFuture<'a, Result<()>>;
 }
@@ -51,9 +51,9 @@ type Parse = fn(&SinkContext<'_>, RawValue<'_>) -> Result<Box<dyn Sink>>;
 const SINKS: &[(&str, Parse)] = &[("$merge", merge::parse), ("$out", out::parse)];
 
 /// Parses the final `$out` or `$merge` stage of a pipeline.
-pub(super) fn parse(asked: &SinkContext<'_>, endpoint: &Endpoint) -> Result<Box<dyn Sink>> {
+pub(super) fn parse(sink_context: &SinkContext<'_>, endpoint: &Endpoint) -> Result<Box<dyn Sink>> {
     let name = endpoint.name();
-    let persona = asked.context.server.facts().persona;
+    let persona = sink_context.context.server.facts().emulated_version;
     if name == spec::STAGE && !persona.has(Behaviour::MergeStage) {
         let message = format!("Unrecognized pipeline stage name: '{name}'");
         return Err(CommandError::location(40324, message));
@@ -61,19 +61,19 @@ pub(super) fn parse(asked: &SinkContext<'_>, endpoint: &Endpoint) -> Result<Box<
     let Some((_, parse)) = SINKS.iter().find(|(known, _)| *known == name) else {
         return Err(CommandError::internal(format!("no sink is registered for stage {name}")));
     };
-    parse(asked, endpoint.options())
+    parse(sink_context, endpoint.options())
 }
 
 /// Runs a pipeline to completion and writes its output to the sink.
 pub(super) async fn fill(
-    asked: &SinkContext<'_>,
+    sink_context: &SinkContext<'_>,
     sink: &dyn Sink,
     prepared: PreparedQuery,
 ) -> Result<()> {
-    let context = asked.context;
-    context.operation.figures.note_plan(prepared.summary);
+    let context = sink_context.context;
+    context.operation.stats.note_plan(prepared.summary);
     let documents = PipelineDocuments::of(context, prepared.query)?;
-    let filled = sink.fill(asked, documents).await;
+    let filled = sink.fill(sink_context, documents).await;
     filled.map_err(|error| error.context("PlanExecutor error during aggregation"))
 }
 
@@ -94,7 +94,7 @@ impl<'a> PipelineDocuments<'a> {
     /// Reads all documents of a collection in natural order.
     pub(crate) fn of_collection(
         context: &'a Context<'a>,
-        resolved: &Resolved,
+        resolved: &ResolvedNamespace,
         constants: &Arc<Constants>,
     ) -> Result<PipelineDocuments<'a>> {
         let natural = Hint::Natural { backwards: false };
@@ -116,7 +116,11 @@ impl<'a> PipelineDocuments<'a> {
                 Ok(if is_full { Flow::Full } else { Flow::More })
             };
             let (slice, wanted) = (&mut TimeSlice::begin(), BATCH_DOCUMENTS_MAX as u64);
-            let turn = QueryTurn { view: &self.view, watch, planner: &Foreign(self.context) };
+            let turn = QueryStep {
+                view: &self.view,
+                watch,
+                planner: &RequestForeignPlanner(self.context),
+            };
             match self.query.run(turn, slice, wanted, &mut keep)? {
                 Stopped::Full | Stopped::End => break,
                 Stopped::Yield => yield_now().await,
@@ -147,7 +151,7 @@ fn target(
 }
 
 /// Rejects system collections and internal databases, using the stage's own error codes.
-fn refuse_special(
+fn reject_special_namespace(
     stage: &str,
     namespace: &Namespace,
     (collection_code, database_code): (i32, i32),
@@ -168,7 +172,7 @@ fn refuse_special(
     Ok(())
 }
 
-fn refuse_view(collection: &Collection) -> Result<()> {
+fn reject_view(collection: &Collection) -> Result<()> {
     if !collection.is_view() {
         return Ok(());
     }

@@ -4,8 +4,8 @@
 //! Defines where each source may run and how it produces its documents.
 
 use super::query_stats;
-use crate::crud::query_settings::kept;
-use crate::crud::reading::PreparedQuery;
+use crate::crud::preparation::PreparedQuery;
+use crate::crud::query_settings::store;
 use crate::current_op;
 use quire_bson::{DateTime, DocBuf, DocBuilder, FieldReader, RawDoc, RawElement, RawValue, doc};
 use quire_context::views::{self, DescribedNamespace};
@@ -13,16 +13,16 @@ use quire_context::{Context, Server};
 use quire_documents::{Catalog, Collection, IndexUses, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::{PlanCacheEntry, plans_of};
-use quire_oplog::change_streams::{STAGE, are_watched};
+use quire_oplog::change_streams::{STAGE, is_change_stream};
 use quire_query::Constants;
-use quire_query::pipeline::{self, Endpoint, Pipeline, fills_sink};
+use quire_query::pipeline::{self, Endpoint, Pipeline, ends_in_sink};
 use quire_request::command::{AccessTarget, PrivilegeAction, ReadConcernLevel};
 use quire_security::access::own_digest;
-use quire_transactions::sessions::{Listing, SessionEntry};
+use quire_transactions::sessions::{SessionEntry, SessionListing};
 use std::sync::Arc;
 
 /// The context for evaluating a source stage.
-struct Reading<'a> {
+struct SourceContext<'a> {
     context: &'a Context<'a>,
     source: &'a Endpoint,
     pipeline: &'a Pipeline,
@@ -30,7 +30,7 @@ struct Reading<'a> {
     resolved: Option<&'a DescribedNamespace>,
 }
 
-impl<'a> Reading<'a> {
+impl<'a> SourceContext<'a> {
     fn collection(&self) -> Option<&'a Collection> {
         self.resolved.and_then(|resolved| resolved.collection.as_deref())
     }
@@ -38,7 +38,7 @@ impl<'a> Reading<'a> {
 
 /// The kind of namespace that a source runs on.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum About {
+enum SourceScope {
     /// A collection, on which it requires this privilege.
     Collection(PrivilegeAction),
     /// A database: `{aggregate: 1}`.
@@ -46,18 +46,18 @@ enum About {
 }
 
 /// Produces the documents of a source.
-type Documents = fn(&Reading<'_>) -> Result<Vec<DocBuf>>;
+type Documents = fn(&SourceContext<'_>) -> Result<Vec<DocBuf>>;
 
-const SOURCES: &[(&str, About, Documents)] = &[
-    ("$collStats", About::Collection(PrivilegeAction::CollStats), collection_stats),
-    ("$currentOp", About::Database, current_operations),
-    ("$documents", About::Database, documents),
-    ("$indexStats", About::Collection(PrivilegeAction::IndexStats), index_stats),
-    ("$listClusterCatalog", About::Database, cluster_catalog),
-    ("$listLocalSessions", About::Database, sessions),
-    ("$planCacheStats", About::Collection(PrivilegeAction::PlanCacheRead), plan_cache_stats),
-    ("$querySettings", About::Database, query_settings),
-    ("$queryStats", About::Database, query_statistics),
+const SOURCES: &[(&str, SourceScope, Documents)] = &[
+    ("$collStats", SourceScope::Collection(PrivilegeAction::CollStats), collection_stats),
+    ("$currentOp", SourceScope::Database, current_operations),
+    ("$documents", SourceScope::Database, documents),
+    ("$indexStats", SourceScope::Collection(PrivilegeAction::IndexStats), index_stats),
+    ("$listClusterCatalog", SourceScope::Database, cluster_catalog),
+    ("$listLocalSessions", SourceScope::Database, sessions),
+    ("$planCacheStats", SourceScope::Collection(PrivilegeAction::PlanCacheRead), plan_cache_stats),
+    ("$querySettings", SourceScope::Database, query_settings),
+    ("$queryStats", SourceScope::Database, query_statistics),
 ];
 
 /// Sources that report unreplicated state of this member, and so require read concern `local`.
@@ -79,8 +79,8 @@ pub fn prepare_on(
 ) -> Result<PreparedQuery> {
     let name = pipeline.source().map_or("", Endpoint::name);
     let action = match SOURCES.iter().find(|(known, ..)| *known == name) {
-        Some((_, About::Collection(action), _)) => *action,
-        Some((_, About::Database, _)) => return Err(needs_database(name)),
+        Some((_, SourceScope::Collection(action), _)) => *action,
+        Some((_, SourceScope::Database, _)) => return Err(needs_database(name)),
         None => {
             let message = format!("{name} may not be run against {namespace} in a sub-pipeline");
             return Err(CommandError::new(Code::InvalidNamespace, message));
@@ -100,23 +100,24 @@ pub fn prepare(
 ) -> Result<PreparedQuery> {
     let Some(source) = pipeline.source() else { return Err(needs_collection(&pipeline)) };
     let name = source.name();
-    let Some((_, about, read)) = SOURCES.iter().find(|(known, ..)| *known == name) else {
+    let Some((_, scope, read)) = SOURCES.iter().find(|(known, ..)| *known == name) else {
         return Err(CommandError::new(
             Code::CommandNotSupported,
             format!("The aggregation stage {name} is not supported by this server yet"),
         ));
     };
-    check_target(name, *about, resolved.is_some())?;
-    let reading = Reading { context, source, pipeline: &pipeline, constants, resolved };
+    check_target(name, *scope, resolved.is_some())?;
+    let source_context =
+        SourceContext { context, source, pipeline: &pipeline, constants, resolved };
     if name == "$planCacheStats"
-        && reading.collection().is_some_and(|it| it.time_series().is_some())
+        && source_context.collection().is_some_and(|it| it.time_series().is_some())
     {
         // On a time series, MongoDB prepends a bucket unpacking stage, so this one is no longer
         // first.
         let text = "$planCacheStats is only valid as the first stage in a pipeline";
         return Err(CommandError::location(40602, text));
     }
-    let documents = read(&reading)?;
+    let documents = read(&source_context)?;
     Ok(PreparedQuery::of(documents, pipeline.optimised()?))
 }
 
@@ -132,22 +133,22 @@ fn needs_collection(pipeline: &Pipeline) -> CommandError {
 /// Rejects a source stage that cannot start a view's pipeline.
 pub fn check_in_view(server: &Server, source: &Endpoint) -> Result<()> {
     if source.name() == STAGE {
-        return Err(refuse_changes_in_view(server));
+        return Err(change_stream_in_view_error(server));
     }
     let known = SOURCES.iter().find(|(name, ..)| *name == source.name());
     // `$listSessions` is not in the table: it runs only on the sessions collection, which cannot
     // back a view.
-    let about = known.map_or(About::Database, |(_, about, _)| *about);
-    check_target(source.name(), about, true)
+    let scope = known.map_or(SourceScope::Database, |(_, scope, _)| *scope);
+    check_target(source.name(), scope, true)
 }
 
-fn check_target(name: &str, about: About, on_collection: bool) -> Result<()> {
-    let message = match about {
-        About::Collection(_) if !on_collection => {
+fn check_target(name: &str, scope: SourceScope, on_collection: bool) -> Result<()> {
+    let message = match scope {
+        SourceScope::Collection(_) if !on_collection => {
             format!("{{aggregate: 1}} is not valid for '{name}'; a collection is required.")
         }
-        About::Database if on_collection => return Err(needs_database(name)),
-        About::Collection(_) | About::Database => return Ok(()),
+        SourceScope::Database if on_collection => return Err(needs_database(name)),
+        SourceScope::Collection(_) | SourceScope::Database => return Ok(()),
     };
     Err(CommandError::new(Code::InvalidNamespace, message))
 }
@@ -163,14 +164,14 @@ fn name_of(stage: Option<RawElement<'_>>) -> Option<&str> {
 
 /// Rejects a read concern that the pipeline's source or sink does not support.
 pub fn check_read_level(stages: RawDoc<'_>, level: ReadConcernLevel) -> Result<()> {
-    let refuse = |why: String| Err(CommandError::new(Code::InvalidOptions, why));
-    if let Some(sink) = name_of(stages.iter().last()).filter(|_| fills_sink(stages))
+    let reject = |why: String| Err(CommandError::new(Code::InvalidOptions, why));
+    if let Some(sink) = name_of(stages.iter().last()).filter(|_| ends_in_sink(stages))
         && level == ReadConcernLevel::Linearizable
     {
-        return refuse(format!("{sink} cannot be used with a 'linearizable' read concern"));
+        return reject(format!("{sink} cannot be used with a 'linearizable' read concern"));
     }
-    if are_watched(stages) {
-        return check_level_of_changes(level);
+    if is_change_stream(stages) {
+        return check_change_stream_read_level(level);
     }
     let first = name_of(stages.nth(0));
     let source = first.filter(|first| SOURCES.iter().any(|(name, ..)| name == first));
@@ -181,7 +182,7 @@ pub fn check_read_level(stages: RawDoc<'_>, level: ReadConcernLevel) -> Result<(
                 || level == ReadConcernLevel::Snapshot
                     && !matches!(name, "$documents" | "$collStats") =>
         {
-            refuse(format!(
+            reject(format!(
                 "Aggregation stage {name} cannot run with a readConcern other than 'local'"
             ))
         }
@@ -192,11 +193,11 @@ pub fn check_read_level(stages: RawDoc<'_>, level: ReadConcernLevel) -> Result<(
 /// Rejects explain, and stages that are not allowed in a transaction: sinks, `$unionWith`, and
 /// sources other than `$documents`.
 pub fn check_in_transaction(stages: RawDoc<'_>, is_explained: bool) -> Result<()> {
-    let is_refused = |name: &&str| {
+    let is_rejected = |name: &&str| {
         *name == STAGE || *name != "$documents" && SOURCES.iter().any(|(known, ..)| known == name)
     };
-    let source = name_of(stages.nth(0)).filter(is_refused);
-    let sink = name_of(stages.iter().last()).filter(|_| fills_sink(stages));
+    let source = name_of(stages.nth(0)).filter(is_rejected);
+    let sink = name_of(stages.iter().last()).filter(|_| ends_in_sink(stages));
     let union =
         stages.iter().find_map(|stage| name_of(Some(stage)).filter(|it| *it == "$unionWith"));
     let what = match source.or(sink).or(union) {
@@ -214,7 +215,7 @@ pub fn check_in_transaction(stages: RawDoc<'_>, is_explained: bool) -> Result<()
 }
 
 /// Change streams report only committed writes, so the read concern must be `majority`.
-fn check_level_of_changes(level: ReadConcernLevel) -> Result<()> {
+fn check_change_stream_read_level(level: ReadConcernLevel) -> Result<()> {
     match level {
         ReadConcernLevel::Majority => Ok(()),
         _ => Err(CommandError::new(
@@ -228,60 +229,62 @@ fn check_level_of_changes(level: ReadConcernLevel) -> Result<()> {
 
 /// Returns the error for `$changeStream` in a view definition. On a standalone, MongoDB reports the
 /// missing replica set instead.
-fn refuse_changes_in_view(server: &Server) -> CommandError {
+fn change_stream_in_view_error(server: &Server) -> CommandError {
     match server.replica_set() {
         Some(_) => CommandError::new(
             Code::OptionNotSupportedOnView,
             format!("{STAGE} cannot be used in a view definition"),
         ),
-        None => refuse_changes(),
+        None => standalone_change_stream_error(),
     }
 }
 
 /// Returns the error for `$changeStream` on a standalone.
-pub fn refuse_changes() -> CommandError {
+pub fn standalone_change_stream_error() -> CommandError {
     CommandError::location(40573, format!("The {STAGE} stage is only supported on replica sets"))
 }
 
-fn documents(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {
-    let variables = reading.pipeline.variables();
-    pipeline::documents(reading.source.options(), reading.constants, variables)
+fn documents(source_context: &SourceContext<'_>) -> Result<Vec<DocBuf>> {
+    let variables = source_context.pipeline.variables();
+    pipeline::documents(source_context.source.options(), source_context.constants, variables)
 }
 
-fn current_operations(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {
-    if reading.context.database() != "admin" {
+fn current_operations(source_context: &SourceContext<'_>) -> Result<Vec<DocBuf>> {
+    if source_context.context.database() != "admin" {
         return Err(CommandError::new(
             Code::InvalidNamespace,
             "$currentOp must be run against the 'admin' database with {aggregate: 1}",
         ));
     }
-    let shown = current_op::CurrentOpFilter::parse(reading.source.options())?;
-    current_op::documents(reading.context, shown)
+    let shown = current_op::CurrentOpFilter::parse(source_context.source.options())?;
+    current_op::documents(source_context.context, shown)
 }
 
-fn cluster_catalog(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {
-    crate::catalog::cluster_catalog_stage(reading.context, reading.source.options())
+fn cluster_catalog(source_context: &SourceContext<'_>) -> Result<Vec<DocBuf>> {
+    crate::catalog::cluster_catalog_stage(source_context.context, source_context.source.options())
 }
 
-fn sessions(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {
-    let own = own_digest(reading.context.server.security(), reading.context.client);
-    let listing = Listing::parse(reading.source.name(), reading.source.options(), own)?;
-    views::authorize_listing(reading.context, &listing)?;
-    let all = reading.context.server.sessions().list();
-    let shown = all.iter().filter(|session| listing.shows(&session.key));
+fn sessions(source_context: &SourceContext<'_>) -> Result<Vec<DocBuf>> {
+    let own = own_digest(source_context.context.server.security(), source_context.context.client);
+    let listing =
+        SessionListing::parse(source_context.source.name(), source_context.source.options(), own)?;
+    views::authorize_listing(source_context.context, &listing)?;
+    let all = source_context.context.server.sessions().list();
+    let shown = all.iter().filter(|session| listing.includes(&session.key));
     Ok(shown.map(SessionEntry::document).collect())
 }
 
-fn collection_stats(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {
-    let options = reading.source.options();
-    let stats = |resolved| crate::catalog::coll_stats_stage(reading.context, resolved, options);
-    reading.resolved.map_or(Ok(Vec::new()), stats)
+fn collection_stats(source_context: &SourceContext<'_>) -> Result<Vec<DocBuf>> {
+    let options = source_context.source.options();
+    let stats =
+        |resolved| crate::catalog::coll_stats_stage(source_context.context, resolved, options);
+    source_context.resolved.map_or(Ok(Vec::new()), stats)
 }
 
 /// `$querySettings`: the configured query settings, by query shape.
-fn query_settings(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {
-    let name = reading.source.name();
-    let RawValue::Document(options) = reading.source.options() else {
+fn query_settings(source_context: &SourceContext<'_>) -> Result<Vec<DocBuf>> {
+    let name = source_context.source.name();
+    let RawValue::Document(options) = source_context.source.options() else {
         let why = format!("{name} stage expects a document as argument");
         return Err(CommandError::location(7_746_800, why));
     };
@@ -293,23 +296,23 @@ fn query_settings(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {
         Some(other) => return Err(arguments.wrong_type("showDebugQueryShape", other, "bool")),
     };
     arguments.finish()?;
-    if reading.context.database() != "admin" {
+    if source_context.context.database() != "admin" {
         let why = format!("{name} must be run against the 'admin' database with {{aggregate: 1}}");
         return Err(CommandError::new(Code::InvalidNamespace, why));
     }
-    reading.context.require(AccessTarget::Cluster, &[PrivilegeAction::QuerySettings])?;
-    kept::documents(reading.context.server, with_shapes)
+    source_context.context.require(AccessTarget::Cluster, &[PrivilegeAction::QuerySettings])?;
+    store::documents(source_context.context.server, with_shapes)
 }
 
-fn query_statistics(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {
-    query_stats::documents(reading.context, reading.source.options())
+fn query_statistics(source_context: &SourceContext<'_>) -> Result<Vec<DocBuf>> {
+    query_stats::documents(source_context.context, source_context.source.options())
 }
 
 /// `$planCacheStats`: the collection's plan cache entries.
-fn plan_cache_stats(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {
-    let refuse = |why: &str| Err(CommandError::failed_to_parse(format!("$planCacheStats {why}")));
-    let RawValue::Document(options) = reading.source.options() else {
-        return refuse("value must be an object");
+fn plan_cache_stats(source_context: &SourceContext<'_>) -> Result<Vec<DocBuf>> {
+    let reject = |why: &str| Err(CommandError::failed_to_parse(format!("$planCacheStats {why}")));
+    let RawValue::Document(options) = source_context.source.options() else {
+        return reject("value must be an object");
     };
     for option in options {
         match (option.key(), option.value()) {
@@ -322,14 +325,14 @@ fn plan_cache_stats(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {
                 let why = "$planCacheStats 'allHosts' must be a boolean";
                 return Err(CommandError::location(13111, why));
             }
-            (unknown, _) => return refuse(&format!("has no parameter '{unknown}'")),
+            (unknown, _) => return reject(&format!("has no parameter '{unknown}'")),
         }
     }
-    let Some(collection) = reading.collection() else {
+    let Some(collection) = source_context.collection() else {
         let why = "$planCacheStats was sent to a collection that does not exist";
         return Err(CommandError::location(50933, why));
     };
-    let host = reading.context.server.facts().address();
+    let host = source_context.context.server.facts().address();
     let shown = |entry: &Arc<PlanCacheEntry>| {
         let mut shown = DocBuilder::new();
         entry.show(&mut shown, collection.version);
@@ -340,14 +343,14 @@ fn plan_cache_stats(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {
 }
 
 /// `$indexStats`: usage counts of each index on this member since startup or index creation.
-fn index_stats(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {
-    if reading.source.options().as_document().is_none_or(|options| !options.is_empty()) {
+fn index_stats(source_context: &SourceContext<'_>) -> Result<Vec<DocBuf>> {
+    if source_context.source.options().as_document().is_none_or(|options| !options.is_empty()) {
         return Err(CommandError::location(
             28803,
             "The $indexStats stage specification must be an empty object",
         ));
     }
-    let facts = reading.context.server.facts();
+    let facts = source_context.context.server.facts();
     let start = DateTime::from_system_time(facts.started_at);
     let since = |uses: &IndexUses| {
         let made = uses.since_seconds();
@@ -355,7 +358,7 @@ fn index_stats(reading: &Reading<'_>) -> Result<Vec<DocBuf>> {
         made.map_or(start, |made| made.max(start))
     };
     let host = facts.address();
-    let indexes = reading.collection().map_or(&[][..], Collection::shown_indexes);
+    let indexes = source_context.collection().map_or(&[][..], Collection::visible_indexes);
     let shown = |index: &Arc<quire_documents::Index>| {
         DocBuf::from(&doc! {
             "name": index.spec.name.as_str(),

@@ -112,23 +112,23 @@ fn source_stage_options_are_validated() {
         (doc! {"$planCacheStats": {"allHosts": true}}, 4_503_200),
     ] {
         let command = doc! {"aggregate": "c", "pipeline": [stage.clone()], "cursor": {}};
-        assert_eq!(rig.refused("db", command).0, code, "{stage}");
+        assert_eq!(rig.rejected("db", command).0, code, "{stage}");
     }
     for stage in [doc! {"$indexStats": {}}, doc! {"$planCacheStats": {"allHosts": false}}] {
         aggregated(&rig, vec![stage]);
     }
     let nowhere = doc! {"aggregate": "none", "pipeline": [{"$planCacheStats": {}}], "cursor": {}};
-    assert_eq!(rig.refused("db", nowhere).0, 50933);
+    assert_eq!(rig.rejected("db", nowhere).0, 50933);
     let settings = |given: Bson| {
         doc! {"aggregate": 1, "pipeline": [{"$querySettings": given}], "cursor": {}}
     };
     rig.ok("admin", settings(doc! {"showDebugQueryShape": true}.into()));
-    assert_eq!(rig.refused("admin", settings(1.into())).0, 7_746_800);
+    assert_eq!(rig.rejected("admin", settings(1.into())).0, 7_746_800);
     for no_bool in [Bson::Int32(1), Bson::Null] {
         let shown = settings(doc! {"showDebugQueryShape": no_bool}.into());
-        assert_eq!(rig.refused("admin", shown).0, 14);
+        assert_eq!(rig.rejected("admin", shown).0, 14);
     }
-    assert_eq!(rig.refused("db", settings(doc! {}.into())).0, 73);
+    assert_eq!(rig.rejected("db", settings(doc! {}.into())).0, 73);
 }
 
 #[test]
@@ -170,7 +170,7 @@ fn database_pipeline_requires_source_stage() {
     assert_eq!(cursor.get_str("ns").unwrap(), "db.$cmd.aggregate");
     assert_eq!(cursor.get_array("firstBatch").unwrap(), &vec![doc! {"a": 1}.into()]);
     let refused =
-        rig.refused("db", doc! {"aggregate": 1, "pipeline": [{"$match": {}}], "cursor": {}});
+        rig.rejected("db", doc! {"aggregate": 1, "pipeline": [{"$match": {}}], "cursor": {}});
     assert_eq!(
         refused,
         (73, "{aggregate: 1} is not valid for '$match'; a collection is required.".to_owned())
@@ -196,7 +196,7 @@ fn invalid_aggregate_commands_are_rejected() {
             "value must be >= 0",
         ),
     ] {
-        let (refused, message) = rig.refused("db", command.clone());
+        let (refused, message) = rig.rejected("db", command.clone());
         assert_eq!(refused, code, "{command}: {message}");
         assert!(message.contains(part), "{command}: {message}");
     }
@@ -239,11 +239,11 @@ fn long_query_yields_without_losing_documents() {
 fn initial_match_can_use_record_id() {
     let rig = rig();
     rig.ok("db", doc! {"createIndexes": "c", "indexes": [{"key": {"k": 1}, "name": "k"}]});
-    let has_place = doc! {"$gt": [{"$meta": "recordId"}, 0]};
+    let has_record_id = doc! {"$gt": [{"$meta": "recordId"}, 0]};
     for (filter, count) in [
-        (doc! {"$expr": has_place.clone()}, 6),
-        (doc! {"k": 1, "$expr": has_place.clone()}, 3),
-        (doc! {"$expr": {"$not": [has_place]}}, 0),
+        (doc! {"$expr": has_record_id.clone()}, 6),
+        (doc! {"k": 1, "$expr": has_record_id.clone()}, 3),
+        (doc! {"$expr": {"$not": [has_record_id]}}, 0),
     ] {
         let found = aggregated(&rig, vec![doc! {"$match": filter.clone()}]);
         assert_eq!(found.len(), count, "{filter}");
@@ -256,10 +256,12 @@ fn initial_match_can_use_record_id() {
 fn meta_returns_record_id_index_and_sort_keys() {
     let rig = rig();
     rig.ok("db", doc! {"createIndexes": "c", "indexes": [{"key": {"k": 1, "v": 1}, "name": "kv"}]});
-    let told = doc! {"$project": {"at": {"$meta": "recordId"}, "key": {"$meta": "indexKey"}}};
-    let found = aggregated(&rig, vec![doc! {"$match": {"k": 1, "v": {"$gt": 30}}}, told.clone()]);
+    let project_meta =
+        doc! {"$project": {"at": {"$meta": "recordId"}, "key": {"$meta": "indexKey"}}};
+    let found =
+        aggregated(&rig, vec![doc! {"$match": {"k": 1, "v": {"$gt": 30}}}, project_meta.clone()]);
     assert_eq!(found[0].get_document("key").unwrap(), &doc! {"k": 1, "v": 50});
-    let all = aggregated(&rig, vec![told]);
+    let all = aggregated(&rig, vec![project_meta]);
     assert!(all.iter().all(|doc| doc.get_i64("at").is_ok() && !doc.contains_key("key")), "{all:?}");
     rig.ok("db", doc! {"insert": "t", "documents": [{"_id": 1, "s": "some words"}]});
     rig.ok("db", doc! {"createIndexes": "t", "indexes": [{"key": {"s": "text"}, "name": "s"}]});
@@ -277,7 +279,7 @@ fn meta_returns_record_id_index_and_sort_keys() {
         let found = first_batch(&rig.ok("db", command));
         assert_eq!(found.last(), Some(&last));
     }
-    assert_eq!(rig.refused("db", command).0, 2);
+    assert_eq!(rig.rejected("db", command).0, 2);
 }
 
 #[test]
@@ -291,7 +293,7 @@ fn oversized_result_fails_unless_reduced() {
     let aggregate =
         |stages: Vec<Document>| doc! {"aggregate": "large", "pipeline": stages, "cursor": {}};
     let first = || doc! {"$limit": 1};
-    assert_eq!(rig.refused("db", aggregate(vec![first(), joined.clone()])).0, 10334);
+    assert_eq!(rig.rejected("db", aggregate(vec![first(), joined.clone()])).0, 10334);
     let size = doc! {"$project": {"n": {"$size": "$all"}}};
     let found = first_batch(&rig.ok("db", aggregate(vec![first(), joined, size])));
     assert_eq!(found, [doc! {"_id": 0, "n": 5}]);
@@ -308,7 +310,7 @@ fn sub_pipeline_source_is_validated_eagerly() {
             doc! {"$facet": {"x": inner.clone()}},
         ] {
             let command = doc! {"aggregate": "none", "pipeline": [stage.clone()], "cursor": {}};
-            assert_eq!(rig.refused("db", command).0, 73, "{stage}");
+            assert_eq!(rig.rejected("db", command).0, 73, "{stage}");
         }
     }
 }

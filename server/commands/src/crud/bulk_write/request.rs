@@ -40,7 +40,7 @@ pub enum Action<'a> {
 impl<'a> BulkWriteRequest<'a> {
     pub fn read(context: &Context<'a>) -> Result<BulkWriteRequest<'a>> {
         let mut arguments = context.arguments()?;
-        statements::refuse_sequences_but(context, &["ops", "nsInfo"])?;
+        statements::reject_unknown_sequences(context, &["ops", "nsInfo"])?;
         let operations = statements::list(context, &mut arguments, "ops")?;
         let namespaces = statements::list(context, &mut arguments, "nsInfo")?;
         let ordered = is_ordered(context, arguments.optional_bool("ordered")?);
@@ -60,7 +60,7 @@ impl<'a> BulkWriteRequest<'a> {
         let targets = names.into_iter().map(namespace).collect::<Result<Vec<_>>>()?;
         for (operation, source) in operations.iter().zip(&sources) {
             let target = targets.get(operation.target).ok_or_else(|| no_namespace(*source))?;
-            if context.server.groups().keeps_for_itself(target.database()) {
+            if context.server.groups().is_unreplicated(target.database()) {
                 let message = "bulkWrite is not supported on the unreplicated 'local' database; use insert, \
                      update or delete";
                 return Err(CommandError::new(Code::IllegalOperation, message));
@@ -133,11 +133,11 @@ impl<'a> BulkOperation<'a> {
     }
 
     /// Returns whether the operation can run before the preceding writes are applied.
-    pub fn needs_no_look(&self) -> bool {
+    pub fn can_run_before_apply(&self) -> bool {
         match &self.action {
             Action::Insert(_) => true,
-            Action::Update(statement) => statements::goes_by_id(statement.filter),
-            Action::Delete(statement) => statements::goes_by_id(statement.filter),
+            Action::Update(statement) => statements::selects_by_id(statement.filter),
+            Action::Delete(statement) => statements::selects_by_id(statement.filter),
         }
     }
 }

@@ -75,7 +75,7 @@ impl Results {
 
     /// If the result size limit is reached, fails the operation and returns true to end the
     /// command.
-    pub fn refuse_more(&mut self, position: usize, operation: &BulkOperation<'_>) -> bool {
+    pub fn fail_if_full(&mut self, position: usize, operation: &BulkOperation<'_>) -> bool {
         if self.bytes < RESULT_BYTES_MAX {
             return false;
         }

@@ -25,7 +25,7 @@ fn delete(target: i32, id: i32) -> Document {
     doc! {"delete": target, "filter": {"_id": id}}
 }
 
-fn numbered(command: &Document, number: i64) -> Document {
+fn retryable(command: &Document, number: i64) -> Document {
     let id = Binary { subtype: BinarySubtype::Uuid, bytes: vec![1; 16] };
     with(command.clone(), doc! {"lsid": {"id": id}, "txnNumber": number})
 }
@@ -161,15 +161,15 @@ fn failed_operation_reports_error_details() {
 fn errors_only_omits_successful_results() {
     let rig = Rig::new();
     let operations = vec![insert(0, 1), insert(0, 1)];
-    let told = |options: Document| {
+    let reported = |options: Document| {
         let rig = Rig::new();
         let reply = rig.run("admin", with(bulk(operations.clone()), options));
         assert_eq!(counts(&reply), [1, 1, 0, 0, 0, 0]);
         first_batch(&reply).iter().map(|one| one.get_i32("idx").unwrap()).collect::<Vec<_>>()
     };
-    assert_eq!(told(doc! {}), [0, 1]);
-    assert_eq!(told(doc! {"errorsOnly": true}), [1]);
-    assert!(told(doc! {"writeConcern": {"w": 0}}).is_empty());
+    assert_eq!(reported(doc! {}), [0, 1]);
+    assert_eq!(reported(doc! {"errorsOnly": true}), [1]);
+    assert!(reported(doc! {"writeConcern": {"w": 0}}).is_empty());
     let reply = rig.ok("admin", with(bulk(vec![insert(0, 1)]), doc! {"errorsOnly": true}));
     assert!(first_batch(&reply).is_empty());
 }
@@ -223,7 +223,7 @@ fn all_operations_are_parsed_before_writing() {
     ];
     let rig = Rig::new();
     for (operation, wanted) in table {
-        let refused = rig.refused("admin", bulk(vec![insert(0, 1), operation.clone()]));
+        let refused = rig.rejected("admin", bulk(vec![insert(0, 1), operation.clone()]));
         assert_eq!(refused, wanted, "{operation}");
     }
     assert!(rig.stored("db", "c").is_empty());
@@ -291,10 +291,10 @@ fn malformed_command_is_rejected() {
     ];
     let rig = Rig::new();
     for (command, code, message) in table {
-        assert_eq!(rig.refused("admin", command), (code, message));
+        assert_eq!(rig.rejected("admin", command), (code, message));
     }
     let elsewhere = "bulkWrite may only be run against the admin database.".to_owned();
-    assert_eq!(rig.refused("db", good), (13, elsewhere));
+    assert_eq!(rig.rejected("db", good), (13, elsewhere));
     assert!(rig.stored("db", "c").is_empty());
 }
 
@@ -393,12 +393,12 @@ fn oversized_results_use_cursor() {
     let command = doc! {"bulkWrite": 1, "nsInfo": [{"ns": "db.c"}], "ordered": false};
     let reply = rig.run_with("admin", command, &[("ops", &operations)]);
     assert_eq!(counts(&reply)[0], 11);
-    let told = first_batch(&reply).len();
-    assert!((1..11).contains(&told), "{told} results in one batch");
+    let reported = first_batch(&reply).len();
+    assert!((1..11).contains(&reported), "{reported} results in one batch");
     let id = reply.get_document("cursor").unwrap().get_i64("id").unwrap();
     let more = rig.ok("admin", doc! {"getMore": id, "collection": "$cmd.bulkWrite"});
     let more = more.get_document("cursor").unwrap().get_array("nextBatch").unwrap();
-    assert_eq!(told + more.len(), 11);
+    assert_eq!(reported + more.len(), 11);
 }
 
 #[test]
@@ -409,7 +409,7 @@ fn results_cursor_can_be_killed() {
     let id = reply.get_document("cursor").unwrap().get_i64("id").unwrap();
     let killed = rig.ok("admin", doc! {"killCursors": "$cmd.bulkWrite", "cursors": [id]});
     assert_eq!(killed.get_array("cursorsKilled").unwrap(), &[Bson::Int64(id)]);
-    let refused = rig.refused("admin", doc! {"getMore": id, "collection": "$cmd.bulkWrite"});
+    let refused = rig.rejected("admin", doc! {"getMore": id, "collection": "$cmd.bulkWrite"});
     assert_eq!(refused.0, 43);
 }
 
@@ -476,11 +476,11 @@ fn retry_returns_original_results() {
         insert(1, 6),
         increment(0, 99),
     ]);
-    let first = rig.ok("admin", numbered(&command, 1));
+    let first = rig.ok("admin", retryable(&command, 1));
     assert_eq!(counts(&first), [0, 4, 1, 1, 1, 1]);
     assert!(first.get("retriedStmtIds").is_none());
     let stored = (rig.stored("db", "c"), rig.stored("other", "d"));
-    let again = rig.connect().ok("admin", numbered(&command, 1));
+    let again = rig.connect().ok("admin", retryable(&command, 1));
     assert_eq!(counts(&again), counts(&first));
     assert_eq!(first_batch(&again), first_batch(&first));
     // The last operation was a no-op, so it was not recorded and ran again.
@@ -494,10 +494,10 @@ fn retry_resumes_after_completed_operations() {
     let rig = Rig::primary();
     rig.ok("other", doc! {"insert": "d", "documents": [{"_id": 2}]});
     let command = bulk(vec![insert(0, 1), insert(1, 1), insert(1, 2), insert(0, 2)]);
-    let first = rig.run("admin", numbered(&command, 1));
+    let first = rig.run("admin", retryable(&command, 1));
     assert_eq!(counts(&first), [1, 2, 0, 0, 0, 0]);
     rig.ok("other", doc! {"delete": "d", "deletes": [{"q": {"_id": 2}, "limit": 1}]});
-    let again = rig.ok("admin", numbered(&command, 1));
+    let again = rig.ok("admin", retryable(&command, 1));
     assert_eq!(counts(&again), [0, 4, 0, 0, 0, 0]);
     let retried = again.get_array("retriedStmtIds").unwrap();
     assert_eq!(retried, &[Bson::Int32(0), Bson::Int32(1)]);
@@ -509,13 +509,13 @@ fn client_statement_ids_are_used() {
     let rig = Rig::primary();
     let command = bulk(vec![insert(0, 1), insert(1, 2)]);
     let given = with(command.clone(), doc! {"stmtIds": [9, 4]});
-    rig.ok("admin", numbered(&given, 1));
+    rig.ok("admin", retryable(&given, 1));
     let other = bulk(vec![insert(1, 2), insert(0, 5), insert(0, 1)]);
-    let again = rig.ok("admin", numbered(&with(other, doc! {"stmtIds": [4, 5, 9]}), 1));
+    let again = rig.ok("admin", retryable(&with(other, doc! {"stmtIds": [4, 5, 9]}), 1));
     assert_eq!(again.get_array("retriedStmtIds").unwrap(), &[Bson::Int32(4), Bson::Int32(9)]);
     assert_eq!(ids(&rig, "db", "c"), [1, 5]);
     let short = with(command, doc! {"stmtIds": [1]});
-    assert_eq!(rig.refused("admin", numbered(&short, 2)).0, 16);
+    assert_eq!(rig.rejected("admin", retryable(&short, 2)).0, 16);
 }
 
 #[test]
@@ -526,7 +526,7 @@ fn retryable_multi_write_is_rejected() {
         doc! {"update": 0, "filter": {}, "updateMods": {"$set": {"a": 1}}, "multi": true},
         doc! {"delete": 0, "filter": {}, "multi": true},
     ] {
-        let reply = rig.run("admin", numbered(&bulk(vec![insert(0, 1), operation]), 1));
+        let reply = rig.run("admin", retryable(&bulk(vec![insert(0, 1), operation]), 1));
         let result = &first_batch(&reply)[1];
         assert_eq!(result.get_i32("code").unwrap(), 72);
         assert_eq!(result.get_str("errmsg").unwrap(), refused);
@@ -536,7 +536,7 @@ fn retryable_multi_write_is_rejected() {
 #[test]
 fn command_is_unknown_before_8_0() {
     let command = bulk(vec![insert(0, 1)]);
-    assert_eq!(Rig::primary_as("7.0").refused("admin", command.clone()).0, 59);
+    assert_eq!(Rig::primary_as("7.0").rejected("admin", command.clone()).0, 59);
     Rig::primary_as("8.0").ok("admin", command);
 }
 

@@ -165,7 +165,7 @@ fn collection_collation_is_inherited() {
     assert_eq!(ids(&simple), [1]);
     let again = doc! {"create": "c", "collation": {"locale": "en", "strength": 2}};
     rig.ok("db", again);
-    assert_eq!(rig.refused("db", doc! {"create": "c"}).0, 48);
+    assert_eq!(rig.rejected("db", doc! {"create": "c"}).0, 48);
 }
 
 #[test]
@@ -173,7 +173,7 @@ fn id_uniqueness_uses_collection_collation() {
     let rig = Rig::new();
     rig.ok("db", doc! {"create": "c", "collation": base()});
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": "Ann"}, {"_id": 1}]});
-    assert_eq!(rig.refused("db", doc! {"insert": "c", "documents": [{"_id": "ANN"}]}).0, 11000);
+    assert_eq!(rig.rejected("db", doc! {"insert": "c", "documents": [{"_id": "ANN"}]}).0, 11000);
     let found = rig.ok("db", doc! {"find": "c", "filter": {"_id": "aNN"}});
     assert_eq!(batch(&found), [doc! {"_id": "Ann"}]);
     let deleted =
@@ -189,7 +189,7 @@ fn unique_index_uses_its_collation() {
     rig.ok("db", doc! {"createIndexes": "c", "indexes": [index]});
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1, "u": "Ann"}, {"_id": 2, "u": 2}]});
     let (code, message) =
-        rig.refused("db", doc! {"insert": "c", "documents": [{"_id": 3, "u": "ann"}]});
+        rig.rejected("db", doc! {"insert": "c", "documents": [{"_id": 3, "u": "ann"}]});
     assert_eq!(code, 11000, "{message}");
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 3, "u": "anne"}]});
     let explained = rig.ok("db", doc! {"explain": find(doc! {"u": "ANN"}, doc! {}, base())});
@@ -213,8 +213,8 @@ fn view_collation_cannot_be_overridden() {
     };
     assert_eq!(rig.ok("db", count(None)).get_i32("n").unwrap(), 2);
     assert_eq!(rig.ok("db", count(Some(base()))).get_i32("n").unwrap(), 2);
-    assert_eq!(rig.refused("db", count(Some(doc! {"locale": "fr"}))).0, 167);
-    assert_eq!(rig.refused("db", doc! {"create": "w", "viewOn": "v", "pipeline": []}).0, 167);
+    assert_eq!(rig.rejected("db", count(Some(doc! {"locale": "fr"}))).0, 167);
+    assert_eq!(rig.rejected("db", doc! {"create": "w", "viewOn": "v", "pipeline": []}).0, 167);
 }
 
 #[test]
@@ -231,8 +231,8 @@ fn partial_indexes_and_validators_use_collation() {
     );
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1, "kind": "X", "n": 1}]});
     let twice = doc! {"insert": "c", "documents": [{"_id": 2, "kind": "x", "n": 1}]};
-    assert_eq!(rig.refused("db", twice).0, 11000);
+    assert_eq!(rig.rejected("db", twice).0, 11000);
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 2, "kind": "Y", "n": 1}]});
     let invalid = doc! {"insert": "c", "documents": [{"_id": 3, "kind": "z"}]};
-    assert_eq!(rig.refused("db", invalid).0, 121);
+    assert_eq!(rig.rejected("db", invalid).0, 121);
 }

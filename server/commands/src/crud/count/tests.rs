@@ -23,7 +23,7 @@ fn count_applies_query_skip_and_limit() {
 #[test]
 fn invalid_count_arguments_are_rejected() {
     let rig = Rig::new();
-    assert_eq!(rig.refused("db", doc! {"count": "c", "skip": -1}).0, 2);
-    assert_eq!(rig.refused("db", doc! {"count": "c", "query": 1}).0, 14);
-    assert_eq!(rig.refused("db", doc! {"count": "c", "foo": 1}).0, 40415);
+    assert_eq!(rig.rejected("db", doc! {"count": "c", "skip": -1}).0, 2);
+    assert_eq!(rig.rejected("db", doc! {"count": "c", "query": 1}).0, 14);
+    assert_eq!(rig.rejected("db", doc! {"count": "c", "foo": 1}).0, 40415);
 }

@@ -80,7 +80,7 @@ fn invalid_statements_are_rejected() {
         (doc! {"q": {}, "limit": 0, "hint": {"x": 1}}, 2),
         (doc! {"q": {}, "limit": 0, "collation": {"locale": "xx"}}, 2),
     ] {
-        let refused = rig.refused("db", doc! {"delete": "c", "deletes": [statement.clone()]});
+        let refused = rig.rejected("db", doc! {"delete": "c", "deletes": [statement.clone()]});
         assert_eq!(refused.0, code, "{statement} failed with: {}", refused.1);
     }
     assert_eq!(ids(&rig).len(), 5);

@@ -29,6 +29,6 @@ fn values_are_deduplicated_and_sorted() {
 #[test]
 fn key_must_be_present_and_string() {
     let rig = Rig::new();
-    assert_eq!(rig.refused("db", doc! {"distinct": "c"}).0, 40414);
-    assert_eq!(rig.refused("db", doc! {"distinct": "c", "key": 1}).0, 14);
+    assert_eq!(rig.rejected("db", doc! {"distinct": "c"}).0, 40414);
+    assert_eq!(rig.rejected("db", doc! {"distinct": "c", "key": 1}).0, 14);
 }

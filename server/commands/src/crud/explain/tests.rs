@@ -118,7 +118,10 @@ fn execution_stats_count_examined_keys_and_documents() {
     assert_eq!(reply.get_document("command").unwrap().get_str("$db").unwrap(), "db");
     // Rows are clustered by `_id`, so each one counts as both a key and a document.
     let command = doc! {"find": "c", "filter": {"_id": {"$gt": 2}}};
-    assert_eq!(looked_at(&rig, &command), (4, 4, vec!["FETCH".to_owned(), "IXSCAN".to_owned()]));
+    assert_eq!(
+        examined_counts(&rig, &command),
+        (4, 4, vec!["FETCH".to_owned(), "IXSCAN".to_owned()])
+    );
 }
 
 #[test]
@@ -170,15 +173,15 @@ fn explain_update_reports_counts_without_writing() {
         (doc! {"findAndModify": "c", "query": {"k": 1}, "update": [{"$set": {"n": 1}}]}, [1, 1, 0]),
     ];
     let before = rig.stored("db", "c");
-    for (command, figures) in cases {
+    for (command, expected_counts) in cases {
         let explain = doc! {"explain": command.clone(), "verbosity": "executionStats"};
         let reply = rig.ok("db", explain);
         let stats = reply.get_document("executionStats").unwrap();
-        let given = if command.contains_key("findAndModify") { figures[0] } else { 0 };
+        let given = if command.contains_key("findAndModify") { expected_counts[0] } else { 0 };
         assert_eq!(stats.get_i32("nReturned").unwrap(), given, "{command}");
         let stage = stats.get_document("executionStages").unwrap();
-        let told = ["nMatched", "nWouldModify", "nWouldUpsert"];
-        assert_eq!(told.map(|name| stage.get_i32(name).unwrap()), figures, "{command}");
+        let reported = ["nMatched", "nWouldModify", "nWouldUpsert"];
+        assert_eq!(reported.map(|name| stage.get_i32(name).unwrap()), expected_counts, "{command}");
     }
     assert_eq!(rig.stored("db", "c"), before);
 }
@@ -192,8 +195,8 @@ fn count_and_write_stats_report_n_returned() {
         command.extend(more);
         command
     };
-    let nobody = || doc! {"k": 7};
-    for (command, given, names, figures) in [
+    let no_match = || doc! {"k": 7};
+    for (command, given, names, expected_counts) in [
         (doc! {"count": "c"}, 0, ["nCounted", "nSkipped"], [6, 0]),
         (doc! {"count": "c", "skip": 2}, 0, ["nCounted", "nSkipped"], [4, 2]),
         (
@@ -205,13 +208,13 @@ fn count_and_write_stats_report_n_returned() {
         (delete.clone(), 0, ["nReturned", "nWouldDelete"], [0, 1]),
         (modify(doc! {"query": {"k": 1}}), 1, ["nReturned", "nMatched"], [1, 1]),
         (
-            modify(doc! {"query": nobody(), "upsert": true}),
+            modify(doc! {"query": no_match(), "upsert": true}),
             0,
             ["nReturned", "nWouldUpsert"],
             [0, 1],
         ),
         (
-            modify(doc! {"query": nobody(), "upsert": true, "new": true}),
+            modify(doc! {"query": no_match(), "upsert": true, "new": true}),
             1,
             ["nReturned", "nWouldUpsert"],
             [1, 1],
@@ -221,7 +224,7 @@ fn count_and_write_stats_report_n_returned() {
         let stats = reply.get_document("executionStats").unwrap();
         assert_eq!(stats.get_i32("nReturned").unwrap(), given, "{command}");
         let stage = stats.get_document("executionStages").unwrap();
-        assert_eq!(names.map(|name| stage.get_i32(name).unwrap()), figures, "{command}");
+        assert_eq!(names.map(|name| stage.get_i32(name).unwrap()), expected_counts, "{command}");
     }
     assert_eq!(stages(&winner(&rig, delete)), ["DELETE", "COLLSCAN"]);
     let shown = winner(&rig, modify(doc! {"query": {"k": 1}, "fields": {"k": 0}}));
@@ -348,17 +351,17 @@ fn virtual_collection_is_explained_as_scan() {
 #[test]
 fn invalid_explain_requests_are_rejected() {
     let rig = rig();
-    assert_eq!(rig.refused("db", doc! {"explain": {"nonesuch": 1}}).0, 59);
-    assert_eq!(rig.refused("db", doc! {"explain": {"ping": 1}}).0, 20);
-    assert_eq!(rig.refused("db", doc! {"explain": 1}).0, 14);
+    assert_eq!(rig.rejected("db", doc! {"explain": {"nonesuch": 1}}).0, 59);
+    assert_eq!(rig.rejected("db", doc! {"explain": {"ping": 1}}).0, 20);
+    assert_eq!(rig.rejected("db", doc! {"explain": 1}).0, 14);
     let verbosity = doc! {"explain": {"find": "c"}, "verbosity": "all"};
-    assert_eq!(rig.refused("db", verbosity).0, 2);
+    assert_eq!(rig.rejected("db", verbosity).0, 2);
     for (option, value, code) in
         [("explain", Bson::Null, 14), ("writeConcern", Bson::from(doc! {"w": 1}), 9)]
     {
         let mut command = doc! {"aggregate": "c", "pipeline": [], "cursor": {}, "explain": true};
         command.insert(option, value);
-        assert_eq!(rig.refused("db", command.clone()).0, code, "{command}");
+        assert_eq!(rig.rejected("db", command.clone()).0, code, "{command}");
     }
 }
 
@@ -444,8 +447,8 @@ fn count_and_distinct_avoid_fetches() {
         };
         let stats = stats.get_document("executionStats").unwrap();
         let number = |name: &str| stats.get_i32(name).unwrap();
-        let told = (number("totalKeysExamined"), number("totalDocsExamined"));
-        assert_eq!(told, examined, "{command}");
+        let reported = (number("totalKeysExamined"), number("totalDocsExamined"));
+        assert_eq!(reported, examined, "{command}");
     }
     let count = winner(&rig, doc! {"count": "c", "query": {"k": 1}});
     assert_eq!(stages(&count), ["COUNT", "COUNT_SCAN"]);
@@ -456,7 +459,7 @@ fn count_and_distinct_avoid_fetches() {
 }
 
 /// Returns the numbers of keys and documents that a command examines, and its plan's stages.
-fn looked_at(rig: &Rig, command: &Document) -> (i32, i32, Vec<String>) {
+fn examined_counts(rig: &Rig, command: &Document) -> (i32, i32, Vec<String>) {
     let reply = rig.ok("db", doc! {"explain": command, "verbosity": "executionStats"});
     let shown = match reply.get_array("stages") {
         Ok(stages) => stages[0].as_document().unwrap().get_document("$cursor").unwrap(),
@@ -496,14 +499,14 @@ fn covered_query_reads_only_index() {
         (pipeline(vec![sum.clone()]), 12, &covered),
         (pipeline(vec![doc! {"$match": {"b.c": {"$gt": 3}}}, sum]), 12, &covered),
     ] {
-        let (looked_at, read, stages) = looked_at(&rig, &command);
-        assert_eq!((looked_at, read), (keys, 0), "{command}");
+        let (examined_counts, read, stages) = examined_counts(&rig, &command);
+        assert_eq!((examined_counts, read), (keys, 0), "{command}");
         assert_eq!(stages, expected, "{command}");
     }
     let shown = winner(&rig, find(a(), doc! {"a": 1, "_id": 0}));
     assert_eq!(shown.get_document("transformBy").unwrap(), &doc! {"a": 1, "_id": 0});
     for projection in [doc! {"d": 1}, doc! {"b": 1}, doc! {"a": 0}, doc! {}] {
-        let (_, read, _) = looked_at(&rig, &find(a(), projection.clone()));
+        let (_, read, _) = examined_counts(&rig, &find(a(), projection.clone()));
         assert_eq!(read, 4, "{projection}");
     }
 }
@@ -518,7 +521,7 @@ fn ambiguous_index_key_fetches_document() {
     rig.ok("db", doc! {"insert": "c", "documents": [{"b": 1}, {"a": null}]});
     rig.ok("db", doc! {"createIndexes": "c", "indexes": [{"key": {"a": 1}, "name": "a"}]});
     let find = doc! {"find": "c", "projection": {"a": 1, "_id": 0}, "hint": "a"};
-    let (keys, read, _) = looked_at(&rig, &find);
+    let (keys, read, _) = examined_counts(&rig, &find);
     assert_eq!((keys, read), (7, 2));
     let found = quire_rig::first_batch(&rig.ok("db", find));
     let mut expected = vec![doc! {}, doc! {"a": null}, doc! {"a": -0.0}];

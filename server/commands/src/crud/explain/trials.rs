@@ -1,7 +1,7 @@
 //! Trial runs of rejected plans, for the `allPlansExecution` verbosity of `explain`.
 
-use super::shape::Ran;
-use super::{Question, target};
+use super::reply::ExplainRunStats;
+use super::{ExplainedQuery, target};
 use quire_context::Context;
 use quire_documents::Collection;
 use quire_errors::Result;
@@ -24,7 +24,7 @@ const EXAMINED_MAX: u64 = 10_000;
 /// A rejected plan with the statistics of its trial run.
 pub struct TriedPlan {
     pub tree: PlanNode,
-    pub ran: Ran,
+    pub run_stats: ExplainRunStats,
 }
 
 /// The rejected plans of a query, ready for trial runs.
@@ -36,13 +36,13 @@ pub struct Trials {
 }
 
 impl Trials {
-    pub fn of(context: &Context<'_>, question: &Question<'_>) -> Result<Trials> {
-        let plan = &question.prepared.plan;
+    pub fn of(context: &Context<'_>, query: &ExplainedQuery<'_>) -> Result<Trials> {
+        let plan = &query.prepared.plan;
         let (filter, rejected) = (plan.filter.clone(), plan.rejected());
-        let collection = match &question.written {
+        let collection = match &query.written {
             _ if rejected.is_empty() => None,
             Some(written) => written.collection.clone(),
-            None => target(context, question.command, PrivilegeAction::Find)?.collection,
+            None => target(context, query.command, PrivilegeAction::Find)?.collection,
         };
         Ok(Trials { collection, filter, rejected })
     }
@@ -82,7 +82,7 @@ async fn try_one(
         let [keys, docs] = watch.examined_so_far();
         if stopped != Stopped::Yield || keys.saturating_add(docs) > EXAMINED_MAX {
             let millis = i64::try_from(began.elapsed().as_millis()).unwrap_or(i64::MAX);
-            let ran = Ran {
+            let run_stats = ExplainRunStats {
                 returned: found,
                 modified: 0,
                 upserts: false,
@@ -92,7 +92,7 @@ async fn try_one(
                 docs,
                 millis,
             };
-            return Ok(TriedPlan { tree, ran });
+            return Ok(TriedPlan { tree, run_stats });
         }
         yield_now().await;
     }

@@ -1,8 +1,8 @@
 //! `explain` for `update`, `delete` and `findAndModify`. Finds the matching documents without
 //! changing them.
 
-use super::window::take_in_find;
-use super::{Given, Question, target};
+use super::pushdown::push_down_find;
+use super::{ClientResult, ExplainedQuery, target};
 use crate::crud::find::{self, FindRequest};
 use crate::crud::update::UpdateArguments;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
@@ -53,11 +53,11 @@ impl TriedUpdate {
 }
 
 /// Plans the query part of a write command.
-pub fn ask<'a>(
+pub fn plan_write<'a>(
     context: &Context<'_>,
     command: RawDoc<'a>,
     name: &'static str,
-) -> Result<Question<'a>> {
+) -> Result<ExplainedQuery<'a>> {
     let action = match name {
         "update" => PrivilegeAction::Update,
         "delete" => PrivilegeAction::Remove,
@@ -65,10 +65,14 @@ pub fn ask<'a>(
     };
     let resolved = target(context, command, action)?;
     if resolved.is_view {
-        let asked = command.nth(0).and_then(|element| element.value().as_str()).unwrap_or_default();
+        let name_in_command =
+            command.nth(0).and_then(|element| element.value().as_str()).unwrap_or_default();
         return Err(CommandError::new(
             Code::CommandNotSupportedOnView,
-            format!("Namespace {}.{asked} is a view, not a collection", context.database()),
+            format!(
+                "Namespace {}.{name_in_command} is a view, not a collection",
+                context.database()
+            ),
         ));
     }
     let search = search(command, name)?;
@@ -81,23 +85,25 @@ pub fn ask<'a>(
         true => ("DELETE", None),
         false => ("UPDATE", Some(TriedUpdate::read(command, name, &constants)?)),
     };
-    take_in_find(&mut prepared.plan, &request);
-    prepared.plan.put_above(|tree| PlanNode::above(stage, without_limit(tree), |_| {}));
+    push_down_find(&mut prepared.plan, &request);
+    prepared.plan.wrap_root(|tree| PlanNode::above(stage, without_limit(tree), |_| {}));
     let fields = command.get("fields").and_then(RawValue::as_document).unwrap_or(RawDoc::EMPTY);
     if !fields.is_empty() {
-        prepared.plan.put_above(|tree| {
+        prepared.plan.wrap_root(|tree| {
             PlanNode::above("PROJECTION_DEFAULT", tree, |details| {
                 details.append_doc("transformBy", fields);
             })
         });
     }
-    let given = match name {
-        "findAndModify" if command.get("new").is_some_and(is_true) => Given::OrInserted,
-        "findAndModify" => Given::Documents,
-        _ => Given::Nothing,
+    let result = match name {
+        "findAndModify" if command.get("new").is_some_and(is_true) => {
+            ClientResult::DocumentsOrUpsert
+        }
+        "findAndModify" => ClientResult::Documents,
+        _ => ClientResult::Nothing,
     };
-    let question = Question::of_read(&resolved, prepared, command);
-    Ok(Question { update, written: Some(resolved), given, ..question })
+    let query = ExplainedQuery::of_read(&resolved, prepared, command);
+    Ok(ExplainedQuery { update, written: Some(resolved), result, ..query })
 }
 
 /// Removes the top `LIMIT` node, since a single-document write stops by itself.

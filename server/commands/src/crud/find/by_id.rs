@@ -10,12 +10,12 @@ use quire_errors::Result;
 use quire_execution::{EXPRESS, Watch, local_failure};
 use quire_query::filter::is_operator_document;
 use quire_request::command::PrivilegeAction;
-use quire_request::generic::is_generic;
+use quire_request::generic_arguments::is_generic;
 use quire_request::reply::Reply;
 use std::sync::atomic::Ordering;
 
 /// Estimated size of the reply fields after the document.
-const BYTES_BEHIND: usize = 256;
+const REPLY_TRAILER_BYTES: usize = 256;
 
 /// Returns the reply if the command is a plain `{find: …, filter: {_id: value}}` on a collection,
 /// otherwise `None`.
@@ -39,7 +39,7 @@ pub fn answer(context: &Context<'_>) -> Option<Result<Reply>> {
         reply.append_with("cursor", |cursor| {
             cursor.append_array("firstBatch", |batch| {
                 found = view.get_row(collection.id, &id_row_key(id), &mut |row| {
-                    batch.reserve(row.doc.as_bytes().len() + BYTES_BEHIND);
+                    batch.reserve(row.doc.as_bytes().len() + REPLY_TRAILER_BYTES);
                     batch.push_doc(row.doc);
                 });
             });
@@ -47,19 +47,19 @@ pub fn answer(context: &Context<'_>) -> Option<Result<Reply>> {
         });
     });
     match found {
-        Ok(found) => note(context, found),
+        Ok(found) => record_metrics(context, found),
         Err(error) => return Some(Err(local_failure(error))),
     }
     Some(context.operation.check().map(|()| reply))
 }
 
 /// Records the same metrics as the general read path.
-fn note(context: &Context<'_>, found: bool) {
-    let (figures, returned) = (&context.operation.figures, u64::from(found));
+fn record_metrics(context: &Context<'_>, found: bool) {
+    let (metrics, returned) = (&context.operation.stats, u64::from(found));
     context.operation.examined(returned, returned);
-    figures.returned.fetch_add(returned, Ordering::Relaxed);
+    metrics.returned.fetch_add(returned, Ordering::Relaxed);
     context.server.counters().docs_returned.fetch_add(returned, Ordering::Relaxed);
-    figures.note_plan(EXPRESS);
+    metrics.note_plan(EXPRESS);
 }
 
 /// Returns the requested `_id`, or `None` if the command needs the general path.

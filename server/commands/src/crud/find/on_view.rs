@@ -1,17 +1,17 @@
 //! `find` on a view, executed as an aggregation on the underlying collection.
 
-use super::super::reading::{PreparedQuery, hint, prepare_pipeline};
-use super::{FindRequest, append_window};
+use super::super::preparation::{PreparedQuery, hint, prepare_pipeline};
+use super::{FindRequest, append_skip_and_limit};
 use quire_bson::ArrayBuilder;
 use quire_context::Context;
-use quire_context::views::Resolved;
+use quire_context::views::ResolvedNamespace;
 use quire_errors::{Code, CommandError, Result};
 use quire_query::Constants;
 use std::sync::Arc;
 
 pub fn prepare(
     context: &Context<'_>,
-    resolved: &Resolved,
+    resolved: &ResolvedNamespace,
     request: &FindRequest<'_>,
     constants: &Arc<Constants>,
 ) -> Result<PreparedQuery> {
@@ -24,7 +24,7 @@ pub fn prepare(
             stage.append_doc(name, *operand);
         });
     }
-    append_window(&mut stages, request);
+    append_skip_and_limit(&mut stages, request);
     if !request.projection.is_empty() {
         stages.push_with(|stage| {
             stage.append_doc("$project", request.projection);

@@ -172,7 +172,7 @@ fn as_key(value: RawValue<'_>) -> Vec<u8> {
 }
 
 /// Returns the results of a command with indexes allowed, and with a forced collection scan.
-fn both_ways(rig: &Rig, command: &Document) -> [Vec<Document>; 2] {
+fn with_and_without_indexes(rig: &Rig, command: &Document) -> [Vec<Document>; 2] {
     [doc! {}, doc! {"hint": {"$natural": 1}}].map(|options| {
         let mut command = command.clone();
         command.extend(options);
@@ -230,14 +230,14 @@ proptest! {
             };
             let mut shown = find.clone();
             shown.insert("projection", projection);
-            let [told, read] = both_ways(&rig, &shown).map(|found| unordered(&found, exactly));
-            prop_assert_eq!(told, read, "{}", shown);
+            let [indexed, read] = with_and_without_indexes(&rig, &shown).map(|found| unordered(&found, exactly));
+            prop_assert_eq!(indexed, read, "{}", shown);
             let group = doc! {"_id": "$a", "n": {"$sum": 1}, "most": {"$max": "$b.c"}};
             let stages = [doc! {"$match": &filter}, doc! {"$group": group}];
             let pipeline =
                 doc! {"aggregate": "c", "pipeline": stages.to_vec(), "cursor": {"batchSize": 2}};
-            let [told, read] = both_ways(&rig, &pipeline).map(|found| unordered(&found, as_key));
-            prop_assert_eq!(told, read, "{}", pipeline);
+            let [indexed, read] = with_and_without_indexes(&rig, &pipeline).map(|found| unordered(&found, as_key));
+            prop_assert_eq!(indexed, read, "{}", pipeline);
             let mut find = find;
             find.extend(doc! {"skip": skip, "limit": limit});
             let got = found(&rig, find.clone());

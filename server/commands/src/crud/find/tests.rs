@@ -159,7 +159,7 @@ fn invalid_find_options_are_rejected() {
         (doc! {"find": "c", "filter": {"$foo": 1}}, 2, "unknown top level operator: $foo"),
         (doc! {"find": 1}, 73, "collection name has invalid type int"),
     ] {
-        let (refused, message) = rig.refused("db", command.clone());
+        let (refused, message) = rig.rejected("db", command.clone());
         assert_eq!(refused, code, "{command}: {message}");
         assert!(message.contains(part), "{command}: {message}");
     }
@@ -180,5 +180,5 @@ fn min_and_max_bound_hinted_index() {
     let keys = doc! {"find": "c", "filter": {"a": 5}, "returnKey": true};
     assert_eq!(found(&rig, keys).0, [doc! {"a": 5}]);
     let numbered = doc! {"find": "c", "sort": {"$natural": 1}, "hint": "a_1"};
-    assert_eq!(rig.refused("db", numbered).0, 2);
+    assert_eq!(rig.rejected("db", numbered).0, 2);
 }

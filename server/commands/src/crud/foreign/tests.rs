@@ -31,18 +31,18 @@ fn examined(rig: &Rig) -> i64 {
 #[test]
 fn lookup_uses_foreign_index() {
     let rig = rig();
-    let looks_at = |field: &str| {
+    let examined_by = |field: &str| {
         let before = examined(&rig);
         let count = doc! {"$group": {"_id": null, "n": {"$sum": {"$size": "$found"}}}};
         let command = aggregate("orders", vec![lookup("customers", field), count]);
         assert_eq!(first_batch(&rig.ok("db", command)), [doc! {"_id": null, "n": 270}]);
         examined(&rig) - before - 300
     };
-    assert!(looks_at("_id") <= 9 * 3, "expected nine customers per batch of orders");
-    assert_eq!(looks_at("number"), 999, "expected one full scan for all orders");
+    assert!(examined_by("_id") <= 9 * 3, "expected nine customers per batch of orders");
+    assert_eq!(examined_by("number"), 999, "expected one full scan for all orders");
     let index = doc! {"name": "number", "key": {"number": 1}};
     rig.ok("db", doc! {"createIndexes": "customers", "indexes": [index]});
-    assert!(looks_at("number") <= 9 * 3, "expected nine customers per batch with the new index");
+    assert!(examined_by("number") <= 9 * 3, "expected nine customers per batch with the new index");
 }
 
 #[test]
@@ -193,15 +193,15 @@ fn view_cycles_through_lookup_are_rejected() {
     let create = |name: &str, on: &str, stage: Document| {
         doc! {"create": name, "viewOn": on, "pipeline": [stage]}
     };
-    assert_eq!(rig.refused("db", create("v", "orders", lookup("v", "_id"))).0, 5);
+    assert_eq!(rig.rejected("db", create("v", "orders", lookup("v", "_id"))).0, 5);
     rig.ok("db", create("joined", "orders", lookup("customers", "_id")));
     assert_eq!(
-        rig.refused("db", create("customers2", "joined", doc! {"$unionWith": "customers2"})).0,
+        rig.rejected("db", create("customers2", "joined", doc! {"$unionWith": "customers2"})).0,
         5
     );
     let change =
         doc! {"collMod": "joined", "viewOn": "orders", "pipeline": [doc! {"$unionWith": "joined"}]};
-    assert_eq!(rig.refused("db", change).0, 5);
+    assert_eq!(rig.rejected("db", change).0, 5);
     let found = rig.ok("db", doc! {"find": "joined", "filter": {"found.name": "c3"}, "limit": 1});
     assert_eq!(first_batch(&found)[0].get_i32("customer").unwrap(), 3);
 }
@@ -212,7 +212,7 @@ fn foreign_view_collation_must_match() {
     let collation = doc! {"locale": "en", "strength": 1};
     rig.ok("db", doc! {"create": "v", "viewOn": "customers", "collation": collation});
     let union = vec![doc! {"$limit": 1}, doc! {"$unionWith": "v"}];
-    assert_eq!(rig.refused("db", aggregate("orders", union)).0, 167);
+    assert_eq!(rig.rejected("db", aggregate("orders", union)).0, 167);
 }
 
 #[test]

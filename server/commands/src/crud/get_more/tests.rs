@@ -29,7 +29,7 @@ fn get_more_drains_cursor() {
     let next = doc! {"getMore": id, "collection": "c", "batchSize": 2};
     assert_eq!(batch(&rig.ok("db", next.clone())), (vec![3, 4], id));
     assert_eq!(batch(&rig.ok("db", next.clone())), (vec![5], 0));
-    assert_eq!(rig.refused("db", next), (43, format!("cursor id {id} not found")));
+    assert_eq!(rig.rejected("db", next), (43, format!("cursor id {id} not found")));
 }
 
 #[test]
@@ -54,10 +54,10 @@ fn cursor_sees_only_changes_after_its_position() {
 fn wrong_namespace_or_session_is_rejected() {
     let rig = numbered(4);
     let id = open(&rig, doc! {"find": "c", "batchSize": 1});
-    assert_eq!(rig.refused("db", doc! {"getMore": id, "collection": "d"}).0, 13);
+    assert_eq!(rig.rejected("db", doc! {"getMore": id, "collection": "d"}).0, 13);
     let lsid = quire_bson::Binary { subtype: quire_bson::BinarySubtype::Uuid, bytes: vec![1; 16] };
     let command = doc! {"getMore": id, "collection": "c", "lsid": {"id": lsid}};
-    assert_eq!(rig.refused("db", command).0, 50736);
+    assert_eq!(rig.rejected("db", command).0, 50736);
     assert_eq!(batch(&rig.ok("db", doc! {"getMore": id, "collection": "c"})).0, [2, 3, 4]);
 }
 
@@ -65,9 +65,9 @@ fn wrong_namespace_or_session_is_rejected() {
 fn invalid_arguments_are_rejected() {
     let rig = numbered(4);
     let id = open(&rig, doc! {"find": "c", "batchSize": 1});
-    assert_eq!(rig.refused("db", doc! {"getMore": 5, "collection": "c"}).0, 14);
+    assert_eq!(rig.rejected("db", doc! {"getMore": 5, "collection": "c"}).0, 14);
     let timed = doc! {"getMore": id, "collection": "c", "maxTimeMS": 5};
-    assert_eq!(rig.refused("db", timed).0, 2);
+    assert_eq!(rig.rejected("db", timed).0, 2);
     for (known, code) in [
         (Bson::from(1), 14),
         (doc! {}.into(), 40414),
@@ -77,7 +77,7 @@ fn invalid_arguments_are_rejected() {
         let command = doc! {
             "getMore": id, "collection": "c", "lastKnownCommittedOpTime": known.clone(),
         };
-        assert_eq!(rig.refused("db", command).0, code, "{known}");
+        assert_eq!(rig.rejected("db", command).0, code, "{known}");
     }
 }
 
@@ -86,10 +86,10 @@ fn collection_drop_kills_cursor() {
     let rig = numbered(4);
     let id = open(&rig, doc! {"find": "c", "batchSize": 1});
     rig.ok("db", doc! {"drop": "c"});
-    let (code, message) = rig.refused("db", doc! {"getMore": id, "collection": "c"});
+    let (code, message) = rig.rejected("db", doc! {"getMore": id, "collection": "c"});
     assert_eq!(code, 175);
     assert!(message.starts_with("collection dropped. UUID "), "{message}");
-    assert_eq!(rig.refused("db", doc! {"getMore": id, "collection": "c"}).0, 43);
+    assert_eq!(rig.rejected("db", doc! {"getMore": id, "collection": "c"}).0, 43);
 }
 
 #[test]
@@ -99,7 +99,7 @@ fn index_drop_kills_cursor() {
     rig.ok("db", doc! {"createIndexes": "c", "indexes": [index]});
     let id = open(&rig, doc! {"find": "c", "hint": "a_1", "batchSize": 1});
     rig.ok("db", doc! {"dropIndexes": "c", "index": "a_1"});
-    let refused = rig.refused("db", doc! {"getMore": id, "collection": "c"});
+    let refused = rig.rejected("db", doc! {"getMore": id, "collection": "c"});
     assert_eq!(refused, (175, "index 'a_1' dropped".to_owned()));
 }
 
@@ -131,7 +131,7 @@ fn overtaken_tailable_cursor_fails() {
     rig.ok("db", doc! {"getMore": id, "collection": "c"});
     let documents: Vec<Document> = (10..20).map(|n| doc! {"_id": n}).collect();
     rig.ok("db", doc! {"insert": "c", "documents": documents});
-    assert_eq!(rig.refused("db", doc! {"getMore": id, "collection": "c"}).0, 136);
+    assert_eq!(rig.rejected("db", doc! {"getMore": id, "collection": "c"}).0, 136);
 }
 
 #[test]
@@ -194,8 +194,8 @@ fn kill_cursors_removes_cursors() {
         "cursorsUnknown": [], "ok": 1.0,
     };
     assert_eq!(reply, expected);
-    assert_eq!(rig.refused("db", doc! {"getMore": id, "collection": "c"}).0, 43);
-    assert_eq!(rig.refused("db", doc! {"killCursors": "c", "cursors": [1]}).0, 14);
+    assert_eq!(rig.rejected("db", doc! {"getMore": id, "collection": "c"}).0, 43);
+    assert_eq!(rig.rejected("db", doc! {"killCursors": "c", "cursors": [1]}).0, 14);
     let nothing = rig.ok("db", doc! {"killCursors": "c", "cursors": [null]});
     assert!(nothing.get_array("cursorsNotFound").unwrap().is_empty());
 }
@@ -206,7 +206,7 @@ fn kill_cursors_ignores_named_collection() {
     let id = open(&rig, doc! {"find": "c", "batchSize": 1});
     let reply = rig.ok("other", doc! {"killCursors": "elsewhere", "cursors": [id]});
     assert_eq!(reply.get_array("cursorsKilled").unwrap(), &[id.into()]);
-    assert_eq!(rig.refused("db", doc! {"getMore": id, "collection": "c"}).0, 43);
+    assert_eq!(rig.rejected("db", doc! {"getMore": id, "collection": "c"}).0, 43);
 }
 
 #[test]
@@ -224,14 +224,14 @@ fn tailable_cursor_survives_limit() {
 
 #[test]
 fn max_time_applies_across_batches() {
-    let rig = numbered(4).for_tests();
+    let rig = numbered(4).with_test_commands();
     let limited = open(&rig, doc! {"find": "c", "batchSize": 1, "maxTimeMS": 60_000});
     let endless = open(&rig, doc! {"find": "c", "batchSize": 1});
     let next = |id: i64| doc! {"getMore": id, "collection": "c", "batchSize": 1};
     rig.ok("db", next(limited));
     rig.ok("admin", doc! {"configureFailPoint": "maxTimeAlwaysTimeOut", "mode": "alwaysOn"});
-    assert_eq!(rig.refused("db", next(limited)).0, 50);
-    assert_eq!(rig.refused("db", next(limited)).0, 43);
+    assert_eq!(rig.rejected("db", next(limited)).0, 50);
+    assert_eq!(rig.rejected("db", next(limited)).0, 43);
     rig.ok("db", next(endless));
 }
 
@@ -247,7 +247,7 @@ fn kill_interrupts_waiting_cursor() {
             }
             other.ok("db", doc! {"killCursors": "c", "cursors": [id]});
         });
-        rig.refused("db", doc! {"getMore": id, "collection": "c", "maxTimeMS": 60_000})
+        rig.rejected("db", doc! {"getMore": id, "collection": "c", "maxTimeMS": 60_000})
     });
     assert_eq!(refused, (237, "cursor killed".to_owned()));
     assert_eq!(rig.server.cursors().counts().open, 0);

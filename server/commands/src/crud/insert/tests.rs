@@ -59,7 +59,7 @@ fn invalid_id_is_write_error() {
             "_id fields may not contain '$'-prefixed fields: $a is not valid for storage.",
         ),
     ] {
-        let refused = rig.refused("db", doc! {"insert": "c", "documents": [{"_id": id}]});
+        let refused = rig.rejected("db", doc! {"insert": "c", "documents": [{"_id": id}]});
         assert_eq!(refused, (code, message.to_owned()));
     }
 }
@@ -127,7 +127,7 @@ fn large_batch_spans_log_entries() {
 #[test]
 fn batch_size_is_limited() {
     let rig = Rig::new();
-    let refused = rig.refused("db", doc! {"insert": "c", "documents": []});
+    let refused = rig.rejected("db", doc! {"insert": "c", "documents": []});
     let message = "Write batch sizes must be between 1 and 100000. Got 0 operations.";
     assert_eq!(refused, (16, message.to_owned()));
     let many = vec![doc! {"a": 1}; 100_001];
@@ -171,7 +171,7 @@ fn system_collections_reject_inserts() {
         ("system.views", "cannot write to db.system.views"),
         ("system.foo", "Invalid system namespace: db.system.foo"),
     ] {
-        let refused = rig.refused("db", doc! {"insert": collection, "documents": [{"a": 1}]});
+        let refused = rig.rejected("db", doc! {"insert": collection, "documents": [{"a": 1}]});
         assert_eq!(refused, (73, message.to_owned()));
     }
 }
@@ -180,7 +180,7 @@ fn system_collections_reject_inserts() {
 fn database_names_cannot_differ_only_by_case() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"a": 1}]});
-    assert_eq!(rig.refused("DB", doc! {"insert": "c", "documents": [{"a": 1}]}).0, 13297);
+    assert_eq!(rig.rejected("DB", doc! {"insert": "c", "documents": [{"a": 1}]}).0, 13297);
 }
 
 #[test]

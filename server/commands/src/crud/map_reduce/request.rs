@@ -18,7 +18,7 @@ pub(super) enum OutputAction {
 /// The destination of the results (`out`).
 pub(super) enum MapReduceTarget<'a> {
     Reply,
-    Collection { database: Option<&'a str>, name: &'a str, meeting: OutputAction },
+    Collection { database: Option<&'a str>, name: &'a str, action: OutputAction },
 }
 
 pub(super) struct MapReduceRequest<'a> {
@@ -69,22 +69,22 @@ fn script<'a>(arguments: &mut FieldReader<'a>, name: &str) -> Result<Option<&'a 
         None => Ok(None),
         Some(RawValue::Null) if name == "finalize" => Ok(None),
         Some(RawValue::String(source) | RawValue::Code(source)) => Ok(Some(source)),
-        Some(_) => refused(format!("'{name}' must be of string or code type")),
+        Some(_) => reject(format!("'{name}' must be of string or code type")),
     }
 }
 
-fn refused<T>(message: impl Into<String>) -> Result<T> {
+fn reject<T>(message: impl Into<String>) -> Result<T> {
     Err(CommandError::bad_value(message))
 }
 
 fn target<'a>(arguments: &mut FieldReader<'a>) -> Result<MapReduceTarget<'a>> {
     let out = match arguments.take("out").ok_or_else(|| arguments.missing("out"))? {
         RawValue::String(name) => {
-            let meeting = OutputAction::Replace;
-            return Ok(MapReduceTarget::Collection { database: None, name, meeting });
+            let action = OutputAction::Replace;
+            return Ok(MapReduceTarget::Collection { database: None, name, action });
         }
         RawValue::Document(out) => out,
-        _ => return refused("'out' must be either a string or an object"),
+        _ => return reject("'out' must be either a string or an object"),
     };
     if let Some(inline) = out.get("inline") {
         if out.count() > 1 {
@@ -94,7 +94,7 @@ fn target<'a>(arguments: &mut FieldReader<'a>) -> Result<MapReduceTarget<'a>> {
         return match Number::from_raw(inline).is_some_and(|it| it.compare(Number::Int32(1)).is_eq())
         {
             true => Ok(MapReduceTarget::Reply),
-            false => refused("'inline' takes only numeric '1'"),
+            false => reject("'inline' takes only numeric '1'"),
         };
     }
     let actions = [
@@ -103,11 +103,11 @@ fn target<'a>(arguments: &mut FieldReader<'a>) -> Result<MapReduceTarget<'a>> {
         ("reduce", OutputAction::Reduce),
     ];
     let chosen = actions.into_iter().find_map(|(field, it)| Some((field, out.get(field)?, it)));
-    let Some((field, collection, meeting)) = chosen else {
-        return refused("'out' requires 'replace', 'merge' or 'reduce'");
+    let Some((field, collection, action)) = chosen else {
+        return reject("'out' requires 'replace', 'merge' or 'reduce'");
     };
     let Some(name) = collection.as_str() else {
-        return refused(format!("'out.{field}' must be a collection name"));
+        return reject(format!("'out.{field}' must be a collection name"));
     };
     let database = match out.get("db") {
         None => None,
@@ -116,18 +116,22 @@ fn target<'a>(arguments: &mut FieldReader<'a>) -> Result<MapReduceTarget<'a>> {
             return Err(CommandError::new(Code::CommandNotSupported, message));
         }
         Some(RawValue::String(database)) => Some(database),
-        Some(_) => return refused("db field value must be string"),
+        Some(_) => return reject("db field value must be string"),
     };
     for option in out.iter().filter(|option| ![field, "db"].contains(&option.key())) {
         match (option.key(), option.value()) {
             // These concern sharding and locking, and have no effect in Quire.
             ("sharded" | "nonAtomic", RawValue::Boolean(true)) => {}
             (name @ ("sharded" | "nonAtomic"), _) => {
-                return refused(format!("{name} field value must be true"));
+                return reject(format!("{name} field value must be true"));
             }
-            _ => return refused("'out' accepts only one of 'replace', 'merge' or 'reduce', plus 'db', 'sharded' \
-                 and 'nonAtomic'"),
+            _ => {
+                return reject(
+                    "'out' accepts only one of 'replace', 'merge' or 'reduce', plus 'db', 'sharded' \
+                 and 'nonAtomic'",
+                );
+            }
         }
     }
-    Ok(MapReduceTarget::Collection { database, name, meeting })
+    Ok(MapReduceTarget::Collection { database, name, action })
 }

@@ -76,8 +76,8 @@ fn push_finalize(stages: &mut ArrayBuilder, request: &MapReduceRequest<'_>) {
 }
 
 fn push_target(stages: &mut ArrayBuilder, request: &MapReduceRequest<'_>) {
-    let MapReduceTarget::Collection { database, name, meeting } = &request.target else { return };
-    stages.push_with(|stage| match meeting {
+    let MapReduceTarget::Collection { database, name, action } = &request.target else { return };
+    stages.push_with(|stage| match action {
         OutputAction::Replace => match database {
             None => _ = stage.append_str("$out", name),
             Some(database) => {
@@ -94,7 +94,7 @@ fn push_target(stages: &mut ArrayBuilder, request: &MapReduceRequest<'_>) {
                     }
                     into.append_str("coll", name);
                 });
-                match meeting {
+                match action {
                     OutputAction::Reduce => merge.append_array("whenMatched", |again| {
                         reduce_again(again, request);
                     }),

@@ -98,9 +98,9 @@ fn explain_shows_pipeline() {
     assert_eq!(reply.get_document("command").unwrap().get_str("mapReduce").unwrap(), "c");
     let kept = doc! {"out": "r"};
     rig.ok("db", explain(kept.clone(), "queryPlanner"));
-    assert_eq!(rig.refused("db", explain(kept, "executionStats")).0, 51029);
+    assert_eq!(rig.rejected("db", explain(kept, "executionStats")).0, 51029);
     assert!(rig.stored("db", "r").is_empty());
-    assert_eq!(rig.refused("db", explain(doc! {"mapReduce": 1}, "queryPlanner")).0, 73);
+    assert_eq!(rig.rejected("db", explain(doc! {"mapReduce": 1}, "queryPlanner")).0, 73);
 }
 
 #[test]
@@ -121,8 +121,8 @@ fn invalid_requests_are_rejected() {
         (doc! {"bypassDocumentValidation": 1}, 14),
         (doc! {"nonesuch": 1}, 40415),
     ] {
-        assert_eq!(rig.refused("db", command(more.clone())).0, code, "{more}");
+        assert_eq!(rig.rejected("db", command(more.clone())).0, code, "{more}");
     }
     let off = Rig::new();
-    assert_eq!(off.refused("db", command(doc! {})).0, 31264);
+    assert_eq!(off.rejected("db", command(doc! {})).0, 31264);
 }

@@ -17,7 +17,7 @@ fn wrong_argument_types_are_rejected() {
         (doc! {}, "profile", Bson::Null, 40414),
     ] {
         command.insert(name, value);
-        assert_eq!(rig.refused("db", command.clone()).0, code, "{command}");
+        assert_eq!(rig.rejected("db", command.clone()).0, code, "{command}");
     }
     assert_eq!(rig.stored("db", "c").len(), 1);
 }
@@ -31,5 +31,5 @@ fn unacknowledged_write_reports_no_errors() {
     }
     let mut journaled = insert;
     journaled.insert("writeConcern", doc! {"w": 0, "j": true});
-    assert_eq!(rig.refused("db", journaled).0, 11000);
+    assert_eq!(rig.rejected("db", journaled).0, 11000);
 }

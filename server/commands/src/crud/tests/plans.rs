@@ -85,8 +85,8 @@ fn multikey_match_is_fetched_once() {
     let find = doc! {"find": "c", "filter": {"a": {"$in": [5, 6, 7]}}, "hint": "a"};
     let explained = rig.ok("db", doc! {"explain": find, "verbosity": "executionStats"});
     let stats = explained.get_document("executionStats").unwrap();
-    let figures = ["totalKeysExamined", "totalDocsExamined", "nReturned"];
-    assert_eq!(figures.map(|name| stats.get_i32(name).unwrap()), [9, 5, 5]);
+    let counters = ["totalKeysExamined", "totalDocsExamined", "nReturned"];
+    assert_eq!(counters.map(|name| stats.get_i32(name).unwrap()), [9, 5, 5]);
 }
 
 #[test]

@@ -111,13 +111,13 @@ fn invalid_text_queries_are_rejected() {
         (aggregate(vec![doc! {"$match": search("a")}, doc! {"$match": search("b")}]), 17313),
         (aggregate(vec![doc! {"$project": {"s": {"$meta": "textScore"}}}]), 40218),
     ] {
-        let (refused, message) = rig.refused("db", command.clone());
+        let (refused, message) = rig.rejected("db", command.clone());
         assert_eq!(refused, code, "{command}: {message}");
     }
     let missing = doc! {"find": "missing", "filter": search("a")};
     assert!(first_batch(&rig.ok("db", missing)).is_empty());
     rig.ok("db", doc! {"collMod": "c", "index": {"name": "subject_text", "hidden": true}});
-    assert_eq!(rig.refused("db", find(search("coffee"))).0, 291);
+    assert_eq!(rig.rejected("db", find(search("coffee"))).0, 291);
 }
 
 #[test]
@@ -147,8 +147,8 @@ fn compound_text_index_requires_prefix_equality() {
     let find = |a: Bson| doc! {"find": "c", "filter": {"a": a, "$text": {"$search": "cakes"}}};
     assert_eq!(ids(&rig.ok("db", find(2.into()))), [2]);
     assert_eq!(ids(&rig.ok("db", find(Bson::Null))), [3]);
-    assert_eq!(rig.refused("db", find(doc! {"$gt": 0}.into())).0, 291);
-    assert_eq!(rig.refused("db", doc! {"find": "c", "filter": search("cake")}).0, 291);
+    assert_eq!(rig.rejected("db", find(doc! {"$gt": 0}.into())).0, 291);
+    assert_eq!(rig.rejected("db", doc! {"find": "c", "filter": search("cake")}).0, 291);
     let refused = rig.run("db", doc! {"insert": "c", "documents": [{"a": [1], "t": "x"}]});
     let error = refused.get_array("writeErrors").unwrap()[0].as_document().unwrap();
     assert_eq!(error.get_i32("code").unwrap(), 201);
@@ -176,7 +176,7 @@ fn text() -> impl Strategy<Value = String> {
     prop::collection::vec(word, 0..5).prop_map(|words| words.join(" "))
 }
 
-fn question() -> impl Strategy<Value = Document> {
+fn text_query() -> impl Strategy<Value = Document> {
     let sign = prop::sample::select(vec!["", "", "-", "\"", "-\""]);
     let part = (sign, text()).prop_map(|(sign, text)| match sign.ends_with('"') {
         true => format!("{sign}{text}\""),
@@ -198,7 +198,7 @@ proptest! {
     #[test]
     fn text_index_matches_full_scan(
         texts in prop::collection::vec((text(), text(), 0..3_i32), 0..10),
-        questions in prop::collection::vec((question(), prop::option::of(0..3_i32)), 6),
+        queries in prop::collection::vec((text_query(), prop::option::of(0..3_i32)), 6),
     ) {
         let rig = Rig::new();
         index(&rig, doc! {"key": {"t": "text", "u.v": "text"}, "name": "t", "weights": {"t": 3}});
@@ -212,11 +212,11 @@ proptest! {
         let view = rig.server.groups().replicated().documents.view();
         let collection = view.catalog().find_by_name("db", "c").unwrap();
         let rules = collection.indexes.iter().find_map(|index| index.spec.text_rules()).unwrap();
-        for (mut filter, a) in questions {
+        for (mut filter, a) in queries {
             filter.extend(a.map(|a| doc! {"a": a}).unwrap_or_default());
             let parsed = DocBuf::from(&filter);
             let parsed = Filter::parse_query(parsed.as_raw(), &Arc::new(Constants::default()));
-            let parsed = parsed.unwrap().searching(rules);
+            let parsed = parsed.unwrap().with_text_rules(rules);
             let matches = |doc: &&Document| parsed.matches(DocBuf::from(*doc).as_raw()).unwrap();
             let all = documents.iter().filter(matches).map(|doc| doc.get_i32("_id").unwrap());
             let found = rig.ok("db", doc! {"find": "c", "filter": &filter});

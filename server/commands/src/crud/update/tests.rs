@@ -185,7 +185,7 @@ fn invalid_statements_are_rejected() {
         (doc! {"q": {}, "u": {"$set": {"a": 1}}, "collation": {"locale": "xx"}}, 2),
         (doc! {"q": {"_id": 1}, "u": {"$set": {"_id": 2}}}, 66),
     ] {
-        let refused = rig.refused("db", doc! {"update": "c", "updates": [statement.clone()]});
+        let refused = rig.rejected("db", doc! {"update": "c", "updates": [statement.clone()]});
         assert_eq!(refused.0, code, "{statement} failed with: {}", refused.1);
     }
     assert_eq!(numbers(&rig), [0, 10, 20, 30, 40]);
@@ -197,7 +197,7 @@ fn unique_violation_is_write_error() {
     rig.create("db", "c", doc! {});
     rig.index("db", "c", doc! {"v": 2, "key": {"u": 1}, "name": "u_1", "unique": true});
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1, "u": 1}, {"_id": 2, "u": 2}]});
-    let (code, message) = rig.refused(
+    let (code, message) = rig.rejected(
         "db",
         doc! {"update": "c", "updates": [{"q": {"_id": 2}, "u": {"$set": {"u": 1}}}]},
     );
@@ -212,7 +212,7 @@ fn unique_violation_is_write_error() {
 fn upsert_with_existing_id_is_duplicate() {
     let rig = filled();
     let statement = doc! {"q": {"_id": 1, "n": 99}, "u": {"$set": {"b": 1}}, "upsert": true};
-    assert_eq!(rig.refused("db", doc! {"update": "c", "updates": [statement]}).0, 11000);
+    assert_eq!(rig.rejected("db", doc! {"update": "c", "updates": [statement]}).0, 11000);
 }
 
 #[test]
@@ -234,7 +234,7 @@ fn partial_unique_index_checks_only_members() {
     ];
     rig.ok("db", doc! {"insert": "c", "documents": documents});
     let activate = doc! {"q": {"_id": 2}, "u": {"$set": {"active": true}}};
-    let refused = rig.refused("db", doc! {"update": "c", "updates": [activate.clone()]});
+    let refused = rig.rejected("db", doc! {"update": "c", "updates": [activate.clone()]});
     assert_eq!(refused.0, 11000);
     update(&rig, doc! {"q": {"_id": 1}, "u": {"$set": {"active": false}}});
     assert_eq!(update(&rig, activate), doc! {"n": 1, "nModified": 1, "ok": 1.0});

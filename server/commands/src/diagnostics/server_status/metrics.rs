@@ -1,6 +1,6 @@
 //! `serverStatus` sections with operation counters, latencies, and document and cursor metrics.
 
-use super::shown;
+use super::saturating_i64;
 use quire_bson::DocBuilder;
 use quire_context::Context;
 use quire_memory::{SpillCounts, SpillingStage};
@@ -9,7 +9,7 @@ use quire_telemetry::counters::Latency;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 pub(super) fn append_counter(b: &mut DocBuilder, name: &str, counter: &AtomicU64) {
-    b.append_i64(name, shown(counter.load(Ordering::Relaxed)));
+    b.append_i64(name, saturating_i64(counter.load(Ordering::Relaxed)));
 }
 
 pub(super) fn operations(b: &mut DocBuilder, context: &Context<'_>) {
@@ -83,15 +83,18 @@ fn spills(b: &mut DocBuilder, context: &Context<'_>) {
     let spilled = |stage| context.server.workspace().memory.spilled.of(stage);
     b.append_with("group", |b| {
         let SpillCounts { spills, records, bytes } = spilled(SpillingStage::Group);
-        b.append_i64("spilledDataStorageSize", shown(bytes));
-        b.append_i64("spilledRecords", shown(records));
-        b.append_i64("spills", shown(spills));
+        b.append_i64("spilledDataStorageSize", saturating_i64(bytes));
+        b.append_i64("spilledRecords", saturating_i64(records));
+        b.append_i64("spills", saturating_i64(spills));
     });
     b.append_with("lookup", |b| {
-        b.append_i64("hashLookupSpillToDisk", shown(spilled(SpillingStage::Lookup).spills));
+        b.append_i64(
+            "hashLookupSpillToDisk",
+            saturating_i64(spilled(SpillingStage::Lookup).spills),
+        );
     });
     b.append_with("sort", |b| {
-        b.append_i64("spillToDisk", shown(spilled(SpillingStage::Sort).spills));
+        b.append_i64("spillToDisk", saturating_i64(spilled(SpillingStage::Sort).spills));
     });
 }
 
@@ -101,24 +104,24 @@ fn commands(b: &mut DocBuilder, context: &Context<'_>) {
     let server = context.server;
     let counted = server.counters().by_command.lock().clone();
     let offered = |command: &CommandProperties| {
-        command.is_offered(server.facts().persona, server.parameters())
+        command.is_offered(server.facts().emulated_version, server.parameters())
     };
     for command in server.commands().all().into_iter().filter(|command| offered(command)) {
         let (total, failed) = counted.get(command.name).copied().unwrap_or_default();
         b.append_with(command.name, |b| {
-            b.append_i64("failed", shown(failed));
-            b.append_i64("total", shown(total));
+            b.append_i64("failed", saturating_i64(failed));
+            b.append_i64("total", saturating_i64(total));
         });
     }
 }
 
 fn cursors(b: &mut DocBuilder, context: &Context<'_>) {
     let counts = context.server.cursors().counts();
-    b.append_i64("timedOut", shown(counts.timed_out));
-    b.append_i64("totalOpened", shown(counts.total_opened));
+    b.append_i64("timedOut", saturating_i64(counts.timed_out));
+    b.append_i64("totalOpened", saturating_i64(counts.total_opened));
     b.append_with("open", |b| {
-        b.append_i64("noTimeout", shown(counts.no_timeout));
-        b.append_i64("pinned", shown(counts.pinned));
-        b.append_i64("total", shown(counts.open));
+        b.append_i64("noTimeout", saturating_i64(counts.no_timeout));
+        b.append_i64("pinned", saturating_i64(counts.pinned));
+        b.append_i64("total", saturating_i64(counts.open));
     });
 }

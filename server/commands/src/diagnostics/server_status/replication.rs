@@ -5,7 +5,7 @@ use crate::replica_set::ROLLBACK_ID;
 use quire_bson::{DocBuilder, RawValue};
 use quire_consensus::Retention;
 use quire_context::Context;
-use quire_replset::hello::HelloSpelling;
+use quire_replset::hello::HelloVariant;
 
 pub(super) const NAME: &str = "repl";
 pub(super) const OPLOG: &str = "oplogTruncation";
@@ -17,7 +17,7 @@ pub(super) fn member(b: &mut DocBuilder, context: &Context<'_>) {
     let Some(set) = server.replica_set() else { return };
     let topology = server.topology();
     b.append_bson("topologyVersion", &topology.version(topology.counter()));
-    let spelling = HelloSpelling::Hello;
+    let spelling = HelloVariant::Hello;
     handshake::append_set(b, set, &set.local_status(), context.client, spelling);
     b.append_i32("rbid", ROLLBACK_ID);
 }

@@ -1,7 +1,7 @@
 //! The `transactions` section of `serverStatus`: retryable writes and multi-document transactions.
 
 use super::metrics::append_counter;
-use super::shown;
+use super::saturating_i64;
 use quire_bson::DocBuilder;
 use quire_context::Context;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -26,7 +26,7 @@ pub(super) fn transactions(b: &mut DocBuilder, context: &Context<'_>) {
         ("totalCommitted", committed),
         ("totalStarted", started),
     ] {
-        b.append_i64(name, shown(n));
+        b.append_i64(name, saturating_i64(n));
     }
     // Only cross-shard transactions are prepared.
     for name in [

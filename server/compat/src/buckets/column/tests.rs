@@ -1,5 +1,5 @@
-use super::super::unpacking::Allowance;
-use super::expanded;
+use super::super::unpack::UnpackBudget;
+use super::decompress;
 use quire_bson::{Bson, DateTime, Document, ObjectId, bson, doc};
 
 /// The missing-value marker for 20-bit slots.
@@ -21,7 +21,7 @@ fn value(value: impl Into<Bson>) -> Vec<u8> {
 #[track_caller]
 fn read(parts: &[Vec<u8>]) -> Document {
     let column = [parts.concat(), vec![0]].concat();
-    expanded(&column, &mut Allowance::default()).unwrap().as_raw().to_document()
+    decompress(&column, &mut UnpackBudget::default()).unwrap().as_raw().to_document()
 }
 
 /// Deltas are zigzag-encoded: 2 means +1, 1 means -1.
@@ -59,11 +59,11 @@ fn decodes_run_length_and_extended_selectors() {
     assert_eq!((all.len(), all.get("1")), (8, Some(&Bson::Int64(24))));
     // A small input must not expand to too many measurements.
     let endless = [value(true), repeated.repeat(600), vec![0]].concat();
-    assert!(expanded(&endless, &mut Allowance::default()).is_err());
+    assert!(decompress(&endless, &mut UnpackBudget::default()).is_err());
     // Columns of empty values also count against the limit.
-    let mut allowance = Allowance::default();
+    let mut allowance = UnpackBudget::default();
     let nothing = [value(Bson::Null), repeated.repeat(500), vec![0]].concat();
-    assert!((0..1000).any(|_| expanded(&nothing, &mut allowance).is_err()));
+    assert!((0..1000).any(|_| decompress(&nothing, &mut allowance).is_err()));
 }
 
 #[test]
@@ -88,16 +88,19 @@ fn decodes_interleaved_documents() {
 #[test]
 fn malformed_column_is_rejected() {
     let whole = [value("ab"), vec![0x81], word([2, 0, 1]), word([0; 3]), vec![0]].concat();
-    assert!(expanded(&whole, &mut Allowance::default()).is_ok());
+    assert!(decompress(&whole, &mut UnpackBudget::default()).is_ok());
     for end in 0..whole.len() {
-        assert!(expanded(&whole[..end], &mut Allowance::default()).is_err(), "truncated at {end}");
+        assert!(
+            decompress(&whole[..end], &mut UnpackBudget::default()).is_err(),
+            "truncated at {end}"
+        );
     }
-    for place in 0..whole.len() {
+    for offset in 0..whole.len() {
         for change in [1, 0x80, 0xFF] {
             let mut damaged = whole.clone();
-            damaged[place] ^= change;
+            damaged[offset] ^= change;
             // Any result is acceptable except a panic.
-            let _ = expanded(&damaged, &mut Allowance::default());
+            let _ = decompress(&damaged, &mut UnpackBudget::default());
         }
     }
 }

@@ -28,14 +28,16 @@ pub(crate) enum DialError {
     /// The peer rejected the handshake.
     Rejected { code: i32, message: String },
     /// The peer is not the expected member, or failed to prove its identity.
-    Stranger(String),
+    Unverified(String),
 }
 
 impl fmt::Display for DialError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             DialError::Refused => write!(f, "Connection refused"),
-            DialError::Unreachable(text) | DialError::Broken(text) | DialError::Stranger(text) => {
+            DialError::Unreachable(text)
+            | DialError::Broken(text)
+            | DialError::Unverified(text) => {
                 write!(f, "{text}")
             }
             DialError::Rejected { code, message } => write!(f, "{message} ({code})"),
@@ -56,35 +58,35 @@ impl DialError {
             DialError::Unreachable(_) => "unreachable",
             DialError::Broken(_) => "broken",
             DialError::Rejected { .. } => "rejected",
-            DialError::Stranger(_) => "stranger",
+            DialError::Unverified(_) => "stranger",
         }
     }
 }
 
 /// A host name with its pending DNS lookup. Lookups cannot be cancelled, so a pending one is
 /// reused; otherwise an unresponsive resolver would exhaust the blocking threads.
-pub(super) struct Name {
+pub(super) struct HostResolver {
     host: String,
     running: Option<JoinHandle<io::Result<Vec<SocketAddr>>>>,
 }
 
-impl Name {
-    pub(super) fn of(host: &str) -> Name {
-        Name { host: host.to_owned(), running: None }
+impl HostResolver {
+    pub(super) fn of(host: &str) -> HostResolver {
+        HostResolver { host: host.to_owned(), running: None }
     }
 
     pub(super) fn host(&self) -> &str {
         &self.host
     }
 
-    async fn addresses(&mut self, patience: Duration) -> Result<Vec<SocketAddr>, DialError> {
+    async fn addresses(&mut self, time_limit: Duration) -> Result<Vec<SocketAddr>, DialError> {
         let host = &self.host;
         let look_up = || {
             let host = host.clone();
             tokio::spawn(async move { lookup_host(host).await.map(Iterator::collect) })
         };
         let running = self.running.get_or_insert_with(look_up);
-        let why = match timeout(patience, running).await {
+        let why = match timeout(time_limit, running).await {
             Ok(found) => {
                 self.running = None;
                 match found {
@@ -100,55 +102,60 @@ impl Name {
 }
 
 /// Resolves `host:port` again and connects to it.
-pub(super) async fn reach(name: &mut Name, timing: &Timing) -> Result<TcpStream, DialError> {
+pub(super) async fn connect(
+    name: &mut HostResolver,
+    timing: &Timing,
+) -> Result<TcpStream, DialError> {
     let resolved = name.addresses(timing.connect_max).await?;
-    reach_any(resolved, timing).await
+    connect_any(resolved, timing).await
 }
 
 /// Connects back to a peer, using only resolved addresses that match `caller`, its source address.
 /// Fails if the host it claims resolves elsewhere.
-pub(super) async fn reach_back(
-    name: &mut Name,
+pub(super) async fn connect_back(
+    name: &mut HostResolver,
     caller: Option<IpAddr>,
     timing: &Timing,
 ) -> Result<TcpStream, DialError> {
     let mut resolved = name.addresses(timing.connect_max).await?;
-    resolved.retain(|address| caller.is_some_and(|caller| is_one_host(address.ip(), caller)));
+    resolved.retain(|address| caller.is_some_and(|caller| is_same_host(address.ip(), caller)));
     if resolved.is_empty() {
         let text = "the peer's source address does not match the host it claims";
-        return Err(DialError::Stranger(text.to_owned()));
+        return Err(DialError::Unverified(text.to_owned()));
     }
-    reach_any(resolved, timing).await
+    connect_any(resolved, timing).await
 }
 
-fn is_one_host(one: IpAddr, other: IpAddr) -> bool {
+fn is_same_host(one: IpAddr, other: IpAddr) -> bool {
     let (one, other) = (one.to_canonical(), other.to_canonical());
     one == other || (one.is_loopback() && other.is_loopback())
 }
 
-async fn reach_any(resolved: Vec<SocketAddr>, timing: &Timing) -> Result<TcpStream, DialError> {
+async fn connect_any(resolved: Vec<SocketAddr>, timing: &Timing) -> Result<TcpStream, DialError> {
     let share = u32::try_from(resolved.len()).unwrap_or(1).max(1);
     let mut failure = None;
     for address in resolved {
-        match reach_address(address, timing.connect_max / share, timing).await {
+        match connect_address(address, timing.connect_max / share, timing).await {
             Ok(stream) => return Ok(stream),
             // Report `Refused` only if every address refuses.
             Err(DialError::Refused) if failure.is_some() => {}
             Err(other) => failure = Some(other),
         }
     }
-    Err(failure.unwrap_or_else(|| DialError::Unreachable("the host name resolved to no addresses".to_owned())))
+    Err(failure.unwrap_or_else(|| {
+        DialError::Unreachable("the host name resolved to no addresses".to_owned())
+    }))
 }
 
 /// Connects to an already resolved address.
-pub(super) async fn reach_address(
+pub(super) async fn connect_address(
     address: SocketAddr,
-    patience: Duration,
+    time_limit: Duration,
     timing: &Timing,
 ) -> Result<TcpStream, DialError> {
-    match timeout(patience, TcpStream::connect(address)).await {
+    match timeout(time_limit, TcpStream::connect(address)).await {
         Ok(Ok(stream)) => {
-            prepare(&stream, timing);
+            set_socket_options(&stream, timing);
             Ok(stream)
         }
         Ok(Err(error)) if error.kind() == io::ErrorKind::ConnectionRefused => {
@@ -173,7 +180,7 @@ pub(super) async fn encrypt(
         Ok(Err(error))
             if matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::InvalidInput) =>
         {
-            Err(DialError::Stranger(format!("TLS handshake with {host} failed: {error}")))
+            Err(DialError::Unverified(format!("TLS handshake with {host} failed: {error}")))
         }
         Ok(Err(error)) => Err(DialError::Broken(error.to_string())),
         Err(_) => Err(DialError::Unreachable("timed out waiting for a handshake reply".to_owned())),
@@ -182,7 +189,7 @@ pub(super) async fn encrypt(
 
 /// Sets socket options, best effort: a failure only adds latency or delays the detection of a dead
 /// host.
-fn prepare(stream: &TcpStream, timing: &Timing) {
+fn set_socket_options(stream: &TcpStream, timing: &Timing) {
     let _ = stream.set_nodelay(true);
     // This timeout covers unacknowledged data, and links send keepalives continuously.
     let millis = u32::try_from(timing.silence_max.as_millis()).unwrap_or(u32::MAX);
@@ -190,7 +197,7 @@ fn prepare(stream: &TcpStream, timing: &Timing) {
 }
 
 /// Describes a connection error for humans, with clearer text for end of file and timeouts.
-pub(super) fn in_words(error: &io::Error) -> String {
+pub(super) fn describe_error(error: &io::Error) -> String {
     match error.kind() {
         io::ErrorKind::UnexpectedEof => "connection closed by peer".to_owned(),
         io::ErrorKind::TimedOut => "connection timed out".to_owned(),

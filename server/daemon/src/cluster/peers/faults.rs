@@ -12,7 +12,7 @@ use std::time::Duration;
 pub(super) struct Faults(Option<Arc<FailPoints>>);
 
 /// What to do with an outgoing batch of messages.
-pub(super) enum Passage {
+pub(super) enum SendAction {
     Now,
     After(Duration),
     Cut,
@@ -32,32 +32,32 @@ impl Faults {
     ) -> Option<PeerFault> {
         let point = &self.0.as_ref()?.quire_peer_traffic;
         let entered =
-            point.enter_if(|traffic| traffic.concerns(direction, host, kind_of(message)))?;
+            point.enter_if(|traffic| traffic.applies_to(direction, host, kind_of(message)))?;
         Some(entered.fault)
     }
 
     /// Removes dropped messages from an outgoing batch, and returns what to do with the rest.
-    pub(super) fn leave(&self, host: &str, batch: &mut Vec<Message>) -> Passage {
+    pub(super) fn filter_outgoing(&self, host: &str, batch: &mut Vec<Message>) -> SendAction {
         let is_off = |points: &Arc<FailPoints>| !points.quire_peer_traffic.is_on();
         if self.0.as_ref().is_none_or(is_off) {
-            return Passage::Now;
+            return SendAction::Now;
         }
-        let mut passage = Passage::Now;
+        let mut action = SendAction::Now;
         batch.retain(|message| match self.fault(TrafficDirection::Out, host, message) {
             None => true,
             Some(PeerFault::Drop) => false,
             Some(PeerFault::Delay(delay)) => {
-                if matches!(passage, Passage::Now) {
-                    passage = Passage::After(delay);
+                if matches!(action, SendAction::Now) {
+                    action = SendAction::After(delay);
                 }
                 true
             }
             Some(PeerFault::Cut) => {
-                passage = Passage::Cut;
+                action = SendAction::Cut;
                 false
             }
         });
-        passage
+        action
     }
 
     /// Returns whether the fail point blocks connections with this member.
@@ -72,13 +72,15 @@ fn kind_of(message: &Message) -> PeerMessage {
     let consensus = match message {
         Message::Consensus(consensus) => consensus.kind,
         Message::Progress { .. } => return PeerMessage::Progress,
-        Message::CopyFetch { .. }
-        | Message::CopyChunk { .. }
-        | Message::CopyRefused { .. }
+        Message::SnapshotFetch { .. }
+        | Message::SnapshotChunk { .. }
+        | Message::SnapshotRejected { .. }
         | Message::ResyncRequest { .. }
         | Message::ResyncGrant { .. }
-        | Message::CopyDone { .. } => return PeerMessage::Copy,
-        Message::WhereAreYou { .. } | Message::HereIAm { .. } => return PeerMessage::Vote,
+        | Message::SnapshotDone { .. } => return PeerMessage::Copy,
+        Message::PositionRequest { .. } | Message::PositionReport { .. } => {
+            return PeerMessage::Vote;
+        }
         Message::Gossip(_) => return PeerMessage::Gossip,
     };
     match consensus {
@@ -88,7 +90,7 @@ fn kind_of(message: &Message) -> PeerMessage {
         | ConsensusKind::VoteResponse
         | ConsensusKind::PreVote
         | ConsensusKind::PreVoteResponse => PeerMessage::Vote,
-        ConsensusKind::CopyOffer => PeerMessage::Copy,
+        ConsensusKind::SnapshotOffer => PeerMessage::Copy,
         ConsensusKind::TimeoutNow => PeerMessage::Handover,
     }
 }

@@ -61,7 +61,7 @@ impl Frames {
     }
 
     /// Returns the buffer with spare capacity for a socket read. Callers must only append to it.
-    pub(super) fn room(&mut self) -> &mut Vec<u8> {
+    pub(super) fn read_buffer(&mut self) -> &mut Vec<u8> {
         if self.start > 0 {
             self.bytes.drain(..self.start);
             self.start = 0;
@@ -92,7 +92,7 @@ mod tests {
             let mut frames = Frames::default();
             let mut received = Vec::new();
             for piece in stream.chunks(step) {
-                frames.room().extend_from_slice(piece);
+                frames.read_buffer().extend_from_slice(piece);
                 while let Some(frame) = frames.next().expect("no frame is too long") {
                     received.push(frame.to_vec());
                 }
@@ -106,7 +106,7 @@ mod tests {
         let announce = |length: usize| {
             let mut frames = Frames::default();
             let length = u32::try_from(length).expect("fits");
-            frames.room().extend_from_slice(&length.to_be_bytes());
+            frames.read_buffer().extend_from_slice(&length.to_be_bytes());
             frames.next().map(|frame| frame.map(<[u8]>::to_vec))
         };
         assert_eq!(announce(MESSAGE_BYTES_MAX), Ok(None));
@@ -119,10 +119,16 @@ mod tests {
     fn buffer_grows_on_arrival_and_shrinks() {
         let mut frames = Frames::default();
         let long = 8 << 20;
-        frames.room().extend_from_slice(&u32::try_from(long).expect("fits").to_be_bytes());
-        assert!(frames.room().capacity() < 64 << 10, "the announced length is not allocated");
-        frames.room().extend_from_slice(&vec![1; long]);
+        frames.read_buffer().extend_from_slice(&u32::try_from(long).expect("fits").to_be_bytes());
+        assert!(
+            frames.read_buffer().capacity() < 64 << 10,
+            "the announced length is not allocated"
+        );
+        frames.read_buffer().extend_from_slice(&vec![1; long]);
         assert_eq!(frames.next().expect("whole").map(<[u8]>::len), Some(long));
-        assert!(frames.room().capacity() < 64 << 10, "the buffer of a long frame is released");
+        assert!(
+            frames.read_buffer().capacity() < 64 << 10,
+            "the buffer of a long frame is released"
+        );
     }
 }

@@ -4,7 +4,7 @@
 //! depends on the key.
 
 use super::dial::DialError;
-use super::hello::{self, Challenge, Opening, PeerHello, PeerStatus, Purpose, Testimony};
+use super::hello::{self, Challenge, Opening, PeerAttestation, PeerHello, PeerStatus, Purpose};
 use super::proof::{self, Side, Transcript};
 use super::{Identity, Timing};
 use quire_bson::{DocBuf, DocBuilder};
@@ -22,20 +22,20 @@ const MESSAGE_BYTES_MAX: usize = 4096;
 
 /// Why the acceptor did not complete a handshake.
 #[derive(Debug)]
-pub(super) enum Unwelcome {
+pub(super) enum AcceptHandshakeError {
     /// The opener was rejected. The string is a short reason, used to rate-limit log messages.
-    Refused(&'static str, CommandError),
+    Rejected(&'static str, CommandError),
     Lost(io::Error),
 }
 
-impl From<io::Error> for Unwelcome {
-    fn from(error: io::Error) -> Unwelcome {
-        Unwelcome::Lost(error)
+impl From<io::Error> for AcceptHandshakeError {
+    fn from(error: io::Error) -> AcceptHandshakeError {
+        AcceptHandshakeError::Lost(error)
     }
 }
 
 /// The opener's parameters for one handshake.
-pub(super) struct HandshakeCall {
+pub(super) struct HandshakeParams {
     pub(super) purpose: Purpose,
     /// The node id that the acceptor must have. `None` accepts any node.
     pub(super) expected: Option<u64>,
@@ -43,35 +43,39 @@ pub(super) struct HandshakeCall {
     pub(super) about: Option<u64>,
 }
 
-impl HandshakeCall {
+impl HandshakeParams {
     /// Creates the parameters with a fresh random nonce.
-    pub(super) fn new(purpose: Purpose, expected: Option<u64>) -> Result<HandshakeCall, DialError> {
-        let nonce = proof::nonce().ok_or_else(|| DialError::Broken("failed to generate a random nonce".to_owned()))?;
-        Ok(HandshakeCall { purpose, expected, nonce, about: None })
+    pub(super) fn new(
+        purpose: Purpose,
+        expected: Option<u64>,
+    ) -> Result<HandshakeParams, DialError> {
+        let nonce = proof::nonce()
+            .ok_or_else(|| DialError::Broken("failed to generate a random nonce".to_owned()))?;
+        Ok(HandshakeParams { purpose, expected, nonce, about: None })
     }
 }
 
 /// Runs the opener's side of the handshake and returns the acceptor's hello.
-pub(super) async fn introduce<S: AsyncRead + AsyncWrite + Unpin>(
+pub(super) async fn initiate<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     (identity, host): (&Identity, String),
-    HandshakeCall { purpose, expected, nonce, about }: HandshakeCall,
+    HandshakeParams { purpose, expected, nonce, about }: HandshakeParams,
     timing: &Timing,
 ) -> Result<PeerHello, DialError> {
     let set_name = identity.set_name.clone();
     let opening = Opening { purpose, set_name, node: identity.node, host, nonce, about };
-    let mut asking = Asking { stream, frames: FrameBuffer::new(), timing, asked: 0 };
+    let mut asking = OpenerConnection { stream, frames: FrameBuffer::new(), timing, request_id: 0 };
     let answer = asking.ask(&opening.command()).await?;
-    let challenge = Challenge::parse(answer.body()).map_err(nonsense)?;
+    let challenge = Challenge::parse(answer.body()).map_err(invalid_reply)?;
     if expected.is_some_and(|expected| expected != challenge.node) {
         let text = "the host has a different node id than the configured member; its data directory may \
              have been replaced";
-        return Err(DialError::Stranger(text.to_owned()));
+        return Err(DialError::Unverified(text.to_owned()));
     }
     let keys = &identity.keys;
-    if challenge.keyed && keys.is_empty() || keys.are_asked_for() && !challenge.proves {
+    if challenge.keyed && keys.is_empty() || keys.are_required() && !challenge.proves {
         let text = "only one of the two members has a key file";
-        return Err(DialError::Stranger(text.to_owned()));
+        return Err(DialError::Unverified(text.to_owned()));
     }
     let transcript = Transcript {
         opener: identity.node,
@@ -82,31 +86,35 @@ pub(super) async fn introduce<S: AsyncRead + AsyncWrite + Unpin>(
     let proof = identity.keys.prove(Side::Opener, &transcript);
     let answer = asking.ask(&hello::proof_command(proof)).await?;
     let proven = hello::proof(answer.body());
-    if !identity.keys.believe(Side::Acceptor, &transcript, proven) {
-        return Err(DialError::Stranger("the peer failed key file authentication".to_owned()));
+    if !identity.keys.verify(Side::Acceptor, &transcript, proven) {
+        return Err(DialError::Unverified("the peer failed key file authentication".to_owned()));
     }
-    PeerHello::parse(challenge.node, answer.body()).map_err(nonsense)
+    PeerHello::parse(challenge.node, answer.body()).map_err(invalid_reply)
 }
 
-fn nonsense(error: CommandError) -> DialError {
+fn invalid_reply(error: CommandError) -> DialError {
     DialError::Broken(format!("invalid handshake reply: {}", error.message()))
 }
 
 /// The opener's connection: sends handshake commands and reads their replies.
-struct Asking<'a, S> {
+struct OpenerConnection<'a, S> {
     stream: &'a mut S,
     frames: FrameBuffer,
     timing: &'a Timing,
-    asked: i32,
+    request_id: i32,
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> Asking<'_, S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> OpenerConnection<'_, S> {
     async fn ask(&mut self, command: &DocBuf) -> Result<ClientReply, DialError> {
-        let patience = self.timing.answer_max;
-        let answer = match timeout(patience, self.exchange(command)).await {
+        let reply_timeout = self.timing.answer_max;
+        let answer = match timeout(reply_timeout, self.exchange(command)).await {
             Ok(Ok(answer)) => answer,
             Ok(Err(error)) => return Err(DialError::Broken(error.to_string())),
-            Err(_) => return Err(DialError::Unreachable("timed out waiting for a handshake reply".to_owned())),
+            Err(_) => {
+                return Err(DialError::Unreachable(
+                    "timed out waiting for a handshake reply".to_owned(),
+                ));
+            }
         };
         let body = answer.body();
         if body.get("ok").and_then(quire_bson::as_exact_i64) == Some(1) {
@@ -121,10 +129,14 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Asking<'_, S> {
     }
 
     async fn exchange(&mut self, command: &DocBuf) -> io::Result<ClientReply> {
-        self.asked = self.asked.wrapping_add(1);
+        self.request_id = self.request_id.wrapping_add(1);
         let body = command.as_raw();
-        let request =
-            MsgRequest { request_id: self.asked, flags: MessageFlags::NONE, body, sequences: &[] };
+        let request = MsgRequest {
+            request_id: self.request_id,
+            flags: MessageFlags::NONE,
+            body,
+            sequences: &[],
+        };
         let mut out = Vec::new();
         request.write(&mut out);
         self.stream.write_all(&out).await?;
@@ -136,49 +148,49 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Asking<'_, S> {
 
 /// Runs the acceptor's side of the handshake, starting from the opener's first command. Sends the
 /// error reply if the opener is rejected.
-pub(super) async fn welcome<S: AsyncRead + AsyncWrite + Unpin>(
+pub(super) async fn respond<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     frames: &mut FrameBuffer,
     first: &Request,
     (identity, status): (&Identity, Result<PeerStatus, CommandError>),
-    testify: impl Fn(&Opening) -> Testimony,
+    attest: impl Fn(&Opening) -> PeerAttestation,
     timing: &Timing,
-) -> Result<Opening, Unwelcome> {
-    let mut answering = Answering { stream, frames, answered: 0 };
-    let welcomed = answering.welcome(first, identity, status, testify);
-    match timeout(timing.welcome_max, welcomed).await {
+) -> Result<Opening, AcceptHandshakeError> {
+    let mut answering = AcceptorConnection { stream, frames, reply_id: 0 };
+    let welcomed = answering.respond(first, identity, status, attest);
+    match timeout(timing.incoming_handshake_max, welcomed).await {
         Ok(welcomed) => welcomed,
-        Err(_) => Err(Unwelcome::Lost(io::ErrorKind::TimedOut.into())),
+        Err(_) => Err(AcceptHandshakeError::Lost(io::ErrorKind::TimedOut.into())),
     }
 }
 
-struct Answering<'a, S> {
+struct AcceptorConnection<'a, S> {
     stream: &'a mut S,
     frames: &'a mut FrameBuffer,
-    answered: i32,
+    reply_id: i32,
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> Answering<'_, S> {
-    async fn welcome(
+impl<S: AsyncRead + AsyncWrite + Unpin> AcceptorConnection<'_, S> {
+    async fn respond(
         &mut self,
         first: &Request,
         identity: &Identity,
         status: Result<PeerStatus, CommandError>,
-        testify: impl Fn(&Opening) -> Testimony,
-    ) -> Result<Opening, Unwelcome> {
+        attest: impl Fn(&Opening) -> PeerAttestation,
+    ) -> Result<Opening, AcceptHandshakeError> {
         let (opening, status, nonce) = match admit(first, identity, status) {
             Ok(admitted) => admitted,
             Err((reason, error)) => {
-                return Err(self.refuse(first.reply_to(), reason, error).await);
+                return Err(self.reject(first.reply_to(), reason, error).await);
             }
         };
-        let (keyed, proves) = (identity.keys.are_asked_for(), !identity.keys.is_empty());
+        let (keyed, proves) = (identity.keys.are_required(), !identity.keys.is_empty());
         let challenge = Challenge { node: identity.node, nonce, keyed, proves };
         self.answer(first.reply_to(), |doc| challenge.append(doc)).await?;
         let message = next_message(self.stream, self.frames).await?;
         let second = match decode(message, DecodeLimits::default()) {
             Ok(second) => second,
-            Err(Rejected::Refused(refusal)) => return Err(invalid(format!("{refusal:?}")).into()),
+            Err(Rejected::WithReply(refusal)) => return Err(invalid(format!("{refusal:?}")).into()),
             Err(Rejected::Closed(violation)) => return Err(invalid(violation).into()),
         };
         let transcript = Transcript {
@@ -188,22 +200,22 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Answering<'_, S> {
             acceptor_nonce: nonce,
         };
         if let Err((reason, error)) = check_proof(&second, identity, &transcript) {
-            return Err(self.refuse(second.reply_to(), reason, error).await);
+            return Err(self.reject(second.reply_to(), reason, error).await);
         }
         let (set_name, process) = (identity.set_name.clone(), identity.process);
-        let testimony = testify(&opening);
-        let hello = PeerHello { node: identity.node, set_name, process, status, testimony };
+        let attestation = attest(&opening);
+        let hello = PeerHello { node: identity.node, set_name, process, status, attestation };
         let proof = identity.keys.prove(Side::Acceptor, &transcript);
         self.answer(second.reply_to(), |doc| hello.append(proof, doc)).await?;
         Ok(opening)
     }
 
-    async fn refuse(
+    async fn reject(
         &mut self,
         reply_to: ReplyTo,
         reason: &'static str,
         error: CommandError,
-    ) -> Unwelcome {
+    ) -> AcceptHandshakeError {
         let body = quire_request::reply::error_reply(&error);
         let copy = |doc: &mut DocBuilder| {
             for element in body.as_raw() {
@@ -211,8 +223,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Answering<'_, S> {
             }
         };
         match self.answer(reply_to, copy).await {
-            Ok(()) => Unwelcome::Refused(reason, error),
-            Err(lost) => Unwelcome::Lost(lost),
+            Ok(()) => AcceptHandshakeError::Rejected(reason, error),
+            Err(lost) => AcceptHandshakeError::Lost(lost),
         }
     }
 
@@ -221,15 +233,15 @@ impl<S: AsyncRead + AsyncWrite + Unpin> Answering<'_, S> {
         reply_to: ReplyTo,
         fill: impl FnOnce(&mut DocBuilder),
     ) -> io::Result<()> {
-        self.answered = self.answered.wrapping_add(1);
+        self.reply_id = self.reply_id.wrapping_add(1);
         let mut out = Vec::new();
-        write_reply(&mut out, reply_to, self.answered, MESSAGE_BYTES_MAX, fill).map_err(invalid)?;
+        write_reply(&mut out, reply_to, self.reply_id, MESSAGE_BYTES_MAX, fill).map_err(invalid)?;
         self.stream.write_all(&out).await?;
         self.stream.flush().await
     }
 }
 
-type Refusal = (&'static str, CommandError);
+type HandshakeRejection = (&'static str, CommandError);
 
 /// Runs the checks that precede authentication: message size, syntax, readiness, set name and node
 /// id.
@@ -237,7 +249,7 @@ fn admit(
     first: &Request,
     identity: &Identity,
     status: Result<PeerStatus, CommandError>,
-) -> Result<(Opening, PeerStatus, proof::Nonce), Refusal> {
+) -> Result<(Opening, PeerStatus, proof::Nonce), HandshakeRejection> {
     if first.message_bytes() > MESSAGE_BYTES_MAX {
         let text = "handshake message exceeds the size limit";
         return Err(("malformed", CommandError::new(Code::ProtocolError, text)));
@@ -259,7 +271,10 @@ fn admit(
         return Err(("own id", CommandError::bad_value(text)));
     }
     let nonce = proof::nonce().ok_or_else(|| {
-        ("failed to generate a random nonce", CommandError::internal("failed to generate a random handshake nonce"))
+        (
+            "failed to generate a random nonce",
+            CommandError::internal("failed to generate a random handshake nonce"),
+        )
     })?;
     Ok((opening, status, nonce))
 }
@@ -268,9 +283,9 @@ fn check_proof(
     second: &Request,
     identity: &Identity,
     transcript: &Transcript,
-) -> Result<(), Refusal> {
+) -> Result<(), HandshakeRejection> {
     let proof = hello::parse_proof_command(second).map_err(|error| ("malformed", error))?;
-    if identity.keys.believe(Side::Opener, transcript, proof) {
+    if identity.keys.verify(Side::Opener, transcript, proof) {
         return Ok(());
     }
     Err(("wrong key", CommandError::new(Code::AuthenticationFailed, "Authentication failed.")))
@@ -284,7 +299,7 @@ async fn next_message<S: AsyncRead + Unpin>(
         if let Some(message) = frames.next_message(MESSAGE_BYTES_MAX).map_err(invalid)? {
             return Ok(message);
         }
-        if stream.read_buf(frames.room()).await? == 0 {
+        if stream.read_buf(frames.read_buffer()).await? == 0 {
             return Err(io::ErrorKind::UnexpectedEof.into());
         }
     }

@@ -4,13 +4,13 @@
 //! serve clients. The main link remains responsible for detecting a dead peer, and carries all
 //! messages while the heartbeat link is down.
 
-use super::dial::{DialError, MemberStream, Name};
-use super::handshake::{self, HandshakeCall};
+use super::callback_verification::LinkNonceGuard;
+use super::dial::{DialError, HostResolver, MemberStream};
+use super::handshake::{self, HandshakeParams};
 use super::hello::Purpose;
 use super::links::LinksShared;
 use super::outgoing::transmit;
 use super::registry::Peer;
-use super::vetting::Opened;
 use quire_failpoints::TrafficDirection;
 use std::io;
 use std::sync::Arc;
@@ -23,11 +23,11 @@ use tokio::task::{AbortHandle, JoinHandle};
 pub(super) struct HeartbeatThread {
     runtime: Option<Runtime>,
     /// The client runtime, used if the dedicated thread could not be started.
-    otherwise: Handle,
+    fallback: Handle,
 }
 
 impl HeartbeatThread {
-    pub(super) fn start(otherwise: Handle) -> HeartbeatThread {
+    pub(super) fn start(fallback: Handle) -> HeartbeatThread {
         let started =
             Builder::new_multi_thread().worker_threads(1).thread_name("peers").enable_all().build();
         let warn = |error: &io::Error| {
@@ -38,19 +38,19 @@ impl HeartbeatThread {
                 "Failed to start the heartbeat thread; heartbeats will share the client threads"
             );
         };
-        HeartbeatThread { runtime: started.inspect_err(warn).ok(), otherwise }
+        HeartbeatThread { runtime: started.inspect_err(warn).ok(), fallback }
     }
 
     fn handle(&self) -> &Handle {
-        self.runtime.as_ref().map_or(&self.otherwise, Runtime::handle)
+        self.runtime.as_ref().map_or(&self.fallback, Runtime::handle)
     }
 
     pub(super) fn spawn<T: Send + 'static>(
         &self,
         work: impl Future<Output = T> + Send + 'static,
-    ) -> Guarded<T> {
+    ) -> AbortOnDropTask<T> {
         let task = self.handle().spawn(work);
-        Guarded { abort: task.abort_handle(), task }
+        AbortOnDropTask { abort: task.abort_handle(), task }
     }
 }
 
@@ -65,12 +65,12 @@ impl Drop for HeartbeatThread {
 }
 
 /// A task handle that aborts the task when dropped.
-pub(super) struct Guarded<T> {
+pub(super) struct AbortOnDropTask<T> {
     pub(super) task: JoinHandle<T>,
     abort: AbortHandle,
 }
 
-impl<T> Drop for Guarded<T> {
+impl<T> Drop for AbortOnDropTask<T> {
     fn drop(&mut self) {
         self.abort.abort();
     }
@@ -80,7 +80,7 @@ impl<T> Drop for Guarded<T> {
 pub(super) async fn run(shared: Arc<LinksShared>, peer: Arc<Peer>) {
     let timing = shared.timing;
     let mut backoff = timing.backoff_min;
-    let mut name = Name::of(&peer.host);
+    let mut name = HostResolver::of(&peer.host);
     loop {
         if let Ok((stream, opened)) = open(&shared, &peer, &mut name).await {
             let since = Instant::now();
@@ -102,15 +102,15 @@ pub(super) async fn run(shared: Arc<LinksShared>, peer: Arc<Peer>) {
 async fn open(
     shared: &LinksShared,
     peer: &Peer,
-    name: &mut Name,
-) -> Result<(MemberStream, Opened), DialError> {
+    name: &mut HostResolver,
+) -> Result<(MemberStream, LinkNonceGuard), DialError> {
     if shared.faults.cut(TrafficDirection::Out, &peer.host) {
         return Err(DialError::cut());
     }
-    let mut stream = shared.reach(name, &shared.timing).await?;
+    let mut stream = shared.connect_peer(name, &shared.timing).await?;
     let us = (&shared.identity, shared.host());
-    let call = HandshakeCall::new(Purpose::Heartbeats, Some(peer.node))?;
-    let opened = shared.openings.begin(call.nonce);
-    handshake::introduce(&mut stream, us, call, &shared.timing).await?;
+    let call = HandshakeParams::new(Purpose::Heartbeats, Some(peer.node))?;
+    let opened = shared.openings.register(call.nonce);
+    handshake::initiate(&mut stream, us, call, &shared.timing).await?;
     Ok((stream, opened))
 }

@@ -32,14 +32,14 @@ pub(crate) fn opens_link(request: &Request) -> bool {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct PeerStatus {
     /// `None` if the member has no replica set configuration yet.
-    pub(crate) configuration: Option<ConfigurationAge>,
+    pub(crate) configuration: Option<ConfigurationVersion>,
     /// Whether the member holds no user data.
     pub(crate) empty: bool,
 }
 
 /// The version and term that order replica set configurations.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct ConfigurationAge {
+pub(crate) struct ConfigurationVersion {
     pub(crate) version: i64,
     pub(crate) term: i64,
 }
@@ -52,16 +52,16 @@ pub(crate) struct PeerHello {
     pub(crate) set_name: String,
     pub(crate) process: ObjectId,
     pub(crate) status: PeerStatus,
-    pub(super) testimony: Testimony,
+    pub(super) attestation: PeerAttestation,
 }
 
 /// A member's answers to a probe that verifies a link or a node.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Testimony {
+pub(super) struct PeerAttestation {
     /// Whether the member has opened a link with the nonce of the probe.
-    pub(super) opens: bool,
+    pub(super) opened_link: bool,
     /// Whether the member's configuration includes the node in the probe's `about` field.
-    pub(super) names: bool,
+    pub(super) in_configuration: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -126,15 +126,21 @@ impl Opening {
         if protocol != PROTOCOL {
             return Err(CommandError::new(
                 Code::IncompatibleServerVersion,
-                format!("unsupported peer protocol version {protocol}: this member uses version \
-                     {PROTOCOL}"),
+                format!(
+                    "unsupported peer protocol version {protocol}: this member uses version \
+                     {PROTOCOL}"
+                ),
             ));
         }
         let purpose = match text(command, "purpose", 16)? {
             "link" => Purpose::Link,
             "heartbeats" => Purpose::Heartbeats,
             "probe" => Purpose::Probe,
-            _ => return Err(CommandError::bad_value("'purpose' must be 'link', 'heartbeats' or 'probe'")),
+            _ => {
+                return Err(CommandError::bad_value(
+                    "'purpose' must be 'link', 'heartbeats' or 'probe'",
+                ));
+            }
         };
         Ok(Opening {
             purpose,
@@ -208,14 +214,14 @@ impl PeerHello {
             });
         }
         doc.append_bool("empty", self.status.empty);
-        doc.append_bool("opens", self.testimony.opens);
-        doc.append_bool("names", self.testimony.names);
+        doc.append_bool("opens", self.attestation.opened_link);
+        doc.append_bool("names", self.attestation.in_configuration);
         doc.append_f64("ok", 1.0);
     }
 
     pub(super) fn parse(node: u64, answer: RawDoc<'_>) -> Result<PeerHello> {
         let configuration = match answer.get("configuration").and_then(RawValue::as_document) {
-            Some(age) => Some(ConfigurationAge {
+            Some(age) => Some(ConfigurationVersion {
                 version: integer(age, "version")?,
                 term: integer(age, "term")?,
             }),
@@ -227,9 +233,11 @@ impl PeerHello {
         };
         let status = PeerStatus { configuration, empty: boolean(answer, "empty")? };
         let set_name = text(answer, "setName", SET_NAME_BYTES_MAX)?.to_owned();
-        let testimony =
-            Testimony { opens: boolean(answer, "opens")?, names: boolean(answer, "names")? };
-        Ok(PeerHello { node, set_name, process, status, testimony })
+        let attestation = PeerAttestation {
+            opened_link: boolean(answer, "opens")?,
+            in_configuration: boolean(answer, "names")?,
+        };
+        Ok(PeerHello { node, set_name, process, status, attestation })
     }
 }
 
@@ -292,12 +300,13 @@ mod tests {
         let mut doc = DocBuilder::new();
         challenge.append(&mut doc);
         assert_eq!(Challenge::parse(doc.finish().as_raw()).expect("understood"), challenge);
-        for configuration in [None, Some(ConfigurationAge { version: 3, term: -1 })] {
+        for configuration in [None, Some(ConfigurationVersion { version: 3, term: -1 })] {
             let status = PeerStatus { configuration, empty: configuration.is_none() };
             let process = ObjectId::new();
-            let testimony = Testimony { opens: configuration.is_some(), names: false };
+            let attestation =
+                PeerAttestation { opened_link: configuration.is_some(), in_configuration: false };
             let set_name = "rs".to_owned();
-            let hello = PeerHello { node: 5, set_name, process, status, testimony };
+            let hello = PeerHello { node: 5, set_name, process, status, attestation };
             let mut doc = DocBuilder::new();
             hello.append(Some([1; 32]), &mut doc);
             let doc = doc.finish();

@@ -3,13 +3,13 @@
 //! Accepts the handshake, then delivers messages to the local member until the link ends. Invalid
 //! input can at most close the link.
 
-use super::dial::{self, DialError, Name};
+use super::callback_verification::PeerTrust;
+use super::dial::{self, DialError, HostResolver};
 use super::frames::Frames;
-use super::handshake::{self, Unwelcome};
+use super::handshake::{self, AcceptHandshakeError};
 use super::hello::{Opening, Purpose};
 use super::links::{LinksShared, LocalMember, PeerLinks};
 use super::registry::Peer;
-use super::vetting::Trust;
 use crate::transport::socket::Socket;
 use quire_consensus::Message;
 use quire_failpoints::{PeerFault, TrafficDirection};
@@ -26,18 +26,18 @@ use tokio::time::timeout;
 
 /// How often to probe a peer that closed its link. Linux closes a killed process's connections
 /// before its listening socket, so the first probe usually still connects.
-const LOOKS: u32 = 10;
+const LIVENESS_PROBES_MAX: u32 = 10;
 
 /// How long a probe connection must stay open to show that the peer is alive. A live process keeps
 /// it open while waiting for a request; a dying one resets it.
-const SUSPENSE: Duration = Duration::from_millis(20);
+const LIVENESS_PROBE_WAIT: Duration = Duration::from_millis(20);
 
 /// Why an incoming link ended.
-enum Ended {
+enum LinkEndReason {
     /// The peer closed the connection or timed out.
     Broken(io::Error),
     /// The peer sent an invalid frame or message.
-    Nonsense,
+    InvalidMessage,
     /// The peer opened a newer link.
     Superseded,
     Closing,
@@ -45,14 +45,14 @@ enum Ended {
     Cut,
 }
 
-impl fmt::Display for Ended {
+impl fmt::Display for LinkEndReason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Ended::Broken(error) => f.write_str(&dial::in_words(error)),
-            Ended::Nonsense => f.write_str("the member sent an invalid message"),
-            Ended::Superseded => f.write_str("the member opened a newer link"),
-            Ended::Closing => f.write_str("this server is shutting down"),
-            Ended::Cut => f.write_str("cut off by a fail point"),
+            LinkEndReason::Broken(error) => f.write_str(&dial::describe_error(error)),
+            LinkEndReason::InvalidMessage => f.write_str("the member sent an invalid message"),
+            LinkEndReason::Superseded => f.write_str("the member opened a newer link"),
+            LinkEndReason::Closing => f.write_str("this server is shutting down"),
+            LinkEndReason::Cut => f.write_str("cut off by a fail point"),
         }
     }
 }
@@ -74,24 +74,24 @@ impl PeerLinks {
             return;
         }
         let us = (&shared.identity, shared.status());
-        let testify = |opening: &Opening| shared.testify(opening);
+        let attest = |opening: &Opening| shared.attest(opening);
         let timing = &shared.timing;
-        match handshake::welcome(&mut stream, &mut frames, first, us, testify, timing).await {
+        match handshake::respond(&mut stream, &mut frames, first, us, attest, timing).await {
             Ok(opening) if opening.purpose != Purpose::Probe => {
-                let frames = Frames::starting_with(std::mem::take(frames.room()));
-                match shared.vet(&opening, caller).await {
+                let frames = Frames::starting_with(std::mem::take(frames.read_buffer()));
+                match shared.verify_opener(&opening, caller).await {
                     Some(trust) if opening.purpose == Purpose::Heartbeats => {
-                        shared.carry_heartbeats(stream, frames, (opening, trust)).await;
+                        shared.serve_heartbeat_link(stream, frames, (opening, trust)).await;
                     }
                     Some(trust) => {
                         let from = (opening.node, &opening.host[..], trust);
-                        shared.carry(&mut stream, frames, from).await;
+                        shared.serve_link(&mut stream, frames, from).await;
                     }
-                    None => shared.note_impostor(&opening, remote),
+                    None => shared.log_impostor(&opening, remote),
                 }
             }
             Ok(_) => {}
-            Err(Unwelcome::Refused(reason, error)) => {
+            Err(AcceptHandshakeError::Rejected(reason, error)) => {
                 if shared.notices.is_due(reason, 0) {
                     tracing::warn!(
                         target: "ACCESS",
@@ -103,7 +103,7 @@ impl PeerLinks {
                     );
                 }
             }
-            Err(Unwelcome::Lost(error)) => tracing::debug!(
+            Err(AcceptHandshakeError::Lost(error)) => tracing::debug!(
                 target: "NETWORK",
                 id = 7_100_066,
                 remote,
@@ -115,22 +115,22 @@ impl PeerLinks {
 }
 
 impl LinksShared {
-    async fn carry<S: AsyncRead + Unpin>(
+    async fn serve_link<S: AsyncRead + Unpin>(
         &self,
         stream: &mut S,
         frames: Frames,
-        (node, host, trust): (u64, &str, Trust),
+        (node, host, trust): (u64, &str, PeerTrust),
     ) {
-        let arrival = self.registry.arrived(node, host);
+        let superseded = self.registry.register_incoming(node, host);
         if let Some(peer) = self.registry.get(node) {
-            peer.found_alive();
+            peer.mark_alive();
             if !peer.connected.load(Ordering::Relaxed) {
-                peer.hurry.notify_one();
+                peer.retry_now.notify_one();
             }
         }
         let from = (node, host, trust);
-        let attend = |member: &dyn LocalMember| member.attend();
-        let ended = self.receive(stream, frames, from, (&arrival, attend)).await;
+        let attend = |member: &dyn LocalMember| member.process_received();
+        let ended = self.receive(stream, frames, from, (&superseded, attend)).await;
         tracing::info!(
             target: "REPL",
             id = 7_100_067,
@@ -139,29 +139,29 @@ impl LinksShared {
             "Incoming link from a member ended"
         );
         let suspect = match &ended {
-            Ended::Broken(error) if dial::closed_by_peer(error) => self.registry.get(node),
+            LinkEndReason::Broken(error) if dial::closed_by_peer(error) => self.registry.get(node),
             _ => None,
         };
-        self.registry.left(node, &arrival);
+        self.registry.unregister_incoming(node, &superseded);
         if let Some(peer) = suspect {
-            self.look_after(&peer).await;
+            self.probe_liveness(&peer).await;
         }
     }
 
     /// Serves a heartbeat link on the dedicated heartbeat thread. Detecting a dead peer is left to
     /// the main link.
-    async fn carry_heartbeats<S: Socket>(
+    async fn serve_heartbeat_link<S: Socket>(
         self: &Arc<Self>,
         mut stream: S,
         frames: Frames,
-        (Opening { node, host, .. }, trust): (Opening, Trust),
+        (Opening { node, host, .. }, trust): (Opening, PeerTrust),
     ) {
         let shared = self.clone();
         let mut served = self.heartbeat_thread.spawn(async move {
-            let _before = stream.settle_here()?;
-            let (from, arrival) = ((node, &host[..], trust), Notify::new());
-            let attend = |member: &dyn LocalMember| member.attend_soon();
-            shared.receive(&mut stream, frames, from, (&arrival, attend)).await;
+            let _before = stream.move_to_current_runtime()?;
+            let (from, superseded) = ((node, &host[..], trust), Notify::new());
+            let attend = |member: &dyn LocalMember| member.schedule_processing();
+            shared.receive(&mut stream, frames, from, (&superseded, attend)).await;
             Ok::<(), io::Error>(())
         });
         if let Ok(Err(error)) = (&mut served.task).await {
@@ -179,12 +179,12 @@ impl LinksShared {
         &self,
         stream: &mut S,
         mut frames: Frames,
-        (node, host, mut trust): (u64, &str, Trust),
-        (arrival, attend): (&Notify, fn(&dyn LocalMember)),
-    ) -> Ended {
+        (node, host, mut trust): (u64, &str, PeerTrust),
+        (superseded, attend): (&Notify, fn(&dyn LocalMember)),
+    ) -> LinkEndReason {
         let mut closing = self.closing.subscribe();
         loop {
-            let Some(member) = self.member() else { return Ended::Closing };
+            let Some(member) = self.member() else { return LinkEndReason::Closing };
             let mut has_waited = false;
             loop {
                 match frames.next() {
@@ -192,8 +192,8 @@ impl LinksShared {
                     Ok(Some([])) => {}
                     Ok(Some(bytes)) => match Message::decode(bytes) {
                         Some(message) => {
-                            if trust == Trust::Stranger && self.registry.names(node) {
-                                trust = Trust::Member;
+                            if trust == PeerTrust::NonMember && self.registry.is_configured(node) {
+                                trust = PeerTrust::Member;
                             }
                             if !trust.allows(&message) {
                                 continue;
@@ -201,7 +201,7 @@ impl LinksShared {
                             match self.faults.fault(TrafficDirection::In, host, &message) {
                                 None => {}
                                 Some(PeerFault::Drop) => continue,
-                                Some(PeerFault::Cut) => return Ended::Cut,
+                                Some(PeerFault::Cut) => return LinkEndReason::Cut,
                                 // Delay only once for messages that arrived in the same read.
                                 Some(PeerFault::Delay(_)) if has_waited => {}
                                 Some(PeerFault::Delay(delay)) => {
@@ -211,44 +211,44 @@ impl LinksShared {
                             }
                             member.receive(node, message);
                         }
-                        None => return Ended::Nonsense,
+                        None => return LinkEndReason::InvalidMessage,
                     },
-                    Err(_) => return Ended::Nonsense,
+                    Err(_) => return LinkEndReason::InvalidMessage,
                 }
             }
             attend(member.as_ref());
             drop(member);
-            let reading = timeout(self.timing.silence_max, stream.read_buf(frames.room()));
+            let reading = timeout(self.timing.silence_max, stream.read_buf(frames.read_buffer()));
             tokio::select! {
-                _ = closing.wait_for(|closing| *closing) => return Ended::Closing,
-                () = arrival.notified() => return Ended::Superseded,
+                _ = closing.wait_for(|closing| *closing) => return LinkEndReason::Closing,
+                () = superseded.notified() => return LinkEndReason::Superseded,
                 read = reading => match read {
-                    Ok(Ok(0)) => return Ended::Broken(io::ErrorKind::UnexpectedEof.into()),
+                    Ok(Ok(0)) => return LinkEndReason::Broken(io::ErrorKind::UnexpectedEof.into()),
                     Ok(Ok(_)) => {}
-                    Ok(Err(error)) => return Ended::Broken(error),
-                    Err(_) => return Ended::Broken(io::ErrorKind::TimedOut.into()),
+                    Ok(Err(error)) => return LinkEndReason::Broken(error),
+                    Err(_) => return LinkEndReason::Broken(io::ErrorKind::TimedOut.into()),
                 },
             }
         }
     }
 
     /// Probes a peer that closed its link, and reports it dead if its host refuses connections.
-    async fn look_after(&self, peer: &Peer) {
-        let mut name = Name::of(&peer.host);
-        for _ in 0..LOOKS {
+    async fn probe_liveness(&self, peer: &Peer) {
+        let mut name = HostResolver::of(&peer.host);
+        for _ in 0..LIVENESS_PROBES_MAX {
             let last = *peer.last_address.lock();
             let reached = match last {
                 Some(address) => {
-                    dial::reach_address(address, self.timing.connect_max, &self.timing).await
+                    dial::connect_address(address, self.timing.connect_max, &self.timing).await
                 }
-                None => dial::reach(&mut name, &self.timing).await,
+                None => dial::connect(&mut name, &self.timing).await,
             };
             let mut stream = match reached {
                 Ok(stream) => stream,
                 Err(DialError::Refused) => return self.report_death(peer),
                 Err(_) => return,
             };
-            if timeout(SUSPENSE, stream.read(&mut [0])).await.is_err() {
+            if timeout(LIVENESS_PROBE_WAIT, stream.read(&mut [0])).await.is_err() {
                 return;
             }
         }

@@ -4,15 +4,15 @@
 //! Holds the state that links share, and the interface for sending messages, setting the peer list,
 //! probing a host and shutting down.
 
-use super::dial::{self, DialError, MemberStream, Name};
+use super::callback_verification::LinkNonces;
+use super::dial::{self, DialError, HostResolver, MemberStream};
 use super::faults::Faults;
-use super::handshake::{self, HandshakeCall};
+use super::handshake::{self, HandshakeParams};
 use super::heartbeats::HeartbeatThread;
 use super::hello::{PeerHello, PeerStatus, Purpose};
-use super::notices::Notices;
+use super::log_limiter::PeerLogLimiter;
 use super::outgoing;
 use super::registry::{Peer, Registry};
-use super::vetting::Openings;
 use super::{Identity, Timing};
 use parking_lot::RwLock;
 use quire_access::PresentedCertificate;
@@ -35,11 +35,11 @@ pub(crate) trait LocalMember: Send + Sync {
     fn receive(&self, from: u64, message: Message);
 
     /// Processes the messages delivered so far. Blocks for at most one fast disk sync.
-    fn attend(&self);
+    fn process_received(&self);
 
     /// Schedules the delivered messages for processing on another thread, for callers that must not
     /// wait for a disk sync.
-    fn attend_soon(&self);
+    fn schedule_processing(&self);
 
     /// Reports that a peer's process is known to be dead. May block.
     fn peer_is_dead(&self, node: u64);
@@ -68,8 +68,8 @@ pub(super) struct LinksShared {
     /// `None` before `attach` and after `close`.
     pub(super) member: RwLock<Option<Arc<dyn LocalMember>>>,
     pub(super) registry: Registry,
-    pub(super) openings: Openings,
-    pub(super) notices: Notices,
+    pub(super) openings: LinkNonces,
+    pub(super) notices: PeerLogLimiter,
     pub(super) faults: Faults,
     pub(super) closing: watch::Sender<bool>,
 }
@@ -102,8 +102,8 @@ impl PeerLinks {
             host: RwLock::new(host),
             member: RwLock::new(None),
             registry: Registry::default(),
-            openings: Openings::default(),
-            notices: Notices::default(),
+            openings: LinkNonces::default(),
+            notices: PeerLogLimiter::default(),
             faults: Faults::new(points),
             closing: watch::Sender::new(false),
         };
@@ -112,7 +112,7 @@ impl PeerLinks {
 
     /// Returns whether a client with this certificate, or without one, may connect as a member.
     pub(crate) fn admits(&self, certificate: Option<&PresentedCertificate>) -> bool {
-        !self.shared.identity.asks_for_certificates()
+        !self.shared.identity.requires_certificates()
             || certificate.is_some_and(|certificate| certificate.is_member)
     }
 
@@ -143,17 +143,17 @@ impl PeerLinks {
     pub(crate) async fn probe(
         &self,
         host: &str,
-        patience: Duration,
+        reply_timeout: Duration,
     ) -> Result<PeerHello, DialError> {
         let shared = &self.shared;
-        let timing = Timing { answer_max: patience, ..shared.timing };
+        let timing = Timing { answer_max: reply_timeout, ..shared.timing };
         if shared.faults.cut(TrafficDirection::Out, host) {
             return Err(DialError::cut());
         }
-        let mut stream = shared.reach(&mut Name::of(host), &timing).await?;
+        let mut stream = shared.connect_peer(&mut HostResolver::of(host), &timing).await?;
         let us = (&shared.identity, shared.host());
-        let call = HandshakeCall::new(Purpose::Probe, None)?;
-        handshake::introduce(&mut stream, us, call, &timing).await
+        let call = HandshakeParams::new(Purpose::Probe, None)?;
+        handshake::initiate(&mut stream, us, call, &timing).await
     }
 
     /// Drains the outboxes for a bounded time, then closes all links. Later messages in either
@@ -185,12 +185,12 @@ impl LinksShared {
     }
 
     /// Connects to a peer, with TLS if it is configured.
-    pub(super) async fn reach(
+    pub(super) async fn connect_peer(
         &self,
-        name: &mut Name,
+        name: &mut HostResolver,
         timing: &Timing,
     ) -> Result<MemberStream, DialError> {
-        let stream = dial::reach(name, timing).await?;
+        let stream = dial::connect(name, timing).await?;
         dial::encrypt(self.identity.tls.as_deref(), name.host(), stream, timing).await
     }
 
@@ -217,7 +217,7 @@ impl LinksShared {
     /// Notifies the local member, once, that a peer is dead: its link broke and its host refuses
     /// connections.
     pub(super) fn report_death(&self, peer: &Peer) {
-        if !peer.found_dead() {
+        if !peer.mark_dead() {
             return;
         }
         tracing::info!(

@@ -5,6 +5,7 @@
 //! a handshake. This module carries [`quire_consensus::Message`] values without interpreting them.
 //! Input from an unauthenticated peer has no effect other than a log line.
 
+mod callback_verification;
 mod dial;
 mod faults;
 mod frames;
@@ -13,16 +14,15 @@ mod heartbeats;
 mod hello;
 mod incoming;
 mod links;
-mod notices;
+mod log_limiter;
 mod outbox;
 mod outgoing;
 mod proof;
 mod registry;
 #[cfg(test)]
 mod tests;
-mod vetting;
 
-pub(crate) use hello::{ConfigurationAge, PeerStatus, opens_link};
+pub(crate) use hello::{ConfigurationVersion, PeerStatus, opens_link};
 pub(crate) use links::{LocalMember, PeerLinks};
 pub(crate) use proof::Keys;
 
@@ -47,8 +47,8 @@ pub(crate) struct Identity {
 
 impl Identity {
     /// Returns whether members must present a member certificate.
-    fn asks_for_certificates(&self) -> bool {
-        self.tls.as_ref().is_some_and(|tls| tls.asks_members_for_certificates())
+    fn requires_certificates(&self) -> bool {
+        self.tls.as_ref().is_some_and(|tls| tls.requires_member_certificates())
     }
 }
 
@@ -62,7 +62,7 @@ pub(crate) struct Timing {
     pub(crate) answer_max: Duration,
     /// Timeout for a whole incoming handshake. It is generous, since the initiator applies its own
     /// timeouts.
-    pub(crate) welcome_max: Duration,
+    pub(crate) incoming_handshake_max: Duration,
     pub(crate) backoff_min: Duration,
     pub(crate) backoff_max: Duration,
     /// Idle time after which a link sends a keepalive.
@@ -80,7 +80,7 @@ impl Default for Timing {
         Timing {
             connect_max: Duration::from_secs(1),
             answer_max: Duration::from_secs(2),
-            welcome_max: Duration::from_secs(20),
+            incoming_handshake_max: Duration::from_secs(20),
             backoff_min: Duration::from_millis(20),
             backoff_max: Duration::from_secs(1),
             idle_max: Duration::from_millis(500),

@@ -14,27 +14,27 @@ use tokio::sync::Notify;
 
 const MESSAGES_MAX: usize = 4096;
 const BYTES_MAX: usize = 32 << 20;
-const COPY_MESSAGES_MAX: usize = 64;
-const COPY_BYTES_MAX: usize = 16 << 20;
+const SNAPSHOT_MESSAGES_MAX: usize = 64;
+const SNAPSHOT_BYTES_MAX: usize = 16 << 20;
 /// Assumed minimum bandwidth, used to estimate how long sent entries remain in flight.
-const BYTES_A_SECOND: u64 = 1 << 20;
+const ASSUMED_BYTES_PER_SECOND: u64 = 1 << 20;
 /// Maximum size of a batch that is written with one system call.
 const BATCH_BYTES: usize = 256 << 10;
 
 #[derive(Debug)]
 pub(super) struct Outbox {
-    waiting: Mutex<Waiting>,
+    waiting: Mutex<OutboxQueues>,
     filled: Notify,
     /// Whether the last batch taken is still being written.
     sending: AtomicBool,
 }
 
 #[derive(Debug)]
-struct Waiting {
-    urgent: Class,
-    copies: Class,
+struct OutboxQueues {
+    urgent: PriorityClass,
+    snapshot_chunks: PriorityClass,
     /// The most recently enqueued log entries.
-    newest: Option<Entries>,
+    newest: Option<InFlightEntries>,
     last_put: Instant,
 }
 
@@ -42,9 +42,9 @@ struct Waiting {
 /// whenever it hears from a follower, which would never end for a transfer that takes longer than a
 /// heartbeat interval.
 #[derive(Debug)]
-struct Entries {
+struct InFlightEntries {
     term: Term,
-    behind: LogIndex,
+    prev_index: LogIndex,
     last: LogIndex,
     bytes: u64,
     /// Whether the entries have been taken from the outbox. `sent` records when they were written
@@ -53,27 +53,35 @@ struct Entries {
     sent: Option<Instant>,
 }
 
-impl Entries {
-    fn of(message: &Message) -> Option<Entries> {
+impl InFlightEntries {
+    fn of(message: &Message) -> Option<InFlightEntries> {
         let Message::Consensus(message) = message else { return None };
         let Consensus { term, index, entries, .. } = message;
         let last = entries.last()?.index;
         let bytes = entries.iter().map(|entry| entry.payload.len() as u64).sum();
-        Some(Entries { term: *term, behind: *index, last, bytes, taken: false, sent: None })
+        Some(InFlightEntries {
+            term: *term,
+            prev_index: *index,
+            last,
+            bytes,
+            taken: false,
+            sent: None,
+        })
     }
 
-    fn is_same(&self, other: &Entries) -> bool {
-        (self.term, self.behind, self.last) == (other.term, other.behind, other.last)
+    fn is_same(&self, other: &InFlightEntries) -> bool {
+        (self.term, self.prev_index, self.last) == (other.term, other.prev_index, other.last)
     }
 
-    fn are_on_their_way(&self) -> bool {
-        let patience = Duration::from_millis(self.bytes.saturating_mul(1000) / BYTES_A_SECOND);
-        self.sent.is_none_or(|sent| sent.elapsed() < patience)
+    fn are_in_flight(&self) -> bool {
+        let transfer_time =
+            Duration::from_millis(self.bytes.saturating_mul(1000) / ASSUMED_BYTES_PER_SECOND);
+        self.sent.is_none_or(|sent| sent.elapsed() < transfer_time)
     }
 }
 
 #[derive(Debug)]
-struct Class {
+struct PriorityClass {
     messages: VecDeque<Message>,
     bytes: usize,
     /// Number of queued append messages.
@@ -84,9 +92,9 @@ struct Class {
 
 impl Outbox {
     pub(super) fn new() -> Outbox {
-        let waiting = Waiting {
-            urgent: Class::new(MESSAGES_MAX, BYTES_MAX),
-            copies: Class::new(COPY_MESSAGES_MAX, COPY_BYTES_MAX),
+        let waiting = OutboxQueues {
+            urgent: PriorityClass::new(MESSAGES_MAX, BYTES_MAX),
+            snapshot_chunks: PriorityClass::new(SNAPSHOT_MESSAGES_MAX, SNAPSHOT_BYTES_MAX),
             newest: None,
             last_put: Instant::now(),
         };
@@ -101,7 +109,7 @@ impl Outbox {
         let mut waiting = self.waiting.lock();
         waiting.last_put = Instant::now();
         match message {
-            Message::CopyChunk { .. } => waiting.copies.put(message),
+            Message::SnapshotChunk { .. } => waiting.snapshot_chunks.put(message),
             _ => waiting.put_urgent(message),
         }
         drop(waiting);
@@ -124,14 +132,14 @@ impl Outbox {
     pub(super) fn take(&self, batch: &mut Vec<Message>) {
         let mut waiting = self.waiting.lock();
         self.sending.store(true, Ordering::Relaxed);
-        let mut room = BATCH_BYTES;
-        while let Some(message) = waiting.urgent.take_within(room) {
-            room = room.saturating_sub(message.weight());
+        let mut remaining = BATCH_BYTES;
+        while let Some(message) = waiting.urgent.take_within(remaining) {
+            remaining = remaining.saturating_sub(message.weight());
             waiting.note_taken(&message);
             batch.push(message);
         }
         if batch.is_empty() {
-            batch.extend(waiting.copies.take_within(BATCH_BYTES));
+            batch.extend(waiting.snapshot_chunks.take_within(BATCH_BYTES));
         }
     }
 
@@ -151,24 +159,27 @@ impl Outbox {
 
     fn is_empty(&self) -> bool {
         let waiting = self.waiting.lock();
-        waiting.urgent.messages.is_empty() && waiting.copies.messages.is_empty()
+        waiting.urgent.messages.is_empty() && waiting.snapshot_chunks.messages.is_empty()
     }
 
     /// Discards all queued messages. They would be stale by the time the peer is reachable again.
     pub(super) fn clear(&self) {
         let mut waiting = self.waiting.lock();
         waiting.urgent.clear();
-        waiting.copies.clear();
+        waiting.snapshot_chunks.clear();
         waiting.newest = None;
         self.sending.store(false, Ordering::Relaxed);
     }
 }
 
-impl Waiting {
+impl OutboxQueues {
     fn put_urgent(&mut self, message: Message) {
-        let Some(entries) = Entries::of(&message) else { return self.urgent.put(message) };
-        let is_again = |newest: &Entries| newest.is_same(&entries) && newest.are_on_their_way();
-        if self.newest.as_ref().is_some_and(is_again) || !self.urgent.has_room(message.weight()) {
+        let Some(entries) = InFlightEntries::of(&message) else { return self.urgent.put(message) };
+        let is_duplicate =
+            |newest: &InFlightEntries| newest.is_same(&entries) && newest.are_in_flight();
+        if self.newest.as_ref().is_some_and(is_duplicate)
+            || !self.urgent.has_capacity(message.weight())
+        {
             return;
         }
         self.newest = Some(entries);
@@ -177,18 +188,19 @@ impl Waiting {
 
     fn note_taken(&mut self, message: &Message) {
         if let Some(newest) = self.newest.as_mut().filter(|newest| !newest.taken) {
-            newest.taken = Entries::of(message).is_some_and(|entries| newest.is_same(&entries));
+            newest.taken =
+                InFlightEntries::of(message).is_some_and(|entries| newest.is_same(&entries));
         }
     }
 }
 
-impl Class {
-    fn new(messages_max: usize, bytes_max: usize) -> Class {
-        Class { messages: VecDeque::new(), bytes: 0, appends: 0, messages_max, bytes_max }
+impl PriorityClass {
+    fn new(messages_max: usize, bytes_max: usize) -> PriorityClass {
+        PriorityClass { messages: VecDeque::new(), bytes: 0, appends: 0, messages_max, bytes_max }
     }
 
     /// Returns whether a message of this size fits. An empty class accepts any message.
-    fn has_room(&self, weight: usize) -> bool {
+    fn has_capacity(&self, weight: usize) -> bool {
         self.messages.is_empty()
             || (self.messages.len() < self.messages_max
                 && self.bytes.saturating_add(weight) <= self.bytes_max)
@@ -196,7 +208,7 @@ impl Class {
 
     fn put(&mut self, message: Message) {
         let weight = message.weight();
-        while !self.has_room(weight) {
+        while !self.has_capacity(weight) {
             self.drop_one();
         }
         self.bytes = self.bytes.saturating_add(weight);
@@ -216,16 +228,16 @@ impl Class {
 
     /// Takes the first message if it fits in the remaining capacity. An empty batch accepts a
     /// message of any size.
-    fn take_within(&mut self, room: usize) -> Option<Message> {
+    fn take_within(&mut self, remaining: usize) -> Option<Message> {
         let weight = self.messages.front()?.weight();
-        if weight > room && room < BATCH_BYTES {
+        if weight > remaining && remaining < BATCH_BYTES {
             return None;
         }
         self.remove(0)
     }
 
-    fn remove(&mut self, place: usize) -> Option<Message> {
-        let removed = self.messages.remove(place)?;
+    fn remove(&mut self, index: usize) -> Option<Message> {
+        let removed = self.messages.remove(index)?;
         self.bytes = self.bytes.saturating_sub(removed.weight());
         self.appends = self.appends.saturating_sub(usize::from(is_append(&removed)));
         Some(removed)

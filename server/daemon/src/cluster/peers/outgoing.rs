@@ -3,16 +3,16 @@
 //! Fast failure detection: if the peer closes the link and its host then refuses connections, the
 //! peer is reported dead to the local member immediately.
 
-use super::dial::{self, DialError, MemberStream, Name};
-use super::faults::Passage;
+use super::callback_verification::LinkNonceGuard;
+use super::dial::{self, DialError, HostResolver, MemberStream};
+use super::faults::SendAction;
 use super::frames;
-use super::handshake::{self, HandshakeCall};
+use super::handshake::{self, HandshakeParams};
 use super::heartbeats;
 use super::hello::Purpose;
 use super::links::LinksShared;
 use super::outbox::Outbox;
 use super::registry::Peer;
-use super::vetting::Opened;
 use crate::transport::tls::MaybeTlsStream;
 use quire_consensus::Message;
 use quire_failpoints::TrafficDirection;
@@ -24,29 +24,30 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::timeout;
 
 /// Maximum capacity of the write buffer that is retained between writes.
-const KEPT_BYTES_MAX: usize = 1 << 20;
+const RETAINED_BUFFER_BYTES_MAX: usize = 1 << 20;
 
 /// Maximum number of quick reconnects that may end in a reset before a peer is no longer suspected
 /// dead. Linux closes a killed process's connections before its listening socket, so the first
 /// attempt is usually reset rather than refused.
-const DOUBTS_MAX: u32 = 10;
-const SUSPENSE: Duration = Duration::from_millis(1);
+const QUICK_RETRIES_MAX: u32 = 10;
+const QUICK_RETRY_DELAY: Duration = Duration::from_millis(1);
 
 /// Maintains the link to `peer` until the task is aborted or the peer is no longer needed.
 pub(super) async fn run(shared: Arc<LinksShared>, peer: Arc<Peer>) {
     let timing = shared.timing;
     let mut backoff = timing.backoff_min;
     // Remaining quick reconnects for deciding whether the peer is dead.
-    let mut doubts = 0;
-    let mut name = Name::of(&peer.host);
-    let _beside = shared.heartbeat_thread.spawn(heartbeats::run(shared.clone(), peer.clone()));
+    let mut quick_retries = 0;
+    let mut name = HostResolver::of(&peer.host);
+    let _heartbeat_task =
+        shared.heartbeat_thread.spawn(heartbeats::run(shared.clone(), peer.clone()));
     while peer.is_needed(timing.unneeded_max) {
-        match open_anywhere(&shared, &peer, (&mut name, doubts > 0)).await {
+        match open_with_fallback(&shared, &peer, (&mut name, quick_retries > 0)).await {
             Ok((stream, opened)) => {
                 let since = Instant::now();
-                let ended = carry(&shared, &peer, stream).await;
+                let ended = run_link(&shared, &peer, stream).await;
                 drop(opened);
-                doubts = if dial::closed_by_peer(&ended) { DOUBTS_MAX } else { 0 };
+                quick_retries = if dial::closed_by_peer(&ended) { QUICK_RETRIES_MAX } else { 0 };
                 if since.elapsed() >= timing.backoff_max {
                     // The link was stable, so this is a new failure: reconnect immediately.
                     backoff = timing.backoff_min;
@@ -54,15 +55,15 @@ pub(super) async fn run(shared: Arc<LinksShared>, peer: Arc<Peer>) {
                 }
             }
             Err(failure) => {
-                if failure == DialError::Refused && doubts > 0 {
+                if failure == DialError::Refused && quick_retries > 0 {
                     shared.report_death(&peer);
                 }
                 let broken = matches!(failure, DialError::Broken(_));
-                doubts = if broken { doubts.saturating_sub(1) } else { 0 };
-                note(&shared, &peer, &failure);
+                quick_retries = if broken { quick_retries.saturating_sub(1) } else { 0 };
+                log_dial_failure(&shared, &peer, &failure);
                 *peer.failure.lock() = Some(failure);
-                if doubts > 0 {
-                    tokio::time::sleep(SUSPENSE).await;
+                if quick_retries > 0 {
+                    tokio::time::sleep(QUICK_RETRY_DELAY).await;
                     continue;
                 }
             }
@@ -72,19 +73,19 @@ pub(super) async fn run(shared: Arc<LinksShared>, peer: Arc<Peer>) {
             () = tokio::time::sleep(backoff) => {
                 backoff = backoff.saturating_mul(2).min(timing.backoff_max);
             }
-            () = peer.hurry.notified() => backoff = timing.backoff_min,
+            () = peer.retry_now.notified() => backoff = timing.backoff_min,
         }
     }
-    shared.registry.forget(&peer);
+    shared.registry.remove_guest(&peer);
 }
 
 /// Opens a link to the configured address, falling back to the address that the peer announced. The
 /// peer may have moved in a newer configuration, which we can only receive by replying to it.
-async fn open_anywhere(
+async fn open_with_fallback(
     shared: &LinksShared,
     peer: &Peer,
-    configured: (&mut Name, bool),
-) -> Result<(MemberStream, Opened), DialError> {
+    configured: (&mut HostResolver, bool),
+) -> Result<(MemberStream, LinkNonceGuard), DialError> {
     if shared.faults.cut(TrafficDirection::Out, &peer.host) {
         return Err(DialError::cut());
     }
@@ -93,7 +94,7 @@ async fn open_anywhere(
         Err(failure) => failure,
     };
     let Some(host) = shared.registry.other_address(peer) else { return Err(failure) };
-    open(shared, peer, &host, (&mut Name::of(&host), false)).await.map_err(|_| failure)
+    open(shared, peer, &host, (&mut HostResolver::of(&host), false)).await.map_err(|_| failure)
 }
 
 /// Connects and performs the handshake. A peer suspected dead is dialled at its last IP address,
@@ -102,34 +103,34 @@ async fn open(
     shared: &LinksShared,
     peer: &Peer,
     host: &str,
-    (name, suspect): (&mut Name, bool),
-) -> Result<(MemberStream, Opened), DialError> {
+    (name, suspect): (&mut HostResolver, bool),
+) -> Result<(MemberStream, LinkNonceGuard), DialError> {
     let timing = &shared.timing;
     let last = if suspect { *peer.last_address.lock() } else { None };
     let stream = match last {
-        Some(address) => dial::reach_address(address, timing.connect_max, timing).await?,
-        None => dial::reach(name, timing).await?,
+        Some(address) => dial::connect_address(address, timing.connect_max, timing).await?,
+        None => dial::connect(name, timing).await?,
     };
     let address = stream.peer_addr().ok();
     let tls = shared.identity.tls.as_deref();
     let mut stream = dial::encrypt(tls, host, stream, timing).await?;
     let us = (&shared.identity, shared.host());
-    let call = HandshakeCall::new(Purpose::Link, Some(peer.node))?;
-    let opened = shared.openings.begin(call.nonce);
-    handshake::introduce(&mut stream, us, call, timing).await?;
+    let call = HandshakeParams::new(Purpose::Link, Some(peer.node))?;
+    let opened = shared.openings.register(call.nonce);
+    handshake::initiate(&mut stream, us, call, timing).await?;
     if let Some((tls, address)) = tls.zip(address)
-        && shared.registry.names(peer.node)
+        && shared.registry.is_configured(peer.node)
     {
-        tls.note_member(address.ip());
+        tls.register_member(address.ip());
     }
     *peer.last_address.lock() = address;
     *peer.failure.lock() = None;
-    peer.found_alive();
+    peer.mark_alive();
     Ok((stream, opened))
 }
 
 /// Sends messages until the link breaks, and logs both events.
-async fn carry(shared: &LinksShared, peer: &Peer, stream: MemberStream) -> io::Error {
+async fn run_link(shared: &LinksShared, peer: &Peer, stream: MemberStream) -> io::Error {
     tracing::info!(
         target: "REPL",
         id = 7_100_060,
@@ -143,7 +144,7 @@ async fn carry(shared: &LinksShared, peer: &Peer, stream: MemberStream) -> io::E
         target: "REPL",
         id = 7_100_061,
         host = peer.host,
-        reason = dial::in_words(&ended),
+        reason = dial::describe_error(&ended),
         "Lost the link to a member"
     );
     ended
@@ -160,14 +161,14 @@ pub(super) async fn transmit(
         MaybeTlsStream::Plain(stream) => {
             let (mut reader, mut writer) = stream.into_split();
             tokio::select! {
-                ended = watch(&mut reader) => ended,
+                ended = wait_for_close(&mut reader) => ended,
                 ended = write(shared, peer, outbox, &mut writer) => ended,
             }
         }
         MaybeTlsStream::Tls(stream) => {
             let (mut reader, mut writer) = tokio::io::split(stream);
             tokio::select! {
-                ended = watch(&mut reader) => ended,
+                ended = wait_for_close(&mut reader) => ended,
                 ended = write(shared, peer, outbox, &mut writer) => ended,
             }
         }
@@ -175,7 +176,7 @@ pub(super) async fn transmit(
 }
 
 /// Waits for the connection to close. The acceptor never writes, so any data is an error.
-async fn watch(reader: &mut (impl AsyncRead + Unpin)) -> io::Error {
+async fn wait_for_close(reader: &mut (impl AsyncRead + Unpin)) -> io::Error {
     match reader.read(&mut [0]).await {
         Ok(0) => io::ErrorKind::UnexpectedEof.into(),
         Ok(_) => io::Error::new(io::ErrorKind::InvalidData, "unexpected data on a send-only link"),
@@ -195,10 +196,10 @@ async fn write(
     loop {
         if timeout(timing.idle_max, outbox.filled()).await.is_ok() {
             outbox.take(&mut batch);
-            match shared.faults.leave(&peer.host, &mut batch) {
-                Passage::Now => {}
-                Passage::After(delay) => tokio::time::sleep(delay).await,
-                Passage::Cut => return io::Error::other("cut off by a fail point"),
+            match shared.faults.filter_outgoing(&peer.host, &mut batch) {
+                SendAction::Now => {}
+                SendAction::After(delay) => tokio::time::sleep(delay).await,
+                SendAction::Cut => return io::Error::other("cut off by a fail point"),
             }
             if batch.is_empty() {
                 // The fail point dropped the whole batch; send a keepalive so that the link stays
@@ -217,7 +218,7 @@ async fn write(
         }
         outbox.sent();
         out.clear();
-        if out.capacity() > KEPT_BYTES_MAX {
+        if out.capacity() > RETAINED_BUFFER_BYTES_MAX {
             out = Vec::new();
         }
     }
@@ -261,7 +262,7 @@ async fn write_out(
     }
 }
 
-fn note(shared: &LinksShared, peer: &Peer, failure: &DialError) {
+fn log_dial_failure(shared: &LinksShared, peer: &Peer, failure: &DialError) {
     if shared.notices.is_due(failure.kind(), peer.node) {
         tracing::warn!(
             target: "REPL",

@@ -59,31 +59,26 @@ impl Keys {
     }
 
     /// Returns whether peers must present a proof.
-    pub(super) fn are_asked_for(&self) -> bool {
+    pub(super) fn are_required(&self) -> bool {
         !self.keys.is_empty() && !self.is_optional
     }
 
     pub(super) fn prove(&self, side: Side, transcript: &Transcript) -> Option<Proof> {
-        let mac = signed(self.keys.first()?, side, transcript)?;
+        let mac = transcript_mac(self.keys.first()?, side, transcript)?;
         Some(mac.finalize().into_bytes().into())
     }
 
     /// Returns whether `proof` was made with one of the keys. The comparison takes constant time.
-    pub(super) fn believe(
-        &self,
-        side: Side,
-        transcript: &Transcript,
-        proof: Option<&[u8]>,
-    ) -> bool {
-        let Some(proof) = proof else { return !self.are_asked_for() };
+    pub(super) fn verify(&self, side: Side, transcript: &Transcript, proof: Option<&[u8]>) -> bool {
+        let Some(proof) = proof else { return !self.are_required() };
         let proves = |key: &SecretKey| {
-            signed(key, side, transcript).is_some_and(|mac| mac.verify_slice(proof).is_ok())
+            transcript_mac(key, side, transcript).is_some_and(|mac| mac.verify_slice(proof).is_ok())
         };
         self.keys.is_empty() || self.keys.iter().any(proves)
     }
 }
 
-fn signed(key: &str, side: Side, transcript: &Transcript) -> Option<Hmac<Sha256>> {
+fn transcript_mac(key: &str, side: Side, transcript: &Transcript) -> Option<Hmac<Sha256>> {
     let mut mac = Hmac::<Sha256>::new_from_slice(key.as_bytes()).ok()?;
     mac.update(DOMAIN);
     mac.update(match side {
@@ -129,8 +124,8 @@ mod tests {
         for (prover, checker, expected) in cases {
             let proof = keys(prover).prove(Side::Opener, &transcript());
             let proof = proof.as_ref().map(Proof::as_slice);
-            let believed = keys(checker).believe(Side::Opener, &transcript(), proof);
-            assert_eq!(believed, expected, "{prover:?} to {checker:?}");
+            let verified = keys(checker).verify(Side::Opener, &transcript(), proof);
+            assert_eq!(verified, expected, "{prover:?} to {checker:?}");
         }
     }
 
@@ -140,8 +135,8 @@ mod tests {
         for (prover, expected) in [(&[][..], true), (&["secret"], true), (&["another"], false)] {
             let proof = keys(prover).prove(Side::Opener, &transcript());
             let proof = proof.as_ref().map(Proof::as_slice);
-            let believed = checker.believe(Side::Opener, &transcript(), proof);
-            assert_eq!(believed, expected, "{prover:?}");
+            let verified = checker.verify(Side::Opener, &transcript(), proof);
+            assert_eq!(verified, expected, "{prover:?}");
         }
     }
 
@@ -149,7 +144,7 @@ mod tests {
     fn proof_is_bound_to_transcript_and_side() {
         let known = keys(&["secret"]);
         let proof = known.prove(Side::Opener, &transcript()).expect("invalid HMAC key");
-        assert!(!known.believe(Side::Acceptor, &transcript(), Some(&proof)));
+        assert!(!known.verify(Side::Acceptor, &transcript(), Some(&proof)));
         let t = transcript();
         for other in [
             Transcript { opener: 9, ..t },
@@ -157,20 +152,23 @@ mod tests {
             Transcript { opener_nonce: [9; 32], ..t },
             Transcript { acceptor_nonce: [9; 32], ..t },
         ] {
-            assert!(!known.believe(Side::Opener, &other, Some(&proof)), "{other:?}");
+            assert!(!known.verify(Side::Opener, &other, Some(&proof)), "{other:?}");
         }
-        assert!(!known.believe(Side::Opener, &t, Some(&proof[..31])));
-        assert!(!known.believe(Side::Opener, &t, None));
+        assert!(!known.verify(Side::Opener, &t, Some(&proof[..31])));
+        assert!(!known.verify(Side::Opener, &t, None));
     }
 
     #[test]
     fn empty_key_set_accepts_every_peer() {
         assert_eq!(keys(&[]).prove(Side::Opener, &transcript()), None);
-        assert!(keys(&[]).believe(Side::Opener, &transcript(), None));
+        assert!(keys(&[]).verify(Side::Opener, &transcript(), None));
     }
 
     #[test]
     fn nonces_are_unique() {
-        assert_ne!(nonce().expect("key generation failed"), nonce().expect("key generation failed"));
+        assert_ne!(
+            nonce().expect("key generation failed"),
+            nonce().expect("key generation failed")
+        );
     }
 }

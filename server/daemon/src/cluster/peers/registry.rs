@@ -28,7 +28,7 @@ pub(super) struct Peer {
     pub(super) heartbeats: Outbox,
     pub(super) has_heartbeat_link: AtomicBool,
     /// Notified to skip the backoff and reconnect immediately.
-    pub(super) hurry: Notify,
+    pub(super) retry_now: Notify,
     pub(super) connected: AtomicBool,
     /// The last connection error, while the peer is unreachable.
     pub(super) failure: Mutex<Option<DialError>>,
@@ -48,7 +48,7 @@ impl Peer {
             outbox: Outbox::new(),
             heartbeats: Outbox::new(),
             has_heartbeat_link: AtomicBool::new(false),
-            hurry: Notify::new(),
+            retry_now: Notify::new(),
             connected: AtomicBool::new(false),
             failure: Mutex::new(None),
             last_address: Mutex::new(None),
@@ -60,7 +60,7 @@ impl Peer {
     /// Enqueues a message. Heartbeats and votes use the heartbeat link if it is up.
     pub(super) fn send(&self, message: Message) {
         let has_own_link = self.has_heartbeat_link.load(Ordering::Relaxed);
-        if has_own_link && message.keeps_alive() {
+        if has_own_link && message.is_time_critical() {
             self.heartbeats.put(message);
         } else {
             self.outbox.put(message);
@@ -68,7 +68,7 @@ impl Peer {
     }
 
     /// Marks the peer dead. Returns `false` if it was already marked.
-    pub(super) fn found_dead(&self) -> bool {
+    pub(super) fn mark_dead(&self) -> bool {
         !self.dead.swap(true, Ordering::Relaxed)
     }
 
@@ -83,7 +83,7 @@ impl Peer {
         self.guest.load(Ordering::Relaxed)
     }
 
-    pub(super) fn found_alive(&self) {
+    pub(super) fn mark_alive(&self) {
         self.dead.store(false, Ordering::Relaxed);
     }
 }
@@ -108,7 +108,7 @@ impl Drop for Entry {
 }
 
 /// A connection that a peer has opened to this member.
-struct Arrival {
+struct IncomingLink {
     host: String,
     superseded: Arc<Notify>,
 }
@@ -117,7 +117,7 @@ struct Arrival {
 pub(super) struct Registry {
     entries: RwLock<HashMap<u64, Entry>>,
     /// The newest incoming connection of each peer. Lock order: after `entries`.
-    arrivals: Mutex<HashMap<u64, Arrival>>,
+    incoming: Mutex<HashMap<u64, IncomingLink>>,
     /// Set on shutdown. Read and written under the `entries` lock.
     closed: AtomicBool,
 }
@@ -128,7 +128,7 @@ impl Registry {
     }
 
     /// Returns whether the node is a peer in the configuration.
-    pub(super) fn names(&self, node: u64) -> bool {
+    pub(super) fn is_configured(&self, node: u64) -> bool {
         self.entries.read().get(&node).is_some_and(|entry| !entry.peer.is_guest())
     }
 
@@ -146,10 +146,10 @@ impl Registry {
         if self.closed.load(Ordering::Relaxed) {
             return;
         }
-        let arrivals = self.arrivals.lock();
+        let incoming = self.incoming.lock();
         entries.retain(|node, entry| {
             entry.peer.guest.store(!wanted.contains_key(node), Ordering::Relaxed);
-            !entry.peer.is_guest() || arrivals.contains_key(node)
+            !entry.peer.is_guest() || incoming.contains_key(node)
         });
         for (node, host) in wanted {
             if entries.get(&node).is_none_or(|entry| entry.peer.host != host) {
@@ -165,7 +165,7 @@ impl Registry {
         node: u64,
         start: impl Fn(Arc<Peer>) -> AbortHandle,
     ) -> Option<Arc<Peer>> {
-        let host = self.arrivals.lock().get(&node)?.host.clone();
+        let host = self.incoming.lock().get(&node)?.host.clone();
         let mut entries = self.entries.write();
         let guests = entries.values().filter(|entry| entry.peer.is_guest()).count();
         let full = guests >= GUESTS_MAX && !entries.contains_key(&node);
@@ -178,16 +178,16 @@ impl Registry {
 
     /// Returns the address that a connected peer announced, if it differs from the configured one.
     pub(super) fn other_address(&self, peer: &Peer) -> Option<String> {
-        let arrivals = self.arrivals.lock();
-        arrivals
+        let incoming = self.incoming.lock();
+        incoming
             .get(&peer.node)
-            .map(|arrival| &arrival.host)
+            .map(|incoming_link| &incoming_link.host)
             .filter(|host| **host != peer.host)
             .cloned()
     }
 
     /// Removes an idle guest.
-    pub(super) fn forget(&self, guest: &Arc<Peer>) {
+    pub(super) fn remove_guest(&self, guest: &Arc<Peer>) {
         let mut entries = self.entries.write();
         if entries.get(&guest.node).is_some_and(|entry| Arc::ptr_eq(&entry.peer, guest)) {
             entries.remove(&guest.node);
@@ -196,21 +196,21 @@ impl Registry {
 
     /// Registers an incoming connection and signals the peer's previous one to close. The returned
     /// `Notify` fires when this connection is superseded in turn.
-    pub(super) fn arrived(&self, node: u64, host: &str) -> Arc<Notify> {
+    pub(super) fn register_incoming(&self, node: u64, host: &str) -> Arc<Notify> {
         let superseded = Arc::new(Notify::new());
-        let arrival = Arrival { host: host.to_owned(), superseded: superseded.clone() };
-        if let Some(before) = self.arrivals.lock().insert(node, arrival) {
+        let incoming_link = IncomingLink { host: host.to_owned(), superseded: superseded.clone() };
+        if let Some(before) = self.incoming.lock().insert(node, incoming_link) {
             before.superseded.notify_one();
         }
         superseded
     }
 
     /// Unregisters an incoming connection, and removes the peer if it is a guest.
-    pub(super) fn left(&self, node: u64, superseded: &Arc<Notify>) {
+    pub(super) fn unregister_incoming(&self, node: u64, superseded: &Arc<Notify>) {
         let mut entries = self.entries.write();
-        let mut arrivals = self.arrivals.lock();
-        if arrivals.get(&node).is_some_and(|last| Arc::ptr_eq(&last.superseded, superseded)) {
-            arrivals.remove(&node);
+        let mut incoming = self.incoming.lock();
+        if incoming.get(&node).is_some_and(|last| Arc::ptr_eq(&last.superseded, superseded)) {
+            incoming.remove(&node);
             if entries.get(&node).is_some_and(|entry| entry.peer.is_guest()) {
                 entries.remove(&node);
             }
@@ -218,8 +218,8 @@ impl Registry {
     }
 
     #[cfg(test)]
-    pub(super) fn arrival(&self, node: u64) -> Option<Arc<Notify>> {
-        self.arrivals.lock().get(&node).map(|arrival| arrival.superseded.clone())
+    pub(super) fn incoming_link(&self, node: u64) -> Option<Arc<Notify>> {
+        self.incoming.lock().get(&node).map(|incoming_link| incoming_link.superseded.clone())
     }
 
     /// Removes all peers permanently: later additions are ignored.

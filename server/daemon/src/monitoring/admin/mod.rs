@@ -24,7 +24,7 @@ use tokio::task::JoinHandle;
 use tokio::time;
 
 use crate::transport::tls::TlsContext;
-use respond::{ResponseDelay, respond, shows_figures};
+use respond::{ResponseDelay, is_protected_path, respond};
 
 /// The server state that the admin port exposes.
 pub(crate) trait AdminSource: Send + Sync + 'static {
@@ -141,7 +141,8 @@ impl AdminServer {
                             let _ = task.await;
                         }
                     }
-                    let served = greet(stream, self.tls.clone(), source.clone(), self.limits);
+                    let served =
+                        detect_tls_and_serve(stream, self.tls.clone(), source.clone(), self.limits);
                     open.push((remote.ip(), tokio::spawn(served)));
                 }
                 // Probably out of file descriptors; retrying immediately would busy-loop.
@@ -168,7 +169,7 @@ const TLS_HANDSHAKE: u8 = 22;
 /// Detects whether the client speaks TLS or plain HTTP, and serves it. Local clients may use plain
 /// HTTP even when TLS is required: their traffic never leaves the machine, and container health
 /// checks rely on it.
-async fn greet(
+async fn detect_tls_and_serve(
     stream: TcpStream,
     tls: Option<Arc<TlsContext>>,
     source: Responder,
@@ -177,17 +178,17 @@ async fn greet(
     let (remote, reached) = (stream.peer_addr().ok(), stream.local_addr().ok());
     let Some(tls) = tls else { return serve_connection(stream, remote, source, limits).await };
     let mut first = [0];
-    let heard = time::timeout(limits.request_timeout, stream.peek(&mut first)).await;
-    if !heard.is_ok_and(|heard| heard.is_ok()) {
+    let peeked = time::timeout(limits.request_timeout, stream.peek(&mut first)).await;
+    if !peeked.is_ok_and(|peeked| peeked.is_ok()) {
         return;
     }
     if first == [TLS_HANDSHAKE] {
-        if let Ok(encrypted) = tls.greet_reader(stream, limits.request_timeout).await {
+        if let Ok(encrypted) = tls.accept_admin(stream, limits.request_timeout).await {
             serve_connection(encrypted, remote, source, limits).await;
         }
         return;
     }
-    if comes_from_here(remote, reached) || !tls.covers_pages() {
+    if is_local_client(remote, reached) || !tls.is_required_for_admin() {
         serve_connection(stream, remote, source, limits).await;
     }
 }
@@ -195,7 +196,7 @@ async fn greet(
 /// Returns whether the client is on this machine: its address is loopback or equals the address it
 /// connected to. A remote host cannot spoof the latter, since the replies would never leave this
 /// machine.
-fn comes_from_here(remote: Option<SocketAddr>, reached: Option<SocketAddr>) -> bool {
+fn is_local_client(remote: Option<SocketAddr>, reached: Option<SocketAddr>) -> bool {
     let address = |end: Option<SocketAddr>| end.map(|end| end.ip().to_canonical());
     address(remote).is_some_and(|remote| remote.is_loopback() || address(reached) == Some(remote))
 }
@@ -213,7 +214,7 @@ async fn serve_connection<S>(
     let service = service_fn(move |request: hyper::Request<hyper::body::Incoming>| {
         let Responder { source, workers } = source.clone();
         async move {
-            let permit = match shows_figures(request.uri().path()) {
+            let permit = match is_protected_path(request.uri().path()) {
                 true => workers.acquire_owned().await.ok(),
                 false => None,
             };

@@ -23,7 +23,7 @@ pub(super) struct ResponseDelay(pub(super) Duration);
 
 /// Returns whether a path requires authentication and is expensive to render, unlike the health
 /// checks.
-pub(super) fn shows_figures(path: &str) -> bool {
+pub(super) fn is_protected_path(path: &str) -> bool {
     matches!(path, "/" | "/metrics")
 }
 
@@ -44,15 +44,17 @@ pub(super) fn respond<B>(
         return response;
     }
     // Health checks need no authentication.
-    let said = request.headers().get(AUTHORIZATION).and_then(|said| said.to_str().ok());
-    if shows_figures(path)
-        && let Err(delay) = source.admit(remote, said)
+    let authorization =
+        request.headers().get(AUTHORIZATION).and_then(|authorization| authorization.to_str().ok());
+    if is_protected_path(path)
+        && let Err(delay) = source.admit(remote, authorization)
     {
-        let words = "Authentication required: log in as a user of the admin database with the \
-             serverStatus privilege\n".to_owned();
-        let mut response = text(StatusCode::UNAUTHORIZED, TEXT, words);
-        let asks = HeaderValue::from_static("Basic realm=\"quire\", charset=\"UTF-8\"");
-        response.headers_mut().insert(WWW_AUTHENTICATE, asks);
+        let message = "Authentication required: log in as a user of the admin database with the \
+             serverStatus privilege\n"
+            .to_owned();
+        let mut response = text(StatusCode::UNAUTHORIZED, TEXT, message);
+        let challenge = HeaderValue::from_static("Basic realm=\"quire\", charset=\"UTF-8\"");
+        response.headers_mut().insert(WWW_AUTHENTICATE, challenge);
         response.extensions_mut().insert(ResponseDelay(delay));
         return response;
     }

@@ -9,7 +9,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::sync::oneshot;
 
-use super::{AdminLimits, AdminServer, AdminSource, comes_from_here, victim};
+use super::{AdminLimits, AdminServer, AdminSource, is_local_client, victim};
 use crate::transport::tls::TlsContext;
 use crate::transport::tls::tests::certified_by;
 use quire_x509::authority::TestAuthority;
@@ -17,7 +17,7 @@ use quire_x509::authority::TestAuthority;
 #[derive(Default)]
 struct Source {
     ready: AtomicBool,
-    is_guarded: AtomicBool,
+    is_secured: AtomicBool,
 }
 
 impl AdminSource for Source {
@@ -36,7 +36,7 @@ impl AdminSource for Source {
     ) -> Result<(), Duration> {
         assert!(remote.is_some_and(|remote| remote.ip().is_loopback()));
         let admits =
-            !self.is_guarded.load(Ordering::Relaxed) || authorization == Some("Basic YTpi");
+            !self.is_secured.load(Ordering::Relaxed) || authorization == Some("Basic YTpi");
         admits.then_some(()).ok_or(Duration::ZERO)
     }
 
@@ -82,10 +82,10 @@ impl Port {
     }
 
     /// Sends a request with the given `Authorization` header.
-    async fn request_as(&self, who: &str, head: &str) -> (String, String, String) {
+    async fn request_as(&self, authorization: &str, head: &str) -> (String, String, String) {
         let mut stream = self.connect().await;
         let request = format!(
-            "{head} HTTP/1.1\r\nhost: x\r\nauthorization: {who}\r\nconnection: close\r\n\r\n"
+            "{head} HTTP/1.1\r\nhost: x\r\nauthorization: {authorization}\r\nconnection: close\r\n\r\n"
         );
         stream.write_all(request.as_bytes()).await.expect("sent");
         let mut answer = String::new();
@@ -138,7 +138,7 @@ async fn routes_return_expected_responses() {
 #[tokio::test]
 async fn metrics_require_auth_but_health_does_not() {
     let port = open(AdminLimits::default()).await;
-    port.source.is_guarded.store(true, Ordering::Relaxed);
+    port.source.is_secured.store(true, Ordering::Relaxed);
     for path in ["GET /", "GET /metrics"] {
         let (status, head, body) = port.request(path).await;
         assert_eq!(status, "HTTP/1.1 401 Unauthorized");
@@ -206,9 +206,9 @@ fn same_source_and_destination_is_local() {
         ("10.0.0.1:5", "10.0.0.2:9", false),
     ] {
         let ends = [remote, reached].map(|end| end.parse().ok());
-        assert_eq!(comes_from_here(ends[0], ends[1]), expected, "{remote} at {reached}");
+        assert_eq!(is_local_client(ends[0], ends[1]), expected, "{remote} at {reached}");
     }
-    assert!(!comes_from_here(None, None), "unknown addresses are not local");
+    assert!(!is_local_client(None, None), "unknown addresses are not local");
 }
 
 #[tokio::test]

@@ -1,12 +1,12 @@
 //! Build information and process metrics, under the standard names of Prometheus's client
 //! libraries.
 
-use super::text::Page;
+use super::text::MetricsPage;
 use crate::process::machine;
 use quire_context::Server;
 use std::time::UNIX_EPOCH;
 
-pub(super) fn show(page: &mut Page<'_>, server: &Server) {
+pub(super) fn write_metrics(page: &mut MetricsPage<'_>, server: &Server) {
     let facts = server.facts();
     page.info(
         "quire_build_info",
@@ -14,19 +14,27 @@ pub(super) fn show(page: &mut Page<'_>, server: &Server) {
         &[
             ("version", env!("CARGO_PKG_VERSION")),
             ("revision", facts.git_revision),
-            ("mongodb_version", &facts.persona.version()),
+            ("mongodb_version", &facts.emulated_version.version()),
         ],
     );
     let since = facts.started_at.duration_since(UNIX_EPOCH).unwrap_or_default();
     let help = "Start time of the process, in seconds since the Unix epoch.";
     page.gauge("process_start_time_seconds", help, since.as_secs_f64());
-    let used = server.host().process_use();
+    let used = server.host().process_usage();
     let seconds = used.user_micros.saturating_add(used.system_micros) as f64 / 1e6;
-    page.counter("process_cpu_seconds_total", "Total user and system CPU time, in seconds.", seconds);
+    page.counter(
+        "process_cpu_seconds_total",
+        "Total user and system CPU time, in seconds.",
+        seconds,
+    );
     page.gauge("process_threads", "Threads.", used.threads);
     let memory = server.host().memory();
     page.gauge("process_resident_memory_bytes", "Resident memory size in bytes.", memory.resident);
-    page.gauge("process_virtual_memory_bytes", "Virtual memory size in bytes.", memory.virtual_size);
+    page.gauge(
+        "process_virtual_memory_bytes",
+        "Virtual memory size in bytes.",
+        memory.virtual_size,
+    );
     let (open, most) = machine::descriptors();
     page.gauge("process_open_fds", "Open file descriptors.", open);
     if let Some(most) = most {

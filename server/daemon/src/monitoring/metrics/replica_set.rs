@@ -1,22 +1,37 @@
 //! Replica set metrics for Prometheus.
 
-use super::text::Page;
+use super::text::MetricsPage;
 use crate::monitoring::oplog_window::OplogWindow;
 use quire_replset::MemberState;
 use quire_replset::set::{MemberStats, ReplicaSetStats};
 
-pub(super) fn show(page: &mut Page<'_>, set: &ReplicaSetStats, window: Option<OplogWindow>) {
+pub(super) fn write_metrics(
+    page: &mut MetricsPage<'_>,
+    set: &ReplicaSetStats,
+    window: Option<OplogWindow>,
+) {
     let name = "quire_replica_set_state";
     page.gauge(name, "State of this member, as MongoDB's numeric code.", set.state.number());
     let is_primary = u8::from(set.state == MemberState::Primary);
-    page.gauge("quire_replica_set_is_primary", "1 if this member is primary, otherwise 0.", is_primary);
+    page.gauge(
+        "quire_replica_set_is_primary",
+        "1 if this member is primary, otherwise 0.",
+        is_primary,
+    );
     let is_writable = u8::from(set.is_writable);
-    page.gauge("quire_replica_set_is_writable", "1 if this member accepts writes, otherwise 0.", is_writable);
+    page.gauge(
+        "quire_replica_set_is_writable",
+        "1 if this member accepts writes, otherwise 0.",
+        is_writable,
+    );
     page.gauge("quire_replica_set_term", "Latest election term known to this member.", set.term);
-    page.gauge("quire_log_committed_index", "Index of the last committed log entry.", set.committed);
+    page.gauge(
+        "quire_log_committed_index",
+        "Index of the last committed log entry.",
+        set.committed,
+    );
     if let Some(window) = window {
-        let help =
-            "Time between the oldest and newest oplog entries, which bounds how long a member can \
+        let help = "Time between the oldest and newest oplog entries, which bounds how long a member can \
              be offline and still catch up.";
         page.gauge("quire_oplog_window_seconds", help, window.seconds());
     }
@@ -38,16 +53,16 @@ pub(super) fn show(page: &mut Page<'_>, set: &ReplicaSetStats, window: Option<Op
 
 /// Writes a gauge per member, omitting unknown values rather than reporting zero.
 fn by_member(
-    page: &mut Page<'_>,
+    page: &mut MetricsPage<'_>,
     set: &ReplicaSetStats,
     name: &str,
     help: &str,
-    figure: impl Fn(&MemberStats) -> Option<u64>,
+    metric: impl Fn(&MemberStats) -> Option<u64>,
 ) {
     page.describe(name, "gauge", help);
     for member in &set.members {
-        if let Some(figure) = figure(member) {
-            page.labelled(name, "member", &member.host.to_string(), figure);
+        if let Some(metric) = metric(member) {
+            page.labelled(name, "member", &member.host.to_string(), metric);
         }
     }
 }

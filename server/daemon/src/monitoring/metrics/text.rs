@@ -5,11 +5,11 @@ use std::fmt::{self, Display, Write};
 use std::sync::atomic::Ordering;
 
 /// The metrics response being built.
-pub(super) struct Page<'a> {
+pub(super) struct MetricsPage<'a> {
     pub(super) out: &'a mut String,
 }
 
-impl Page<'_> {
+impl MetricsPage<'_> {
     pub(super) fn describe(&mut self, name: &str, kind: &str, help: &str) {
         let _ = writeln!(self.out, "# HELP {name} {help}\n# TYPE {name} {kind}");
     }
@@ -75,7 +75,7 @@ mod tests {
     #[test]
     fn label_values_are_escaped() {
         let mut out = String::new();
-        Page { out: &mut out }.labelled("up", "member", "a\"} 1\n\\", 2);
+        MetricsPage { out: &mut out }.labelled("up", "member", "a\"} 1\n\\", 2);
         assert_eq!(out, "up{member=\"a\\\"} 1\\n\\\\\"} 2\n");
     }
 }

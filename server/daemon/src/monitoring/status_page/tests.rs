@@ -10,7 +10,7 @@ fn page<'a>(address: &'a str, set: Option<&'a ReplicaSetStats>) -> StatusPage<'a
         uptime: Duration::from_secs(93_784),
         connections: 7,
         operations: 2,
-        trouble: None,
+        not_ready_reason: None,
         data_bytes: 5 << 20,
         disk: Some(DiskSpace { free: 3 << 30, total: 8 << 30 }),
         samples: &[],
@@ -43,7 +43,7 @@ fn set(members: Vec<MemberStats>) -> ReplicaSetStats {
     }
 }
 
-fn holds(page: &StatusPage<'_>, expected: &[&str]) {
+fn assert_contains(page: &StatusPage<'_>, expected: &[&str]) {
     let text = page.to_string();
     for expected in expected {
         assert!(text.contains(expected), "{expected:?} is not in\n{text}");
@@ -53,7 +53,7 @@ fn holds(page: &StatusPage<'_>, expected: &[&str]) {
 #[test]
 fn standalone_page_shows_server_status() {
     let shown = page("host:27017", None);
-    holds(
+    assert_contains(
         &shown,
         &[
             "<h1>host:27017</h1>",
@@ -75,10 +75,10 @@ fn member_page_shows_replica_set() {
     own.is_self = true;
     let others =
         [member("two", MemberState::Primary, 1_700_000_001), member("three", MemberState::Down, 0)];
-    let figures = set([vec![own], others.to_vec()].concat());
-    let mut shown = page("one:27017", Some(&figures));
-    shown.trouble = Some("it <rests>");
-    holds(
+    let stats = set([vec![own], others.to_vec()].concat());
+    let mut shown = page("one:27017", Some(&stats));
+    shown.not_ready_reason = Some("it <rests>");
+    assert_contains(
         &shown,
         &[
             "<td>a &amp; b</td>",
@@ -94,15 +94,15 @@ fn member_page_shows_replica_set() {
 
 #[test]
 fn external_text_is_escaped() {
-    let figures = set(vec![member("<b>'\"&", MemberState::Primary, 1)]);
-    let text = page("<script>", Some(&figures)).to_string();
+    let stats = set(vec![member("<b>'\"&", MemberState::Primary, 1)]);
+    let text = page("<script>", Some(&stats)).to_string();
     assert!(!text.contains("<script>") && !text.contains("<b>"), "{text}");
     assert!(text.contains("&lt;b&gt;&#39;&quot;&amp;:27017"), "{text}");
 }
 
 #[test]
 fn page_reports_missing_configuration() {
-    holds(&page("one:27017", Some(&set(Vec::new()))), &["no configuration yet"]);
+    assert_contains(&page("one:27017", Some(&set(Vec::new()))), &["no configuration yet"]);
 }
 
 #[test]
@@ -118,7 +118,7 @@ fn recent_samples_are_plotted_inline() {
     let samples = [sample(0, 10), sample(5, 30), sample(10, 40)];
     let mut shown = page("one:27017", None);
     shown.samples = &samples;
-    holds(
+    assert_contains(
         &shown,
         &[
             "<td>2.0 per second, 40 total</td>",

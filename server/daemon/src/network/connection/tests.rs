@@ -1,4 +1,4 @@
-use super::{Ended, ServedConnection};
+use super::{CloseReason, ServedConnection};
 use crate::network::traffic::Traffic;
 use crate::runtime::script_threads::ScriptThreads;
 use crate::transport::socket::SharedSocket;
@@ -14,7 +14,7 @@ use tokio::net::UnixStream;
 use tokio::task::JoinHandle;
 
 /// Serves a connection over a socket pair. Returns the client's socket and the serving task.
-fn connected(rig: &Rig) -> (UnixStream, JoinHandle<Ended>) {
+fn connected(rig: &Rig) -> (UnixStream, JoinHandle<CloseReason>) {
     let (near, far) = UnixStream::pair().expect("a pair of sockets");
     let connection = ServedConnection::new(
         SharedSocket::from(far),
@@ -45,7 +45,7 @@ async fn answer(client: &mut UnixStream, message: &[u8]) -> Option<Document> {
             let reply = ClientReply::decode(reply, DecodeLimits::default()).expect("a reply");
             return Some(reply.body().to_document());
         }
-        if client.read_buf(frames.room()).await.ok()? == 0 {
+        if client.read_buf(frames.read_buffer()).await.ok()? == 0 {
             return None;
         }
     }
@@ -57,24 +57,24 @@ fn long_hello(bytes: usize) -> Vec<u8> {
 
 #[tokio::test]
 async fn pre_auth_messages_are_small_and_uncompressed() {
-    let rig = Rig::guarded(&[]);
+    let rig = Rig::secured(&[]);
     let (mut client, _) = connected(&rig);
     assert!(answer(&mut client, &long_hello(10_000)).await.is_some());
 
     let (mut client, served) = connected(&rig);
     assert_eq!(answer(&mut client, &long_hello(20_000)).await, None);
     let ended = served.await.expect("no panic");
-    assert!(matches!(ended, Ended::ProtocolBroken(Violation::Length { .. })), "{ended:?}");
+    assert!(matches!(ended, CloseReason::ProtocolBroken(Violation::Length { .. })), "{ended:?}");
 
     let mut compressed = message(&doc! { "ping": 1, "comment": "x".repeat(5000), "$db": "admin" });
     compress(&mut compressed, 0, Compressor::Zlib);
     let (mut client, served) = connected(&rig);
     assert_eq!(answer(&mut client, &compressed).await, None);
     let ended = served.await.expect("no panic");
-    assert!(matches!(ended, Ended::ProtocolBroken(Violation::Compressor(_))), "{ended:?}");
+    assert!(matches!(ended, CloseReason::ProtocolBroken(Violation::Compressor(_))), "{ended:?}");
 
     // An authenticated client has neither restriction.
-    rig.client.login.enter_as_server();
+    rig.client.login.log_in_as_server();
     let (mut client, _) = connected(&rig);
     assert!(answer(&mut client, &long_hello(20_000)).await.is_some());
     assert!(answer(&mut client, &compressed).await.is_some());
@@ -83,7 +83,7 @@ async fn pre_auth_messages_are_small_and_uncompressed() {
 /// An OIDC token can be large, because it lists all of its user's groups.
 #[tokio::test]
 async fn login_may_exceed_pre_auth_limit() {
-    let rig = Rig::guarded(&[]);
+    let rig = Rig::secured(&[]);
     let start = || doc! { "saslStart": 1, "mechanism": "SCRAM-SHA-256", "payload": "" };
     let handshake = || doc! { "hello": 1, "speculativeAuthenticate": start() };
     let waiting = || doc! { "hello": 1, "speculativeAuthenticate": start(), "maxAwaitTimeMS": 1 };
@@ -103,10 +103,10 @@ async fn login_may_exceed_pre_auth_limit() {
 
 #[tokio::test]
 async fn idle_unauthenticated_client_is_disconnected() {
-    let rig = Rig::guarded(&[]);
+    let rig = Rig::secured(&[]);
     rig.server.parameters().set("quirePreAuthSilenceSecs", 1.into());
     let (mut client, served) = connected(&rig);
     // A partial message does not count as activity.
     client.write_all(&long_hello(100)[..50]).await.expect("written");
-    assert!(matches!(served.await.expect("no panic"), Ended::SaysNothing));
+    assert!(matches!(served.await.expect("no panic"), CloseReason::IdleTimeout));
 }

@@ -8,7 +8,7 @@ use std::fs::read_to_string;
 pub(crate) fn host_info() -> Document {
     let uname = rustix::system::uname();
     let release = uname.release().to_string_lossy().into_owned();
-    let processors = Processors::read();
+    let cpus = CpuInfo::read();
     let nodes = numa_nodes();
     doc! {
         "system": {
@@ -16,20 +16,20 @@ pub(crate) fn host_info() -> Document {
             "cpuAddrSize": 64,
             "memSizeMB": memory_total_mib(),
             "memLimitMB": i64::try_from(memory_bytes() >> 20).unwrap_or(i64::MAX),
-            "numCores": small(processors.cores),
-            "numCoresAvailableToProcess": small(processors.cores),
-            "numPhysicalCores": small(processors.physical_cores),
-            "numCpuSockets": small(processors.sockets),
+            "numCores": small(cpus.cores),
+            "numCoresAvailableToProcess": small(cpus.cores),
+            "numPhysicalCores": small(cpus.physical_cores),
+            "numCpuSockets": small(cpus.sockets),
             "cpuArch": std::env::consts::ARCH,
             "numaEnabled": nodes > 1,
             "numNumaNodes": small(nodes),
         },
         "os": { "type": "Linux", "name": os_name(), "version": release.clone() },
-        "extra": extra(release, processors),
+        "extra": extra(release, cpus),
     }
 }
 
-fn extra(kernel: String, processors: Processors) -> Document {
+fn extra(kernel: String, cpus: CpuInfo) -> Document {
     let page_bytes = rustix::param::page_size().max(1);
     let pages =
         memory_total_mib().saturating_mul(1 << 20) / i64::try_from(page_bytes).unwrap_or(i64::MAX);
@@ -37,8 +37,8 @@ fn extra(kernel: String, processors: Processors) -> Document {
     let mut extra = doc! {
         "versionString": read_to_string("/proc/version").unwrap_or_default().trim(),
         "kernelVersion": kernel,
-        "cpuString": processors.model,
-        "cpuFrequencyMHz": processors.megahertz,
+        "cpuString": cpus.model,
+        "cpuFrequencyMHz": cpus.megahertz,
         "pageSize": i64::try_from(page_bytes).unwrap_or(i64::MAX),
         "numPages": i32::try_from(pages).unwrap_or(i32::MAX),
         "maxOpenFiles": open_max.map_or(i32::MAX, |max| i32::try_from(max).unwrap_or(i32::MAX)),
@@ -49,7 +49,7 @@ fn extra(kernel: String, processors: Processors) -> Document {
     extra
 }
 
-struct Processors {
+struct CpuInfo {
     /// Logical CPUs available to this process.
     cores: usize,
     physical_cores: usize,
@@ -58,30 +58,30 @@ struct Processors {
     megahertz: String,
 }
 
-impl Processors {
+impl CpuInfo {
     /// Reads `/proc/cpuinfo`. Where it has no topology fields, assumes one socket and one logical
     /// CPU per core.
-    fn read() -> Processors {
-        let told = read_to_string("/proc/cpuinfo").unwrap_or_default();
+    fn read() -> CpuInfo {
+        let cpuinfo = read_to_string("/proc/cpuinfo").unwrap_or_default();
         let value = |of: &str, name: &str| {
             let (_, value) = of.lines().find(|line| line.starts_with(name))?.split_once(':')?;
             Some(value.trim().to_owned())
         };
         let cores = std::thread::available_parallelism().map_or(1, usize::from);
         let (mut sockets, mut physical) = (BTreeSet::new(), BTreeSet::new());
-        for processor in told.split("\n\n") {
+        for processor in cpuinfo.split("\n\n") {
             let socket = value(processor, "physical id");
             if let (Some(socket), Some(core)) = (socket, value(processor, "core id")) {
                 physical.insert((socket.clone(), core));
                 sockets.insert(socket);
             }
         }
-        Processors {
+        CpuInfo {
             cores,
             physical_cores: if physical.is_empty() { cores } else { physical.len() },
             sockets: sockets.len().max(1),
-            model: value(&told, "model name").unwrap_or_default(),
-            megahertz: value(&told, "cpu MHz").unwrap_or_default(),
+            model: value(&cpuinfo, "model name").unwrap_or_default(),
+            megahertz: value(&cpuinfo, "cpu MHz").unwrap_or_default(),
         }
     }
 }

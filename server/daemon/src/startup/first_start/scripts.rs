@@ -2,7 +2,7 @@
 //!
 //! The `.js` files run in order on a dedicated thread, stopping at the first failure.
 
-use super::own_client;
+use super::internal_client;
 use crate::process::shutdown::Shutdown;
 use quire_bson::{DocBuf, Document};
 use quire_config::FirstStart;
@@ -82,13 +82,15 @@ pub(super) async fn run(
     let (answer, answered) = oneshot::channel();
     let (server, scripts, runtime) = (server.clone(), scripts.clone(), Handle::current());
     let ending = shutdown.clone();
-    let check: Check = Arc::new(move || match ending.has_begun() {
+    let check: Check = Arc::new(move || match ending.has_started() {
         false => Ok(()),
         true => Err(CommandError::new(Code::InterruptedAtShutdown, "the server is shutting down")),
     });
     let work = move || drop(answer.send(run_all(&server, &runtime, &scripts, &check)));
     let thread = std::thread::Builder::new().name("script".to_owned()).stack_size(STACK_BYTES);
-    thread.spawn(work).map_err(|error| format!("failed to start the init script thread: {error}"))?;
+    thread
+        .spawn(work)
+        .map_err(|error| format!("failed to start the init script thread: {error}"))?;
     answered.await.map_err(|_| "the init script thread terminated unexpectedly".to_owned())?
 }
 
@@ -113,9 +115,9 @@ fn run_all(
 }
 
 fn run_command(server: Arc<Server>, runtime: Handle) -> RunCommand {
-    let client = own_client();
+    let client = internal_client();
     Arc::new(move |database: &str, command: &Document| {
-        let request = Request::part(database, DocBuf::from(command).as_raw());
+        let request = Request::embedded(database, DocBuf::from(command).as_raw());
         match runtime.block_on(quire_dispatch::run(&server, &client, &request)) {
             Response::Answer(answer) => answer.body,
             Response::HangUp => {
@@ -133,18 +135,18 @@ mod tests {
     #[test]
     fn scripts_are_sorted_and_shell_scripts_rejected() {
         let directory = tempfile::tempdir().expect("a directory");
-        let place = |name: &str| directory.path().join(name);
+        let path_of = |name: &str| directory.path().join(name);
         let read = || {
             let scripts = Some(directory.path().to_owned());
             InitScripts::read(&FirstStart { user: None, scripts, database: "test".to_owned() })
         };
         assert!(read().expect("nothing to run").is_empty());
         for name in ["b.js", "a.js", "notes.txt"] {
-            write(place(name), name).expect("written");
+            write(path_of(name), name).expect("written");
         }
         let files = read().expect("scripts").files;
         assert_eq!(files.iter().map(|(name, _)| &**name).collect::<Vec<_>>(), ["a.js", "b.js"]);
-        write(place("c.sh"), "mongosh").expect("written");
+        write(path_of("c.sh"), "mongosh").expect("written");
         assert!(read().expect_err("shell scripts are rejected").contains("c.sh"));
     }
 }

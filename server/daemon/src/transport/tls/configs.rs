@@ -5,11 +5,11 @@
 
 use super::membership::ClusterSubject;
 use super::pem_files::{self, CertifiedParts, unusable};
-use super::presented::OwnCertificate;
-use super::verifying::{Authorities, ClientVerifier, MemberVerifier};
-use super::{certificate_times, holds_at};
+use super::server_certificate::ServerCertificate;
+use super::verifiers::{Authorities, ClientVerifier, MemberVerifier};
+use super::{is_valid_at, validity_period};
 use quire_config::{ClusterAuth, TlsProtocol, TlsSettings};
-use quire_request::encryption::ClientCertificate;
+use quire_request::tls::ClientCertificate;
 use quire_x509::X509Certificate;
 use rustls::client::WebPkiServerVerifier;
 use rustls::crypto::CryptoProvider;
@@ -27,10 +27,10 @@ pub(super) struct TlsConfigs {
     /// For incoming connections from clients and members.
     pub(super) server: Arc<ServerConfig>,
     /// For the admin HTTP port, which does not request client certificates.
-    pub(super) pages: Arc<ServerConfig>,
+    pub(super) admin: Arc<ServerConfig>,
     /// For outgoing connections to members.
     pub(super) client: Arc<ClientConfig>,
-    pub(super) presented: Arc<OwnCertificate>,
+    pub(super) presented: Arc<ServerCertificate>,
     /// The CAs trusted for outgoing connections. They usually include the issuer of this server's
     /// certificate.
     pub(super) authorities: Authorities,
@@ -51,21 +51,21 @@ impl TlsConfigs {
         let provider = Arc::new(ring::default_provider());
         let versions = versions(&settings.protocols);
         let own = pem_files::certificate_and_key(&settings.certificate)?;
-        check_holds(&own.0, &settings.certificate.path)?;
-        let revocations = match &settings.revocations {
+        check_validity(&own.0, &settings.certificate.path)?;
+        let revocations = match &settings.crl_file {
             Some(path) => pem_files::revocations(path)?,
             None => Vec::new(),
         };
-        let authorities: Authorities = match &settings.authorities {
+        let authorities: Authorities = match &settings.ca_file {
             Some(path) => pem_files::certificates(path)?.into(),
             None if trusts_system => pem_files::system_authorities()?.into(),
             None => Arc::default(),
         };
-        let of_clients = match &settings.client_authorities {
+        let client_authorities = match &settings.client_ca_file {
             Some(path) => Some(pem_files::certificates(path)?.into()),
-            None => settings.authorities.is_some().then(|| authorities.clone()),
+            None => settings.ca_file.is_some().then(|| authorities.clone()),
         };
-        let clients = of_clients
+        let clients = client_authorities
             .map(|authorities| client_verifier(settings, &provider, authorities, &revocations))
             .transpose()?
             .map(Arc::new);
@@ -73,55 +73,58 @@ impl TlsConfigs {
             Some(file) => pem_files::certificate_and_key(file)?,
             None => (own.0.clone(), own.1.clone_key()),
         };
-        let members = ClusterSubject::shown_by(&member.0);
-        if cluster_auth.believes_certificates() && members.is_none() {
+        let members = ClusterSubject::from_chain(&member.0);
+        if cluster_auth.accepts_certificates() && members.is_none() {
             let file = settings.member_certificate.as_ref().unwrap_or(&settings.certificate);
             let why = "the certificate subject has no O, OU or DC attribute, which X.509 cluster \
                  authentication requires";
             return Err(unusable(&file.path, why));
         }
         let verifier = member_verifier(settings, &provider, authorities.clone(), revocations)?;
-        let presented = Arc::new(OwnCertificate::new(certified(own, settings, &provider)?));
-        let asks: Option<Arc<dyn ClientCertVerifier>> =
+        let presented = Arc::new(ServerCertificate::new(certified(own, settings, &provider)?));
+        let client_auth: Option<Arc<dyn ClientCertVerifier>> =
             clients.clone().map(|verifier| verifier as Arc<dyn ClientCertVerifier>);
-        let end = |asks| server_config(&provider, &versions, asks, &presented);
+        let end = |client_auth| server_config(&provider, &versions, client_auth, &presented);
         Ok(TlsConfigs {
-            server: end(asks)?,
-            pages: end(None)?,
+            server: end(client_auth)?,
+            admin: end(None)?,
             client: client_config(&provider, &versions, verifier, member)?,
             presented,
             authorities,
             clients,
-            members: members.filter(|_| cluster_auth.believes_certificates()),
+            members: members.filter(|_| cluster_auth.accepts_certificates()),
         })
     }
 
     /// Returns whether an already verified certificate chain belongs to a member.
-    pub(super) fn is_of_member(&self, chain: &[CertificateDer<'_>]) -> bool {
-        self.members.is_some() && ClusterSubject::shown_by(chain) == self.members
+    pub(super) fn is_member_certificate(&self, chain: &[CertificateDer<'_>]) -> bool {
+        self.members.is_some() && ClusterSubject::from_chain(chain) == self.members
     }
 
     /// Returns the identity in a client's certificate if a trusted CA issued it. An untrusted
     /// certificate may be allowed to connect, but never to authenticate.
-    pub(super) fn named_by(&self, chain: &[CertificateDer<'_>]) -> Option<ClientCertificate> {
-        let (certificate, between) = chain.split_first()?;
+    pub(super) fn client_identity(
+        &self,
+        chain: &[CertificateDer<'_>],
+    ) -> Option<ClientCertificate> {
+        let (certificate, intermediates) = chain.split_first()?;
         let clients = self.clients.as_ref()?;
-        if clients.takes_any {
-            clients.vouches_for(certificate, between, UnixTime::now()).ok()?;
+        if clients.allow_invalid {
+            clients.verify_trusted(certificate, intermediates, UnixTime::now()).ok()?;
         }
         let read = X509Certificate::read(certificate)?;
         // A resumed session skips certificate verification, and the certificate may have expired
         // since.
-        if !holds_at(read.holds, UnixTime::now()) {
+        if !is_valid_at(read.validity, UnixTime::now()) {
             return None;
         }
         let roles = read.roles().map(|roles| {
-            roles.into_iter().map(|given| (given.role, given.database)).collect::<Vec<_>>()
+            roles.into_iter().map(|granted| (granted.role, granted.database)).collect::<Vec<_>>()
         });
         Some(ClientCertificate {
             subject: read.subject()?.text(),
             roles,
-            is_member: self.is_of_member(chain),
+            is_member: self.is_member_certificate(chain),
         })
     }
 
@@ -138,9 +141,9 @@ fn versions(protocols: &[TlsProtocol]) -> Vec<&'static SupportedProtocolVersion>
     protocols.iter().map(known).collect()
 }
 
-fn check_holds(certificates: &[CertificateDer<'_>], path: &Path) -> Result<(), String> {
-    match certificates.first().and_then(certificate_times) {
-        Some(times) if holds_at(times, UnixTime::now()) => Ok(()),
+fn check_validity(certificates: &[CertificateDer<'_>], path: &Path) -> Result<(), String> {
+    match certificates.first().and_then(validity_period) {
+        Some(times) if is_valid_at(times, UnixTime::now()) => Ok(()),
         Some(_) => Err(unusable(path, "The provided SSL certificate is expired or not yet valid.")),
         None => Err(unusable(path, "the first certificate is not a valid X.509 certificate")),
     }
@@ -166,8 +169,9 @@ fn client_verifier(
         true => strict,
         false => strict.allow_unauthenticated(),
     };
-    let strict = strict.build().map_err(|error| format!("cannot use the CA certificates: {error}"))?;
-    Ok(ClientVerifier { strict, authorities, takes_any: settings.takes_any_certificate })
+    let strict =
+        strict.build().map_err(|error| format!("cannot use the CA certificates: {error}"))?;
+    Ok(ClientVerifier { strict, authorities, allow_invalid: settings.allow_invalid_certificates })
 }
 
 fn member_verifier(
@@ -185,8 +189,8 @@ fn member_verifier(
     Ok(MemberVerifier {
         strict,
         authorities,
-        takes_any_host: settings.takes_any_host,
-        takes_any: settings.takes_any_certificate,
+        allow_invalid_hostnames: settings.allow_invalid_hostnames,
+        allow_invalid: settings.allow_invalid_certificates,
     })
 }
 
@@ -202,13 +206,13 @@ fn certified(
 fn server_config(
     provider: &Arc<CryptoProvider>,
     versions: &[&'static SupportedProtocolVersion],
-    asks: Option<Arc<dyn ClientCertVerifier>>,
-    presented: &Arc<OwnCertificate>,
+    client_auth: Option<Arc<dyn ClientCertVerifier>>,
+    presented: &Arc<ServerCertificate>,
 ) -> Result<Arc<ServerConfig>, String> {
     let builder = ServerConfig::builder_with_provider(provider.clone())
         .with_protocol_versions(versions)
         .map_err(|error| error.to_string())?;
-    let builder = match asks {
+    let builder = match client_auth {
         Some(verifier) => builder.with_client_cert_verifier(verifier),
         None => builder.with_no_client_auth(),
     };

@@ -2,20 +2,20 @@
 //! connect.
 
 use super::TlsContext;
-use quire_request::encryption::TlsHost;
+use quire_request::tls::TlsHost;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 const DAY: Duration = Duration::from_secs(86_400);
 
 /// Number of days before expiry at which the warnings start.
-const DAYS_BEFORE: i64 = 30;
+const WARNING_DAYS: i64 = 30;
 
 /// Checks the certificate once a day and logs a warning if it expires soon.
 pub(crate) async fn watch_expiry(tls: Arc<TlsContext>) {
     loop {
         let days = days_left(tls.status().expires_millis, SystemTime::now());
-        if days < DAYS_BEFORE {
+        if days < WARNING_DAYS {
             tracing::warn!(
                 target: "NETWORK",
                 id = 23_785,

@@ -23,7 +23,7 @@ impl<S> HandshakeSocket<S> {
     }
 
     /// Removes the limit after the handshake.
-    pub(super) fn open(&mut self) {
+    pub(super) fn remove_limit(&mut self) {
         self.bytes_left = usize::MAX;
     }
 }
@@ -39,8 +39,8 @@ impl<S: AsyncRead + Unpin> AsyncRead for HandshakeSocket<S> {
             return Pin::new(socket).poll_read(cx, buffer);
         }
         if *bytes_left == 0 {
-            let words = format!("the TLS handshake exceeds {HANDSHAKE_BYTES_MAX} bytes");
-            return Poll::Ready(Err(io::Error::new(io::ErrorKind::InvalidData, words)));
+            let message = format!("the TLS handshake exceeds {HANDSHAKE_BYTES_MAX} bytes");
+            return Poll::Ready(Err(io::Error::new(io::ErrorKind::InvalidData, message)));
         }
         let before = buffer.filled().len();
         ready!(Pin::new(socket).poll_read(cx, buffer))?;
@@ -80,7 +80,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for HandshakeSocket<S> {
 }
 
 impl<S: Socket> Socket for HandshakeSocket<S> {
-    fn settle_here(&mut self) -> io::Result<Box<dyn Send>> {
-        self.socket.settle_here()
+    fn move_to_current_runtime(&mut self) -> io::Result<Box<dyn Send>> {
+        self.socket.move_to_current_runtime()
     }
 }

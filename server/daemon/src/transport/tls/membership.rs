@@ -24,7 +24,7 @@ impl ClusterSubject {
     }
 
     /// Returns the cluster subject of a chain's leaf certificate.
-    pub(super) fn shown_by(chain: &[CertificateDer<'_>]) -> Option<ClusterSubject> {
+    pub(super) fn from_chain(chain: &[CertificateDer<'_>]) -> Option<ClusterSubject> {
         ClusterSubject::of(&X509Certificate::read(chain.first()?)?.subject()?)
     }
 }

@@ -4,35 +4,35 @@
 //! are not affected.
 
 mod configs;
+mod detection;
 mod expiry;
-mod greeting;
+mod handshake_limiter;
 mod handshake_socket;
+mod https_client;
 mod membership;
-mod outward;
-mod pacing;
 mod pem_files;
-mod presented;
+mod server_certificate;
 mod stapling;
 mod stream;
 #[cfg(test)]
 pub(crate) mod tests;
-mod verifying;
+mod verifiers;
 
+pub(crate) use detection::FirstBytes;
 pub(crate) use expiry::watch_expiry;
-pub(crate) use greeting::FirstBytes;
-pub(crate) use outward::connector_to_the_web;
+pub(crate) use https_client::https_connector;
 pub(crate) use stapling::keep_stapled;
 pub(crate) use stream::MaybeTlsStream;
 
 use crate::process::exit::FatalError;
 use configs::TlsConfigs;
+use handshake_limiter::HandshakeLanes;
 use handshake_socket::HandshakeSocket;
-use pacing::HandshakeLanes;
 use parking_lot::RwLock;
 use quire_compat::parameters::Parameters;
 use quire_config::exit::BAD_OPTIONS;
 use quire_config::{ClusterAuth, TlsMode, TlsProtocol, TlsSettings};
-use quire_request::encryption::{ClientTls, TlsHost, TlsStatus};
+use quire_request::tls::{ClientTls, TlsHost, TlsStatus};
 use quire_x509::X509Certificate;
 use rustls::ProtocolVersion;
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
@@ -65,7 +65,7 @@ pub(crate) struct TlsContext {
 }
 
 /// An accepted connection, after TLS detection and, if it uses TLS, the handshake.
-pub(crate) struct Greeted<S> {
+pub(crate) struct AcceptedStream<S> {
     pub(crate) stream: MaybeTlsStream<S>,
     /// The bytes already read from the first message of a plaintext connection.
     pub(crate) first: FirstBytes,
@@ -74,22 +74,22 @@ pub(crate) struct Greeted<S> {
 
 /// Why a client connection was not accepted.
 #[derive(Debug)]
-pub(crate) enum TlsRefusal {
+pub(crate) enum TlsAcceptError {
     /// The client disconnected.
-    Left,
+    Disconnected,
     /// TLS is required, and the client sent plaintext.
     NotEncrypted,
     Failed(io::Error),
 }
 
-impl std::fmt::Display for TlsRefusal {
+impl std::fmt::Display for TlsAcceptError {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            TlsRefusal::Left => out.write_str("the client disconnected"),
-            TlsRefusal::NotEncrypted => {
+            TlsAcceptError::Disconnected => out.write_str("the client disconnected"),
+            TlsAcceptError::NotEncrypted => {
                 out.write_str("The server is configured to only allow SSL connections")
             }
-            TlsRefusal::Failed(error) => match certificate_is_missing(error) {
+            TlsAcceptError::Failed(error) => match certificate_is_missing(error) {
                 true => out.write_str("No SSL certificate provided by peer; connection rejected"),
                 false => write!(out, "{error}"),
             },
@@ -110,11 +110,11 @@ impl TlsContext {
         cluster_auth: ClusterAuth,
     ) -> Result<Option<Arc<TlsContext>>, FatalError> {
         let Some(settings) = settings else { return Ok(None) };
-        let trusts_system = parameters.trusts_system_authorities();
+        let trusts_system = parameters.uses_system_ca();
         let opened = check_authorities(settings, trusts_system)
             .and_then(|()| TlsConfigs::read(settings, trusts_system, cluster_auth));
         let configs = opened.map_err(|why| FatalError::new(BAD_OPTIONS, why))?;
-        parameters.begin_with_tls(settings.mode.name());
+        parameters.set_initial_tls_mode(settings.mode.name());
         Ok(Some(Arc::new(TlsContext {
             settings: settings.clone(),
             cluster_auth,
@@ -136,35 +136,36 @@ impl TlsContext {
     }
 
     /// Records a member's IP address, so that its handshakes do not queue behind those of clients.
-    pub(crate) fn note_member(&self, address: IpAddr) {
-        self.lanes.note_member(address);
+    pub(crate) fn register_member(&self, address: IpAddr) {
+        self.lanes.register_member(address);
     }
 
     /// Detects whether the client uses TLS and, if so, performs the handshake. Unix socket clients
     /// (`caller` is `None`) may use plaintext even if TLS is required.
-    pub(crate) async fn greet<S>(
+    pub(crate) async fn accept<S>(
         &self,
         mut socket: S,
         caller: Option<IpAddr>,
-    ) -> Result<Greeted<S>, TlsRefusal>
+    ) -> Result<AcceptedStream<S>, TlsAcceptError>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let first = FirstBytes::read(&mut socket).await.map_err(|_| TlsRefusal::Left)?;
-        if !first.encrypts {
+        let first =
+            FirstBytes::read(&mut socket).await.map_err(|_| TlsAcceptError::Disconnected)?;
+        if !first.is_tls {
             if self.requires_tls() && caller.is_some() {
-                return Err(TlsRefusal::NotEncrypted);
+                return Err(TlsAcceptError::NotEncrypted);
             }
-            return Ok(Greeted { stream: MaybeTlsStream::Plain(socket), first, tls: None });
+            return Ok(AcceptedStream { stream: MaybeTlsStream::Plain(socket), first, tls: None });
         }
-        let shaken = self.lanes.of(caller).keep(self.shake_hands(socket, first));
-        match timeout(HANDSHAKE_MAX, shaken).await {
-            Ok(shaken) => shaken.map_err(TlsRefusal::Failed),
-            Err(_) => Err(TlsRefusal::Failed(io::ErrorKind::TimedOut.into())),
+        let handshaken = self.lanes.limiter_for(caller).run(self.handshake(socket, first));
+        match timeout(HANDSHAKE_MAX, handshaken).await {
+            Ok(handshaken) => handshaken.map_err(TlsAcceptError::Failed),
+            Err(_) => Err(TlsAcceptError::Failed(io::ErrorKind::TimedOut.into())),
         }
     }
 
-    async fn shake_hands<S>(&self, socket: S, first: FirstBytes) -> io::Result<Greeted<S>>
+    async fn handshake<S>(&self, socket: S, first: FirstBytes) -> io::Result<AcceptedStream<S>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
@@ -175,10 +176,11 @@ impl TlsContext {
         let configs = self.configs();
         let stream = begun.into_stream(configs.server.clone()).await?;
         let (_, session) = stream.get_ref();
-        let certificate = session.peer_certificates().and_then(|chain| configs.named_by(chain));
+        let certificate =
+            session.peer_certificates().and_then(|chain| configs.client_identity(chain));
         self.count(session.protocol_version());
-        Ok(Greeted {
-            stream: MaybeTlsStream::shaken(stream),
+        Ok(AcceptedStream {
+            stream: MaybeTlsStream::established(stream),
             first: FirstBytes::default(),
             tls: Some(ClientTls { server_name, certificate }),
         })
@@ -186,11 +188,11 @@ impl TlsContext {
 
     /// Counts a connection by TLS version, and logs it if that version is configured to be logged.
     fn count(&self, version: Option<ProtocolVersion>) {
-        let (place, protocol, shown) = match version {
+        let (index, protocol, shown) = match version {
             Some(ProtocolVersion::TLSv1_3) => (1, TlsProtocol::V1_3, "TLS 1.3"),
             _ => (0, TlsProtocol::V1_2, "TLS 1.2"),
         };
-        if let Some(count) = self.connections.get(place) {
+        if let Some(count) = self.connections.get(index) {
             count.fetch_add(1, Ordering::Relaxed);
         }
         if self.settings.logged.contains(&protocol) {
@@ -204,27 +206,29 @@ impl TlsContext {
     }
 
     /// Performs the TLS handshake with a client of the admin HTTP port, within a timeout.
-    pub(crate) async fn greet_reader<S>(
+    pub(crate) async fn accept_admin<S>(
         &self,
         socket: S,
-        patience: Duration,
+        time_limit: Duration,
     ) -> io::Result<MaybeTlsStream<S>>
     where
         S: AsyncRead + AsyncWrite + Unpin,
     {
-        let acceptor = TlsAcceptor::from(self.configs().pages.clone());
-        let shaking = acceptor.accept(HandshakeSocket::new(socket));
-        let shaken = timeout(patience, self.lanes.of(None).keep(shaking)).await;
-        shaken.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?.map(MaybeTlsStream::shaken)
+        let acceptor = TlsAcceptor::from(self.configs().admin.clone());
+        let accepting = acceptor.accept(HandshakeSocket::new(socket));
+        let handshaken = timeout(time_limit, self.lanes.limiter_for(None).run(accepting)).await;
+        handshaken
+            .map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
+            .map(MaybeTlsStream::established)
     }
 
     /// Returns whether the admin HTTP port requires TLS.
-    pub(crate) fn covers_pages(&self) -> bool {
+    pub(crate) fn is_required_for_admin(&self) -> bool {
         self.requires_tls()
     }
 
     /// Returns whether members must authenticate with an X.509 member certificate.
-    pub(crate) fn asks_members_for_certificates(&self) -> bool {
+    pub(crate) fn requires_member_certificates(&self) -> bool {
         self.cluster_auth.needs_certificates()
     }
 
@@ -241,12 +245,12 @@ impl TlsContext {
         let connector = TlsConnector::from(configs.client.clone());
         let stream = connector.connect(server_name(host)?, HandshakeSocket::new(socket)).await?;
         let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
-        if self.asks_members_for_certificates() && !configs.is_of_member(chain) {
-            let words = "the peer's certificate is not a member certificate: its O, OU or DC attributes \
+        if self.requires_member_certificates() && !configs.is_member_certificate(chain) {
+            let message = "the peer's certificate is not a member certificate: its O, OU or DC attributes \
                  differ from this server's";
-            return Err(io::Error::new(io::ErrorKind::InvalidData, words));
+            return Err(io::Error::new(io::ErrorKind::InvalidData, message));
         }
-        Ok(MaybeTlsStream::shaken(stream))
+        Ok(MaybeTlsStream::established(stream))
     }
 }
 
@@ -260,7 +264,7 @@ fn server_name(host: &str) -> io::Result<ServerName<'static>> {
 
 /// Checks that exactly one source of trusted CAs is configured: a CA file or the system store.
 fn check_authorities(settings: &TlsSettings, trusts_system: bool) -> Result<(), String> {
-    match (&settings.authorities, trusts_system) {
+    match (&settings.ca_file, trusts_system) {
         (None, false) => {
             Err("The use of TLS without specifying a chain of trust is no longer supported: set \
                  net.tls.CAFile (--tlsCAFile), or --setParameter tlsUseSystemCA=true"
@@ -275,13 +279,13 @@ fn check_authorities(settings: &TlsSettings, trusts_system: bool) -> Result<(), 
 }
 
 /// Returns a certificate's validity period, in milliseconds since the Unix epoch.
-fn certificate_times(certificate: &CertificateDer<'_>) -> Option<(i64, i64)> {
-    X509Certificate::read(certificate).map(|read| read.holds)
+fn validity_period(certificate: &CertificateDer<'_>) -> Option<(i64, i64)> {
+    X509Certificate::read(certificate).map(|read| read.validity)
 }
 
 /// Returns whether a validity period includes the given time.
-fn holds_at((from, until): (i64, i64), moment: UnixTime) -> bool {
-    let millis = i64::try_from(moment.as_secs()).unwrap_or(i64::MAX).saturating_mul(1000);
+fn is_valid_at((from, until): (i64, i64), time: UnixTime) -> bool {
+    let millis = i64::try_from(time.as_secs()).unwrap_or(i64::MAX).saturating_mul(1000);
     (from..=until).contains(&millis)
 }
 
@@ -313,7 +317,7 @@ impl TlsHost for TlsContext {
 
     fn rotate(&self) -> Result<(), String> {
         let configs = TlsConfigs::read(&self.settings, self.trusts_system, self.cluster_auth)?;
-        configs.presented.go_on_from(&self.configs().presented);
+        configs.presented.inherit_staple(&self.configs().presented);
         *self.configs.write() = Arc::new(configs);
         self.rotated.notify_one();
         tracing::info!(target: "NETWORK", id = 4_913_401, "Successfully rotated X509 certificates");
@@ -328,8 +332,8 @@ impl TlsHost for TlsContext {
         TlsStatus {
             connections: self.connections.each_ref().map(|count| count.load(Ordering::Relaxed)),
             subject: subject.map(|subject| subject.text()).unwrap_or_default(),
-            expires_millis: certificate.map_or(0, |certificate| certificate.holds.1),
-            has_authorities: configs.has_authorities(),
+            expires_millis: certificate.map_or(0, |certificate| certificate.validity.1),
+            has_trusted_cas: configs.has_authorities(),
         }
     }
 }

@@ -18,18 +18,18 @@ use zeroize::Zeroizing;
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
 /// Common paths of the system's CA bundle.
-const OF_THE_SYSTEM: &[&str] = &[
+const SYSTEM_CA_BUNDLES: &[&str] = &[
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/tls/certs/ca-bundle.crt",
     "/etc/ssl/ca-bundle.pem",
     "/etc/ssl/cert.pem",
 ];
 
-const SEALED_KEY: (&str, &str) =
+const ENCRYPTED_KEY_MARKERS: (&str, &str) =
     ("-----BEGIN ENCRYPTED PRIVATE KEY-----", "-----END ENCRYPTED PRIVATE KEY-----");
 
 /// The header that marks a key in the legacy (pre-PKCS#8) encrypted PEM format.
-const SEALED_OF_OLD: &str = "Proc-Type: 4,ENCRYPTED";
+const LEGACY_ENCRYPTION_HEADER: &str = "Proc-Type: 4,ENCRYPTED";
 
 /// A certificate chain, leaf first, and its private key.
 pub(super) type CertifiedParts = (Vec<CertificateDer<'static>>, PrivateKeyDer<'static>);
@@ -38,7 +38,8 @@ pub(super) fn certificate_and_key(file: &PemFile) -> Result<CertifiedParts, Stri
     let path = &file.path;
     let bytes = read(path)?;
     let certificates = certificates_in(&bytes, path)?;
-    let text = std::str::from_utf8(&bytes).map_err(|_| unusable(path, "the file is not valid UTF-8 text"))?;
+    let text = std::str::from_utf8(&bytes)
+        .map_err(|_| unusable(path, "the file is not valid UTF-8 text"))?;
     let key = private_key(text, file.password.as_ref()).map_err(|why| unusable(path, &why))?;
     Ok((certificates, key))
 }
@@ -51,10 +52,10 @@ pub(super) fn certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, 
 /// Reads the system's trusted CA certificates.
 pub(super) fn system_authorities() -> Result<Vec<CertificateDer<'static>>, String> {
     let named = std::env::var_os("SSL_CERT_FILE").map(PathBuf::from);
-    let mut places = named.into_iter().chain(OF_THE_SYSTEM.iter().map(PathBuf::from));
-    let found = places.find(|place| place.is_file());
-    let place = found.ok_or("no system CA bundle was found; set SSL_CERT_FILE")?;
-    certificates(&place)
+    let mut candidates = named.into_iter().chain(SYSTEM_CA_BUNDLES.iter().map(PathBuf::from));
+    let found = candidates.find(|bundle| bundle.is_file());
+    let bundle = found.ok_or("no system CA bundle was found; set SSL_CERT_FILE")?;
+    certificates(&bundle)
 }
 
 pub(super) fn revocations(
@@ -63,7 +64,9 @@ pub(super) fn revocations(
     let bytes = read(path)?;
     let lists: Result<Vec<_>, _> = CertificateRevocationListDer::pem_slice_iter(&bytes).collect();
     match lists {
-        Ok(lists) if lists.is_empty() => Err(unusable(path, "the file contains no certificate revocation list")),
+        Ok(lists) if lists.is_empty() => {
+            Err(unusable(path, "the file contains no certificate revocation list"))
+        }
         Ok(lists) => Ok(lists),
         Err(error) => Err(unusable(path, &error.to_string())),
     }
@@ -84,7 +87,9 @@ fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, String> {
 fn certificates_in(bytes: &[u8], path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(bytes).collect();
     match certificates {
-        Ok(certificates) if certificates.is_empty() => Err(unusable(path, "the file contains no certificate")),
+        Ok(certificates) if certificates.is_empty() => {
+            Err(unusable(path, "the file contains no certificate"))
+        }
         Ok(certificates) => Ok(certificates),
         // Omit the parser's error, which could quote part of a private key.
         Err(_) => Err(unusable(path, "the file contains invalid PEM data")),
@@ -95,28 +100,30 @@ fn private_key(
     text: &str,
     password: Option<&SecretText>,
 ) -> Result<PrivateKeyDer<'static>, String> {
-    if let Some(sealed) = section(text, SEALED_KEY) {
+    if let Some(encrypted) = section(text, ENCRYPTED_KEY_MARKERS) {
         let password = password.ok_or("the private key is encrypted, but no password was given")?;
-        return open(sealed, password);
+        return decrypt_key(encrypted, password);
     }
-    if text.contains(SEALED_OF_OLD) {
+    if text.contains(LEGACY_ENCRYPTION_HEADER) {
         return Err(
             "the private key uses the legacy PEM encryption; convert it with 'openssl pkcs8 \
              -topk8'"
                 .to_owned(),
         );
     }
-    PrivateKeyDer::from_pem_slice(text.as_bytes()).map_err(|_| "the file contains no private key".to_owned())
+    PrivateKeyDer::from_pem_slice(text.as_bytes())
+        .map_err(|_| "the file contains no private key".to_owned())
 }
 
-fn open(sealed: &str, password: &SecretText) -> Result<PrivateKeyDer<'static>, String> {
-    let (_, sealed) =
-        SecretDocument::from_pem(sealed).map_err(|_| "the private key is not valid PEM".to_owned())?;
-    let sealed = EncryptedPrivateKeyInfoRef::try_from(sealed.as_bytes())
+fn decrypt_key(encrypted: &str, password: &SecretText) -> Result<PrivateKeyDer<'static>, String> {
+    let (_, encrypted) = SecretDocument::from_pem(encrypted)
+        .map_err(|_| "the private key is not valid PEM".to_owned())?;
+    let encrypted = EncryptedPrivateKeyInfoRef::try_from(encrypted.as_bytes())
         .map_err(|_| "unsupported private key encryption".to_owned())?;
-    let opened = sealed.decrypt(password.reveal());
-    let opened = opened.map_err(|_| "failed to decrypt the private key; check the password".to_owned())?;
-    Ok(PrivatePkcs8KeyDer::from(opened.as_bytes().to_vec()).into())
+    let decrypted = encrypted.decrypt(password.reveal());
+    let decrypted = decrypted
+        .map_err(|_| "failed to decrypt the private key; check the password".to_owned())?;
+    Ok(PrivatePkcs8KeyDer::from(decrypted.as_bytes().to_vec()).into())
 }
 
 /// Returns the part of `text` from the begin marker to the end marker, inclusive.
@@ -134,7 +141,7 @@ mod tests {
     use rustls::crypto::ring::sign::any_ecdsa_type;
 
     /// A PKCS#8 key encrypted by OpenSSL with the password "open-sesame".
-    const SEALED: &str = "\
+    const ENCRYPTED_KEY: &str = "\
 -----BEGIN ENCRYPTED PRIVATE KEY-----
 MIHsMFcGCSqGSIb3DQEFDTBKMCkGCSqGSIb3DQEFDDAcBAiqtvgPXag/lQICCAAw
 DAYIKoZIhvcNAgkFADAdBglghkgBZQMEASoEEAZFS3JGolpZh5ix56P7MGoEgZC9
@@ -146,12 +153,16 @@ EigvWOIsG67ex2emYniL0v+0MdI+7w2nCch1Ijpsj5mgVRsBwHFUTj0iN/NuuPU=
 
     #[test]
     fn encrypted_key_requires_correct_password() {
-        let open = |password: Option<&str>| {
+        let decrypt_key = |password: Option<&str>| {
             let password = password.map(|password| SecretText::new(password.to_owned()));
-            private_key(SEALED, password.as_ref())
+            private_key(ENCRYPTED_KEY, password.as_ref())
         };
-        assert!(any_ecdsa_type(&open(Some("open-sesame")).expect("opened")).is_ok());
-        assert!(open(Some("sesame")).expect_err("closed").contains("failed to decrypt the private key"));
-        assert!(open(None).expect_err("closed").contains("no password was given"));
+        assert!(any_ecdsa_type(&decrypt_key(Some("open-sesame")).expect("opened")).is_ok());
+        assert!(
+            decrypt_key(Some("sesame"))
+                .expect_err("closed")
+                .contains("failed to decrypt the private key")
+        );
+        assert!(decrypt_key(None).expect_err("closed").contains("no password was given"));
     }
 }

@@ -6,32 +6,32 @@
 
 use super::TlsContext;
 use super::configs::TlsConfigs;
-use crate::transport::web::{self, WebFailure};
+use crate::transport::http_client::{self, HttpClientError};
 use bytes::Bytes;
 use http_body_util::Full;
 use hyper::header::CONTENT_TYPE;
 use hyper::{Request, Uri};
 use quire_failpoints::FailPoints;
-use quire_x509::{OcspQuestion, OcspStatus, X509Certificate};
+use quire_x509::{OcspRequest, OcspStatus, X509Certificate};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 use tokio::time::timeout;
 
-const ANSWER_MAX: Duration = Duration::from_secs(10);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Delay before retrying after a failed OCSP request. Also the minimum refresh interval.
-const AGAIN_AFTER: Duration = Duration::from_secs(60);
-const ASKED_EVERY: Duration = Duration::from_secs(3600);
+const RETRY_DELAY: Duration = Duration::from_secs(60);
+const DEFAULT_REFRESH_INTERVAL: Duration = Duration::from_secs(3600);
 
 /// Refreshes the stapled OCSP response for the lifetime of the process.
 pub(crate) async fn keep_stapled(tls: Arc<TlsContext>, points: Arc<FailPoints>) {
     loop {
-        let pause = match points.disable_stapling.enter() {
-            Some(_) => ASKED_EVERY,
+        let refresh_delay = match points.disable_stapling.enter() {
+            Some(_) => DEFAULT_REFRESH_INTERVAL,
             None => staple(&tls).await,
         };
         tokio::select! {
-            () = tokio::time::sleep(pause) => {}
+            () = tokio::time::sleep(refresh_delay) => {}
             () = tls.rotated.notified() => {}
         }
     }
@@ -40,15 +40,20 @@ pub(crate) async fn keep_stapled(tls: Arc<TlsContext>, points: Arc<FailPoints>) 
 /// Fetches and staples an OCSP response. Returns the delay until the next refresh.
 async fn staple(tls: &TlsContext) -> Duration {
     let configs = tls.configs();
-    let Some((question, responder)) = question(&configs) else { return ASKED_EVERY };
-    let asked = match timeout(ANSWER_MAX, ask(&responder, question.bytes.clone())).await {
-        Ok(answer) => answer.map_err(|error| format!("{responder}: {error}")),
-        Err(_) => Err(format!("{responder}: the request timed out")),
+    let Some((ocsp_request, responder)) = ocsp_request(&configs) else {
+        return DEFAULT_REFRESH_INTERVAL;
     };
+    let fetched =
+        match timeout(RESPONSE_TIMEOUT, fetch_response(&responder, ocsp_request.bytes.clone()))
+            .await
+        {
+            Ok(answer) => answer.map_err(|error| format!("{responder}: {error}")),
+            Err(_) => Err(format!("{responder}: the request timed out")),
+        };
     let last = configs.presented.current().ocsp.clone();
-    let good_for = |answer: &[u8]| good_for(&question, answer, SystemTime::now());
-    let (answer, pause) = match worth_showing(asked, last, good_for) {
-        Ok((answer, pause)) => (Some(answer), pause),
+    let good_for = |answer: &[u8]| good_for(&ocsp_request, answer, SystemTime::now());
+    let (answer, refresh_delay) = match select_response(fetched, last, good_for) {
+        Ok((answer, refresh_delay)) => (Some(answer), refresh_delay),
         Err(why) => {
             tracing::warn!(
                 target: "NETWORK",
@@ -56,35 +61,41 @@ async fn staple(tls: &TlsContext) -> Duration {
                 error = why,
                 "Could not staple an OCSP response to the server certificate"
             );
-            (None, AGAIN_AFTER)
+            (None, RETRY_DELAY)
         }
     };
     configs.presented.staple(answer);
-    pause
+    refresh_delay
 }
 
 /// Returns the response to staple and the delay until the next refresh. While the responder is
 /// unreachable, the last response is kept as long as it is valid, because some clients require one.
-fn worth_showing(
-    asked: Result<Vec<u8>, String>,
+fn select_response(
+    fetched: Result<Vec<u8>, String>,
     last: Option<Vec<u8>>,
     good_for: impl Fn(&[u8]) -> Result<Duration, String>,
 ) -> Result<(Vec<u8>, Duration), String> {
-    match asked {
-        Ok(answer) => good_for(&answer).map(|pause| (answer, pause)),
+    match fetched {
+        Ok(answer) => good_for(&answer).map(|refresh_delay| (answer, refresh_delay)),
         Err(why) => {
             let last = last.filter(|last| good_for(last).is_ok());
-            last.map(|last| (last, AGAIN_AFTER)).ok_or(why)
+            last.map(|last| (last, RETRY_DELAY)).ok_or(why)
         }
     }
 }
 
 /// Returns the refresh delay for a response with status `good`, or an error for any other response.
-fn good_for(question: &OcspQuestion, answer: &[u8], now: SystemTime) -> Result<Duration, String> {
-    let read = question.answered_by(answer).ok_or("the OCSP response is invalid or is for a different certificate")?;
+fn good_for(
+    ocsp_request: &OcspRequest,
+    answer: &[u8],
+    now: SystemTime,
+) -> Result<Duration, String> {
+    let read = ocsp_request
+        .parse_response(answer)
+        .ok_or("the OCSP response is invalid or is for a different certificate")?;
     let why = match read.status {
-        OcspStatus::Good => match pause(read.holds_until, now) {
-            Some(pause) => return Ok(pause),
+        OcspStatus::Good => match refresh_delay(read.next_update, now) {
+            Some(refresh_delay) => return Ok(refresh_delay),
             None => "the OCSP response has expired",
         },
         OcspStatus::Revoked => "the certificate has been revoked",
@@ -95,62 +106,72 @@ fn good_for(question: &OcspQuestion, answer: &[u8], now: SystemTime) -> Result<D
 
 /// Returns the OCSP request and the responder's URL, or `None` if the certificate names no
 /// responder or its issuer is unknown.
-fn question(configs: &TlsConfigs) -> Option<(OcspQuestion, String)> {
+fn ocsp_request(configs: &TlsConfigs) -> Option<(OcspRequest, String)> {
     let presented = configs.presented.current();
-    let (own, between) = presented.cert.split_first()?;
+    let (own, intermediates) = presented.cert.split_first()?;
     let own = X509Certificate::read(own)?;
     let responder = own.ocsp_responder()?;
-    let mut authorities = between.iter().chain(configs.authorities.iter());
+    let mut authorities = intermediates.iter().chain(configs.authorities.iter());
     let authority = authorities.find_map(|candidate| {
         X509Certificate::read(candidate).filter(|candidate| own.may_be_signed_by(candidate))
     })?;
-    Some((OcspQuestion::about(&own, &authority)?, responder))
+    Some((OcspRequest::new(&own, &authority)?, responder))
 }
 
 /// Returns half of a response's remaining lifetime, or `None` if it has expired.
-fn pause(holds_until: Option<i64>, now: SystemTime) -> Option<Duration> {
-    let Some(until) = holds_until else { return Some(ASKED_EVERY) };
+fn refresh_delay(valid_until: Option<i64>, now: SystemTime) -> Option<Duration> {
+    let Some(until) = valid_until else { return Some(DEFAULT_REFRESH_INTERVAL) };
     let since = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let now = i64::try_from(since.as_millis()).unwrap_or(i64::MAX);
     let left = u64::try_from(until.saturating_sub(now)).ok().filter(|left| *left > 0)?;
-    Some(Duration::from_millis(left / 2).max(AGAIN_AFTER))
+    Some(Duration::from_millis(left / 2).max(RETRY_DELAY))
 }
 
 /// Sends an OCSP request over HTTP and returns the response body.
-async fn ask(responder: &str, question: Vec<u8>) -> Result<Vec<u8>, WebFailure> {
+async fn fetch_response(
+    responder: &str,
+    ocsp_request: Vec<u8>,
+) -> Result<Vec<u8>, HttpClientError> {
     let address: Uri = responder.parse()?;
-    let request = Request::post(web::path_of(&address))
+    let request = Request::post(http_client::path_of(&address))
         .header(CONTENT_TYPE, "application/ocsp-request")
-        .body(Full::new(Bytes::from(question)))?;
-    web::ask(&address, request).await
+        .body(Full::new(Bytes::from(ocsp_request)))?;
+    http_client::send(&address, request).await
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{AGAIN_AFTER, ASKED_EVERY, pause, worth_showing};
+    use super::{DEFAULT_REFRESH_INTERVAL, RETRY_DELAY, refresh_delay, select_response};
     use std::time::{Duration, SystemTime};
 
     #[test]
     fn refresh_happens_at_half_lifetime() {
         let now = SystemTime::UNIX_EPOCH + Duration::from_secs(1000);
-        assert_eq!(pause(Some(1_000_000 + 7_200_000), now), Some(Duration::from_secs(3600)));
-        assert_eq!(pause(Some(1_000_000 + 10), now), Some(AGAIN_AFTER));
-        assert_eq!((pause(Some(1), now), pause(None, now)), (None, Some(ASKED_EVERY)));
+        assert_eq!(
+            refresh_delay(Some(1_000_000 + 7_200_000), now),
+            Some(Duration::from_secs(3600))
+        );
+        assert_eq!(refresh_delay(Some(1_000_000 + 10), now), Some(RETRY_DELAY));
+        assert_eq!(
+            (refresh_delay(Some(1), now), refresh_delay(None, now)),
+            (None, Some(DEFAULT_REFRESH_INTERVAL))
+        );
     }
 
     #[test]
     fn unreachable_responder_keeps_last_response() {
         let good_for = |answer: &[u8]| match answer {
-            b"good" => Ok(ASKED_EVERY),
+            b"good" => Ok(DEFAULT_REFRESH_INTERVAL),
             _ => Err("it is not good".to_owned()),
         };
-        let shown = |asked: Result<&str, &str>, last: Option<&str>| {
-            let asked = asked.map(|said| said.as_bytes().to_vec()).map_err(str::to_owned);
-            let shown = worth_showing(asked, last.map(|last| last.as_bytes().to_vec()), good_for);
-            shown.map(|(_, pause)| pause)
+        let shown = |fetched: Result<&str, &str>, last: Option<&str>| {
+            let fetched = fetched.map(|said| said.as_bytes().to_vec()).map_err(str::to_owned);
+            let shown =
+                select_response(fetched, last.map(|last| last.as_bytes().to_vec()), good_for);
+            shown.map(|(_, refresh_delay)| refresh_delay)
         };
-        assert_eq!(shown(Ok("good"), None), Ok(ASKED_EVERY));
-        assert_eq!(shown(Err("away"), Some("good")), Ok(AGAIN_AFTER));
+        assert_eq!(shown(Ok("good"), None), Ok(DEFAULT_REFRESH_INTERVAL));
+        assert_eq!(shown(Err("away"), Some("good")), Ok(RETRY_DELAY));
         assert_eq!(shown(Err("away"), Some("over")), Err("away".to_owned()));
         assert_eq!(shown(Ok("revoked"), Some("good")), Err("it is not good".to_owned()));
     }

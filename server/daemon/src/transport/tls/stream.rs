@@ -18,9 +18,11 @@ pub(crate) enum MaybeTlsStream<S> {
 
 impl<S> MaybeTlsStream<S> {
     /// Wraps a stream whose handshake has completed, and removes the handshake read limit.
-    pub(super) fn shaken(stream: impl Into<TlsStream<HandshakeSocket<S>>>) -> MaybeTlsStream<S> {
+    pub(super) fn established(
+        stream: impl Into<TlsStream<HandshakeSocket<S>>>,
+    ) -> MaybeTlsStream<S> {
         let mut stream = stream.into();
-        stream.get_mut().0.open();
+        stream.get_mut().0.remove_limit();
         MaybeTlsStream::Tls(Box::new(stream))
     }
 }
@@ -82,10 +84,10 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncWrite for MaybeTlsStream<S> {
 }
 
 impl<S: Socket> Socket for MaybeTlsStream<S> {
-    fn settle_here(&mut self) -> io::Result<Box<dyn Send>> {
+    fn move_to_current_runtime(&mut self) -> io::Result<Box<dyn Send>> {
         match self {
-            MaybeTlsStream::Plain(socket) => socket.settle_here(),
-            MaybeTlsStream::Tls(stream) => stream.get_mut().0.settle_here(),
+            MaybeTlsStream::Plain(socket) => socket.move_to_current_runtime(),
+            MaybeTlsStream::Tls(stream) => stream.get_mut().0.move_to_current_runtime(),
         }
     }
 }

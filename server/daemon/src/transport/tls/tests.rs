@@ -1,8 +1,8 @@
-use super::{FirstBytes, Greeted, MaybeTlsStream, TlsContext, TlsRefusal};
+use super::{AcceptedStream, FirstBytes, MaybeTlsStream, TlsAcceptError, TlsContext};
 use quire_compat::parameters::Parameters;
 use quire_config::{ClusterAuth, PemFile, TlsMode, TlsProtocol, TlsSettings};
-use quire_request::encryption::TlsHost;
-use quire_x509::authority::{TestAuthority, TestOwner};
+use quire_request::tls::TlsHost;
+use quire_x509::authority::{TestAuthority, TestSubject};
 use std::fs;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::PathBuf;
@@ -18,21 +18,21 @@ struct Files {
 }
 
 impl Files {
-    fn of(authority: &TestAuthority, owner: &TestOwner<'_>) -> Files {
+    fn of(authority: &TestAuthority, owner: &TestSubject<'_>) -> Files {
         let directory = tempfile::tempdir().unwrap();
-        let place = |name: &str| directory.path().join(name);
+        let path_of = |name: &str| directory.path().join(name);
         let settings = TlsSettings {
             mode: TlsMode::Prefer,
-            certificate: PemFile { path: place("own.pem"), password: None },
+            certificate: PemFile { path: path_of("own.pem"), password: None },
             member_certificate: None,
-            authorities: Some(place("ca.pem")),
-            client_authorities: None,
-            revocations: None,
+            ca_file: Some(path_of("ca.pem")),
+            client_ca_file: None,
+            crl_file: None,
             protocols: vec![TlsProtocol::V1_2, TlsProtocol::V1_3],
             logged: Vec::new(),
             needs_client_certificates: true,
-            takes_any_host: false,
-            takes_any_certificate: false,
+            allow_invalid_hostnames: false,
+            allow_invalid_certificates: false,
         };
         let files = Files { directory, settings, cluster_auth: ClusterAuth::KeyFile };
         files.write("own.pem", &authority.certify(owner));
@@ -59,39 +59,42 @@ impl Files {
 
 /// Returns a TLS context whose certificate is issued by `authority`.
 pub(crate) fn certified_by(authority: &TestAuthority) -> Arc<TlsContext> {
-    Files::of(authority, &TestOwner::default()).open()
+    Files::of(authority, &TestSubject::default()).open()
 }
 
 /// The source address of test clients.
 const CALLER: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
 /// Connects `client` to `server` under the name `host`, and returns the result on each side.
-async fn meet(
+async fn connect_pair(
     client: &Arc<TlsContext>,
     server: &Arc<TlsContext>,
     host: &str,
-) -> (Result<MaybeTlsStream<DuplexStream>, String>, Result<Greeted<DuplexStream>, TlsRefusal>) {
+) -> (
+    Result<MaybeTlsStream<DuplexStream>, String>,
+    Result<AcceptedStream<DuplexStream>, TlsAcceptError>,
+) {
     let (near, far) = duplex(64 << 10);
     let connecting = async {
         let mut stream = client.connect(host, near).await.map_err(|error| error.to_string())?;
         // With TLS 1.3, the client learns of a rejected certificate only on its first read.
-        let told = async {
+        let session = async {
             stream.write_all(b"hi").await?;
             stream.flush().await?;
             stream.read_u8().await
         };
-        told.await.map_err(|error| error.to_string())?;
+        session.await.map_err(|error| error.to_string())?;
         Ok(stream)
     };
     let serving = async {
-        let mut greeted = server.greet(far, Some(CALLER)).await?;
+        let mut accepted = server.accept(far, Some(CALLER)).await?;
         // On a plaintext connection, TLS detection has already consumed these bytes.
-        if greeted.tls.is_some() {
-            greeted.stream.read_exact(&mut [0; 2]).await.map_err(TlsRefusal::Failed)?;
+        if accepted.tls.is_some() {
+            accepted.stream.read_exact(&mut [0; 2]).await.map_err(TlsAcceptError::Failed)?;
         }
-        greeted.stream.write_all(b"h").await.map_err(TlsRefusal::Failed)?;
-        greeted.stream.flush().await.map_err(TlsRefusal::Failed)?;
-        Ok(greeted)
+        accepted.stream.write_all(b"h").await.map_err(TlsAcceptError::Failed)?;
+        accepted.stream.flush().await.map_err(TlsAcceptError::Failed)?;
+        Ok(accepted)
     };
     tokio::join!(connecting, serving)
 }
@@ -99,14 +102,15 @@ async fn meet(
 #[tokio::test]
 async fn mutual_tls_identifies_both_sides() {
     let authority = TestAuthority::new("authority");
-    let server = Files::of(&authority, &TestOwner::default()).open();
-    let member = TestOwner { name: "member", hosts: &["other.example"], ..TestOwner::default() };
+    let server = Files::of(&authority, &TestSubject::default()).open();
+    let member =
+        TestSubject { name: "member", hosts: &["other.example"], ..TestSubject::default() };
     let client = Files::of(&authority, &member).open();
-    let (connected, greeted) = meet(&client, &server, "localhost:27017").await;
+    let (connected, accepted) = connect_pair(&client, &server, "localhost:27017").await;
     assert!(matches!(connected, Ok(MaybeTlsStream::Tls(_))));
-    let told = greeted.unwrap().tls.unwrap();
-    assert_eq!(told.server_name.as_deref(), Some("localhost"));
-    assert_eq!(told.certificate.unwrap().subject, "CN=member,O=Quire");
+    let session = accepted.unwrap().tls.unwrap();
+    assert_eq!(session.server_name.as_deref(), Some("localhost"));
+    assert_eq!(session.certificate.unwrap().subject, "CN=member,O=Quire");
     assert_eq!(server.status().connections, [0, 1]);
     assert_eq!(server.status().subject, "CN=db,O=Quire");
 }
@@ -114,15 +118,19 @@ async fn mutual_tls_identifies_both_sides() {
 #[tokio::test]
 async fn untrusted_certificate_requires_allow_invalid() {
     let (authority, other) = (TestAuthority::new("authority"), TestAuthority::new("other"));
-    let mut server = Files::of(&authority, &TestOwner::default());
-    let mut stranger = Files::of(&other, &TestOwner::default());
-    stranger.settings.takes_any_certificate = true;
-    let stranger = stranger.open();
-    let (_, refused) = meet(&stranger, &server.open(), "localhost:1").await;
-    assert!(matches!(refused, Err(TlsRefusal::Failed(_))));
-    server.settings.takes_any_certificate = true;
-    let (_, greeted) = meet(&stranger, &server.open(), "localhost:1").await;
-    assert_eq!(greeted.unwrap().tls.unwrap().certificate, None, "an untrusted certificate gives no identity");
+    let mut server = Files::of(&authority, &TestSubject::default());
+    let mut untrusted = Files::of(&other, &TestSubject::default());
+    untrusted.settings.allow_invalid_certificates = true;
+    let untrusted = untrusted.open();
+    let (_, refused) = connect_pair(&untrusted, &server.open(), "localhost:1").await;
+    assert!(matches!(refused, Err(TlsAcceptError::Failed(_))));
+    server.settings.allow_invalid_certificates = true;
+    let (_, accepted) = connect_pair(&untrusted, &server.open(), "localhost:1").await;
+    assert_eq!(
+        accepted.unwrap().tls.unwrap().certificate,
+        None,
+        "an untrusted certificate gives no identity"
+    );
 }
 
 #[tokio::test]
@@ -135,7 +143,7 @@ async fn oversized_client_hello_is_rejected() {
     for _ in 0..2 {
         client.write_all(&record).await.unwrap();
     }
-    let Err(TlsRefusal::Failed(why)) = server.greet(far, Some(CALLER)).await else {
+    let Err(TlsAcceptError::Failed(why)) = server.accept(far, Some(CALLER)).await else {
         panic!("the oversized handshake was not rejected");
     };
     assert!(why.to_string().contains("exceeds 16384 bytes"), "{why}");
@@ -144,72 +152,72 @@ async fn oversized_client_hello_is_rejected() {
 #[tokio::test]
 async fn hostname_mismatch_requires_allow_invalid_hostnames() {
     let authority = TestAuthority::new("authority");
-    let mut files = Files::of(&authority, &TestOwner::default());
+    let mut files = Files::of(&authority, &TestSubject::default());
     let server = files.open();
-    let (refused, _) = meet(&files.open(), &server, "db.example:27017").await;
+    let (refused, _) = connect_pair(&files.open(), &server, "db.example:27017").await;
     assert!(refused.is_err_and(|why| why.contains("not valid for name")));
-    files.settings.takes_any_host = true;
-    assert!(meet(&files.open(), &server, "db.example:27017").await.0.is_ok());
+    files.settings.allow_invalid_hostnames = true;
+    assert!(connect_pair(&files.open(), &server, "db.example:27017").await.0.is_ok());
 }
 
 #[tokio::test]
 async fn member_certificate_requires_same_organisation() {
     let authority = TestAuthority::new("authority");
     let open = |organisation| {
-        let owner = TestOwner { organisation, ..TestOwner::default() };
+        let owner = TestSubject { organisation, ..TestSubject::default() };
         Files { cluster_auth: ClusterAuth::X509, ..Files::of(&authority, &owner) }.open()
     };
     let (own, other) = (open("Quire"), open("Elsewhere"));
-    let (connected, greeted) = meet(&own, &own, "localhost:1").await;
+    let (connected, accepted) = connect_pair(&own, &own, "localhost:1").await;
     assert!(connected.is_ok());
-    let certificate = greeted.unwrap().tls.unwrap().certificate;
+    let certificate = accepted.unwrap().tls.unwrap().certificate;
     assert!(certificate.unwrap().is_member);
-    let (refused, _) = meet(&own, &other, "localhost:1").await;
+    let (refused, _) = connect_pair(&own, &other, "localhost:1").await;
     assert!(refused.is_err_and(|why| why.contains("not a member certificate")));
     // With key file authentication, a certificate does not identify a member.
-    let by_key = Files::of(&authority, &TestOwner::default()).open();
-    let (_, greeted) = meet(&by_key, &by_key, "localhost:1").await;
-    assert!(!greeted.unwrap().tls.unwrap().certificate.unwrap().is_member);
+    let by_key = Files::of(&authority, &TestSubject::default()).open();
+    let (_, accepted) = connect_pair(&by_key, &by_key, "localhost:1").await;
+    assert!(!accepted.unwrap().tls.unwrap().certificate.unwrap().is_member);
 }
 
 #[tokio::test]
 async fn self_signed_certificate_trusted_if_in_ca_file() {
     let authority = TestAuthority::new("unused");
-    let files = Files::of(&authority, &TestOwner::default());
-    let own = TestOwner::default().certified_by_itself();
+    let files = Files::of(&authority, &TestSubject::default());
+    let own = TestSubject::default().self_signed_pem();
     files.write("own.pem", &own);
     let context = files.open();
-    assert!(meet(&context, &context, "localhost:1").await.0.is_err());
+    assert!(connect_pair(&context, &context, "localhost:1").await.0.is_err());
     files.write("ca.pem", &own);
     let context = files.open();
-    assert!(meet(&context, &context, "localhost:1").await.0.is_ok());
+    assert!(connect_pair(&context, &context, "localhost:1").await.0.is_ok());
 }
 
 #[tokio::test]
 async fn revoked_certificate_is_rejected() {
     let authority = TestAuthority::new("authority");
-    let client = Files::of(&authority, &TestOwner { serial: 9, ..TestOwner::default() }).open();
-    let mut server = Files::of(&authority, &TestOwner::default());
-    server.settings.revocations = Some(server.write("crl.pem", &authority.revoke(&[8])));
-    assert!(meet(&client, &server.open(), "localhost:1").await.1.is_ok());
+    let client = Files::of(&authority, &TestSubject { serial: 9, ..TestSubject::default() }).open();
+    let mut server = Files::of(&authority, &TestSubject::default());
+    server.settings.crl_file = Some(server.write("crl.pem", &authority.revoke(&[8])));
+    assert!(connect_pair(&client, &server.open(), "localhost:1").await.1.is_ok());
     server.write("crl.pem", &authority.revoke(&[8, 9]));
-    assert!(meet(&client, &server.open(), "localhost:1").await.1.is_err());
+    assert!(connect_pair(&client, &server.open(), "localhost:1").await.1.is_err());
 }
 
 #[tokio::test]
 async fn certificate_rotation_keeps_existing_connections() {
     let authority = TestAuthority::new("authority");
-    let files = Files::of(&authority, &TestOwner::default());
+    let files = Files::of(&authority, &TestSubject::default());
     let context = files.open();
-    let (before, served) = meet(&context, &context, "localhost:1").await;
+    let (before, served) = connect_pair(&context, &context, "localhost:1").await;
     files.write("own.pem", "nothing");
     assert!(context.rotate().unwrap_err().contains("the file contains no certificate"));
     assert_eq!(context.status().subject, "CN=db,O=Quire");
-    let next = TestOwner { name: "next", ..TestOwner::default() };
+    let next = TestSubject { name: "next", ..TestSubject::default() };
     files.write("own.pem", &authority.certify(&next));
     context.rotate().unwrap();
     assert_eq!(context.status().subject, "CN=next,O=Quire");
-    assert!(meet(&context, &context, "localhost:1").await.0.is_ok());
+    assert!(connect_pair(&context, &context, "localhost:1").await.0.is_ok());
     let (mut before, mut served) = (before.unwrap(), served.unwrap().stream);
     before.write_all(b"still here").await.unwrap();
     before.flush().await.unwrap();
@@ -221,13 +229,13 @@ async fn certificate_rotation_keeps_existing_connections() {
 #[test]
 fn ocsp_staple_survives_reload_of_same_certificate() {
     let authority = TestAuthority::new("authority");
-    let files = Files::of(&authority, &TestOwner::default());
+    let files = Files::of(&authority, &TestSubject::default());
     let context = files.open();
     let shown = || context.configs().presented.current().ocsp.clone();
     context.configs().presented.staple(Some(vec![1]));
     context.rotate().unwrap();
     assert_eq!(shown(), Some(vec![1]));
-    files.write("own.pem", &authority.certify(&TestOwner::default()));
+    files.write("own.pem", &authority.certify(&TestSubject::default()));
     context.rotate().unwrap();
     assert_eq!(shown(), None);
 }
@@ -235,13 +243,13 @@ fn ocsp_staple_survives_reload_of_same_certificate() {
 #[tokio::test]
 async fn tls_mode_transitions_and_enforcement() {
     let authority = TestAuthority::new("authority");
-    let mut files = Files::of(&authority, &TestOwner::default());
+    let mut files = Files::of(&authority, &TestSubject::default());
     files.settings.mode = TlsMode::Allow;
     let context = files.open();
-    let (connected, greeted) = meet(&context, &context, "localhost:1").await;
+    let (connected, accepted) = connect_pair(&context, &context, "localhost:1").await;
     assert!(matches!(connected, Ok(MaybeTlsStream::Plain(_))));
-    let FirstBytes { encrypts, .. } = greeted.unwrap().first;
-    assert!(!encrypts);
+    let FirstBytes { is_tls, .. } = accepted.unwrap().first;
+    assert!(!is_tls);
     for (mode, is_next) in [
         ("requireTLS", false),
         ("preferTLS", true),
@@ -257,28 +265,28 @@ async fn tls_mode_transitions_and_enforcement() {
         async move {
             let (mut near, far) = duplex(64);
             near.write_all(b"0123456789abcdef").await.unwrap();
-            context.greet(far, caller).await.map(|greeted| greeted.first.bytes().len())
+            context.accept(far, caller).await.map(|accepted| accepted.first.bytes().len())
         }
     };
-    assert!(matches!(plain(Some(CALLER)).await, Err(TlsRefusal::NotEncrypted)));
+    assert!(matches!(plain(Some(CALLER)).await, Err(TlsAcceptError::NotEncrypted)));
     assert_eq!(plain(None).await.unwrap(), 10);
 }
 
 #[test]
 fn invalid_tls_files_fail_startup() {
     let authority = TestAuthority::new("authority");
-    let usual = || Files::of(&authority, &TestOwner::default());
+    let usual = || Files::of(&authority, &TestSubject::default());
     let refusal = |files: &Files| files.try_open().err().unwrap();
 
-    let ended = Files::of(&authority, &TestOwner { until: 2020, ..TestOwner::default() });
+    let ended = Files::of(&authority, &TestSubject { expiry_year: 2020, ..TestSubject::default() });
     assert!(refusal(&ended).contains("is expired or not yet valid"));
 
     let mut alone = usual();
-    alone.settings.authorities = None;
+    alone.settings.ca_file = None;
     assert!(refusal(&alone).contains("without specifying a chain of trust"));
 
     let mut missing = usual();
-    missing.settings.authorities = Some("/nowhere/ca.pem".into());
+    missing.settings.ca_file = Some("/nowhere/ca.pem".into());
     assert!(refusal(&missing).contains("/nowhere/ca.pem"));
 
     let keyless = usual();
@@ -286,7 +294,7 @@ fn invalid_tls_files_fail_startup() {
     assert!(refusal(&keyless).contains("the file contains no private key"));
 
     let mixed = usual();
-    let (one, other) = (authority.certify(&TestOwner::default()), TestOwner::default());
+    let (one, other) = (authority.certify(&TestSubject::default()), TestSubject::default());
     let key = authority.certify(&other).split("-----BEGIN PRIVATE").nth(1).unwrap().to_owned();
     let certificate = one.split("-----BEGIN PRIVATE").next().unwrap();
     mixed.write("own.pem", &format!("{certificate}-----BEGIN PRIVATE{key}"));

@@ -30,9 +30,10 @@ fn stall(rig: &Rig) -> Sequenced {
     for n in 0..100 {
         let doc = Arc::new(DocBuf::from(&doc! {"_id": format!("stalled {n}"), "stalled": true}));
         let change = RowChange::Insert { doc, partial: Vec::new() };
-        let stalled = sequencer.sequence(&collection, vec![change], true).expect("the write is sequenced");
+        let stalled =
+            sequencer.sequence(&collection, vec![change], true).expect("the write is sequenced");
         // If an internal write held the right to commit, ours went through with it; try again.
-        let horizon = sequencer.horizon();
+        let horizon = sequencer.proposed_position();
         std::thread::sleep(Duration::from_millis(10));
         if !sequencer.has_passed(horizon) {
             return stalled;
@@ -47,7 +48,7 @@ fn with(mut command: Document, w: impl Into<Bson>) -> Document {
     command
 }
 
-fn numbered(mut command: Document, number: i64) -> Document {
+fn retryable(mut command: Document, number: i64) -> Document {
     command
         .insert("lsid", doc! {"id": Binary { subtype: BinarySubtype::Uuid, bytes: vec![1; 16] }});
     command.insert("txnNumber", number);
@@ -103,7 +104,7 @@ fn timed_out_write_reports_result_and_error() {
             doc! {"lastErrorObject": last, "value": {"_id": 1}},
         ),
     ];
-    for (command, told) in table {
+    for (command, expected) in table {
         for w in [Bson::Int32(1), Bson::from("majority")] {
             let rig = primary();
             let stalled = stall(&rig);
@@ -111,10 +112,14 @@ fn timed_out_write_reports_result_and_error() {
             let time = |reply: &Document| reply.get_timestamp("operationTime").unwrap();
             let earlier = time(&rig.ok("db", doc! {"ping": 1}));
             let reply = rig.ok("db", with(command.clone(), w.clone()));
-            assert_eq!(time(&reply), earlier, "operationTime must not include the uncommitted write");
+            assert_eq!(
+                time(&reply),
+                earlier,
+                "operationTime must not include the uncommitted write"
+            );
             let (mut reply, info) = split(reply);
             assert_eq!(reply.remove("ok"), Some(Bson::Double(1.0)));
-            assert_eq!(reply, told, "{command}");
+            assert_eq!(reply, expected, "{command}");
             let concern = doc! {"w": w, "wtimeout": 20, "provenance": "clientSupplied"};
             assert_eq!(info, doc! {"wtimeout": true, "writeConcern": concern});
             assert_eq!(rig.stored("db", "c"), before, "the write must not be visible yet");
@@ -168,7 +173,7 @@ fn catalog_change_respects_wtimeout() {
         ("admin", doc! {"renameCollection": "db.e", "to": "db.f"}, doc! {}),
         ("db", doc! {"dropDatabase": 1}, doc! {}),
     ];
-    for (database, command, told) in table {
+    for (database, command, expected) in table {
         let rig = primary();
         let stalled = stall(&rig);
         let shown = || first_batch(&rig.ok("db", doc! {"listCollections": 1}));
@@ -176,7 +181,7 @@ fn catalog_change_respects_wtimeout() {
         let before = (shown(), indexes());
         let (mut reply, _) = split(rig.ok(database, with(command.clone(), 1)));
         reply.remove("ok");
-        assert_eq!(reply, told, "{command}");
+        assert_eq!(reply, expected, "{command}");
         assert_eq!((shown(), indexes()), before, "the change must not be visible yet: {command}");
         settle(&rig, stalled);
         assert_ne!((shown(), indexes()), before, "{command}");
@@ -201,11 +206,11 @@ fn write_blocked_by_pending_ddl_reports_no_effect() {
     }
     settle(&rig, stalled);
     let found = rig.ok("db", doc! {"listCollections": 1, "nameOnly": true});
-    let there = |name: &str| {
+    let exists = |name: &str| {
         let mut all = first_batch(&found).into_iter();
         all.any(|one| one.get_str("name").is_ok_and(|found| found == name))
     };
-    assert!(there("first") && !there("second"), "{found}");
+    assert!(exists("first") && !exists("second"), "{found}");
     let counted = rig.ok("db", doc! {"count": "c", "query": {"_id": 9}});
     assert_eq!(counted.get_i32("n").unwrap(), 0);
 }
@@ -292,7 +297,7 @@ fn uncommitted_write_blocks_retry_not_new_number() {
     let rig = primary();
     let stalled = stall(&rig);
     let update = |id: i32| with(doc! {"update": "c", "updates": [increment(doc! {"_id": id})]}, 1);
-    let (first, second) = (numbered(update(1), 1), numbered(update(2), 2));
+    let (first, second) = (retryable(update(1), 1), retryable(update(2), 2));
     for command in [&first, &second] {
         let (reply, _) = split(rig.ok("db", command.clone()));
         assert_eq!(reply.get_i32("nModified").unwrap(), 1);
@@ -300,7 +305,7 @@ fn uncommitted_write_blocks_retry_not_new_number() {
     // The second write's outcome is unknown, so its retry times out.
     let (refused, _) = split(rig.run("db", second.clone()));
     assert_eq!(refused.get_i32("code").unwrap(), 64, "{refused}");
-    assert_eq!(rig.refused("db", first).0, 225);
+    assert_eq!(rig.rejected("db", first).0, 225);
     settle(&rig, stalled);
     let retried = rig.ok("db", second);
     assert_eq!(retried.get_array("retriedStmtIds").unwrap(), &[Bson::Int32(0)]);
@@ -316,9 +321,9 @@ fn index_is_dropped_after_create_times_out() {
     let stalled = stall(&rig);
     let index = doc! {"key": {"b": 1}, "name": "b"};
     let create = doc! {"createIndexes": "c", "indexes": [index], "maxTimeMS": 20};
-    assert_eq!(rig.refused("db", create).0, 50);
+    assert_eq!(rig.rejected("db", create).0, 50);
     drop(stalled);
-    block_on(rig.server.tend_index_builds());
+    block_on(rig.server.resume_index_builds());
     block_on(rig.server.groups().replicated().sequencer.caught_up());
     let collection = rig
         .server
@@ -337,7 +342,7 @@ fn temporary_collection_is_dropped_after_out_timeout() {
     let rig = primary();
     let stalled = stall(&rig);
     let out = doc! {"aggregate": "c", "pipeline": [{"$out": "o"}], "cursor": {}, "maxTimeMS": 20};
-    assert_eq!(rig.refused("db", out).0, 50);
+    assert_eq!(rig.rejected("db", out).0, 50);
     drop(stalled);
     assert!(block_on(rig.server.drop_orphans()));
     block_on(rig.server.groups().replicated().sequencer.caught_up());

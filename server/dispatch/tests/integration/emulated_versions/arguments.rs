@@ -25,14 +25,14 @@ fn with(mut command: Document, field: &str, value: impl Into<quire_bson::Bson>) 
 
 /// Checks that a command fails on the last version without an argument and succeeds on the first
 /// with it.
-fn check(versions: [&str; 2], command: &Document, refusal: (i32, &str)) {
+fn check(versions: [&str; 2], command: &Document, expected: (i32, &str)) {
     let ask = |rig: &Rig| {
         rig.ok("test", doc! {"insert": "c", "documents": [{"_id": 1}]});
         rig.run("test", command.clone())
     };
     let [before, since] = before_and_since(versions, ask);
-    assert_eq!((code(&before), code(&since)), (refusal.0, 0), "{command}: {before} {since}");
-    assert!(before.get_str("errmsg").unwrap().contains(refusal.1), "{before}");
+    assert_eq!((code(&before), code(&since)), (expected.0, 0), "{command}: {before} {since}");
+    assert!(before.get_str("errmsg").unwrap().contains(expected.1), "{before}");
 }
 
 #[test]
@@ -65,8 +65,8 @@ fn older_versions_reject_newer_fields() {
         (["7.0", "8.0"], update(doc! {"sort": {"a": 1}}), 40415, "'update.updates.sort'"),
         (["7.0", "8.0"], with(distinct, "hint", "_id_"), 40415, "'distinct.hint'"),
     ];
-    for (versions, command, code, words) in cases {
-        check(versions, &command, (code, words));
+    for (versions, command, code, message) in cases {
+        check(versions, &command, (code, message));
     }
 }
 
@@ -84,8 +84,8 @@ fn comment_is_restricted_before_4_4() {
         (doc! {"find": "c"}, 9, "'comment' field must be of BSON type string"),
         (aggregate.clone(), 14, "comment must be a string, not a object"),
     ];
-    for (command, code, words) in cases {
-        check(["4.2", "4.4"], &with(command, "comment", doc! {"why": 1}), (code, words));
+    for (command, code, message) in cases {
+        check(["4.2", "4.4"], &with(command, "comment", doc! {"why": 1}), (code, message));
     }
     for command in [doc! {"find": "c"}, aggregate] {
         Rig::primary_as("4.2").ok("test", with(command, "comment", "why"));

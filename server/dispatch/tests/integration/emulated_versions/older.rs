@@ -12,8 +12,8 @@ fn command_availability_depends_on_version() {
         (["6.0", "7.0"], doc! {"getnonce": 1}, [0, 59]),
     ];
     for (versions, command, codes) in cases {
-        let told = before_and_since(versions, |rig| rig.run("admin", command.clone()));
-        assert_eq!(told.each_ref().map(code), codes, "{command}");
+        let replies = before_and_since(versions, |rig| rig.run("admin", command.clone()));
+        assert_eq!(replies.each_ref().map(code), codes, "{command}");
     }
     let nonce = Rig::primary_as("4.0").ok("admin", doc! {"getnonce": 1});
     assert_eq!(nonce.get_str("nonce").unwrap().len(), 16);
@@ -32,11 +32,11 @@ fn command_availability_depends_on_version() {
 
 #[test]
 fn drop_database_names_database_before_5_0() {
-    let told = before_and_since(["4.4", "5.0"], |rig| {
+    let replies = before_and_since(["4.4", "5.0"], |rig| {
         rig.ok("db", doc! {"create": "c"});
         rig.ok("db", doc! {"dropDatabase": 1})
     });
-    assert_eq!(told.map(|reply| reply.contains_key("dropped")), [true, false]);
+    assert_eq!(replies.map(|reply| reply.contains_key("dropped")), [true, false]);
 }
 
 #[test]
@@ -51,11 +51,11 @@ fn parameter_availability_depends_on_version() {
         let get = |rig: &Rig| rig.run("admin", doc! {"getParameter": 1, name: 1});
         assert_eq!(before_and_since(versions, get).each_ref().map(code), [72, 0], "{name}");
         let set = |rig: &Rig| rig.run("admin", doc! {"setParameter": 1, name: 0});
-        let told = before_and_since(versions, set);
-        assert_eq!(told.each_ref().map(code), [72, 0], "{name}");
+        let replies = before_and_since(versions, set);
+        assert_eq!(replies.each_ref().map(code), [72, 0], "{name}");
         let all = |rig: &Rig| rig.ok("admin", doc! {"getParameter": "*"});
-        let told = before_and_since(versions, all).map(|all| all.contains_key(name));
-        assert_eq!(told, [false, true], "{name}");
+        let replies = before_and_since(versions, all).map(|all| all.contains_key(name));
+        assert_eq!(replies, [false, true], "{name}");
     }
 }
 
@@ -71,7 +71,7 @@ fn dollar_names_are_rejected_before_5_0() {
         (statement(doc! {"$set": {"x": {"$c": 1}}}), 52, "'$c' in 'x.$c' is not valid"),
         (modify, 52, "is not valid for storage"),
     ];
-    for (command, wanted, words) in cases {
+    for (command, wanted, message) in cases {
         let ask = |rig: &Rig| {
             rig.ok("test", doc! {"insert": "c", "documents": [{"_id": 1}]});
             rig.run("test", command.clone())
@@ -80,7 +80,7 @@ fn dollar_names_are_rejected_before_5_0() {
         let first = before.get_array("writeErrors").ok().and_then(|errors| errors.first());
         let failed = first.and_then(|error| error.as_document()).unwrap_or(&before);
         assert_eq!(code(failed), wanted, "{before}");
-        assert!(failed.get_str("errmsg").unwrap().contains(words), "{before}");
+        assert!(failed.get_str("errmsg").unwrap().contains(message), "{before}");
         assert_eq!(code(&since), 0, "{since}");
         assert!(!since.contains_key("writeErrors"), "{since}");
     }
@@ -95,8 +95,8 @@ fn dollar_names_are_rejected_before_5_0() {
 #[test]
 fn snapshot_reads_exist_since_5_0() {
     let snapshot = doc! {"find": "c", "readConcern": {"level": "snapshot"}};
-    let told = before_and_since(["4.4", "5.0"], |rig| rig.run("test", snapshot.clone()));
-    assert_eq!(told.each_ref().map(code), [72, 0]);
+    let replies = before_and_since(["4.4", "5.0"], |rig| rig.run("test", snapshot.clone()));
+    assert_eq!(replies.each_ref().map(code), [72, 0]);
 }
 
 #[test]
@@ -106,13 +106,13 @@ fn shutdown_quiesces_since_5_0() {
         rig.run("admin", doc! {"isMaster": 1})
     };
     assert_eq!(before_and_since(["4.4", "5.0"], hello).each_ref().map(code), [0, 91]);
-    let patience = ["4.4", "5.0"].map(|version| {
+    let timeouts = ["4.4", "5.0"].map(|version| {
         let rig = Rig::primary_as(version);
         rig.ok("admin", doc! {"shutdown": 1});
-        let asked = rig.host.shutdown.lock().expect("a request");
-        asked.timeout.as_secs()
+        let request = rig.host.shutdown.lock().expect("a request");
+        request.timeout.as_secs()
     });
-    assert_eq!(patience, [10, 15]);
+    assert_eq!(timeouts, [10, 15]);
 }
 
 /// Enables `failCommand` for one `ping`.
@@ -134,8 +134,8 @@ fn fail_command_options_depend_on_version() {
         (["4.2", "4.4"], doc! {"errorLabels": []}),
     ];
     for (versions, option) in cases {
-        let told = before_and_since(versions, |rig| fail_ping(rig, option.clone()));
-        assert_eq!(told.each_ref().map(code), [2, 0], "{option}");
+        let replies = before_and_since(versions, |rig| fail_ping(rig, option.clone()));
+        assert_eq!(replies.each_ref().map(code), [2, 0], "{option}");
     }
     assert_eq!(code(&fail_ping(&Rig::primary_as("4.0"), doc! {"failInternalCommands": true})), 0);
 }

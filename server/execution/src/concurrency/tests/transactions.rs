@@ -2,11 +2,12 @@
 
 use super::{NOW, Primary, insert, key, names, replace};
 use crate::concurrency::{
-    BatchMode, BatchRefusal, CurrentRow, EntrySizes, Lookup, RowChange, Transaction, TransactionId,
+    BatchMode, BatchRejection, CurrentRow, EntrySizes, Lookup, RowChange, Transaction,
+    TransactionId,
 };
 use quire_bson::{DocBuf, Document, doc};
 use quire_documents::{
-    Direction, Effect, Layout, LeftOutFrom, Namespace, Range, ReadView, SessionKey,
+    DiffOnlyThreshold, Direction, Effect, Layout, Namespace, Range, ReadView, SessionKey,
     StatementResult, UncommittedState,
 };
 use quire_errors::Code;
@@ -48,7 +49,7 @@ impl Primary {
     fn begin(&mut self) -> Transaction {
         self.catch_up();
         let state = UncommittedState::over(&self.documents.view()).unwrap();
-        self.control.begin_transaction(state, (SESSION, 3), LeftOutFrom::WITH_OTHERS)
+        self.control.begin_transaction(state, (SESSION, 3), DiffOnlyThreshold::REPLICATED)
     }
 
     /// Writes in a transaction and acquires the write locks.
@@ -57,11 +58,11 @@ impl Primary {
         transaction: &mut Transaction,
         name: &str,
         change: RowChange,
-    ) -> Result<&'static str, BatchRefusal> {
+    ) -> Result<&'static str, BatchRejection> {
         let collection = transaction.catalog().find_by_name("db", name).unwrap().clone();
         let verdicts = transaction.write(&collection, vec![change]).unwrap();
         self.catch_up();
-        self.control.claim(&self.documents.live(), transaction)?;
+        self.control.acquire_locks(&self.documents.live(), transaction)?;
         Ok(names(&verdicts)[0])
     }
 
@@ -71,12 +72,12 @@ impl Primary {
         transaction: &mut Transaction,
         id: i32,
         n: i32,
-    ) -> Result<&'static str, BatchRefusal> {
+    ) -> Result<&'static str, BatchRejection> {
         let seen = row_in(transaction, "a", id).unwrap();
         self.write_in(transaction, "a", update(id, seen, doc! { "_id": id, "n": n }))
     }
 
-    fn commit(&mut self, transaction: &mut Transaction) -> Result<(), BatchRefusal> {
+    fn commit(&mut self, transaction: &mut Transaction) -> Result<(), BatchRejection> {
         self.catch_up();
         let entry = self.control.commit(&self.documents.live(), transaction, NOW)?;
         self.control.note_proposed(&entry);
@@ -99,17 +100,17 @@ fn update(id: i32, seen: CurrentRow, doc: Document) -> RowChange {
     RowChange::Update { row_key: key(id), seen, doc, partial: Vec::new(), whole: None }
 }
 
-fn code<T>(outcome: Result<T, BatchRefusal>) -> Code {
+fn code<T>(outcome: Result<T, BatchRejection>) -> Code {
     match outcome {
-        Err(BatchRefusal::Error(error)) => error.code(),
+        Err(BatchRejection::Error(error)) => error.code(),
         Err(other) => panic!("{other:?}"),
         Ok(_) => panic!("expected an error"),
     }
 }
 
-fn claimant<T>(outcome: Result<T, BatchRefusal>) -> TransactionId {
+fn lock_holder<T>(outcome: Result<T, BatchRejection>) -> TransactionId {
     match outcome {
-        Err(BatchRefusal::Claimed { by, .. }) => by,
+        Err(BatchRejection::Locked { by, .. }) => by,
         Err(other) => panic!("{other:?}"),
         Ok(_) => panic!("expected a lock conflict"),
     }
@@ -137,7 +138,7 @@ fn transaction_reads_own_writes_and_commits_atomically() {
     primary.apply();
     assert_eq!((primary.doc("a", 1), primary.row("b", 9).is_some()), (Some(own), true));
     let header = primary.documents.view().session_header(&SESSION).unwrap().unwrap();
-    assert!(header.is_of_transaction() && header.number == 3);
+    assert!(header.is_transaction() && header.txn_number == 3);
 }
 
 /// Covers changes that are materialised lazily.
@@ -184,10 +185,10 @@ fn unread_writes_are_committed() {
     for id in [1, 2] {
         assert_eq!(primary.set_in(&mut transaction, id, 5).unwrap(), "accepted");
     }
-    transaction.forget_rows();
-    assert!(transaction.has_claims());
+    transaction.release_rows();
+    assert!(transaction.has_locks());
     primary.commit(&mut transaction).unwrap();
-    assert!(!transaction.has_claims() && !primary.control.has_claims(transaction.id()));
+    assert!(!transaction.has_locks() && !primary.control.has_locks(transaction.id()));
     primary.apply();
     let both = [1, 2].map(|id| primary.doc("a", id));
     assert_eq!(both, [1, 2].map(|id| Some(doc! { "_id": id, "n": 5 })));
@@ -205,12 +206,12 @@ fn transaction_estimates_its_entry_size() {
             assert_eq!(primary.write_in(&mut transaction, "a", change).unwrap(), "accepted");
         }
     }
-    let told = transaction.pending_bytes();
+    let estimate = transaction.pending_bytes();
     primary.commit(&mut transaction).unwrap();
     let effects = primary.proposed[0].effects.effects.iter();
     let rows = effects.filter(|effect| effect.row_revision().is_some());
-    let bytes: usize = rows.map(|effect| effect.encoded_bytes() + effect.left_out_bytes()).sum();
-    assert!(told.abs_diff(bytes) < 100, "estimated {told} bytes, actual {bytes}");
+    let bytes: usize = rows.map(|effect| effect.encoded_bytes() + effect.omitted_bytes()).sum();
+    assert!(estimate.abs_diff(bytes) < 100, "estimated {estimate} bytes, actual {bytes}");
 }
 
 #[test]
@@ -227,9 +228,9 @@ fn split_transaction_is_pending_until_last_entry() {
     let entry = primary.proposed.pop().unwrap();
     assert_eq!(entry.effects.commits(), Some((&SESSION, 3)));
     assert_eq!((entry.parts.len(), entry.effects.published_parts()), (3, Some(3)));
-    let places = entry.parts.iter().map(|(_, part)| part.part().unwrap());
-    let places: Vec<_> = places.map(|part| (part.effects_before, part.commit)).collect();
-    assert_eq!(places, [0, 1, 2].map(|before| (before, entry.timestamp)));
+    let positions = entry.parts.iter().map(|(_, part)| part.part().unwrap());
+    let positions: Vec<_> = positions.map(|part| (part.effects_before, part.commit)).collect();
+    assert_eq!(positions, [0, 1, 2].map(|before| (before, entry.timestamp)));
 
     let after = doc! { "_id": 1, "n": 2 };
     for (time, part) in &entry.parts {
@@ -259,10 +260,10 @@ fn write_to_locked_row_conflicts_or_waits() {
     assert_eq!(code(primary.set_in(&mut second, 1, 2)), Code::WriteConflict);
     let seen = primary.row("a", 1).unwrap();
     let plain = || vec![("a", vec![replace(1, seen.clone(), doc! { "_id": 1, "n": 7 })])];
-    let by = claimant(primary.admit(BatchMode::Ordered, None, plain()));
+    let by = lock_holder(primary.admit(BatchMode::Ordered, None, plain()));
     assert_eq!(by, first.id());
     primary.control.end_transaction(first.id());
-    assert!(!primary.control.has_claims(by));
+    assert!(!primary.control.has_locks(by));
     assert_eq!(primary.write(BatchMode::Ordered, plain()), ["accepted"]);
 }
 
@@ -297,7 +298,7 @@ fn unique_values_are_locked_like_rows() {
     primary.write_in(&mut first, "b", new(2, "y")).unwrap();
     assert_eq!(code(primary.write_in(&mut second, "b", new(3, "y"))), Code::WriteConflict);
     let plain = || vec![("b", vec![new(4, "y")])];
-    claimant(primary.admit(BatchMode::Ordered, None, plain()));
+    lock_holder(primary.admit(BatchMode::Ordered, None, plain()));
     primary.commit(&mut first).unwrap();
     assert_eq!(primary.write(BatchMode::Ordered, plain()), ["duplicate"]);
 }
@@ -389,8 +390,8 @@ fn created_collection_gets_reserved_ids() {
         layout: Layout::ById,
         id_index: ids.index,
     };
-    transaction.make(vec![made]).unwrap();
-    assert!(transaction.has_made(ids.collection));
+    transaction.create(vec![made]).unwrap();
+    assert!(transaction.has_created(ids.collection));
     let catalog = primary.control.with_reserved_ids(primary.documents.catalog());
     let next = catalog.next_ids();
     assert!(next.collection > ids.collection && next.index > ids.index);
@@ -415,8 +416,8 @@ fn catalog_change_conflicts_with_transaction_writes() {
     assert_eq!(primary.write_in(&mut transaction, "b", other).unwrap(), "accepted");
     let id = primary.collection("b").id;
     let drop = [Effect::DropCollection { id }];
-    let refused = primary.control.check_unclaimed_by_rows(&drop);
-    assert_eq!(claimant(refused), transaction.id());
+    let rejected = primary.control.check_collections_unlocked(&drop);
+    assert_eq!(lock_holder(rejected), transaction.id());
 }
 
 #[test]
@@ -443,7 +444,7 @@ fn commit_replaces_provisional_row_keys() {
     primary.apply();
     let (row_key, row) = only_row(&primary.documents.view(), &transaction).unwrap();
     assert_eq!(row.doc.as_raw().to_document(), doc! { "_id": "a", "n": 2 });
-    assert_eq!(row_key, row.arrival.0.to_be_bytes());
+    assert_eq!(row_key, row.inserted_at.0.to_be_bytes());
 }
 
 #[test]

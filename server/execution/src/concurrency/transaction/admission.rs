@@ -1,11 +1,11 @@
 //! Transaction locking and commit: write conflict detection against other writers, and planning of
 //! the commit's log entry.
 
-use super::{MADE_UP, Transaction, UncommittedChange};
+use super::{PROVISIONAL_BASE, Transaction, UncommittedChange};
 use crate::concurrency::batch::Draft;
 use crate::concurrency::unique::PreparedChange;
 use crate::concurrency::{
-    BatchRefusal, ChangeVerdict, ConcurrencyControl, PlannedEntry, TransactionId,
+    BatchRejection, ChangeVerdict, ConcurrencyControl, PlannedEntry, TransactionId,
 };
 use quire_documents::{
     Catalog, Collection, CollectionId, Effect, IndexId, Layout, NextIds, ReadView, Statements,
@@ -22,7 +22,7 @@ impl ConcurrencyControl {
         &mut self,
         catalog: &Catalog,
         indexes: u32,
-    ) -> Result<NextIds, BatchRefusal> {
+    ) -> Result<NextIds, BatchRejection> {
         self.check_not_busy()?;
         let mut next = catalog.next_ids();
         next.collection = next.collection.max(self.reserved.collection);
@@ -34,7 +34,7 @@ impl ConcurrencyControl {
     }
 
     /// Ensures that no index id below `first` is assigned.
-    pub fn begin_index_ids(&mut self, first: IndexId) {
+    pub fn start_index_ids_at(&mut self, first: IndexId) {
         self.reserved.index = self.reserved.index.max(first);
     }
 
@@ -51,26 +51,26 @@ impl ConcurrencyControl {
 
     /// Acquires write locks for the transaction's changes since the last call. `read` is the live
     /// state.
-    pub fn claim(
+    pub fn acquire_locks(
         &mut self,
         read: &ReadView,
         transaction: &mut Transaction,
-    ) -> Result<(), BatchRefusal> {
+    ) -> Result<(), BatchRejection> {
         self.check_alive(transaction)?;
         self.check_not_busy()?;
         let (id, mut checked) = (transaction.id, None);
-        while let Some(next) = transaction.changes.get(transaction.claimed) {
+        while let Some(next) = transaction.changes.get(transaction.locked) {
             let UncommittedChange { collection, change, .. } = next;
-            if !transaction.has_made(collection.id) {
+            if !transaction.has_created(collection.id) {
                 if checked.replace(collection.id) != Some(collection.id) {
                     check_same(read.catalog(), collection)?;
                 }
                 if !self.may_write(read, id, collection, change)? {
                     return Err(conflict().into());
                 }
-                self.claims.add(id, (collection.id, contested_row(change)), &change.held);
+                self.locks.add(id, (collection.id, contested_row(change)), &change.held);
             }
-            transaction.claimed += 1;
+            transaction.locked += 1;
         }
         Ok(())
     }
@@ -86,17 +86,17 @@ impl ConcurrencyControl {
     ) -> Result<bool> {
         let row_key = change.row_key.as_deref();
         if let Some(row_key) = contested_row(change) {
-            let claimant = self.claims.row(collection.id, row_key);
-            let is_own = claimant == Some(id)
-                || change.seen.as_ref().is_some_and(|seen| seen.revision > MADE_UP);
-            let is_others = claimant.is_some_and(|claimant| claimant != id);
-            if is_others || !is_own && !self.is_as_seen(read, collection.id, row_key, change)? {
+            let lock_holder = self.locks.row(collection.id, row_key);
+            let is_own = lock_holder == Some(id)
+                || change.seen.as_ref().is_some_and(|seen| seen.revision > PROVISIONAL_BASE);
+            let is_others = lock_holder.is_some_and(|lock_holder| lock_holder != id);
+            if is_others || !is_own && !self.is_unchanged(read, collection.id, row_key, change)? {
                 return Ok(false);
             }
         }
         for (index, value) in change.new_values() {
-            match self.claims.value(*index, value) {
-                Some(claimant) if claimant == id => continue,
+            match self.locks.value(*index, value) {
+                Some(lock_holder) if lock_holder == id => continue,
                 Some(_) => return Ok(false),
                 None => {}
             }
@@ -104,7 +104,7 @@ impl ConcurrencyControl {
             // The value was free in the transaction's view, so any current owner must be a row that
             // this transaction has written.
             let holder = self.value_holder(read, collection, row_key, index, value)?;
-            if holder.is_some_and(|holder| self.claims.row(collection.id, &holder) != Some(id)) {
+            if holder.is_some_and(|holder| self.locks.row(collection.id, &holder) != Some(id)) {
                 return Ok(false);
             }
         }
@@ -113,25 +113,25 @@ impl ConcurrencyControl {
 
     /// Fails if a transaction has locked the change's row or one of its unique values. The error
     /// names the transaction to wait for.
-    pub(in crate::concurrency) fn check_unclaimed(
+    pub(in crate::concurrency) fn check_unlocked(
         &self,
         collection: CollectionId,
         change: &PreparedChange,
-    ) -> Result<(), BatchRefusal> {
-        if self.claims.is_empty() {
+    ) -> Result<(), BatchRejection> {
+        if self.locks.is_empty() {
             return Ok(());
         }
         let row_key = change.row_key.as_deref();
-        let by_row = row_key.and_then(|row_key| self.claims.row(collection, row_key));
+        let by_row = row_key.and_then(|row_key| self.locks.row(collection, row_key));
         let mut values = change.held.iter();
         let by =
-            by_row.or_else(|| values.find_map(|(index, value)| self.claims.value(*index, value)));
-        by.map_or(Ok(()), |by| Err(BatchRefusal::Claimed { by, collection }))
+            by_row.or_else(|| values.find_map(|(index, value)| self.locks.value(*index, value)));
+        by.map_or(Ok(()), |by| Err(BatchRejection::Locked { by, collection }))
     }
 
     /// Fails if a catalog change affects a collection that an open transaction has written to,
     /// since those writes were planned against the current definition.
-    pub fn check_unclaimed_by_rows(&self, effects: &[Effect]) -> Result<(), BatchRefusal> {
+    pub fn check_collections_unlocked(&self, effects: &[Effect]) -> Result<(), BatchRejection> {
         let touches_rows = |effect: &&Effect| {
             let is_apart =
                 matches!(effect, Effect::CreateCollection { .. } | Effect::IndexReady { .. });
@@ -140,31 +140,31 @@ impl ConcurrencyControl {
         let touched = effects.iter().filter(touches_rows);
         let mut collections =
             touched.flat_map(|e| [e.collection(), e.other_collection()]).flatten();
-        let claimed = |collection| Some((self.claims.in_collection(collection)?, collection));
-        match collections.find_map(claimed) {
-            Some((by, collection)) => Err(BatchRefusal::Claimed { by, collection }),
+        let locked = |collection| Some((self.locks.in_collection(collection)?, collection));
+        match collections.find_map(locked) {
+            Some((by, collection)) => Err(BatchRejection::Locked { by, collection }),
             None => Ok(()),
         }
     }
 
     /// Returns any open transaction that has written to the collection.
-    pub fn claimant_in(&self, collection: CollectionId) -> Option<TransactionId> {
-        self.claims.in_collection(collection)
+    pub fn lock_holder_in(&self, collection: CollectionId) -> Option<TransactionId> {
+        self.locks.in_collection(collection)
     }
 
     /// Returns true if the transaction holds locks in the collection.
-    pub fn is_in(&self, id: TransactionId, collection: CollectionId) -> bool {
-        self.claims.is_in(id, collection)
+    pub fn has_locks_in(&self, id: TransactionId, collection: CollectionId) -> bool {
+        self.locks.is_in(id, collection)
     }
 
     /// Returns true if the transaction holds any write locks.
-    pub fn has_claims(&self, id: TransactionId) -> bool {
-        self.claims.has(id)
+    pub fn has_locks(&self, id: TransactionId) -> bool {
+        self.locks.has(id)
     }
 
     /// Ends a transaction and releases its locks.
     pub fn end_transaction(&mut self, id: TransactionId) {
-        self.claims.release(id);
+        self.locks.release(id);
     }
 
     /// Validates a transaction and plans the log entry that commits it. Any failure other than
@@ -174,31 +174,31 @@ impl ConcurrencyControl {
         read: &ReadView,
         transaction: &mut Transaction,
         now_millis: i64,
-    ) -> Result<PlannedEntry, BatchRefusal> {
+    ) -> Result<PlannedEntry, BatchRejection> {
         self.check_alive(transaction)?;
         self.check_not_busy()?;
-        self.claims.release(transaction.id);
-        transaction.claimed = 0;
-        check_made(read.catalog(), &transaction.made)?;
+        self.locks.release(transaction.id);
+        transaction.locked = 0;
+        check_created(read.catalog(), &transaction.created)?;
         let changes = std::mem::take(&mut transaction.changes);
         let size = (transaction.pending_bytes(), changes.len());
         let first_part = self.reserve_part_times(size, now_millis);
         let mut draft = Draft::new(changes.len(), now_millis);
-        draft.effects.extend(transaction.made.iter().cloned());
-        if let Err(refusal) = self.draft_changes(read, transaction, changes, &mut draft) {
+        draft.effects.extend(transaction.created.iter().cloned());
+        if let Err(rejection) = self.draft_changes(read, transaction, changes, &mut draft) {
             self.withdraw(draft.effects.iter());
-            return Err(refusal);
+            return Err(rejection);
         }
         let mut effects = draft.effects;
         let changes_catalog = effects.iter().any(Effect::changes_catalog);
-        let (session, number) = (transaction.session, transaction.number);
+        let (session, txn_number) = (transaction.session, transaction.txn_number);
         let revision = self.next_timestamp(now_millis);
         let entry = if let Some(first) = first_part {
             let times = (first, now_millis);
-            self.entry_in_parts(read.catalog(), (session, number), effects, times)
+            self.entry_in_parts(read.catalog(), (session, txn_number), effects, times)
         } else {
-            let statements = Statements::of_commit();
-            effects.push(Effect::RecordStatements { session, number, revision, statements });
+            let statements = Statements::commit_marker();
+            effects.push(Effect::RecordStatements { session, txn_number, revision, statements });
             self.entry(read.catalog(), effects, now_millis)
         };
         Ok(PlannedEntry { changes_catalog, key_cost: transaction.key_cost, ..entry })
@@ -210,13 +210,13 @@ impl ConcurrencyControl {
         transaction: &Transaction,
         changes: Vec<UncommittedChange>,
         draft: &mut Draft,
-    ) -> Result<(), BatchRefusal> {
+    ) -> Result<(), BatchRejection> {
         let mut real_revisions = HashMap::new();
         for UncommittedChange { collection, revision, mut change } in changes {
-            if !transaction.has_made(collection.id) {
+            if !transaction.has_created(collection.id) {
                 check_same(read.catalog(), &collection)?;
             }
-            self.make_real(&collection, &mut change, &real_revisions);
+            self.resolve_provisional(&collection, &mut change, &real_revisions);
             let verdict = self.admit_one(read, &collection, change, draft)?;
             if !matches!(verdict, ChangeVerdict::Accepted) {
                 return Err(conflict().into());
@@ -230,7 +230,7 @@ impl ConcurrencyControl {
 
     /// Replaces the provisional revision of a row that the transaction wrote earlier, and any row
     /// key derived from it, with the real one.
-    fn make_real(
+    fn resolve_provisional(
         &self,
         collection: &Collection,
         change: &mut PreparedChange,
@@ -243,18 +243,18 @@ impl ConcurrencyControl {
             *row_key = real.0.to_be_bytes().to_vec();
         }
         if let Some(seen) = &mut change.seen
-            && seen.revision > MADE_UP
+            && seen.revision > PROVISIONAL_BASE
             && let Some(Some(row)) = self.pending.row(collection.id, row_key)
         {
             *seen = row;
         }
     }
 
-    fn check_alive(&self, transaction: &Transaction) -> Result<(), BatchRefusal> {
+    fn check_alive(&self, transaction: &Transaction) -> Result<(), BatchRejection> {
         if transaction.epoch == self.progress.epoch {
             return Ok(());
         }
-        Err(BatchRefusal::Error(CommandError::new(
+        Err(BatchRejection::Error(CommandError::new(
             Code::InterruptedDueToReplStateChange,
             "transaction was interrupted because pending writes were lost or a new primary was \
              elected",
@@ -265,12 +265,12 @@ impl ConcurrencyControl {
 /// Returns the row key to lock, or `None` if the transaction inserted the row itself. Such a key
 /// may be provisional and collide with another transaction's.
 fn contested_row(change: &PreparedChange) -> Option<&[u8]> {
-    let is_own = change.seen.as_ref().is_some_and(|seen| seen.arrival > MADE_UP);
+    let is_own = change.seen.as_ref().is_some_and(|seen| seen.inserted_at > PROVISIONAL_BASE);
     change.row_key.as_deref().filter(|_| !is_own)
 }
 
 /// Fails if the collection's name, options or indexes changed since the transaction started.
-fn check_same(catalog: &Catalog, then: &Collection) -> Result<(), BatchRefusal> {
+fn check_same(catalog: &Catalog, then: &Collection) -> Result<(), BatchRejection> {
     let is_same = |now: &Arc<Collection>| {
         let mut indexes = now.indexes.iter().zip(&then.indexes);
         now.namespace == then.namespace
@@ -281,7 +281,7 @@ fn check_same(catalog: &Catalog, then: &Collection) -> Result<(), BatchRefusal> 
     if catalog.collection(then.id).is_some_and(is_same) {
         return Ok(());
     }
-    Err(BatchRefusal::Error(CommandError::new(
+    Err(BatchRejection::Error(CommandError::new(
         Code::WriteConflict,
         format!(
             "Unable to write to collection '{}' due to catalog changes; please retry the operation",
@@ -292,7 +292,7 @@ fn check_same(catalog: &Catalog, then: &Collection) -> Result<(), BatchRefusal> 
 
 /// Fails if a collection or index created by the transaction now conflicts with the catalog: the
 /// same name, a database name differing only in case, or (after a leader change) the same id.
-fn check_made(catalog: &Catalog, made: &[Effect]) -> Result<(), BatchRefusal> {
+fn check_created(catalog: &Catalog, created: &[Effect]) -> Result<(), BatchRejection> {
     let has_index = |id: IndexId| catalog.collections().any(|other| other.index(id).is_some());
     let is_taken = |effect: &Effect| match effect {
         Effect::CreateIndex { id, .. } => has_index(*id),
@@ -304,7 +304,7 @@ fn check_made(catalog: &Catalog, made: &[Effect]) -> Result<(), BatchRefusal> {
         }
         _ => false,
     };
-    if made.iter().any(is_taken) { Err(conflict().into()) } else { Ok(()) }
+    if created.iter().any(is_taken) { Err(conflict().into()) } else { Ok(()) }
 }
 
 /// Returns MongoDB's `WriteConflict` error.

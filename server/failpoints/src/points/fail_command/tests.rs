@@ -1,7 +1,7 @@
 use super::{CommandOutcome, FailCommand};
 use crate::fields::PointFields;
-use crate::point::Data;
-use crate::requests::SeenRequest;
+use crate::point::FailPointData;
+use crate::requests::FailPointRequest;
 use quire_bson::{DocBuf, Document, doc};
 use std::time::Duration;
 
@@ -13,7 +13,7 @@ fn read(data: &Document) -> Result<FailCommand, i32> {
 }
 
 /// An insert on an application's first connection.
-const INSERT: SeenRequest<'_> = SeenRequest {
+const INSERT: FailPointRequest<'_> = FailPointRequest {
     command: "insert",
     aliases: &[],
     namespace: "db.c",
@@ -22,12 +22,16 @@ const INSERT: SeenRequest<'_> = SeenRequest {
     is_internal: false,
 };
 
-const IS_MASTER: SeenRequest<'_> =
-    SeenRequest { command: "isMaster", aliases: &["ismaster"], namespace: "admin.$cmd", ..INSERT };
+const IS_MASTER: FailPointRequest<'_> = FailPointRequest {
+    command: "isMaster",
+    aliases: &["ismaster"],
+    namespace: "admin.$cmd",
+    ..INSERT
+};
 
-fn concerns(mut data: Document, request: &SeenRequest<'_>) -> bool {
+fn applies(mut data: Document, request: &FailPointRequest<'_>) -> bool {
     data.insert("errorCode", 1);
-    read(&data).unwrap().concerns(request, false)
+    read(&data).unwrap().applies_to(request, false)
 }
 
 #[test]
@@ -42,24 +46,24 @@ fn commands_match_by_name_or_alias() {
         (vec!["ismaster"], IS_MASTER, true),
         (vec!["hello"], IS_MASTER, false),
     ] {
-        assert_eq!(concerns(doc! { "failCommands": &names }, &request), wanted, "{names:?}");
+        assert_eq!(applies(doc! { "failCommands": &names }, &request), wanted, "{names:?}");
     }
-    assert!(concerns(doc! { "failAllCommands": true }, &INSERT));
-    assert!(!concerns(doc! { "failAllCommands": false, "failCommands": [] }, &INSERT));
-    assert!(!concerns(doc! {}, &INSERT), "no command is listed");
+    assert!(applies(doc! { "failAllCommands": true }, &INSERT));
+    assert!(!applies(doc! { "failAllCommands": false, "failCommands": [] }, &INSERT));
+    assert!(!applies(doc! {}, &INSERT), "no command is listed");
 }
 
 #[test]
 fn configure_fail_point_is_exempt() {
-    let switching = SeenRequest { command: "configureFailPoint", ..INSERT };
-    assert!(!concerns(doc! { "failCommands": ["configureFailPoint"] }, &switching));
-    assert!(!concerns(doc! { "failAllCommands": true }, &switching));
+    let switching = FailPointRequest { command: "configureFailPoint", ..INSERT };
+    assert!(!applies(doc! { "failCommands": ["configureFailPoint"] }, &switching));
+    assert!(!applies(doc! { "failAllCommands": true }, &switching));
 }
 
 #[test]
 fn request_must_match_every_filter() {
-    let of_a_server = SeenRequest { is_internal: true, ..INSERT };
-    let nameless = SeenRequest { app_name: None, ..INSERT };
+    let internal = FailPointRequest { is_internal: true, ..INSERT };
+    let nameless = FailPointRequest { app_name: None, ..INSERT };
     for (filter, request, wanted) in [
         (doc! { "appName": "app" }, INSERT, true),
         (doc! { "appName": "ap" }, INSERT, false),
@@ -69,8 +73,8 @@ fn request_must_match_every_filter() {
         (doc! { "namespace": "db.$cmd" }, INSERT, false),
         (doc! { "threadName": "conn1" }, INSERT, true),
         (doc! { "threadName": "conn12" }, INSERT, false),
-        (doc! {}, of_a_server, false),
-        (doc! { "failInternalCommands": true }, of_a_server, true),
+        (doc! {}, internal, false),
+        (doc! { "failInternalCommands": true }, internal, true),
         (doc! { "failInternalCommands": true }, INSERT, true),
         (doc! { "failLocalClients": true }, INSERT, true),
         (doc! { "appName": "app", "namespace": "db.d" }, INSERT, false),
@@ -78,7 +82,7 @@ fn request_must_match_every_filter() {
         for commands in [doc! { "failCommands": ["insert"] }, doc! { "failAllCommands": true }] {
             let mut data = commands;
             data.extend(filter.clone());
-            assert_eq!(concerns(data, &request), wanted, "{filter} {request:?}");
+            assert_eq!(applies(data, &request), wanted, "{filter} {request:?}");
         }
     }
 }
@@ -115,16 +119,16 @@ fn outcomes_follow_precedence_after_blocking() {
 
 #[test]
 fn no_op_configuration_is_not_entered() {
-    let concerns = |data: Document, takes_write_concern| {
-        read(&data).unwrap().concerns(&INSERT, takes_write_concern)
+    let applies = |data: Document, takes_write_concern| {
+        read(&data).unwrap().applies_to(&INSERT, takes_write_concern)
     };
     let mut data = doc! { "failCommands": ["insert"] };
-    assert!(!concerns(data.clone(), true));
+    assert!(!applies(data.clone(), true));
     data.insert("writeConcernError", doc! { "code": 64 });
-    assert!(concerns(data.clone(), true));
-    assert!(!concerns(data.clone(), false), "the command does not support a write concern");
+    assert!(applies(data.clone(), true));
+    assert!(!applies(data.clone(), false), "the command does not support a write concern");
     data.extend(doc! { "blockConnection": true, "blockTimeMS": 1 });
-    assert!(concerns(data, false));
+    assert!(applies(data, false));
 }
 
 #[test]

@@ -39,26 +39,26 @@ fn times(events: &[Document]) -> Vec<u32> {
 
 #[test]
 fn each_write_has_own_cluster_time() {
-    let told = events(vec![insert(1, 4), insert(2, 7)]);
-    assert_eq!(times(&told), [4, 7]);
-    assert!(told.iter().all(|event| event.get("txnNumber").is_none()));
+    let reported = events(vec![insert(1, 4), insert(2, 7)]);
+    assert_eq!(times(&reported), [4, 7]);
+    assert!(reported.iter().all(|event| event.get("txnNumber").is_none()));
 }
 
 #[test]
 fn transaction_events_share_time_and_keep_order() {
     let commit = Effect::RecordStatements {
         session: SessionKey { id: [1; 16], user: [2; 32] },
-        number: 6,
+        txn_number: 6,
         revision: Timestamp::new(9, 7),
-        statements: Statements::of_commit(),
+        statements: Statements::commit_marker(),
     };
-    let told = events(vec![insert(1, 4), insert(2, 5), commit]);
-    assert_eq!(times(&told), [7, 7]);
+    let reported = events(vec![insert(1, 4), insert(2, 5), commit]);
+    assert_eq!(times(&reported), [7, 7]);
     let text =
         |event: &Document| event.get_document("_id").unwrap().get_str("_data").unwrap().to_owned();
-    assert!(text(&told[0]) < text(&told[1]), "resume tokens must be ordered");
+    assert!(text(&reported[0]) < text(&reported[1]), "resume tokens must be ordered");
     let expected = doc! {
-        "_id": told[1].get_document("_id").unwrap().clone(),
+        "_id": reported[1].get_document("_id").unwrap().clone(),
         "operationType": "insert",
         "clusterTime": BsonTime { time: 9, increment: 7 },
         "wallTime": quire_bson::DateTime::from_millis(9000),
@@ -67,7 +67,7 @@ fn transaction_events_share_time_and_keep_order() {
         "documentKey": {"_id": 2},
         "txnNumber": 6_i64,
     };
-    let mut last = told[1].clone();
+    let mut last = reported[1].clone();
     let session = last.remove("lsid").unwrap();
     assert_eq!(last, expected);
     assert!(matches!(session, Bson::Document(session) if session.contains_key("id")));

@@ -62,11 +62,7 @@ fn missing_entries_fail_instead_of_being_skipped() {
     let log = log(10, 1);
     let feed = ChangeFeed::new(log.clone());
     let refused = || feed.read(11, 20).err().map(|error| error.code().number());
-    assert_eq!(
-        refused(),
-        Some(234),
-        "a snapshot is installed but the log has not been reset"
-    );
+    assert_eq!(refused(), Some(234), "a snapshot is installed but the log has not been reset");
     log.restart_after(LogIndex(20), Term(1)).unwrap();
     assert_eq!(refused(), Some(234));
     assert!(read(&feed, 21, 20).is_empty());
@@ -85,7 +81,7 @@ fn cache_is_bounded() {
     assert!(feed.recent.lock().bytes <= RECENT_BYTES_MAX);
     assert!(feed.recent.lock().entries.len() > 2);
     assert_eq!(feed.read_parts(1, entries).unwrap().len(), 1);
-    feed.let_go();
+    feed.release_if_idle();
     for kept in [&feed.recent, &feed.parts] {
         assert!(kept.lock().entries.is_empty(), "caches are cleared when no stream is open");
     }
@@ -116,7 +112,7 @@ fn large_events_are_not_cached() {
             revision,
             difference: DocBuf::from(&doc! {within: {"u": changed}}),
             partial: Vec::new(),
-            row: UpdatedRow::Patched { seen: revision, bytes: 9, id, made: None },
+            row: UpdatedRow::Patched { seen: revision, bytes: 9, id, result: None },
         }
     };
     let names = EntryNames { collections: vec![known], indexes: Vec::new() };
@@ -194,7 +190,7 @@ fn partially_truncated_transaction_loses_history() {
     let part = |n: u32| {
         let place = TransactionPart {
             session: SessionKey { id: [1; 16], user: [2; 32] },
-            number: 1,
+            txn_number: 1,
             commit,
             effects_before: u64::from(n),
             operations_before: 0,

@@ -4,7 +4,8 @@
 //! entries it spans.
 
 use super::{
-    Operation, OplogOperation, Stamp, append_operation, append_session, append_time, operation,
+    Operation, OperationTime, OplogOperation, append_operation, append_session, append_time,
+    operation,
 };
 use quire_bson::{DocBuf, DocBuilder, RawValue};
 use quire_documents::{Effects, SessionKey, TransactionPart};
@@ -15,7 +16,7 @@ use quire_replset::OpTime;
 const BYTES_MAX: usize = 12 << 20;
 
 /// The portion of a transaction that one log entry holds.
-pub(super) struct ToldTransaction<'a> {
+pub(super) struct OplogTransaction<'a> {
     session: &'a SessionKey,
     number: i64,
     commit: Timestamp,
@@ -25,34 +26,35 @@ pub(super) struct ToldTransaction<'a> {
     is_last: bool,
 }
 
-impl<'a> ToldTransaction<'a> {
+impl<'a> OplogTransaction<'a> {
     /// Describes a transaction that fits in one log entry.
     pub(super) fn whole(
         entry: &Entry,
         (session, number): (&'a SessionKey, i64),
-    ) -> ToldTransaction<'a> {
+    ) -> OplogTransaction<'a> {
         let (commit, before) = (entry.timestamp, (0, Timestamp::ZERO));
-        ToldTransaction { session, number, commit, before, is_last: true }
+        OplogTransaction { session, number, commit, before, is_last: true }
     }
 
-    pub(super) fn part(part: &'a TransactionPart, is_last: bool) -> ToldTransaction<'a> {
-        let TransactionPart { session, number, commit, operations_before, time_before, .. } = part;
+    pub(super) fn part(part: &'a TransactionPart, is_last: bool) -> OplogTransaction<'a> {
+        let TransactionPart { session, txn_number, commit, operations_before, time_before, .. } =
+            part;
         let before = (*operations_before, *time_before);
-        ToldTransaction { session, number: *number, commit: *commit, before, is_last }
+        OplogTransaction { session, number: *txn_number, commit: *commit, before, is_last }
     }
 
     /// Returns the `applyOps` commands for this entry's portion of the transaction.
     pub(super) fn operations(&self, entry: &Entry, content: &Effects) -> Vec<OplogOperation> {
-        let stamp = |time| Stamp { time, term: entry.term, wall: content.wall_millis };
+        let when = |time| OperationTime { time, term: entry.term, wall: content.wall_millis };
         let (mut count, time_before) = self.before;
         let is_begun = count > 0;
-        let mut previous = if is_begun { stamp(time_before).op_time() } else { OpTime::NULL };
-        let (mut shown, mut part, mut bytes) = (Vec::new(), Vec::new(), 0_usize);
+        let mut previous = if is_begun { when(time_before).op_time() } else { OpTime::NULL };
+        let (mut commands, mut part, mut bytes) = (Vec::new(), Vec::new(), 0_usize);
         let mut last_time = Timestamp::ZERO;
         let mut command = |part: &[DocBuf], time: Timestamp, end: CommandEnd| {
-            let stamp = stamp(time);
-            let document = self.document(&stamp, part, (end, previous));
-            previous = stamp.op_time();
+            let when = when(time);
+            let document = self.document(&when, part, (end, previous));
+            previous = when.op_time();
             OplogOperation { time, document }
         };
         for effect in &content.effects {
@@ -66,25 +68,25 @@ impl<'a> ToldTransaction<'a> {
             // Split only after a row write, whose revision provides a unique timestamp.
             let is_full = bytes.saturating_add(doc.as_bytes().len()) > BYTES_MAX;
             if is_full && last_time != Timestamp::ZERO {
-                shown.push(command(&part, last_time, CommandEnd::More));
+                commands.push(command(&part, last_time, CommandEnd::More));
                 (part, bytes, last_time) = (Vec::new(), 0, Timestamp::ZERO);
             }
             last_time = effect.row_revision().unwrap_or(last_time);
             (bytes, count) = (bytes.saturating_add(doc.as_bytes().len()), count.saturating_add(1));
             part.push(doc);
         }
-        let (time, end) = match (self.is_last, is_begun || !shown.is_empty()) {
+        let (time, end) = match (self.is_last, is_begun || !commands.is_empty()) {
             (false, _) => (last_time, CommandEnd::More),
             (true, false) => (self.commit, CommandEnd::Whole),
             (true, true) => (self.commit, CommandEnd::Last { count }),
         };
-        shown.push(command(&part, time, end));
-        shown
+        commands.push(command(&part, time, end));
+        commands
     }
 
     fn document(
         &self,
-        stamp: &Stamp,
+        when: &OperationTime,
         part: &[DocBuf],
         (end, previous): (CommandEnd, OpTime),
     ) -> DocBuf {
@@ -104,9 +106,9 @@ impl<'a> ToldTransaction<'a> {
                 }
             }
         });
-        append_time(&mut b, stamp.op_time());
+        append_time(&mut b, when.op_time());
         b.append_i64("v", 2);
-        b.append("wall", RawValue::DateTime(stamp.wall));
+        b.append("wall", RawValue::DateTime(when.wall));
         b.append_with("prevOpTime", |b| append_time(b, previous));
         b.finish()
     }

@@ -33,10 +33,10 @@ impl Extreme {
 
 impl Accumulator for Extreme {
     fn add(&mut self, value: Evaluated<'_>) -> Result<()> {
-        let better = value.look(|value| match &self.best {
+        let better = value.with_raw(|value| match &self.best {
             _ if matches!(value, RawValue::Null | RawValue::Undefined) => false,
             None => true,
-            Some(best) => match RawValue::of_scalar(best) {
+            Some(best) => match RawValue::from_scalar(best) {
                 Some(best) => self.order.compare(value, best) == self.wanted,
                 None => self.order.compare_bson(&value.to_bson(), best) == self.wanted,
             },

@@ -10,7 +10,7 @@ mod sum;
 pub use deviation::Deviation;
 pub use extreme::Extreme;
 pub use moving_sum::MovingSum;
-pub use percentile::{Percentiles, Shares};
+pub use percentile::{PercentileRanks, Percentiles};
 pub(crate) use sum::Compensated;
 pub use sum::{Average, Sum};
 

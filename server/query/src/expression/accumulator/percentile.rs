@@ -8,7 +8,7 @@ use quire_errors::Result;
 
 /// The requested percentiles, each between 0 and 1.
 #[derive(Clone, Debug)]
-pub enum Shares {
+pub enum PercentileRanks {
     Median,
     Each(Vec<f64>),
 }
@@ -16,18 +16,18 @@ pub enum Shares {
 /// Computes exact percentiles. MongoDB approximates them for large groups.
 #[derive(Debug)]
 pub struct Percentiles {
-    shares: Shares,
+    ranks: PercentileRanks,
     numbers: Vec<f64>,
 }
 
 impl Percentiles {
-    pub fn of(shares: Shares) -> Percentiles {
-        Percentiles { shares, numbers: Vec::new() }
+    pub fn of(ranks: PercentileRanks) -> Percentiles {
+        Percentiles { ranks, numbers: Vec::new() }
     }
 
     /// Creates an accumulator with one number, which is then every percentile, even if it is NaN.
-    pub fn of_one(shares: Shares, number: f64) -> Percentiles {
-        Percentiles { shares, numbers: vec![number] }
+    pub fn of_one(ranks: PercentileRanks, number: f64) -> Percentiles {
+        Percentiles { ranks, numbers: vec![number] }
     }
 
     /// Returns the number of values accumulated.
@@ -37,8 +37,8 @@ impl Percentiles {
 
     /// Returns the nearest-rank percentile: the first sorted number with at least this fraction of
     /// all numbers at or below it.
-    fn at(&self, share: f64) -> Bson {
-        let rank = (share * self.numbers.len() as f64).ceil() as usize;
+    fn at(&self, fraction: f64) -> Bson {
+        let rank = (fraction * self.numbers.len() as f64).ceil() as usize;
         self.numbers.get(rank.saturating_sub(1)).map_or(Bson::Null, |number| Bson::Double(*number))
     }
 }
@@ -53,10 +53,10 @@ impl Accumulator for Percentiles {
 
     fn finish(&mut self) -> Value {
         self.numbers.sort_by(|a, b| Number::Double(*a).compare(Number::Double(*b)));
-        Some(match &self.shares {
-            Shares::Median => self.at(0.5),
-            Shares::Each(shares) => {
-                Bson::Array(shares.iter().map(|share| self.at(*share)).collect())
+        Some(match &self.ranks {
+            PercentileRanks::Median => self.at(0.5),
+            PercentileRanks::Each(ranks) => {
+                Bson::Array(ranks.iter().map(|fraction| self.at(*fraction)).collect())
             }
         })
     }

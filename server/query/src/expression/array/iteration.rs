@@ -14,9 +14,9 @@ use quire_bson::{Bson, RawValue};
 use quire_errors::{CommandError, Result};
 
 pub(crate) const TABLE: Family = &[
-    ("$filter", Syntax::Own(parse_filter)),
-    ("$map", Syntax::Own(parse_map)),
-    ("$reduce", Syntax::Own(parse_reduce)),
+    ("$filter", Syntax::Custom(parse_filter)),
+    ("$map", Syntax::Custom(parse_map)),
+    ("$reduce", Syntax::Custom(parse_reduce)),
 ];
 
 fn missing(number: i32, name: &'static str, field: &'static str) -> impl Fn() -> CommandError {
@@ -61,7 +61,7 @@ impl ElementExpression {
         variables: &[&str],
         index: Option<&str>,
     ) -> Result<ElementExpression> {
-        let has_index = parser.constants.vocabulary >= Vocabulary::Of8_3;
+        let has_index = parser.constants.vocabulary >= Vocabulary::V8_3;
         let index = has_index.then(|| index.unwrap_or("IDX"));
         let variables: Vec<&str> = variables.iter().copied().chain(index).collect();
         let node = parser.with_variables(&variables, |parser| parser.operand(node))?;
@@ -84,8 +84,8 @@ fn index_name<'v>(
 ) -> Result<Option<&'v str>> {
     match name {
         None => Ok(None),
-        Some(_) if parser.constants.vocabulary < Vocabulary::Of8_3 => Err(unknown("arrayIndexAs")),
-        given => element_name(given).map(Some),
+        Some(_) if parser.constants.vocabulary < Vocabulary::V8_3 => Err(unknown("arrayIndexAs")),
+        specified => element_name(specified).map(Some),
     }
 }
 

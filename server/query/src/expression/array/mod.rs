@@ -18,9 +18,9 @@ use quire_bson::Bson;
 use quire_errors::{CommandError, Result};
 
 /// Returns the elements of an array operand, or the operator's error if it is not an array.
-fn elements(value: Value, refuse: impl FnOnce(Option<&Bson>) -> CommandError) -> Result<Vec<Bson>> {
+fn elements(value: Value, reject: impl FnOnce(Option<&Bson>) -> CommandError) -> Result<Vec<Bson>> {
     match value {
         Some(Bson::Array(items)) => Ok(items),
-        other => Err(refuse(other.as_ref())),
+        other => Err(reject(other.as_ref())),
     }
 }

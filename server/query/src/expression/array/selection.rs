@@ -15,11 +15,11 @@ use quire_errors::{CommandError, Result};
 use std::cmp::Ordering;
 
 pub(crate) const TABLE: Family = &[
-    ("$firstN", Syntax::Own(|parser, name, operands| parse_n(parser, name, operands, first))),
-    ("$lastN", Syntax::Own(|parser, name, operands| parse_n(parser, name, operands, last))),
-    ("$maxN", Syntax::Own(|parser, name, operands| parse_n(parser, name, operands, largest))),
-    ("$minN", Syntax::Own(|parser, name, operands| parse_n(parser, name, operands, smallest))),
-    ("$sortArray", Syntax::Own(parse_sort)),
+    ("$firstN", Syntax::Custom(|parser, name, operands| parse_n(parser, name, operands, first))),
+    ("$lastN", Syntax::Custom(|parser, name, operands| parse_n(parser, name, operands, last))),
+    ("$maxN", Syntax::Custom(|parser, name, operands| parse_n(parser, name, operands, largest))),
+    ("$minN", Syntax::Custom(|parser, name, operands| parse_n(parser, name, operands, smallest))),
+    ("$sortArray", Syntax::Custom(parse_sort)),
 ];
 
 type Pick = fn(&ValueOrder, Vec<Bson>, usize) -> Result<Vec<Bson>>;

@@ -10,7 +10,7 @@ use crate::expression::value::{NULL, Value, is_nullish, show};
 use quire_bson::{Bson, RawValue};
 use quire_errors::{CommandError, Result};
 
-pub(crate) const TABLE: Family = &[("$zip", Syntax::Own(parse_zip))];
+pub(crate) const TABLE: Family = &[("$zip", Syntax::Custom(parse_zip))];
 
 #[derive(Debug)]
 struct Zip {

@@ -1,6 +1,6 @@
 //! Conversions between strings and binary data.
 
-use super::how::Format;
+use super::options::Format;
 use super::{NO_ON_ERROR, failure};
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
@@ -16,7 +16,7 @@ fn missing(from: &str, to: &str) -> CommandError {
 
 pub(super) fn to_text(data: &Binary, format: Option<Format>) -> Result<String> {
     let bytes = &data.bytes;
-    let refuse = |why: &str| {
+    let reject = |why: &str| {
         failure(format!("Failed to convert binary data to string {NO_ON_ERROR}: {why}"))
     };
     let uuid = || (data.subtype == BinarySubtype::Uuid).then(|| uuid_text(bytes)).flatten();
@@ -26,8 +26,8 @@ pub(super) fn to_text(data: &Binary, format: Option<Format>) -> Result<String> {
         Format::Base64Url => Ok(URL_SAFE_NO_PAD.encode(bytes)),
         Format::Hex => Ok(bytes.iter().map(|byte| format!("{byte:02X}")).collect()),
         Format::Utf8 => String::from_utf8(bytes.clone())
-            .map_err(|_| refuse("BinData does not represent a valid UTF-8 string")),
-        Format::Uuid => uuid().ok_or_else(|| refuse("BinData does not represent a valid UUID")),
+            .map_err(|_| reject("BinData does not represent a valid UTF-8 string")),
+        Format::Uuid => uuid().ok_or_else(|| reject("BinData does not represent a valid UUID")),
     }
 }
 
@@ -51,20 +51,20 @@ pub(super) fn from_text(
     format: Option<Format>,
 ) -> Result<Bson> {
     let format = format.ok_or_else(|| missing("string", "binData"))?;
-    let refuse =
+    let reject =
         |why: &str| failure(format!("Failed to parse BinData '{text}' {NO_ON_ERROR}: {why}"));
     if (format == Format::Uuid) != (subtype == BinarySubtype::Uuid) {
-        return Err(refuse("Only the 'uuid' format is allowed with the UUID subtype"));
+        return Err(reject("Only the 'uuid' format is allowed with the UUID subtype"));
     }
     let bytes = match format {
-        Format::Auto => return Err(refuse("Invalid format 'auto'")),
+        Format::Auto => return Err(reject("Invalid format 'auto'")),
         Format::Base64 => STANDARD.decode(text).ok(),
         Format::Base64Url => URL_SAFE_NO_PAD.decode(text.trim_end_matches('=')).ok(),
         Format::Hex => from_hex(text),
         Format::Utf8 => Some(text.as_bytes().to_vec()),
         Format::Uuid => uuid_bytes(text),
     };
-    let bytes = bytes.ok_or_else(|| refuse("the string does not match the specified format"))?;
+    let bytes = bytes.ok_or_else(|| reject("the string does not match the specified format"))?;
     Ok(Bson::Binary(Binary { subtype, bytes }))
 }
 

@@ -13,7 +13,7 @@ pub(super) fn read(text: &str) -> Result<Bson> {
     let value = reader.value(0)?;
     reader.skip_space();
     if reader.at < text.len() {
-        return Err(reader.refuse("unexpected characters after the JSON value"));
+        return Err(reader.error("unexpected characters after the JSON value"));
     }
     // A JSON element can be as short as two bytes but takes several more in BSON, so only long
     // input can exceed the limit.
@@ -32,7 +32,7 @@ struct JsonReader<'t> {
 }
 
 impl JsonReader<'_> {
-    fn refuse(&self, why: &str) -> CommandError {
+    fn error(&self, why: &str) -> CommandError {
         failure(format!("Failed to parse JSON {NO_ON_ERROR}, at position {}: {why}", self.at))
     }
 
@@ -49,9 +49,9 @@ impl JsonReader<'_> {
     /// Skips whitespace and consumes `expected` if it is next.
     fn take(&mut self, expected: u8) -> bool {
         self.skip_space();
-        let is_there = self.peek() == Some(expected);
-        self.at += usize::from(is_there);
-        is_there
+        let found = self.peek() == Some(expected);
+        self.at += usize::from(found);
+        found
     }
 
     fn value(&mut self, depth: usize) -> Result<Bson> {
@@ -59,7 +59,7 @@ impl JsonReader<'_> {
         self.values += 1;
         check_elements(self.values, "$convert")?;
         if depth >= DEPTH_MAX {
-            return Err(self.refuse("nesting is too deep"));
+            return Err(self.error("nesting is too deep"));
         }
         self.skip_space();
         match self.peek() {
@@ -76,7 +76,7 @@ impl JsonReader<'_> {
             [("true", Bson::Boolean(true)), ("false", Bson::Boolean(false)), ("null", Bson::Null)];
         let rest = self.text.get(self.at..).unwrap_or_default();
         let Some((word, value)) = words.into_iter().find(|(word, _)| rest.starts_with(word)) else {
-            return Err(self.refuse("expected a value"));
+            return Err(self.error("expected a value"));
         };
         self.at += word.len();
         Ok(value)
@@ -94,7 +94,7 @@ impl JsonReader<'_> {
                 return Ok(items);
             }
             if !self.take(b',') {
-                return Err(self.refuse("expected ',' or ']'"));
+                return Err(self.error("expected ',' or ']'"));
             }
         }
     }
@@ -108,21 +108,21 @@ impl JsonReader<'_> {
         loop {
             self.skip_space();
             if self.peek() != Some(b'"') {
-                return Err(self.refuse("expected a quoted field name"));
+                return Err(self.error("expected a quoted field name"));
             }
             let name = self.string()?;
             if name.contains('\0') {
-                return Err(self.refuse("field name contains a null byte"));
+                return Err(self.error("field name contains a null byte"));
             }
             if !self.take(b':') {
-                return Err(self.refuse("expected ':'"));
+                return Err(self.error("expected ':'"));
             }
             object.insert(name, self.value(depth)?);
             if self.take(b'}') {
                 return Ok(object);
             }
             if !self.take(b',') {
-                return Err(self.refuse("expected ',' or '}'"));
+                return Err(self.error("expected ',' or '}'"));
             }
         }
     }
@@ -133,13 +133,13 @@ impl JsonReader<'_> {
         loop {
             let rest = self.text.get(self.at..).unwrap_or_default();
             let plain = rest.find(|c: char| matches!(c, '"' | '\\') || c < ' ');
-            let Some(plain) = plain else { return Err(self.refuse("unterminated string")) };
+            let Some(plain) = plain else { return Err(self.error("unterminated string")) };
             out.push_str(rest.get(..plain).unwrap_or_default());
             self.at += plain + 1;
             match rest.as_bytes().get(plain) {
                 Some(b'"') => return Ok(out),
                 Some(b'\\') => out.push(self.escaped()?),
-                _ => return Err(self.refuse("unescaped control character in string")),
+                _ => return Err(self.error("unescaped control character in string")),
             }
         }
     }
@@ -155,7 +155,7 @@ impl JsonReader<'_> {
             Some(b'b') => '\u{8}',
             Some(b'f') => '\u{c}',
             Some(b'u') => self.code_point()?,
-            _ => return Err(self.refuse("invalid escape sequence")),
+            _ => return Err(self.error("invalid escape sequence")),
         })
     }
 
@@ -167,13 +167,13 @@ impl JsonReader<'_> {
                 self.at += 2;
                 let second = self.four_digits()?.wrapping_sub(0xDC00);
                 if second >= 0x400 {
-                    return Err(self.refuse("unpaired UTF-16 surrogate"));
+                    return Err(self.error("unpaired UTF-16 surrogate"));
                 }
                 0x1_0000 + ((first - 0xD800) << 10) + second
             }
             _ => first,
         };
-        char::from_u32(code).ok_or_else(|| self.refuse("unpaired UTF-16 surrogate"))
+        char::from_u32(code).ok_or_else(|| self.error("unpaired UTF-16 surrogate"))
     }
 
     fn four_digits(&mut self) -> Result<u32> {
@@ -181,7 +181,7 @@ impl JsonReader<'_> {
         let digits = digits.filter(|digits| digits.bytes().all(|digit| digit.is_ascii_hexdigit()));
         let number = digits.and_then(|digits| u32::from_str_radix(digits, 16).ok());
         self.at += 4;
-        number.ok_or_else(|| self.refuse("expected four hexadecimal digits"))
+        number.ok_or_else(|| self.error("expected four hexadecimal digits"))
     }
 
     /// Parses a number as the narrowest integer type that fits, or else as a double.
@@ -190,7 +190,7 @@ impl JsonReader<'_> {
         let is_part = |c: char| matches!(c, '0'..='9' | '-' | '+' | '.' | 'e' | 'E');
         let text = rest.get(..rest.find(|c| !is_part(c)).unwrap_or(rest.len())).unwrap_or_default();
         if !is_json_number(text) {
-            return Err(self.refuse("malformed number"));
+            return Err(self.error("malformed number"));
         }
         self.at += text.len();
         if let Ok(n) = text.parse() {
@@ -201,7 +201,7 @@ impl JsonReader<'_> {
         }
         match text.parse::<f64>() {
             Ok(x) if x.is_finite() => Ok(Bson::Double(x)),
-            _ => Err(self.refuse("number is out of range")),
+            _ => Err(self.error("number is out of range")),
         }
     }
 }

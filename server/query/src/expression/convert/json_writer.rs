@@ -1,7 +1,7 @@
 //! JSON serialisation for `$convert`. Types that JSON lacks are written as strings, as by
 //! `$toString`.
 
-use super::how::{ByteOrder, Format, How};
+use super::options::{ByteOrder, ConvertOptions, Format};
 use super::{failure, other};
 use crate::Vocabulary;
 use crate::expression::value::is_number;
@@ -12,11 +12,11 @@ use quire_errors::Result;
 use std::fmt::Write;
 
 /// The conversion options that `$toString` uses.
-const USUAL: How = How {
+const TO_STRING_OPTIONS: ConvertOptions = ConvertOptions {
     format: Some(Format::Auto),
     byte_order: ByteOrder::Little,
     base: None,
-    vocabulary: Vocabulary::Of8_3,
+    vocabulary: Vocabulary::V8_3,
 };
 
 pub(super) fn write(value: &Bson) -> Result<String> {
@@ -52,7 +52,7 @@ fn write_value(out: &mut String, value: &Bson, depth: usize) -> Result<()> {
             out.push(']');
         }
         scalar => {
-            let text = other::to_text(scalar.clone(), USUAL)?;
+            let text = other::to_text(scalar.clone(), TO_STRING_OPTIONS)?;
             let is_finite = |number: Number| !number.is_nan() && !number.is_infinite();
             let is_plain = matches!(scalar, Bson::Boolean(_))
                 || is_number(scalar) && Number::from_bson(scalar).is_some_and(is_finite);

@@ -2,11 +2,11 @@
 //! `$isNumber`.
 
 mod binary;
-mod how;
 mod json_reader;
 mod json_writer;
 mod number;
 mod operator;
+mod options;
 mod other;
 mod packed;
 mod structure;
@@ -18,7 +18,7 @@ pub(super) use binary::{uuid_bytes, uuid_text};
 pub(super) use operator::{SINCE_8_3, TABLE};
 
 use super::value::type_name;
-use how::How;
+use options::ConvertOptions;
 use quire_bson::Bson;
 use quire_errors::{Code, CommandError, Result};
 use target::ConversionTarget;
@@ -38,19 +38,21 @@ fn unsupported(value: &Bson, target: &str) -> CommandError {
 }
 
 /// Converts a non-null value to the target type.
-fn convert(value: Bson, target: &ConversionTarget, how: How) -> Result<Bson> {
+fn convert(value: Bson, target: &ConversionTarget, options: ConvertOptions) -> Result<Bson> {
     Ok(match target {
-        ConversionTarget::Double => Bson::Double(number::to_double(&value, how)?),
-        ConversionTarget::Int => number::to_int(&value, how)?,
-        ConversionTarget::Long => number::to_long(&value, how)?,
-        ConversionTarget::Decimal => number::to_decimal(&value, how)?,
+        ConversionTarget::Double => Bson::Double(number::to_double(&value, options)?),
+        ConversionTarget::Int => number::to_int(&value, options)?,
+        ConversionTarget::Long => number::to_long(&value, options)?,
+        ConversionTarget::Decimal => number::to_decimal(&value, options)?,
         ConversionTarget::Bool => Bson::Boolean(super::is_true(Some(&value))),
-        ConversionTarget::Text => Bson::String(other::to_text(value, how)?),
+        ConversionTarget::Text => Bson::String(other::to_text(value, options)?),
         ConversionTarget::ObjectId => other::to_object_id(value)?,
         ConversionTarget::Date => other::to_date(&value)?,
-        ConversionTarget::Binary(subtype) => other::to_binary(value, subtype, how)?,
-        ConversionTarget::Array if how.has_structures() => structure::to_array(&value, how)?,
-        ConversionTarget::Object if how.has_structures() => structure::to_object(&value)?,
+        ConversionTarget::Binary(subtype) => other::to_binary(value, subtype, options)?,
+        ConversionTarget::Array if options.has_structures() => {
+            structure::to_array(&value, options)?
+        }
+        ConversionTarget::Object if options.has_structures() => structure::to_object(&value)?,
         ConversionTarget::Array => return Err(unsupported(&value, "array")),
         ConversionTarget::Object => return Err(unsupported(&value, "object")),
         ConversionTarget::Unsupported(name) => return Err(unsupported(&value, name)),

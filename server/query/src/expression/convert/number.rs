@@ -1,6 +1,6 @@
 //! Conversions to numbers.
 
-use super::how::{How, NumberBase};
+use super::options::{ConvertOptions, NumberBase};
 use super::{NO_ON_ERROR, failure, packed, unsupported};
 use quire_bson::{Bson, Decimal, Number};
 use quire_errors::{CommandError, Result};
@@ -63,10 +63,10 @@ fn parse_in(base: NumberBase, text: &str) -> Result<i64> {
 
 /// Formats an integer in the given base.
 pub(super) fn write_in(base: NumberBase, number: Number) -> Result<String> {
-    let refuse = |why| failure(format!("{why} {NO_ON_ERROR}"));
+    let reject = |why| failure(format!("{why} {NO_ON_ERROR}"));
     let whole = number.to_exact_i64().ok_or_else(|| {
         let is_whole = number.to_f64().fract() == 0.0;
-        refuse(if is_whole {
+        reject(if is_whole {
             "Magnitude of the number provided for base conversion is too large"
         } else {
             "Base conversion is not supported for non-integers"
@@ -81,12 +81,12 @@ pub(super) fn write_in(base: NumberBase, number: Number) -> Result<String> {
     })
 }
 
-pub(super) fn to_int(value: &Bson, how: How) -> Result<Bson> {
+pub(super) fn to_int(value: &Bson, options: ConvertOptions) -> Result<Bson> {
     let whole = match value {
-        Bson::Binary(data) if how.has_packed_numbers() => {
-            packed::to_integer(data, how.byte_order, 4)?
+        Bson::Binary(data) if options.has_packed_numbers() => {
+            packed::to_integer(data, options.byte_order, 4)?
         }
-        Bson::String(text) if let Some(base) = how.base => parse_in(base, text)?,
+        Bson::String(text) if let Some(base) = options.base => parse_in(base, text)?,
         Bson::String(text) => {
             let n = parse_integer(text)?;
             return i32::try_from(n).map(Bson::Int32).map_err(|_| not_a_number(text, "Overflow"));
@@ -100,12 +100,12 @@ pub(super) fn to_int(value: &Bson, how: How) -> Result<Bson> {
     i32::try_from(whole).map(Bson::Int32).map_err(|_| overflow(value))
 }
 
-pub(super) fn to_long(value: &Bson, how: How) -> Result<Bson> {
+pub(super) fn to_long(value: &Bson, options: ConvertOptions) -> Result<Bson> {
     Ok(Bson::Int64(match value {
-        Bson::Binary(data) if how.has_packed_numbers() => {
-            packed::to_integer(data, how.byte_order, 8)?
+        Bson::Binary(data) if options.has_packed_numbers() => {
+            packed::to_integer(data, options.byte_order, 8)?
         }
-        Bson::String(text) if let Some(base) = how.base => parse_in(base, text)?,
+        Bson::String(text) if let Some(base) = options.base => parse_in(base, text)?,
         Bson::String(text) => {
             i64::try_from(parse_integer(text)?).map_err(|_| not_a_number(text, "Overflow"))?
         }
@@ -118,13 +118,15 @@ pub(super) fn to_long(value: &Bson, how: How) -> Result<Bson> {
     }))
 }
 
-pub(super) fn to_double(value: &Bson, how: How) -> Result<f64> {
+pub(super) fn to_double(value: &Bson, options: ConvertOptions) -> Result<f64> {
     Ok(match value {
-        Bson::String(text) if let Some(base) = how.base => parse_in(base, text)? as f64,
+        Bson::String(text) if let Some(base) = options.base => parse_in(base, text)? as f64,
         Bson::String(text) => parse_double(text)?,
         Bson::Boolean(flag) => f64::from(u8::from(*flag)),
         Bson::DateTime(when) => when.timestamp_millis() as f64,
-        Bson::Binary(data) if how.has_packed_numbers() => packed::to_double(data, how.byte_order)?,
+        Bson::Binary(data) if options.has_packed_numbers() => {
+            packed::to_double(data, options.byte_order)?
+        }
         value => match Number::from_bson(value) {
             Some(number @ Number::Decimal(decimal)) => {
                 let x = number.to_f64();
@@ -188,9 +190,9 @@ fn is_out_of_range(text: &str, is_infinite: bool, is_zero: bool) -> bool {
     is_infinite && !names_infinity || is_zero && has_digit
 }
 
-pub(super) fn to_decimal(value: &Bson, how: How) -> Result<Bson> {
+pub(super) fn to_decimal(value: &Bson, options: ConvertOptions) -> Result<Bson> {
     let decimal = match value {
-        Bson::String(text) if let Some(base) = how.base => Decimal::from(parse_in(base, text)?),
+        Bson::String(text) if let Some(base) = options.base => Decimal::from(parse_in(base, text)?),
         Bson::String(text) => {
             let decimal =
                 text.parse::<Decimal>().map_err(|error| not_a_number(text, &error.to_string()))?;

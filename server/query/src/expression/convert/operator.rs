@@ -1,6 +1,6 @@
 //! Parsing and evaluation of `$convert`, its shorthands, `$type` and `$isNumber`.
 
-use super::how::{ByteOrder, Format, How, NumberBase};
+use super::options::{ByteOrder, ConvertOptions, Format, NumberBase};
 use super::target::ConversionTarget;
 use super::{convert, subtype};
 use crate::Vocabulary;
@@ -14,49 +14,59 @@ use quire_bson::{Bson, RawValue};
 use quire_errors::{Code, CommandError, Result};
 
 pub(crate) const TABLE: Family = &[
-    ("$convert", Syntax::Own(parse)),
+    ("$convert", Syntax::Custom(parse)),
     ("$isNumber", Syntax::Unary(|value| Ok(boolean(value.as_ref().is_some_and(is_number))))),
     (
         "$toBool",
-        Syntax::Own(|parser, name, input| parse_short(parser, name, input, ConversionTarget::Bool)),
+        Syntax::Custom(|parser, name, input| {
+            parse_short(parser, name, input, ConversionTarget::Bool)
+        }),
     ),
     (
         "$toDate",
-        Syntax::Own(|parser, name, input| parse_short(parser, name, input, ConversionTarget::Date)),
+        Syntax::Custom(|parser, name, input| {
+            parse_short(parser, name, input, ConversionTarget::Date)
+        }),
     ),
     (
         "$toDecimal",
-        Syntax::Own(|parser, name, input| {
+        Syntax::Custom(|parser, name, input| {
             parse_short(parser, name, input, ConversionTarget::Decimal)
         }),
     ),
     (
         "$toDouble",
-        Syntax::Own(|parser, name, input| {
+        Syntax::Custom(|parser, name, input| {
             parse_short(parser, name, input, ConversionTarget::Double)
         }),
     ),
     (
         "$toInt",
-        Syntax::Own(|parser, name, input| parse_short(parser, name, input, ConversionTarget::Int)),
+        Syntax::Custom(|parser, name, input| {
+            parse_short(parser, name, input, ConversionTarget::Int)
+        }),
     ),
     (
         "$toLong",
-        Syntax::Own(|parser, name, input| parse_short(parser, name, input, ConversionTarget::Long)),
+        Syntax::Custom(|parser, name, input| {
+            parse_short(parser, name, input, ConversionTarget::Long)
+        }),
     ),
     (
         "$toObjectId",
-        Syntax::Own(|parser, name, input| {
+        Syntax::Custom(|parser, name, input| {
             parse_short(parser, name, input, ConversionTarget::ObjectId)
         }),
     ),
     (
         "$toString",
-        Syntax::Own(|parser, name, input| parse_short(parser, name, input, ConversionTarget::Text)),
+        Syntax::Custom(|parser, name, input| {
+            parse_short(parser, name, input, ConversionTarget::Text)
+        }),
     ),
     (
         "$toUUID",
-        Syntax::Own(|parser, name, input| {
+        Syntax::Custom(|parser, name, input| {
             parse_short(parser, name, input, ConversionTarget::Binary(subtype::uuid()))
         }),
     ),
@@ -67,13 +77,13 @@ pub(crate) const SINCE_8_3: Family = &[
     ("$subtype", Syntax::Unary(subtype_of)),
     (
         "$toArray",
-        Syntax::Own(|parser, name, input| {
+        Syntax::Custom(|parser, name, input| {
             parse_short(parser, name, input, ConversionTarget::Array)
         }),
     ),
     (
         "$toObject",
-        Syntax::Own(|parser, name, input| {
+        Syntax::Custom(|parser, name, input| {
             parse_short(parser, name, input, ConversionTarget::Object)
         }),
     ),
@@ -118,13 +128,13 @@ impl LazyOperator for Convert {
         };
         let (format, byte_order) = (read(&self.format)?, read(&self.byte_order)?);
         let base = read(&self.base)?;
-        let how = How {
+        let options = ConvertOptions {
             base: base.as_ref().map(NumberBase::read).transpose()?,
             format: format.as_ref().map(Format::read).transpose()?,
             byte_order: byte_order.as_ref().map(ByteOrder::read).transpose()?.unwrap_or_default(),
             vocabulary: self.vocabulary,
         };
-        match (convert(input, &to, how), &self.on_error) {
+        match (convert(input, &to, options), &self.on_error) {
             (Err(error), Some(on_error)) if error.code() == Code::ConversionFailure => {
                 on_error.evaluate(scope)
             }
@@ -191,10 +201,10 @@ fn parse(
         unknown,
     )?;
     let vocabulary = parser.constants.vocabulary;
-    if byte_order.is_some() && vocabulary < Vocabulary::Of8_1 {
+    if byte_order.is_some() && vocabulary < Vocabulary::V8_1 {
         return Err(unknown("byteOrder"));
     }
-    if base.is_some() && vocabulary < Vocabulary::Of8_3 {
+    if base.is_some() && vocabulary < Vocabulary::V8_3 {
         return Err(unknown("base"));
     }
     let missing = |field: &'static str| {

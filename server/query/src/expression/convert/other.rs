@@ -1,6 +1,6 @@
 //! Conversions to strings, ObjectIds, dates and binary data.
 
-use super::how::How;
+use super::options::ConvertOptions;
 use super::{
     NO_ON_ERROR, binary, failure, json_writer, number, packed, subtype, unsupported, vector,
 };
@@ -10,8 +10,8 @@ use crate::expression::value::{shortest_text, show};
 use quire_bson::{Bson, DateTime, Number, ObjectId, RawValue};
 use quire_errors::Result;
 
-pub(super) fn to_text(value: Bson, how: How) -> Result<String> {
-    if let Some(base) = how.base
+pub(super) fn to_text(value: Bson, options: ConvertOptions) -> Result<String> {
+    if let Some(base) = options.base
         && let Some(number) = Number::from_bson(&value)
     {
         return number::write_in(base, number);
@@ -28,8 +28,8 @@ pub(super) fn to_text(value: Bson, how: How) -> Result<String> {
         Bson::Decimal128(decimal) => decimal.to_string(),
         Bson::ObjectId(id) => id.to_hex(),
         Bson::DateTime(when) => iso_string(when),
-        Bson::Binary(ref data) => binary::to_text(data, how.format)?,
-        other if how.has_structures() => return text_of_other(other),
+        Bson::Binary(ref data) => binary::to_text(data, options.format)?,
+        other if options.has_structures() => return text_of_other(other),
         other => return Err(unsupported(&other, "string")),
     })
 }
@@ -40,7 +40,7 @@ fn text_of_other(value: Bson) -> Result<String> {
         Bson::Document(_) | Bson::Array(_) => json_writer::write(&value)?,
         Bson::JavaScriptCode(text) | Bson::Symbol(text) => text,
         Bson::Timestamp(at) => format!("Timestamp({}, {})", at.time, at.increment),
-        Bson::DbPointer(_) => Evaluated::Made(value).look(|pointer| match pointer {
+        Bson::DbPointer(_) => Evaluated::Owned(value).with_raw(|pointer| match pointer {
             RawValue::DbPointer { namespace, id } => format!("DBRef(\"{namespace}\", {id})"),
             _ => String::new(),
         }),
@@ -66,9 +66,9 @@ pub(super) fn to_object_id(value: Bson) -> Result<Bson> {
     }
 }
 
-pub(super) fn to_binary(value: Bson, subtype: &Bson, how: How) -> Result<Bson> {
+pub(super) fn to_binary(value: Bson, subtype: &Bson, options: ConvertOptions) -> Result<Bson> {
     if let Bson::String(text) = &value {
-        return binary::from_text(text, subtype::read(subtype)?, how.format);
+        return binary::from_text(text, subtype::read(subtype)?, options.format);
     }
     match value {
         Bson::Binary(ref data) => {
@@ -77,14 +77,14 @@ pub(super) fn to_binary(value: Bson, subtype: &Bson, how: How) -> Result<Bson> {
             }
             Err(failure("Conversions between different BinData subtypes are not supported"))
         }
-        Bson::Array(items) if how.has_structures() => {
+        Bson::Array(items) if options.has_structures() => {
             // MongoDB always produces the vector subtype, since only it records the element type.
             // The requested subtype is still validated.
             subtype::read(subtype)?;
-            vector::from_array(&items, how.byte_order)
+            vector::from_array(&items, options.byte_order)
         }
-        Bson::Int32(_) | Bson::Int64(_) | Bson::Double(_) if how.has_packed_numbers() => {
-            packed::from_number(&value, subtype::read(subtype)?, how.byte_order)
+        Bson::Int32(_) | Bson::Int64(_) | Bson::Double(_) if options.has_packed_numbers() => {
+            packed::from_number(&value, subtype::read(subtype)?, options.byte_order)
         }
         other => Err(unsupported(&other, "binData")),
     }

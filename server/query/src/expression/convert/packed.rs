@@ -1,6 +1,6 @@
 //! Conversions between numbers and their binary representation in BinData.
 
-use super::how::ByteOrder;
+use super::options::ByteOrder;
 use super::{failure, unsupported};
 use quire_bson::{Binary, BinarySubtype, Bson};
 use quire_errors::{CommandError, Result};
@@ -19,7 +19,7 @@ pub(super) fn from_number(value: &Bson, subtype: BinarySubtype, order: ByteOrder
 }
 
 /// Returns the bytes in little-endian order.
-fn little_end_first(data: &Binary, order: ByteOrder) -> Vec<u8> {
+fn to_little_endian(data: &Binary, order: ByteOrder) -> Vec<u8> {
     let mut bytes = data.bytes.clone();
     if order == ByteOrder::Big {
         bytes.reverse();
@@ -35,13 +35,13 @@ fn wrong_length(data: &Binary) -> CommandError {
 }
 
 /// Decodes an integer of 1, 2, 4 or 8 bytes, up to `max_bytes`.
-pub(super) fn to_integer(data: &Binary, order: ByteOrder, most: usize) -> Result<i64> {
-    let bytes = little_end_first(data, order);
+pub(super) fn to_integer(data: &Binary, order: ByteOrder, max_bytes: usize) -> Result<i64> {
+    let bytes = to_little_endian(data, order);
     let whole = match *bytes.as_slice() {
         [a] => i64::from(i8::from_le_bytes([a])),
         [a, b] => i64::from(i16::from_le_bytes([a, b])),
         [a, b, c, d] => i64::from(i32::from_le_bytes([a, b, c, d])),
-        [a, b, c, d, e, f, g, h] if most == 8 => i64::from_le_bytes([a, b, c, d, e, f, g, h]),
+        [a, b, c, d, e, f, g, h] if max_bytes == 8 => i64::from_le_bytes([a, b, c, d, e, f, g, h]),
         _ => return Err(wrong_length(data)),
     };
     Ok(whole)
@@ -49,7 +49,7 @@ pub(super) fn to_integer(data: &Binary, order: ByteOrder, most: usize) -> Result
 
 /// Decodes a floating-point number of 4 or 8 bytes.
 pub(super) fn to_double(data: &Binary, order: ByteOrder) -> Result<f64> {
-    let bytes = little_end_first(data, order);
+    let bytes = to_little_endian(data, order);
     match *bytes.as_slice() {
         [a, b, c, d] => Ok(f64::from(f32::from_le_bytes([a, b, c, d]))),
         [a, b, c, d, e, f, g, h] => Ok(f64::from_le_bytes([a, b, c, d, e, f, g, h])),

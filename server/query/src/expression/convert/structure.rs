@@ -1,17 +1,17 @@
 //! Conversions to arrays and objects.
 
-use super::how::How;
+use super::options::ConvertOptions;
 use super::{failure, json_reader, unsupported, vector};
 use quire_bson::Bson;
 use quire_errors::Result;
 
-pub(super) fn to_array(value: &Bson, how: How) -> Result<Bson> {
+pub(super) fn to_array(value: &Bson, options: ConvertOptions) -> Result<Bson> {
     match value {
         Bson::String(text) => match json_reader::read(text)? {
             array @ Bson::Array(_) => Ok(array),
             _ => Err(wrong_kind("array")),
         },
-        Bson::Binary(data) => vector::to_array(data, how.byte_order).map(Bson::Array),
+        Bson::Binary(data) => vector::to_array(data, options.byte_order).map(Bson::Array),
         other => Err(unsupported(other, "array")),
     }
 }

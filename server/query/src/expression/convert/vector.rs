@@ -4,7 +4,7 @@
 //! elements.
 
 use super::failure;
-use super::how::ByteOrder;
+use super::options::ByteOrder;
 use crate::expression::memory::check_elements;
 use quire_bson::{Binary, BinarySubtype, Bson};
 use quire_errors::{CommandError, Result};
@@ -13,7 +13,7 @@ const BITS: u8 = 0x10;
 const BYTES: u8 = 0x03;
 const FLOATS: u8 = 0x27;
 
-fn refuse<T>(number: i32, why: &str) -> Result<T> {
+fn reject<T>(number: i32, why: &str) -> Result<T> {
     Err(CommandError::location(number, why))
 }
 
@@ -24,7 +24,7 @@ pub(super) fn to_array(data: &Binary, order: ByteOrder) -> Result<Vec<Bson>> {
         ));
     }
     let [kind, padding, elements @ ..] = data.bytes.as_slice() else {
-        return refuse(10_506_601, "BinData vector must be at least 2 bytes long");
+        return reject(10_506_601, "BinData vector must be at least 2 bytes long");
     };
     let bits = if *kind == BITS { 8 } else { 1 };
     check_elements(elements.len().saturating_mul(bits), "$convert")?;
@@ -32,18 +32,18 @@ pub(super) fn to_array(data: &Binary, order: ByteOrder) -> Result<Vec<Bson>> {
         BITS => {
             let bits = elements.iter().flat_map(|byte| (0..8).rev().map(move |at| byte >> at & 1));
             let Some(count) = (elements.len() * 8).checked_sub((*padding).into()) else {
-                return refuse(10_506_605, "Packed bit vector has more padding than bits");
+                return reject(10_506_605, "Packed bit vector has more padding than bits");
             };
             Ok(bits.take(count).map(|bit| Bson::Boolean(bit == 1)).collect())
         }
         BYTES | FLOATS if *padding != 0 => {
-            refuse(10_506_606, "Padding is only allowed in packed bit vectors")
+            reject(10_506_606, "Padding is only allowed in packed bit vectors")
         }
         BYTES => Ok(elements.iter().map(|byte| Bson::Int32(byte.cast_signed().into())).collect()),
         FLOATS => {
             let (floats, rest) = elements.as_chunks::<4>();
             if !rest.is_empty() {
-                return refuse(10_506_602, "Float vector length is not a multiple of 4");
+                return reject(10_506_602, "Float vector length is not a multiple of 4");
             }
             let read = |bytes: &[u8; 4]| match order {
                 ByteOrder::Little => f32::from_le_bytes(*bytes),
@@ -51,7 +51,7 @@ pub(super) fn to_array(data: &Binary, order: ByteOrder) -> Result<Vec<Bson>> {
             };
             Ok(floats.iter().map(|bytes| Bson::Double(read(bytes).into())).collect())
         }
-        _ => refuse(10_506_600, "BinData vector has an unknown element type"),
+        _ => reject(10_506_600, "BinData vector has an unknown element type"),
     }
 }
 

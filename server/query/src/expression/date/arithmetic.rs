@@ -17,8 +17,8 @@ use quire_bson::RawValue;
 use quire_errors::{Code, CommandError, Result};
 
 pub(crate) const TABLE: Family = &[
-    ("$dateAdd", Syntax::Own(|parser, name, operands| parse(parser, name, operands, 1))),
-    ("$dateSubtract", Syntax::Own(|parser, name, operands| parse(parser, name, operands, -1))),
+    ("$dateAdd", Syntax::Custom(|parser, name, operands| parse(parser, name, operands, 1))),
+    ("$dateSubtract", Syntax::Custom(|parser, name, operands| parse(parser, name, operands, -1))),
 ];
 
 #[derive(Debug)]
@@ -56,13 +56,13 @@ impl LazyOperator for Shift {
                 format!("invalid {name} 'amount' parameter value: {amount}"),
             )
         })?;
-        moved(start, unit, signed, &zone).map(date)
+        add_units(start, unit, signed, &zone).map(date)
     }
 }
 
 /// Adds `amount` units to a date.
-pub(super) fn moved(start: i64, unit: Unit, amount: i64, zone: &Zone) -> Result<i64> {
-    if !is_in_reach(unit, amount) {
+pub(super) fn add_units(start: i64, unit: Unit, amount: i64, zone: &Zone) -> Result<i64> {
+    if !is_in_range(unit, amount) {
         return Err(CommandError::location(
             5_976_500,
             format!("invalid dateAdd 'amount' parameter value: {amount}"),
@@ -78,15 +78,15 @@ pub(super) fn moved(start: i64, unit: Unit, amount: i64, zone: &Zone) -> Result<
 const DAYS_MAX: i64 = 213_503_982_335;
 
 /// Returns true if `amount` units do not exceed the full range of dates.
-fn is_in_reach(unit: Unit, amount: i64) -> bool {
+fn is_in_range(unit: Unit, amount: i64) -> bool {
     let years = DAYS_MAX / 365 + 1;
-    let most = match unit {
+    let limit = match unit {
         Unit::Millis(1) => return true,
         Unit::Months(months) => years * 12 / months,
         Unit::Days(days) => DAYS_MAX / days,
         Unit::Millis(millis) => DAYS_MAX * (MILLIS_PER_DAY / millis),
     };
-    amount.unsigned_abs() < most.unsigned_abs()
+    amount.unsigned_abs() < limit.unsigned_abs()
 }
 
 fn shift(start: i64, unit: Unit, amount: i64, zone: &Zone) -> Option<i64> {

@@ -12,7 +12,7 @@ use crate::expression::value::{NULL, Value, date, present, show, type_name};
 use quire_bson::{Bson, RawValue};
 use quire_errors::{Code, CommandError, Result};
 
-pub(crate) const TABLE: Family = &[("$dateFromParts", Syntax::Own(parse))];
+pub(crate) const TABLE: Family = &[("$dateFromParts", Syntax::Custom(parse))];
 
 /// Whether the parts are a calendar date or an ISO week date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -1,8 +1,8 @@
 //! `$dateDiff`: counts the unit boundaries between two dates.
 
 use super::calendar::{Civil, MILLIS_PER_DAY, iso_day_of_week};
-use super::division::Division;
 use super::unit::{Unit, Weekday};
+use super::unit_options::DateUnitOptions;
 use super::{Zone, required_date};
 use crate::expression::arguments::{missing, named_of};
 use crate::expression::node::{EvaluationScope, ExpressionNode, LazyOperator};
@@ -12,13 +12,13 @@ use crate::expression::value::{NULL, Value, long, present};
 use quire_bson::RawValue;
 use quire_errors::{CommandError, Result};
 
-pub(crate) const TABLE: Family = &[("$dateDiff", Syntax::Own(parse))];
+pub(crate) const TABLE: Family = &[("$dateDiff", Syntax::Custom(parse))];
 
 #[derive(Debug)]
 struct Difference {
     start: ExpressionNode,
     end: ExpressionNode,
-    by: Division,
+    by: DateUnitOptions,
 }
 
 impl LazyOperator for Difference {
@@ -83,7 +83,7 @@ fn parse(
     let difference = Difference {
         start: parser.operand(start)?,
         end: parser.operand(end)?,
-        by: Division::parse(parser, name, unit, [zone, start_of_week])?,
+        by: DateUnitOptions::parse(parser, name, unit, [zone, start_of_week])?,
     };
     let constant = difference.start.is_constant()
         && difference.end.is_constant()

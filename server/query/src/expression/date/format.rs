@@ -163,7 +163,7 @@ impl DateReader {
                 Piece::Specifier(specifier) => fields.read(*specifier, rest).ok_or_else(|| {
                     format!(
                         "{at}: {} could not be found '{}'",
-                        called(*specifier),
+                        describe(*specifier),
                         first_char(rest)
                     )
                 })?,
@@ -184,7 +184,7 @@ fn first_char(text: &str) -> String {
     text.chars().next().map(String::from).unwrap_or_default()
 }
 
-fn called(specifier: char) -> &'static str {
+fn describe(specifier: char) -> &'static str {
     match specifier {
         'd' => "A two digit day",
         'G' | 'Y' => "A four digit year",
@@ -205,8 +205,8 @@ impl Fields {
     /// Parses one field from the start of `text` and returns the remainder, or `None` if it does
     /// not match.
     fn read<'t>(&mut self, specifier: char, text: &'t str) -> Option<&'t str> {
-        let number = |most: usize, bounds: std::ops::RangeInclusive<i64>| {
-            let digits = text.bytes().take(most).take_while(u8::is_ascii_digit).count();
+        let number = |max_digits: usize, bounds: std::ops::RangeInclusive<i64>| {
+            let digits = text.bytes().take(max_digits).take_while(u8::is_ascii_digit).count();
             let (number, rest) = text.split_at_checked(digits)?;
             let number: i64 = number.parse().ok()?;
             bounds.contains(&number).then_some((number, rest))

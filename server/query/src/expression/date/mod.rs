@@ -7,7 +7,6 @@ mod arithmetic;
 mod calendar;
 mod construction;
 mod difference;
-mod division;
 mod format;
 mod parse;
 mod parts;
@@ -15,6 +14,7 @@ mod text;
 mod time_unit;
 mod truncate;
 mod unit;
+mod unit_options;
 mod zone;
 
 pub(super) use arithmetic::TABLE as ARITHMETIC;

@@ -52,7 +52,7 @@ type Days = (i64, i64, i64);
 
 /// Parses the calendar date at the start of the text.
 fn date(text: &str) -> Option<(Days, &str)> {
-    let forms = [year_first, compact, slashed, day_first, worded];
+    let forms = [year_first, compact, slashed, day_first, with_month_name];
     forms.into_iter().find_map(|form| form(text))
 }
 
@@ -74,10 +74,10 @@ fn year_last(text: &str) -> Option<String> {
 }
 
 /// Parses a leading number of `min` to `max` digits.
-fn digits(text: &str, least: usize, most: usize) -> Option<(i64, &str)> {
-    let count = text.bytes().take(most).take_while(u8::is_ascii_digit).count();
+fn digits(text: &str, min: usize, max: usize) -> Option<(i64, &str)> {
+    let count = text.bytes().take(max).take_while(u8::is_ascii_digit).count();
     let (number, rest) = text.split_at_checked(count)?;
-    if count < least { None } else { Some((number.parse().ok()?, rest)) }
+    if count < min { None } else { Some((number.parse().ok()?, rest)) }
 }
 
 /// Parses `2024-05-06`, `2024/5/6` or `2024-May-06`.
@@ -121,25 +121,25 @@ fn day_first(text: &str) -> Option<(Days, &str)> {
 }
 
 /// Parses `May 6, 2024`, `May 6th, 2024`, `6 May 2024` or `Mon, 06 May 2024`.
-fn worded(text: &str) -> Option<(Days, &str)> {
+fn with_month_name(text: &str) -> Option<(Days, &str)> {
     let text = match text.split_once(',') {
         Some((day_name, rest)) if is_day_name(day_name) => rest.trim_start(),
         _ => text,
     };
     if let Some((month, rest)) = month_word(text) {
         let (day, rest) = digits(rest.trim_start_matches(['.', ' ', '-']), 1, 2)?;
-        let rest = behind_ordinal(rest).trim_start_matches([',', ' ', '-']);
+        let rest = skip_ordinal(rest).trim_start_matches([',', ' ', '-']);
         let (year, rest) = digits(rest, 4, 4)?;
         return Some(((year, month, day), rest));
     }
     let (day, rest) = digits(text, 1, 2)?;
-    let (month, rest) = month_word(behind_ordinal(rest).trim_start_matches(['-', ' ']))?;
+    let (month, rest) = month_word(skip_ordinal(rest).trim_start_matches(['-', ' ']))?;
     let (year, rest) = digits(rest.trim_start_matches(['-', ' ', ',', '.']), 4, 4)?;
     Some(((year, month, day), rest))
 }
 
 /// Skips an ordinal suffix, such as the `th` of `4th`.
-fn behind_ordinal(text: &str) -> &str {
+fn skip_ordinal(text: &str) -> &str {
     let endings = ["st", "nd", "rd", "th"];
     match text.split_at_checked(2) {
         Some((end, rest)) if endings.iter().any(|known| known.eq_ignore_ascii_case(end)) => rest,
@@ -185,7 +185,7 @@ fn clock<'t>(text: &'t str, civil: &mut Civil) -> Option<&'t str> {
     }
     let Some((hour, rest)) = digits(text, 1, 2) else { return Some(text) };
     civil.hour = hour;
-    let Some(rest) = rest.strip_prefix([':', '.']) else { return half_day(rest, civil) };
+    let Some(rest) = rest.strip_prefix([':', '.']) else { return meridiem(rest, civil) };
     let (minute, mut rest) = digits(rest, 2, 2)?;
     civil.minute = minute;
     if let Some(after) = rest.strip_prefix([':', '.']) {
@@ -193,12 +193,12 @@ fn clock<'t>(text: &'t str, civil: &mut Civil) -> Option<&'t str> {
         civil.second = second;
         rest = fraction(after, civil);
     }
-    let rest = half_day(rest, civil).unwrap_or(rest);
+    let rest = meridiem(rest, civil).unwrap_or(rest);
     in_range(civil).then_some(rest)
 }
 
 /// Parses a 12-hour suffix such as `am` or `p.m.`.
-fn half_day<'t>(text: &'t str, civil: &mut Civil) -> Option<&'t str> {
+fn meridiem<'t>(text: &'t str, civil: &mut Civil) -> Option<&'t str> {
     let (half, rest) = text.trim_start().split_at_checked(1)?;
     let rest = rest.strip_prefix('.').unwrap_or(rest).strip_prefix(['m', 'M'])?;
     let rest = rest.strip_prefix('.').unwrap_or(rest);

@@ -13,12 +13,12 @@ use quire_errors::{Code, CommandError, Result};
 
 macro_rules! part {
     ($name:literal, $read:expr) => {
-        ($name, Syntax::Own(|parser, name, operands| parse(parser, name, operands, $read)))
+        ($name, Syntax::Custom(|parser, name, operands| parse(parser, name, operands, $read)))
     };
 }
 
 pub(crate) const TABLE: Family = &[
-    ("$dateToParts", Syntax::Own(parse_all)),
+    ("$dateToParts", Syntax::Custom(parse_all)),
     part!("$dayOfMonth", |civil| small(civil.day)),
     part!("$dayOfWeek", |civil| small(civil.day_of_week())),
     part!("$dayOfYear", |civil| small(civil.day_of_year())),

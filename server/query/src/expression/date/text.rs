@@ -12,8 +12,8 @@ use quire_bson::{Bson, RawValue};
 use quire_errors::{Code, CommandError, Result};
 
 pub(crate) const TABLE: Family = &[
-    ("$dateFromString", Syntax::Own(parse_from_string)),
-    ("$dateToString", Syntax::Own(parse_to_string)),
+    ("$dateFromString", Syntax::Custom(parse_from_string)),
+    ("$dateToString", Syntax::Custom(parse_to_string)),
 ];
 
 const UTC_FORMAT: &str = "%Y-%m-%dT%H:%M:%S.%LZ";
@@ -49,10 +49,10 @@ fn on_null(node: Option<&ExpressionNode>, scope: &mut EvaluationScope<'_>) -> Re
     node.map_or(Ok(NULL), |node| node.evaluate(scope))
 }
 
-fn string<'v>(value: &'v Bson, name: &str, field: &str, refusal: i32) -> Result<&'v str> {
+fn string<'v>(value: &'v Bson, name: &str, field: &str, rejection: i32) -> Result<&'v str> {
     value.as_str().ok_or_else(|| {
         CommandError::location(
-            refusal,
+            rejection,
             format!(
                 "{name} requires that '{field}' be a string, found: {} with value {}",
                 type_name(Some(value)),
@@ -124,7 +124,7 @@ fn read_date(
 ) -> Result<Value> {
     let failure = |why: String| CommandError::new(Code::ConversionFailure, why);
     let input = string(input, "$dateFromString", "dateString", 0)
-        .map_err(|refusal| failure(refusal.message().to_owned()))?;
+        .map_err(|rejection| failure(rejection.message().to_owned()))?;
     let Some(zone) = zone else { return Ok(NULL) };
     match format {
         None => parse_date(input, &zone).map(date).map_err(failure),

@@ -1,7 +1,7 @@
 //! Time units for pipeline stages, which shift dates like `$dateAdd` in UTC.
 
 use super::Zone;
-use super::arithmetic::moved;
+use super::arithmetic::add_units;
 use super::calendar::MILLIS_PER_DAY;
 use super::unit::Unit;
 use quire_errors::Result;
@@ -16,7 +16,7 @@ impl TimeUnit {
 
     /// Adds `amount` units to a date given in milliseconds since the epoch.
     pub(crate) fn shift(self, at: i64, amount: i64) -> Result<i64> {
-        moved(at, self.0, amount, &Zone::UTC)
+        add_units(at, self.0, amount, &Zone::UTC)
     }
 
     /// Returns the unit's length, or `None` for months, quarters and years, which vary.

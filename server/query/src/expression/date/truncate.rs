@@ -1,8 +1,8 @@
 //! `$dateTrunc`: truncates a date to the start of its bin.
 
 use super::calendar::{Civil, MILLIS_PER_DAY, iso_day_of_week};
-use super::division::Division;
 use super::unit::{Unit, Weekday};
+use super::unit_options::DateUnitOptions;
 use super::{Zone, required_date};
 use crate::expression::arguments::{missing, named_of};
 use crate::expression::node::{EvaluationScope, ExpressionNode, LazyOperator};
@@ -14,7 +14,7 @@ use crate::expression::value::{NULL, Value, date, present, show, type_name};
 use quire_bson::{Bson, RawValue};
 use quire_errors::{CommandError, Result};
 
-pub(crate) const TABLE: Family = &[("$dateTrunc", Syntax::Own(parse))];
+pub(crate) const TABLE: Family = &[("$dateTrunc", Syntax::Custom(parse))];
 
 const NAME: &str = "$dateTrunc";
 
@@ -29,7 +29,7 @@ const LONG_BIN_MAX: i64 = 100_000_000_000;
 struct Truncate {
     date: ExpressionNode,
     bin: OperandSetting<i64>,
-    by: Division,
+    by: DateUnitOptions,
 }
 
 impl LazyOperator for Truncate {
@@ -125,7 +125,7 @@ fn parse(
     let unit = unit.ok_or_else(|| missing(5_439_010, "unit", name))?;
     let truncate = Truncate {
         date: parser.operand(when)?,
-        by: Division::parse(parser, name, unit, [zone, start_of_week])?,
+        by: DateUnitOptions::parse(parser, name, unit, [zone, start_of_week])?,
         bin: OperandSetting::parse_or(parser, name, bin, bin_size, 1)?,
     };
     let constant =

@@ -48,10 +48,10 @@ impl Unit {
     }
 }
 
-fn string<'v>(value: &'v Bson, operator: &str, field: &str, refusal: i32) -> Result<&'v str> {
+fn string<'v>(value: &'v Bson, operator: &str, field: &str, code: i32) -> Result<&'v str> {
     value.as_str().ok_or_else(|| {
         CommandError::location(
-            refusal,
+            code,
             format!(
                 "{operator} requires '{field}' to be a string, but got {}",
                 type_name(Some(value))

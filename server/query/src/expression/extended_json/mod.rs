@@ -14,8 +14,8 @@ use quire_errors::{Code, CommandError, Result};
 use write::Notation;
 
 pub(super) const TABLE: Family = &[
-    ("$deserializeEJSON", Syntax::Own(parse_read)),
-    ("$serializeEJSON", Syntax::Own(parse_write)),
+    ("$deserializeEJSON", Syntax::Custom(parse_read)),
+    ("$serializeEJSON", Syntax::Custom(parse_write)),
 ];
 
 #[derive(Debug)]
@@ -118,9 +118,9 @@ fn no_input(name: &'static str) -> impl Fn() -> CommandError {
 fn parse_write(
     parser: &mut Parser<'_>,
     name: &'static str,
-    given: RawValue<'_>,
+    arguments: RawValue<'_>,
 ) -> Result<ExpressionNode> {
-    let [input, relaxed, on_error] = operands(name, given, ["input", "relaxed", "onError"])?;
+    let [input, relaxed, on_error] = operands(name, arguments, ["input", "relaxed", "onError"])?;
     Ok(ExpressionNode::operator(Write {
         input: parser.required(input, no_input(name))?,
         relaxed: parser.optional(relaxed)?,
@@ -131,9 +131,9 @@ fn parse_write(
 fn parse_read(
     parser: &mut Parser<'_>,
     name: &'static str,
-    given: RawValue<'_>,
+    arguments: RawValue<'_>,
 ) -> Result<ExpressionNode> {
-    let [input, on_error] = operands(name, given, ["input", "onError"])?;
+    let [input, on_error] = operands(name, arguments, ["input", "onError"])?;
     Ok(ExpressionNode::operator(Read {
         input: parser.required(input, no_input(name))?,
         on_error: parser.optional(on_error)?,

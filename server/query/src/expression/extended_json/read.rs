@@ -46,7 +46,7 @@ const TYPES: &[(&str, &str, Read)] = &[
 ];
 
 /// Keys that are valid only as part of a type wrapper.
-const BESIDE: [&str; 3] = ["$id", "$ref", "$scope"];
+const COMPANION_KEYS: [&str; 3] = ["$id", "$ref", "$scope"];
 
 pub(super) fn value(value: Bson, depth: usize) -> Result<Bson> {
     checkpoint()?;
@@ -82,7 +82,7 @@ fn document(mut doc: Document, depth: usize) -> Result<Bson> {
     let depth = deeper(depth)?;
     let fields = doc.into_iter().map(|(name, value)| {
         let is_type = |name: &str| TYPES.iter().any(|(known, ..)| *known == name);
-        if is_type(&name) || BESIDE.contains(&name.as_str()) {
+        if is_type(&name) || COMPANION_KEYS.contains(&name.as_str()) {
             return Err(failure(format!("{name} must be the first field in the object")));
         }
         Ok((name, self::value(value, depth)?))

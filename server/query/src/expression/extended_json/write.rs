@@ -13,7 +13,7 @@ use quire_bson::{Binary, BinarySubtype, Bson, DateTime, Document, RawValue, doc}
 use quire_errors::Result;
 
 /// Approximate memory used by one type wrapper object.
-const NAMED_BYTES: usize = 4 * size_of::<Bson>();
+const WRAPPER_BYTES: usize = 4 * size_of::<Bson>();
 
 /// The Extended JSON mode. Relaxed mode uses plain JSON numbers where possible.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -25,13 +25,20 @@ pub(super) enum Notation {
 impl Notation {
     /// Converts a value to Extended JSON. `wrapper_bytes` accumulates the memory used by type
     /// wrappers.
-    pub(super) fn value(self, value: Bson, depth: usize, made: &mut usize) -> Result<Bson> {
+    pub(super) fn value(
+        self,
+        value: Bson,
+        depth: usize,
+        wrapper_bytes: &mut usize,
+    ) -> Result<Bson> {
         checkpoint()?;
         let named = match value {
-            Bson::Document(doc) => return self.document(doc, depth, made).map(Bson::Document),
+            Bson::Document(doc) => {
+                return self.document(doc, depth, wrapper_bytes).map(Bson::Document);
+            }
             Bson::Array(items) => {
                 let depth = deeper(depth)?;
-                let items = items.into_iter().map(|item| self.value(item, depth, made));
+                let items = items.into_iter().map(|item| self.value(item, depth, wrapper_bytes));
                 return items.collect::<Result<_>>().map(Bson::Array);
             }
             Bson::String(_) | Bson::Boolean(_) | Bson::Null => return Ok(value),
@@ -52,23 +59,26 @@ impl Notation {
             } },
             Bson::JavaScriptCode(code) => doc! { "$code": code },
             Bson::JavaScriptCodeWithScope(code) => {
-                let scope = Notation::Canonical.document(code.scope, deeper(depth)?, made)?;
+                let scope =
+                    Notation::Canonical.document(code.scope, deeper(depth)?, wrapper_bytes)?;
                 doc! { "$code": code.code, "$scope": scope }
             }
             Bson::Symbol(text) => doc! { "$symbol": text },
             Bson::Undefined => doc! { "$undefined": true },
             Bson::MinKey => doc! { "$minKey": 1 },
             Bson::MaxKey => doc! { "$maxKey": 1 },
-            Bson::DbPointer(_) => Evaluated::Made(value).look(pointer),
+            Bson::DbPointer(_) => Evaluated::Owned(value).with_raw(pointer),
         };
-        *made = made.saturating_add(NAMED_BYTES);
-        memory::check(*made, "$serializeEJSON")?;
+        *wrapper_bytes = wrapper_bytes.saturating_add(WRAPPER_BYTES);
+        memory::check(*wrapper_bytes, "$serializeEJSON")?;
         deeper(depth).map(|_| Bson::Document(named))
     }
 
-    fn document(self, doc: Document, depth: usize, made: &mut usize) -> Result<Document> {
+    fn document(self, doc: Document, depth: usize, wrapper_bytes: &mut usize) -> Result<Document> {
         let depth = deeper(depth)?;
-        doc.into_iter().map(|(name, value)| Ok((name, self.value(value, depth, made)?))).collect()
+        doc.into_iter()
+            .map(|(name, value)| Ok((name, self.value(value, depth, wrapper_bytes)?)))
+            .collect()
     }
 
     /// Writes a date as an ISO 8601 string in relaxed mode for years 1970 to 9999, and otherwise as

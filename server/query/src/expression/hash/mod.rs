@@ -13,8 +13,8 @@ use quire_errors::{CommandError, Result};
 use sha2::Sha256;
 
 pub(super) const TABLE: Family = &[
-    ("$hash", Syntax::Own(|parser, name, operands| parse(parser, name, operands, as_binary))),
-    ("$hexHash", Syntax::Own(|parser, name, operands| parse(parser, name, operands, as_text))),
+    ("$hash", Syntax::Custom(|parser, name, operands| parse(parser, name, operands, as_binary))),
+    ("$hexHash", Syntax::Custom(|parser, name, operands| parse(parser, name, operands, as_text))),
 ];
 
 fn as_binary(digest: Vec<u8>) -> Value {

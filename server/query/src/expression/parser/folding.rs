@@ -16,7 +16,7 @@ pub(in crate::expression) struct Branch {
 
 impl Parser<'_> {
     /// Parses a complete expression. Also returns the fields that it reads and its memory charge.
-    pub(in crate::expression) fn whole(
+    pub(in crate::expression) fn parse_root(
         mut self,
         value: RawValue<'_>,
     ) -> Result<(ExpressionNode, ExpressionReads, WorkingMemory)> {
@@ -66,7 +66,7 @@ impl Parser<'_> {
             ExpressionNode::Constant(_)
             | ExpressionNode::Field(_)
             | ExpressionNode::Variable(..)
-            | ExpressionNode::Given(..)
+            | ExpressionNode::EnvVariable(..)
             | ExpressionNode::Operator(_) => false,
         };
         if constant { self.compute(node) } else { node }
@@ -74,21 +74,21 @@ impl Parser<'_> {
 
     /// Parses an operator that has its own parser, isolating its option errors from those of the
     /// enclosing operator.
-    pub(super) fn own(
+    pub(super) fn parse_custom(
         &mut self,
         parse: ParseOperands,
         name: &'static str,
         operands: RawValue<'_>,
     ) -> Result<ExpressionNode> {
-        let of_outer = std::mem::take(&mut self.refused_settings);
+        let of_outer = std::mem::take(&mut self.setting_errors);
         let node = parse(self, name, operands);
-        self.refused_settings = of_outer;
+        self.setting_errors = of_outer;
         node
     }
 
     /// Records an invalid constant option of the current operator.
-    pub(in crate::expression) fn refuse_setting(&mut self, error: CommandError) {
-        self.refused_settings.push(error);
+    pub(in crate::expression) fn reject_setting(&mut self, error: CommandError) {
+        self.setting_errors.push(error);
     }
 
     /// Folds an operator that has its own parser. `constant` is true if all its operands are
@@ -98,11 +98,11 @@ impl Parser<'_> {
         node: ExpressionNode,
         constant: bool,
     ) -> ExpressionNode {
-        let refused = std::mem::take(&mut self.refused_settings);
+        let errors = std::mem::take(&mut self.setting_errors);
         if constant {
             return self.compute(node);
         }
-        refused.into_iter().for_each(|error| self.fail(error));
+        errors.into_iter().for_each(|error| self.fail(error));
         node
     }
 

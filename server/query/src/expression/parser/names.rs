@@ -52,7 +52,7 @@ impl Parser<'_> {
             _ => {}
         }
         if let Some(slot) = self.constants.slot(name) {
-            return Ok(ExpressionNode::Given(slot, path));
+            return Ok(ExpressionNode::EnvVariable(slot, path));
         }
         let value = variables::constant(name, self.constants)?;
         Ok(ExpressionNode::Constant(value.and_then(|value| path.in_value(&value))))
@@ -64,7 +64,7 @@ impl Parser<'_> {
             return ExpressionNode::Variable(slot, path);
         }
         if let Some(slot) = self.constants.slot("CURRENT") {
-            return ExpressionNode::Given(slot, path);
+            return ExpressionNode::EnvVariable(slot, path);
         }
         match self.constants.variable("CURRENT") {
             Some(bound) => {

@@ -1,17 +1,17 @@
 //! String operators. Offsets are in bytes or code points, depending on the operator. Result lengths
 //! are limited, because nested expressions can double a string at every level.
 
+mod basic;
 mod regex;
 mod search;
 mod substring;
 mod trim;
-mod whole;
 
+pub(super) use basic::TABLE as WHOLE;
 pub(super) use regex::TABLE as REGEX;
 pub(super) use search::TABLE as SEARCH;
 pub(super) use substring::TABLE as SUBSTRING;
 pub(super) use trim::TABLE as TRIM;
-pub(super) use whole::TABLE as WHOLE;
 
 use super::date::short_time;
 use super::value::{Value, general, is_nullish, type_name};

@@ -15,15 +15,15 @@ use std::ops::Range;
 pub(crate) const TABLE: Family = &[
     (
         "$regexFind",
-        Syntax::Own(|parser, name, operands| parse(parser, name, operands, Wanted::First)),
+        Syntax::Custom(|parser, name, operands| parse(parser, name, operands, Wanted::First)),
     ),
     (
         "$regexFindAll",
-        Syntax::Own(|parser, name, operands| parse(parser, name, operands, Wanted::All)),
+        Syntax::Custom(|parser, name, operands| parse(parser, name, operands, Wanted::All)),
     ),
     (
         "$regexMatch",
-        Syntax::Own(|parser, name, operands| parse(parser, name, operands, Wanted::Whether)),
+        Syntax::Custom(|parser, name, operands| parse(parser, name, operands, Wanted::Whether)),
     ),
 ];
 
@@ -119,7 +119,7 @@ impl Find {
             ));
         }
         let options = options.unwrap_or(own_options);
-        refuse_nul(pattern.as_deref().unwrap_or_default(), &options, name)?;
+        reject_nul(pattern.as_deref().unwrap_or_default(), &options, name)?;
         pattern.map(|pattern| compile(&pattern, &options, name)).transpose()
     }
 
@@ -153,7 +153,7 @@ impl Find {
     }
 }
 
-fn refuse_nul(pattern: &str, options: &str, name: &str) -> Result<()> {
+fn reject_nul(pattern: &str, options: &str, name: &str) -> Result<()> {
     let (number, what) = match (pattern.contains('\0'), options.contains('\0')) {
         (true, _) => (51109, "regular expression"),
         (false, true) => (51110, "regular expression options"),

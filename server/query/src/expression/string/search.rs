@@ -17,7 +17,7 @@ pub(crate) const TABLE: Family = &[
     ("$indexOfCP", Syntax::Between(2, 4, index_of_code_points)),
     (
         "$replaceAll",
-        Syntax::Own(|parser, name, operands| {
+        Syntax::Custom(|parser, name, operands| {
             parse_replace(parser, name, operands, |input, find, replacement| {
                 replace([input, find, replacement], usize::MAX, "$replaceAll", NOT_A_STRING)
             })
@@ -25,14 +25,14 @@ pub(crate) const TABLE: Family = &[
     ),
     (
         "$replaceOne",
-        Syntax::Own(|parser, name, operands| {
+        Syntax::Custom(|parser, name, operands| {
             let newer: Replace = |input, find, replacement| {
                 replace([input, find, replacement], 1, "$replaceOne", NOT_A_STRING_NEWER)
             };
             let older: Replace = |input, find, replacement| {
                 replace([input, find, replacement], 1, "$replaceOne", NOT_A_STRING)
             };
-            let is_newer = parser.constants.vocabulary >= Vocabulary::Of8_1;
+            let is_newer = parser.constants.vocabulary >= Vocabulary::V8_1;
             let function = if is_newer { newer } else { older };
             parse_replace(parser, name, operands, function)
         }),
@@ -140,9 +140,9 @@ fn replace(
     [input, find, replacement]: [Value; 3],
     count: usize,
     name: &str,
-    refusals: [i32; 3],
+    codes: [i32; 3],
 ) -> Result<Value> {
-    let [input_refusal, find_refusal, replacement_refusal] = refusals;
+    let [input_code, find_code, replacement_code] = codes;
     let operand = |value: Value, number, field: &str| match value {
         value if is_nullish(&value) => Ok(None),
         Some(Bson::String(text)) => Ok(Some(text)),
@@ -151,9 +151,9 @@ fn replace(
             format!("{name} requires that '{field}' be a string, found: {}", show(other.as_ref())),
         )),
     };
-    let input = operand(input, input_refusal, "input")?;
-    let find = operand(find, find_refusal, "find")?;
-    let replacement = operand(replacement, replacement_refusal, "replacement")?;
+    let input = operand(input, input_code, "input")?;
+    let find = operand(find, find_code, "find")?;
+    let replacement = operand(replacement, replacement_code, "replacement")?;
     let (Some(input), Some(find), Some(replacement)) = (input, find, replacement) else {
         return Ok(NULL);
     };

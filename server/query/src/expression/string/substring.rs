@@ -45,12 +45,12 @@ fn by_bytes(value: Value, start: Value, length: Value) -> Result<Value> {
     }
 }
 
-fn require_number(value: Option<&Bson>, refusal: i32, what: &str) -> Result<()> {
+fn require_number(value: Option<&Bson>, code: i32, what: &str) -> Result<()> {
     if value.is_some_and(is_number) {
         return Ok(());
     }
     Err(CommandError::location(
-        refusal,
+        code,
         format!("$substrBytes:  {what} must be a numeric type (is BSON type {})", type_name(value)),
     ))
 }

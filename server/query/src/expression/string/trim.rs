@@ -9,9 +9,9 @@ use quire_bson::{Bson, RawValue};
 use quire_errors::{CommandError, Result};
 
 pub(crate) const TABLE: Family = &[
-    ("$ltrim", Syntax::Own(|parser, name, operands| parse(parser, name, operands, true, false))),
-    ("$rtrim", Syntax::Own(|parser, name, operands| parse(parser, name, operands, false, true))),
-    ("$trim", Syntax::Own(|parser, name, operands| parse(parser, name, operands, true, true))),
+    ("$ltrim", Syntax::Custom(|parser, name, operands| parse(parser, name, operands, true, false))),
+    ("$rtrim", Syntax::Custom(|parser, name, operands| parse(parser, name, operands, false, true))),
+    ("$trim", Syntax::Custom(|parser, name, operands| parse(parser, name, operands, true, true))),
 ];
 
 /// The default for `chars`: MongoDB's whitespace list, including NUL. Sorted for binary search.

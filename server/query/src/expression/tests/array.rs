@@ -9,7 +9,7 @@ fn document() -> Document {
 
 #[test]
 fn elements_are_indexed_from_both_ends() {
-    gives(
+    assert_values(
         document(),
         [
             (bson!({ "$arrayElemAt": ["$list", 0] }), bson!(3)),
@@ -40,7 +40,7 @@ fn elements_are_indexed_from_both_ends() {
             (bson!({ "$slice": ["$list", -9, 1] }), bson!([3])),
         ],
     );
-    fails(
+    assert_errors(
         document(),
         [
             (
@@ -90,7 +90,7 @@ fn elements_are_indexed_from_both_ends() {
 
 #[test]
 fn array_construction_and_object_conversion() {
-    gives(
+    assert_values(
         document(),
         [
             (bson!({ "$concatArrays": ["$list", [9], []] }), bson!([3, 1, 2, 9])),
@@ -110,7 +110,7 @@ fn array_construction_and_object_conversion() {
             (bson!({ "$arrayToObject": "$gone" }), Bson::Null),
         ],
     );
-    fails(
+    assert_errors(
         document(),
         [
             (
@@ -176,7 +176,7 @@ fn exponential_let_exceeds_memory_limit() {
 
 #[test]
 fn map_filter_reduce_and_zip() {
-    gives(
+    assert_values(
         document(),
         [
             (
@@ -211,7 +211,7 @@ fn map_filter_reduce_and_zip() {
             ),
         ],
     );
-    fails(
+    assert_errors(
         document(),
         [
             (
@@ -247,7 +247,7 @@ fn map_filter_reduce_and_zip() {
 
 #[test]
 fn top_n_selection_and_sort_array() {
-    gives(
+    assert_values(
         document(),
         [
             (bson!({ "$firstN": { "n": 2, "input": "$list" } }), bson!([3, 1])),
@@ -269,7 +269,7 @@ fn top_n_selection_and_sort_array() {
             ),
         ],
     );
-    fails(
+    assert_errors(
         document(),
         [
             (
@@ -289,7 +289,7 @@ fn top_n_selection_and_sort_array() {
 
 #[test]
 fn set_operators_ignore_order_and_duplicates() {
-    gives(
+    assert_values(
         document(),
         [
             (bson!({ "$setUnion": ["$list", [2, 4]] }), bson!([1, 2, 3, 4])),
@@ -304,7 +304,7 @@ fn set_operators_ignore_order_and_duplicates() {
             (bson!({ "$anyElementTrue": [[0, null]] }), bson!(false)),
         ],
     );
-    fails(
+    assert_errors(
         document(),
         [
             (
@@ -338,7 +338,7 @@ fn set_operators_ignore_order_and_duplicates() {
 
 #[test]
 fn sort_array_compares_whole_arrays() {
-    gives(
+    assert_values(
         doc! { "l": [{ "a": [3, 1] }, { "b": 1 }, { "a": [2] }, { "a": null }, { "a": { "b": 1 } }] },
         [
             (
@@ -375,6 +375,6 @@ fn let_enforces_nesting_limit() {
         expression = bson!({ "$let": { "vars": { "v": around(bson!("$$v")) }, "in": expression } });
     }
     let whole = bson!({ "$let": { "vars": { "v": ["$n"] }, "in": expression } });
-    let refused = evaluate(whole, doc! { "n": 1 }).unwrap_err();
-    assert_eq!(refused.code().number(), 15, "{refused:?}");
+    let error = evaluate(whole, doc! { "n": 1 }).unwrap_err();
+    assert_eq!(error.code().number(), 15, "{error:?}");
 }

@@ -18,7 +18,7 @@ fn shorthands_convert_between_types() {
     let id = ObjectId::parse_str(HEX).unwrap();
     let uuid = Binary { subtype: BinarySubtype::Uuid, bytes: (0..16).collect() };
     let uuid_text = "00010203-0405-0607-0809-0a0b0c0d0e0f";
-    gives(
+    assert_values(
         doc! { "id": id, "uuid": uuid.clone() },
         [
             (bson!({ "$toInt": 1.9 }), bson!(1)),
@@ -53,7 +53,7 @@ fn shorthands_convert_between_types() {
             (bson!({ "$type": 1.0 }), bson!("double")),
         ],
     );
-    fails(
+    assert_errors(
         doc! {},
         [
             (
@@ -95,7 +95,7 @@ fn shorthands_convert_between_types() {
 #[test]
 fn convert_handles_type_forms_and_on_error() {
     let binary = Binary { subtype: BinarySubtype::Generic, bytes: b"hi?".to_vec() };
-    gives(
+    assert_values(
         doc! { "b": binary.clone() },
         [
             (bson!({ "$convert": { "input": "7", "to": "int" } }), bson!(7)),
@@ -124,7 +124,7 @@ fn convert_handles_type_forms_and_on_error() {
             ),
         ],
     );
-    fails(
+    assert_errors(
         doc! {},
         [
             (

@@ -11,7 +11,7 @@ fn field_paths_traverse_documents_and_arrays() {
         "list": [{ "x": 1 }, { "y": 2 }, { "x": { "z": 3 } }, 4, [{ "x": 5 }]],
         "0": "zero",
     };
-    gives(
+    assert_values(
         document,
         [
             (bson!("$a.b.c"), bson!(1)),
@@ -30,7 +30,7 @@ fn field_paths_traverse_documents_and_arrays() {
 
 #[test]
 fn system_and_command_variables_resolve() {
-    gives(
+    assert_values(
         doc! { "a": 1 },
         [
             (bson!("$$NOW"), Bson::DateTime(DateTime::from_millis(1_700_000_000_000))),
@@ -44,7 +44,7 @@ fn system_and_command_variables_resolve() {
 
 #[test]
 fn literals_keep_their_shape() {
-    gives(
+    assert_values(
         doc! { "a": 1 },
         [
             (
@@ -62,7 +62,7 @@ fn literals_keep_their_shape() {
 
 #[test]
 fn malformed_expressions_are_rejected() {
-    fails(
+    assert_errors(
         doc! {},
         [
             (bson!({ "$foo": 1 }), 168, "Unrecognized expression '$foo'"),
@@ -114,7 +114,7 @@ fn nesting_depth_is_limited() {
 
 #[test]
 fn let_variables_see_only_outer_scope() {
-    gives(
+    assert_values(
         doc! { "a": 1, "b": { "a": 2 } },
         [
             (
@@ -133,7 +133,7 @@ fn let_variables_see_only_outer_scope() {
             ),
         ],
     );
-    fails(
+    assert_errors(
         doc! {},
         [
             (bson!({ "$let": 1 }), 16874, "$let only supports an object as its argument"),
@@ -156,7 +156,7 @@ fn let_variables_see_only_outer_scope() {
 
 #[test]
 fn boolean_operators_short_circuit() {
-    gives(
+    assert_values(
         doc! { "zero": 0.0, "one": 1, "s": "x" },
         [
             (bson!({ "$and": [] }), bson!(true)),
@@ -173,7 +173,7 @@ fn boolean_operators_short_circuit() {
 
 #[test]
 fn comparisons_use_bson_type_order() {
-    gives(
+    assert_values(
         doc! { "a": 1, "b": 1.0, "s": "x" },
         [
             (bson!({ "$eq": ["$a", "$b"] }), bson!(true)),
@@ -191,7 +191,7 @@ fn comparisons_use_bson_type_order() {
 
 #[test]
 fn only_selected_branch_is_evaluated() {
-    gives(
+    assert_values(
         doc! { "a": 1, "s": "x" },
         [
             (bson!({ "$cond": ["$a", "yes", { "$add": ["$s", 1] }] }), bson!("yes")),
@@ -211,7 +211,7 @@ fn only_selected_branch_is_evaluated() {
             ),
         ],
     );
-    fails(
+    assert_errors(
         doc! {},
         [
             (
@@ -270,7 +270,7 @@ fn folding_error_has_optimisation_prefix() {
 fn folding_errors_count_only_when_reachable() {
     let fails = bson!({ "$divide": [1, 0] });
     let case = |case: Bson, then: Bson| bson!({ "case": case, "then": then });
-    gives(
+    assert_values(
         doc! { "zero": 0, "a": 1 },
         [
             (bson!({ "$or": [{ "$divide": [1, "$zero"] }, true] }), bson!(true)),

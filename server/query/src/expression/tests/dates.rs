@@ -14,7 +14,7 @@ fn document() -> Document {
 
 #[test]
 fn date_parts_respect_time_zone() {
-    gives(
+    assert_values(
         document(),
         [
             (bson!({ "$year": "$d" }), bson!(2024)),
@@ -47,7 +47,7 @@ fn date_parts_respect_time_zone() {
             ),
         ],
     );
-    fails(
+    assert_errors(
         document(),
         [
             (bson!({ "$year": "$s" }), 16006, "can't convert from BSON type string to Date"),
@@ -77,7 +77,7 @@ fn date_parts_respect_time_zone() {
 
 #[test]
 fn date_from_parts_builds_dates() {
-    gives(
+    assert_values(
         document(),
         [
             (
@@ -99,7 +99,7 @@ fn date_from_parts_builds_dates() {
             (bson!({ "$dateFromParts": { "year": "$gone" } }), Bson::Null),
         ],
     );
-    fails(
+    assert_errors(
         document(),
         [
             (
@@ -128,7 +128,7 @@ fn date_from_parts_builds_dates() {
 
 #[test]
 fn date_to_string_applies_format() {
-    gives(
+    assert_values(
         document(),
         [
             (bson!({ "$dateToString": { "date": "$d" } }), bson!("2024-07-18T22:05:09.123Z")),
@@ -148,7 +148,7 @@ fn date_to_string_applies_format() {
             (bson!({ "$dateToString": { "date": "$gone" } }), Bson::Null),
         ],
     );
-    fails(
+    assert_errors(
         document(),
         [
             (
@@ -189,19 +189,22 @@ fn date_from_string_accepts_common_forms() {
         "2024-Feb-03 05:05:06.7 A",
         " 2024-02-03\t04:05:06.7 Z\n",
     ] {
-        gives(doc! {}, [(bson!({ "$dateFromString": { "dateString": text } }), whole.clone())]);
+        assert_values(
+            doc! {},
+            [(bson!({ "$dateFromString": { "dateString": text } }), whole.clone())],
+        );
     }
     for text in ["2024-02-03 12pm", "Feb 3 2024 noon", "2024-02-03T12:00", "3.2.2024 12:00 p.m."] {
         let noon = at("2024-02-03T12:00:00Z");
-        gives(doc! {}, [(bson!({ "$dateFromString": { "dateString": text } }), noon)]);
+        assert_values(doc! {}, [(bson!({ "$dateFromString": { "dateString": text } }), noon)]);
     }
     for zone in ["+0100", " GMT+01:00", " CET", " A"] {
         let read = bson!({ "$dateFromString": {
             "dateString": format!("2024-02-03 05:05{zone}"), "format": "%Y-%m-%d %H:%M%z",
         } });
-        gives(doc! {}, [(read, at("2024-02-03T04:05:00Z"))]);
+        assert_values(doc! {}, [(read, at("2024-02-03T04:05:00Z"))]);
     }
-    gives(
+    assert_values(
         doc! {},
         [
             (
@@ -237,7 +240,7 @@ fn date_from_string_accepts_common_forms() {
             ),
         ],
     );
-    fails(
+    assert_errors(
         doc! {},
         [
             (
@@ -266,7 +269,7 @@ fn date_from_string_accepts_common_forms() {
 
 #[test]
 fn date_arithmetic_follows_calendar() {
-    gives(
+    assert_values(
         document(),
         [
             (
@@ -339,7 +342,7 @@ fn date_arithmetic_follows_calendar() {
             ),
         ],
     );
-    fails(
+    assert_errors(
         document(),
         [
             (
@@ -376,7 +379,7 @@ fn date_arithmetic_follows_calendar() {
 /// unit or time zone is still rejected.
 #[test]
 fn null_operand_precedes_later_invalid_operand() {
-    gives(
+    assert_values(
         document(),
         [
             (
@@ -411,7 +414,7 @@ fn null_operand_precedes_later_invalid_operand() {
             ),
         ],
     );
-    fails(
+    assert_errors(
         document(),
         [
             (

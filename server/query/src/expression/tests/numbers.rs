@@ -15,7 +15,7 @@ const BIG: i64 = i64::MAX;
 
 #[test]
 fn arithmetic_uses_narrowest_type() {
-    gives(
+    assert_values(
         doc! { "i": i32::MAX, "l": BIG, "d": 0.5, "when": date(1000), "s": "x" },
         [
             (bson!({ "$add": [1, 2] }), bson!(3)),
@@ -48,7 +48,7 @@ fn arithmetic_uses_narrowest_type() {
 
 #[test]
 fn arithmetic_rejects_invalid_operands() {
-    fails(
+    assert_errors(
         doc! { "s": "x", "when": date(0) },
         [
             (
@@ -88,7 +88,7 @@ fn arithmetic_rejects_invalid_operands() {
 
 #[test]
 fn rounding_is_half_even_and_keeps_type() {
-    gives(
+    assert_values(
         doc! {},
         [
             (bson!({ "$round": [2.5] }), bson!(2.0)),
@@ -118,7 +118,7 @@ fn rounding_is_half_even_and_keeps_type() {
             (bson!({ "$trunc": decimal("Infinity") }), decimal("Infinity")),
         ],
     );
-    fails(
+    assert_errors(
         doc! { "s": "x" },
         [
             (bson!({ "$floor": "$s" }), 28765, "$floor only supports numeric types, not string"),
@@ -155,7 +155,7 @@ fn rounding_is_half_even_and_keeps_type() {
 
 #[test]
 fn integer_powers_are_exact_until_overflow() {
-    gives(
+    assert_values(
         doc! {},
         [
             (bson!({ "$pow": [2, 10] }), bson!(1024)),
@@ -178,7 +178,7 @@ fn integer_powers_are_exact_until_overflow() {
             (bson!({ "$log": [decimal("64"), 2] }), decimal("5.999999999999999999999999999999999")),
         ],
     );
-    fails(
+    assert_errors(
         doc! {},
         [
             (
@@ -200,7 +200,7 @@ fn integer_powers_are_exact_until_overflow() {
 
 #[test]
 fn trigonometry_checks_domain() {
-    gives(
+    assert_values(
         doc! {},
         [
             (bson!({ "$sin": 0 }), bson!(0.0)),
@@ -215,7 +215,7 @@ fn trigonometry_checks_domain() {
             ),
         ],
     );
-    fails(
+    assert_errors(
         doc! {},
         [
             (bson!({ "$acos": 2 }), 50989, "cannot apply $acos to 2, value must be in [-1,1]"),
@@ -232,7 +232,7 @@ fn trigonometry_checks_domain() {
 
 #[test]
 fn bitwise_operators_require_integers() {
-    gives(
+    assert_values(
         doc! {},
         [
             (bson!({ "$bitAnd": [12, 10] }), bson!(8)),
@@ -243,7 +243,7 @@ fn bitwise_operators_require_integers() {
             (bson!({ "$bitOr": [1, null] }), Bson::Null),
         ],
     );
-    fails(
+    assert_errors(
         doc! {},
         [
             (bson!({ "$bitAnd": [1.5] }), 14, "$bitAnd only supports int and long operands."),
@@ -255,7 +255,7 @@ fn bitwise_operators_require_integers() {
 
 #[test]
 fn aggregates_accept_array_or_operand_list() {
-    gives(
+    assert_values(
         doc! { "list": [1, 2, "x", 3], "n": 4 },
         [
             (bson!({ "$sum": "$list" }), bson!(6)),
@@ -281,7 +281,7 @@ fn aggregates_accept_array_or_operand_list() {
 
 #[test]
 fn percentiles_use_nearest_rank() {
-    gives(
+    assert_values(
         doc! { "n": [30, "x", 10, f64::NAN, 20.5], "one": 7, "none": f64::NAN },
         [
             (bson!({ "$median": { "input": "$n", "method": "approximate" } }), bson!(20.5)),

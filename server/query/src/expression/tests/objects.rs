@@ -5,7 +5,7 @@ use quire_bson::{Binary, BinarySubtype, Timestamp, bson};
 
 #[test]
 fn merge_objects_and_field_operators() {
-    gives(
+    assert_values(
         doc! { "o": { "a": 1, "b.c": 2, "$d": 3 }, "n": 5 },
         [
             (
@@ -31,7 +31,7 @@ fn merge_objects_and_field_operators() {
             (bson!({ "$setField": { "field": "a", "input": "$gone", "value": 1 } }), Bson::Null),
         ],
     );
-    fails(
+    assert_errors(
         doc! { "n": 5 },
         [
             (
@@ -67,7 +67,7 @@ fn merge_objects_and_field_operators() {
 #[test]
 fn size_and_timestamp_operators() {
     let binary = Binary { subtype: BinarySubtype::Generic, bytes: vec![1, 2, 3] };
-    gives(
+    assert_values(
         doc! { "bin": binary, "ts": Timestamp { time: 9, increment: 4 }, "n": 1 },
         [
             (bson!({ "$binarySize": "$bin" }), bson!(3)),
@@ -78,7 +78,7 @@ fn size_and_timestamp_operators() {
             (bson!({ "$tsIncrement": "$ts" }), bson!(4_i64)),
         ],
     );
-    fails(
+    assert_errors(
         doc! { "n": 1 },
         [
             (
@@ -97,7 +97,7 @@ fn size_and_timestamp_operators() {
 
 #[test]
 fn hashed_index_keys_match_mongodb() {
-    gives(
+    assert_values(
         doc! {},
         [
             (bson!({ "$toHashedIndexKey": 42 }), bson!(-944_302_157_085_130_861_i64)),

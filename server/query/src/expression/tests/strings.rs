@@ -9,7 +9,7 @@ fn document() -> Document {
 
 #[test]
 fn concat_split_length_and_case() {
-    gives(
+    assert_values(
         document(),
         [
             (bson!({ "$concat": ["$s", ", ", "x"] }), bson!("Hello, x")),
@@ -34,7 +34,7 @@ fn concat_split_length_and_case() {
             (bson!({ "$strcasecmp": ["a", "B"] }), bson!(-1)),
         ],
     );
-    fails(
+    assert_errors(
         document(),
         [
             (bson!({ "$concat": ["$n"] }), 16702, "$concat only supports strings, not int"),
@@ -56,7 +56,7 @@ fn concat_split_length_and_case() {
 
 #[test]
 fn substrings_by_bytes_and_code_points() {
-    gives(
+    assert_values(
         document(),
         [
             (bson!({ "$substrBytes": ["$s", 1, 3] }), bson!("ell")),
@@ -68,7 +68,7 @@ fn substrings_by_bytes_and_code_points() {
             (bson!({ "$substrBytes": ["$s", 1.9, 3] }), bson!("ell")),
         ],
     );
-    fails(
+    assert_errors(
         document(),
         [
             (
@@ -97,7 +97,7 @@ fn substrings_by_bytes_and_code_points() {
 
 #[test]
 fn search_and_replace() {
-    gives(
+    assert_values(
         document(),
         [
             (bson!({ "$indexOfBytes": ["$u", "t"] }), bson!(5)),
@@ -123,7 +123,7 @@ fn search_and_replace() {
             ),
         ],
     );
-    fails(
+    assert_errors(
         document(),
         [
             (
@@ -147,7 +147,7 @@ fn search_and_replace() {
 
 #[test]
 fn trim_removes_leading_and_trailing_characters() {
-    gives(
+    assert_values(
         document(),
         [
             (bson!({ "$trim": { "input": "$pad" } }), bson!("x")),
@@ -157,7 +157,7 @@ fn trim_removes_leading_and_trailing_characters() {
             (bson!({ "$trim": { "input": "$gone" } }), Bson::Null),
         ],
     );
-    fails(
+    assert_errors(
         document(),
         [
             (
@@ -172,7 +172,7 @@ fn trim_removes_leading_and_trailing_characters() {
 
 #[test]
 fn regex_operators_match_and_capture() {
-    gives(
+    assert_values(
         document(),
         [
             (
@@ -202,7 +202,7 @@ fn regex_operators_match_and_capture() {
             (bson!({ "$regexMatch": { "input": "foobar", "regex": "foo(?=bar)" } }), bson!(true)),
         ],
     );
-    fails(
+    assert_errors(
         document(),
         [
             (

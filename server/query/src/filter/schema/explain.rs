@@ -61,33 +61,33 @@ fn index(n: usize) -> Bson {
 
 impl Rule {
     fn failure(&self, value: RawValue<'_>, budget: &DetailBudget) -> Result<Document> {
-        let mut told = doc! { "operatorName": self.keyword };
+        let mut report = doc! { "operatorName": self.keyword };
         match (&self.test, value) {
             (Test::AllOf(schemas) | Test::AnyOf(schemas), _) => {
-                told.insert("schemasNotSatisfied", unsatisfied(schemas, value, budget)?);
+                report.insert("schemasNotSatisfied", unsatisfied(schemas, value, budget)?);
             }
-            (Test::OneOf(schemas), _) => tell_one_of(schemas, value, &mut told, budget)?,
+            (Test::OneOf(schemas), _) => explain_one_of(schemas, value, &mut report, budget)?,
             (Test::Encrypted(types), _) => {
-                told.insert("reason", encryption::violation(*types, value));
+                report.insert("reason", encryption::violation(*types, value));
             }
             (Test::Not(_), _) => {
-                told.insert("reason", "child expression matched");
+                report.insert("reason", "child expression matched");
             }
-            (_, RawValue::Document(doc)) if self.tell_document(doc, &mut told, budget)? => {}
-            (_, RawValue::Array(items)) if self.tell_array(items, &mut told, budget)? => {}
-            _ => self.tell_scalar(value, &mut told),
+            (_, RawValue::Document(doc)) if self.explain_document(doc, &mut report, budget)? => {}
+            (_, RawValue::Array(items)) if self.explain_array(items, &mut report, budget)? => {}
+            _ => self.explain_scalar(value, &mut report),
         }
-        Ok(told)
+        Ok(report)
     }
 
-    fn specified_as(&self, told: &mut Document) {
+    fn specified_as(&self, report: &mut Document) {
         let mut specified = Document::new();
         specified.insert(self.keyword, self.specified.value().to_bson());
-        told.insert("specifiedAs", specified);
+        report.insert("specifiedAs", specified);
     }
 
-    fn tell_scalar(&self, value: RawValue<'_>, told: &mut Document) {
-        self.specified_as(told);
+    fn explain_scalar(&self, value: RawValue<'_>, report: &mut Document) {
+        self.specified_as(report);
         let reason = match &self.test {
             Test::Type(_) => "type did not match",
             Test::Enum(_) => "value was not found in enum",
@@ -96,24 +96,24 @@ impl Rule {
             Test::MultipleOf(_) => "considered value is not a multiple of the specified value",
             _ => "comparison failed",
         };
-        told.insert("reason", reason);
-        told.insert("consideredValue", value.to_bson());
+        report.insert("reason", reason);
+        report.insert("consideredValue", value.to_bson());
         if matches!(self.test, Test::Type(_)) {
-            told.insert("consideredType", value.type_name());
+            report.insert("consideredType", value.type_name());
         }
     }
 
     /// Explains a failed object keyword. Returns false for other keywords.
-    fn tell_document(
+    fn explain_document(
         &self,
         doc: RawDoc<'_>,
-        told: &mut Document,
+        report: &mut Document,
         budget: &DetailBudget,
     ) -> Result<bool> {
         match &self.test {
             Test::Required(names) => {
-                self.specified_as(told);
-                told.insert("missingProperties", missing(names, doc));
+                self.specified_as(report);
+                report.insert("missingProperties", missing(names, doc));
             }
             Test::Properties(properties) => {
                 let mut parts = Vec::new();
@@ -124,7 +124,7 @@ impl Rule {
                         parts.push(rules.failed_part("propertyName", name, value, budget)?);
                     }
                 }
-                told.insert("propertiesNotSatisfied", parts);
+                report.insert("propertiesNotSatisfied", parts);
             }
             Test::PatternProperties(patterns) => {
                 let mut parts = Vec::new();
@@ -141,7 +141,7 @@ impl Rule {
                         }
                     }
                 }
-                told.insert("details", parts);
+                report.insert("details", parts);
             }
             Test::AdditionalProperties { named, patterns, rules } => {
                 let mut additional = Vec::new();
@@ -150,42 +150,42 @@ impl Rule {
                         additional.push(element);
                     }
                 }
-                self.tell_additional(rules, &additional, told, budget)?;
+                self.explain_additional(rules, &additional, report, budget)?;
             }
             Test::PropertyCount(_) => {
-                self.specified_as(told);
-                told.insert("reason", "specified number of properties was not satisfied");
-                told.insert("numberOfProperties", index(doc.count()));
+                self.specified_as(report);
+                report.insert("reason", "specified number of properties was not satisfied");
+                report.insert("numberOfProperties", index(doc.count()));
             }
             Test::Dependencies(list) => {
-                told.insert("failingDependencies", failing_dependencies(list, doc, budget)?);
+                report.insert("failingDependencies", failing_dependencies(list, doc, budget)?);
             }
             _ => return Ok(false),
         }
         Ok(true)
     }
 
-    fn tell_additional(
+    fn explain_additional(
         &self,
         rules: &Rest,
         failing: &[RawElement<'_>],
-        told: &mut Document,
+        report: &mut Document,
         budget: &DetailBudget,
     ) -> Result<()> {
         match rules {
             Rest::Forbidden => {
-                self.specified_as(told);
+                self.specified_as(report);
                 let names: Vec<&str> = failing.iter().map(|e| e.key()).collect();
-                told.insert("additionalProperties", names);
+                report.insert("additionalProperties", names);
             }
             Rest::Rules(rules) => {
-                told.insert(
+                report.insert(
                     "reason",
                     "at least one additional property did not match the subschema",
                 );
                 if let Some(first) = failing.first() {
-                    told.insert("failingProperty", first.key());
-                    told.insert("details", rules.failures(first.value(), budget)?);
+                    report.insert("failingProperty", first.key());
+                    report.insert("details", rules.failures(first.value(), budget)?);
                 }
             }
         }
@@ -193,40 +193,40 @@ impl Rule {
     }
 
     /// Explains a failed array keyword. Returns false for other keywords.
-    fn tell_array(
+    fn explain_array(
         &self,
         items: RawDoc<'_>,
-        told: &mut Document,
+        report: &mut Document,
         budget: &DetailBudget,
     ) -> Result<bool> {
         match &self.test {
             Test::ItemCount(_) => {
-                self.specified_as(told);
-                told.insert("reason", "array did not match specified length");
-                told.insert("consideredValue", RawValue::Array(items).to_bson());
-                told.insert("numberOfItems", index(items.count()));
+                self.specified_as(report);
+                report.insert("reason", "array did not match specified length");
+                report.insert("consideredValue", RawValue::Array(items).to_bson());
+                report.insert("numberOfItems", index(items.count()));
             }
             Test::UniqueItems => {
-                self.specified_as(told);
-                told.insert("reason", "found a duplicate item");
-                told.insert("consideredValue", RawValue::Array(items).to_bson());
-                told.insert("duplicatedValue", duplicate(items)?.map(RawValue::to_bson));
+                self.specified_as(report);
+                report.insert("reason", "found a duplicate item");
+                report.insert("consideredValue", RawValue::Array(items).to_bson());
+                report.insert("duplicatedValue", duplicate(items)?.map(RawValue::to_bson));
             }
             Test::Items(rules) => {
                 let rules = std::iter::repeat(rules);
-                tell_items(items.iter().zip(rules).enumerate(), told, budget)?;
+                explain_items(items.iter().zip(rules).enumerate(), report, budget)?;
             }
             Test::ItemsByPosition(list) => {
-                tell_items(items.iter().zip(list).enumerate(), told, budget)?
+                explain_items(items.iter().zip(list).enumerate(), report, budget)?
             }
             Test::AdditionalItems { from, rules: Rest::Forbidden } => {
-                self.specified_as(told);
+                self.specified_as(report);
                 let more = items.iter().skip(*from).map(|item| item.value().to_bson());
-                told.insert("additionalItems", more.collect::<Vec<Bson>>());
+                report.insert("additionalItems", more.collect::<Vec<Bson>>());
             }
             Test::AdditionalItems { from, rules: Rest::Rules(rules) } => {
                 let rules = std::iter::repeat(rules);
-                tell_items(items.iter().zip(rules).enumerate().skip(*from), told, budget)?;
+                explain_items(items.iter().zip(rules).enumerate().skip(*from), report, budget)?;
             }
             _ => return Ok(false),
         }
@@ -234,16 +234,16 @@ impl Rule {
     }
 }
 
-fn tell_items<'a, 'r>(
+fn explain_items<'a, 'r>(
     items: impl Iterator<Item = (usize, (RawElement<'a>, &'r Rules))>,
-    told: &mut Document,
+    report: &mut Document,
     budget: &DetailBudget,
 ) -> Result<()> {
-    told.insert("reason", "At least one item did not match the sub-schema");
+    report.insert("reason", "At least one item did not match the sub-schema");
     for (position, (item, rules)) in items {
         if !rules.hold(item.value())? {
-            told.insert("itemIndex", index(position));
-            told.insert("details", rules.failures(item.value(), budget)?);
+            report.insert("itemIndex", index(position));
+            report.insert("details", rules.failures(item.value(), budget)?);
             break;
         }
     }
@@ -260,10 +260,10 @@ fn unsatisfied(schemas: &[Rules], value: RawValue<'_>, budget: &DetailBudget) ->
     Ok(parts)
 }
 
-fn tell_one_of(
+fn explain_one_of(
     schemas: &[Rules],
     value: RawValue<'_>,
-    told: &mut Document,
+    report: &mut Document,
     budget: &DetailBudget,
 ) -> Result<()> {
     let mut matching = Vec::new();
@@ -273,10 +273,10 @@ fn tell_one_of(
         }
     }
     if matching.is_empty() {
-        told.insert("schemasNotSatisfied", unsatisfied(schemas, value, budget)?);
+        report.insert("schemasNotSatisfied", unsatisfied(schemas, value, budget)?);
     } else {
-        told.insert("reason", "more than one subschema matched");
-        told.insert("matchingSchemaIndexes", matching);
+        report.insert("reason", "more than one subschema matched");
+        report.insert("matchingSchemaIndexes", matching);
     }
     Ok(())
 }

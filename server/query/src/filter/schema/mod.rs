@@ -3,10 +3,10 @@
 //! As in JSON Schema, a keyword for one type (such as `minLength` or `minimum`) accepts values of
 //! all other types. Arrays are never traversed implicitly.
 
+mod duplicates;
 mod encryption;
 mod explain;
 mod parse;
-mod repeated;
 
 use super::comparison::is_nan;
 use super::element::TypeSet;
@@ -108,7 +108,7 @@ enum Dependency {
 impl Schema {
     pub(crate) fn parse(source: RawDoc<'_>) -> Result<Schema> {
         let schema = Schema::parse_stored(source)?;
-        repeated::check(source)?;
+        duplicates::check(source)?;
         Ok(schema)
     }
 
@@ -325,7 +325,8 @@ fn duplicate(items: RawDoc<'_>) -> Result<Option<RawValue<'_>>> {
 }
 
 fn is_multiple(value: RawValue<'_>, divisor: RawValue<'_>) -> bool {
-    if let (Some(value), Some(divisor)) = (super::whole::exact(value), super::whole::exact(divisor))
+    if let (Some(value), Some(divisor)) =
+        (super::integer::exact(value), super::integer::exact(divisor))
     {
         return value.checked_rem(divisor).unwrap_or(0) == 0;
     }

@@ -5,8 +5,8 @@
 
 use super::{Dependency, Limit, Rest, Rule, Rules, Test, encryption};
 use crate::filter::element::TypeSet;
+use crate::filter::integer;
 use crate::filter::operand::Operand;
-use crate::filter::whole;
 use crate::limits::interruption::checkpoint;
 use crate::regex_pattern::RegexPattern;
 use quire_bson::{Number, RawDoc, RawElement, RawValue};
@@ -96,7 +96,7 @@ fn text(element: RawElement<'_>) -> Result<&str> {
 }
 
 fn count(element: RawElement<'_>) -> Result<u64> {
-    whole::non_negative(element).map_err(CommandError::failed_to_parse)
+    integer::non_negative(element).map_err(CommandError::failed_to_parse)
 }
 
 fn number(element: RawElement<'_>) -> Result<Operand> {
@@ -181,27 +181,27 @@ fn json_type(element: RawElement<'_>) -> Result<TypeSet> {
 }
 
 /// Resolves a schema type name through its BSON type alias.
-fn type_named(given: &str, bson_name: &str) -> Result<TypeSet> {
-    if given == "integer" {
+fn type_named(schema_name: &str, bson_name: &str) -> Result<TypeSet> {
+    if schema_name == "integer" {
         let message = "$jsonSchema type 'integer' is not currently supported.";
         return Err(CommandError::failed_to_parse(message));
     }
     TypeSet::of_name(bson_name)
-        .ok_or_else(|| CommandError::bad_value(format!("Unknown type name alias: {given}")))
+        .ok_or_else(|| CommandError::bad_value(format!("Unknown type name alias: {schema_name}")))
 }
 
 fn types(element: RawElement<'_>, of_name: impl Fn(&str) -> Result<TypeSet>) -> Result<TypeSet> {
-    let refused = || must_be(element, "either a string or an array of strings");
+    let invalid = || must_be(element, "either a string or an array of strings");
     match element.value() {
         RawValue::String(name) => of_name(name),
         RawValue::Array(_) => {
             let mut types = TypeSet::default();
             for item in array(element)? {
-                types = types.union(of_name(item.value().as_str().ok_or_else(refused)?)?);
+                types = types.union(of_name(item.value().as_str().ok_or_else(invalid)?)?);
             }
             Ok(types)
         }
-        _ => Err(refused()),
+        _ => Err(invalid()),
     }
 }
 

@@ -13,14 +13,14 @@ mod range;
 
 pub(super) use parse::parse;
 
-use super::flow::{EVERYTHING, Output, Stage, StageStep};
+use super::axis_point::AxisPoint;
+use super::flow::{ALL_ROWS, Output, Stage, StageStep};
 use super::foreign::ForeignCollections;
 use super::nested_field::{find, set};
 use super::partition_sorter::PartitionSorter;
-use super::place::Place;
-use super::stage::{Definition, Rows};
+use super::stage::{RowMapping, StageDefinition};
 use crate::context::workspace::Workspace;
-use crate::document::row::{Flow, KeptRow, PipelineRow};
+use crate::document::row::{Flow, OwnedPipelineRow, PipelineRow};
 use crate::expression::value_key::append_evaluated_key;
 use crate::expression::{Evaluated, Variables};
 use crate::limits::interruption::checkpoint;
@@ -31,7 +31,7 @@ use range::{DenseBounds, DenseRange};
 use std::sync::Arc;
 
 /// Maximum number of generated documents (MongoDB's `internalQueryMaxAllowedDensifyDocs`).
-const MADE_MAX: usize = 500_000;
+const GENERATED_MAX: usize = 500_000;
 
 /// A parsed `$densify`.
 #[derive(Debug)]
@@ -47,23 +47,23 @@ struct Spec {
 #[derive(Debug)]
 struct Densify(Arc<Spec>);
 
-impl Definition for Densify {
+impl StageDefinition for Densify {
     fn start(&self, _: &Variables) -> Box<dyn Stage> {
         let spec = Arc::clone(&self.0);
         Box::new(Running {
             sorter: PartitionSorter::new("$densify", spec.sort.clone(), &spec.workspace),
             extent: None,
-            partition: spec.without_documents(),
-            ahead: None,
-            is_read: false,
+            partition: spec.initial_partition(),
+            lookahead: None,
+            input_exhausted: false,
             made: 0,
-            shown: ScratchBuffer::default(),
+            scratch: ScratchBuffer::default(),
             spec,
         })
     }
 
-    fn rows(&self) -> Rows {
-        Rows::OfSeveral
+    fn rows(&self) -> RowMapping {
+        RowMapping::Blocking
     }
 }
 
@@ -73,28 +73,28 @@ struct DensePartition {
     /// The partition fields, which are copied into each generated document.
     fields: DocBuf,
     /// The value of the next step.
-    next: Place,
+    next: AxisPoint,
 }
 
 /// A row read ahead from the sorter.
 struct SortedRow {
     partition: Vec<u8>,
-    at: Place,
-    row: KeptRow,
+    at: AxisPoint,
+    row: OwnedPipelineRow,
 }
 
 /// An exclusive or inclusive upper bound for generated values.
 #[derive(Clone, Copy)]
-enum Until {
-    Before(Place),
-    UpTo(Place),
+enum UpperBound {
+    Before(AxisPoint),
+    UpTo(AxisPoint),
 }
 
-impl Until {
-    fn reaches(self, step: Place) -> bool {
+impl UpperBound {
+    fn reaches(self, step: AxisPoint) -> bool {
         match self {
-            Until::Before(end) => step.compare(end).is_some_and(std::cmp::Ordering::is_lt),
-            Until::UpTo(last) => step.compare(last).is_some_and(std::cmp::Ordering::is_le),
+            UpperBound::Before(end) => step.compare(end).is_some_and(std::cmp::Ordering::is_lt),
+            UpperBound::UpTo(last) => step.compare(last).is_some_and(std::cmp::Ordering::is_le),
         }
     }
 }
@@ -103,18 +103,18 @@ struct Running {
     spec: Arc<Spec>,
     sorter: PartitionSorter,
     /// The minimum and maximum input values.
-    extent: Option<(Place, Place)>,
+    extent: Option<(AxisPoint, AxisPoint)>,
     partition: Option<DensePartition>,
-    ahead: Option<SortedRow>,
-    is_read: bool,
+    lookahead: Option<SortedRow>,
+    input_exhausted: bool,
     made: usize,
-    shown: ScratchBuffer,
+    scratch: ScratchBuffer,
 }
 
 impl Spec {
     /// Returns the initial partition for an unpartitioned stage with explicit bounds, which are
     /// filled even if there is no input.
-    fn without_documents(&self) -> Option<DensePartition> {
+    fn initial_partition(&self) -> Option<DensePartition> {
         match self.range.bounds {
             DenseBounds::Between(next, _) if self.partition_by.is_empty() => {
                 let mut key = Vec::new();
@@ -152,12 +152,12 @@ fn with_value<'s>(
 }
 
 impl Stage for Running {
-    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
+    fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let value = match find(row.doc, &self.spec.field) {
             None | Some(RawValue::Null | RawValue::Undefined) => return Ok(StageStep::Row(row)),
             Some(value) => value.to_bson(),
         };
-        let at = Place::of(Some(&value));
+        let at = AxisPoint::of(Some(&value));
         self.spec.range.check(at)?;
         let (least, most) = self.extent.unwrap_or((at, at));
         let least = if at.compare(least).is_some_and(|order| order.is_lt()) { at } else { least };
@@ -170,64 +170,64 @@ impl Stage for Running {
                 .map(|()| StageStep::NoRow(Flow::More));
         }
         let fields = self.spec.partition_fields(row.doc)?;
-        let partition = Evaluated::Stored(RawValue::Document(fields.as_raw()));
+        let partition = Evaluated::Borrowed(RawValue::Document(fields.as_raw()));
         self.sorter.add(&partition, row).map(|()| StageStep::NoRow(Flow::More))
     }
 
     fn finish(&mut self, output: &mut dyn Output, _: &mut dyn ForeignCollections) -> Result<Flow> {
         loop {
-            if self.ahead.is_none() && !self.is_read {
+            if self.lookahead.is_none() && !self.input_exhausted {
                 self.read()?;
             }
             let flow = self.fill(output)?;
             if flow != Flow::More {
                 return Ok(flow);
             }
-            let Some(SortedRow { partition: key, at, row }) = self.ahead.take() else {
+            let Some(SortedRow { partition: key, at, row }) = self.lookahead.take() else {
                 return Ok(Flow::More);
             };
             let Some(partition) = &mut self.partition else {
                 let next = self.first_step(at);
                 let fields = self.spec.partition_fields(row.as_row().doc)?;
                 self.partition = Some(DensePartition { key: key.clone(), fields, next });
-                self.ahead = Some(SortedRow { partition: key, at, row });
+                self.lookahead = Some(SortedRow { partition: key, at, row });
                 continue;
             };
             if partition.next.compare(at).is_some_and(|order| order.is_eq()) {
                 partition.next = self.spec.range.next(at)?;
             }
-            let flow = output.take(row.as_row())?;
+            let flow = output.push(row.as_row())?;
             if flow != Flow::More {
                 return Ok(flow);
             }
         }
     }
 
-    fn rest(&mut self) -> usize {
-        self.sorter.rest()
+    fn on_idle(&mut self) -> usize {
+        self.sorter.on_idle()
     }
 
-    fn needs(&self, _: u64) -> u64 {
-        EVERYTHING
+    fn input_needed(&self, _: u64) -> u64 {
+        ALL_ROWS
     }
 }
 
 impl Running {
     /// Reads the next sorted row, if any, into the lookahead slot.
     fn read(&mut self) -> Result<()> {
-        let (field, ahead) = (&self.spec.field, &mut self.ahead);
+        let (field, lookahead) = (&self.spec.field, &mut self.lookahead);
         let flow = self.sorter.finish(&mut |keys, row| {
-            let at = Place::of(find(row.doc, field).map(RawValue::to_bson).as_ref());
+            let at = AxisPoint::of(find(row.doc, field).map(RawValue::to_bson).as_ref());
             let partition = keys.partition.to_vec();
-            *ahead = Some(SortedRow { partition, at, row: KeptRow::from(row) });
+            *lookahead = Some(SortedRow { partition, at, row: OwnedPipelineRow::from(row) });
             Ok(Flow::Full)
         })?;
-        self.is_read = flow == Flow::More;
+        self.input_exhausted = flow == Flow::More;
         Ok(())
     }
 
     /// Returns the first step of a partition whose smallest value is `first`.
-    fn first_step(&self, first: Place) -> Place {
+    fn first_step(&self, first: AxisPoint) -> AxisPoint {
         match self.spec.range.bounds {
             DenseBounds::Full => self.extent.map_or(first, |(least, _)| least),
             DenseBounds::Partition => first,
@@ -239,25 +239,27 @@ impl Running {
     /// that row is in another partition.
     fn fill(&mut self, output: &mut dyn Output) -> Result<Flow> {
         let Some(partition) = &mut self.partition else { return Ok(Flow::More) };
-        let next = self.ahead.as_ref().filter(|row| row.partition == partition.key);
+        let next = self.lookahead.as_ref().filter(|row| row.partition == partition.key);
         let until = match (self.spec.range.bounds, next) {
-            (DenseBounds::Between(_, end), Some(next)) if Until::Before(end).reaches(next.at) => {
-                Some(Until::Before(next.at))
+            (DenseBounds::Between(_, end), Some(next))
+                if UpperBound::Before(end).reaches(next.at) =>
+            {
+                Some(UpperBound::Before(next.at))
             }
-            (DenseBounds::Between(_, end), _) => Some(Until::Before(end)),
-            (_, Some(next)) => Some(Until::Before(next.at)),
-            (DenseBounds::Full, None) => self.extent.map(|(_, most)| Until::UpTo(most)),
+            (DenseBounds::Between(_, end), _) => Some(UpperBound::Before(end)),
+            (_, Some(next)) => Some(UpperBound::Before(next.at)),
+            (DenseBounds::Full, None) => self.extent.map(|(_, most)| UpperBound::UpTo(most)),
             (DenseBounds::Partition, None) => None,
         };
         while until.is_some_and(|until| until.reaches(partition.next)) {
             self.made += 1;
-            if self.made > MADE_MAX {
+            if self.made > GENERATED_MAX {
                 return Err(too_many(self.made));
             }
             let (fields, value) = (partition.fields.as_raw(), partition.next.to_bson());
-            let made = with_value(&mut self.shown, fields, &self.spec.field, &value);
+            let made = with_value(&mut self.scratch, fields, &self.spec.field, &value);
             partition.next = self.spec.range.next(partition.next)?;
-            let flow = output.take(made.into())?;
+            let flow = output.push(made.into())?;
             if flow != Flow::More {
                 return Ok(flow);
             }
@@ -272,6 +274,8 @@ impl Running {
 fn too_many(made: usize) -> CommandError {
     CommandError::location(
         5_897_900,
-        format!("Generated {made} documents in $densify, which is over the limit of {MADE_MAX}"),
+        format!(
+            "Generated {made} documents in $densify, which is over the limit of {GENERATED_MAX}"
+        ),
     )
 }

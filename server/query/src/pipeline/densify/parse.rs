@@ -54,14 +54,14 @@ pub(in crate::pipeline) fn parse(
 /// Parses a partition field path and rejects overlap with the densified field. Like MongoDB, this
 /// compares string prefixes, so `ab` conflicts with `a`.
 fn partition_path(path: &str, dense: &str) -> Result<Vec<String>> {
-    let refuse = |code, why| {
+    let reject = |code, why| {
         let message =
             format!("partitionByFields '{path}' {why} field '{dense}' that is being densified");
         Err(CommandError::location(code, message))
     };
     match (path.starts_with(dense), dense.starts_with(path)) {
-        (true, _) => refuse(8_993_000, "cannot include"),
-        (_, true) => refuse(9_554_500, "cannot be included in"),
+        (true, _) => reject(8_993_000, "cannot include"),
+        (_, true) => reject(9_554_500, "cannot be included in"),
         _ => field_path::names(path),
     }
 }

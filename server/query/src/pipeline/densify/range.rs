@@ -1,7 +1,7 @@
 //! The `range` option of `$densify`: bounds, step and time unit.
 
 use crate::expression::TimeUnit;
-use crate::pipeline::place::Place;
+use crate::pipeline::axis_point::AxisPoint;
 use quire_bson::{FieldReader, Number, RawDoc, RawValue, fields};
 use quire_errors::{CommandError, Result};
 
@@ -19,7 +19,7 @@ pub(super) enum DenseBounds {
     /// From the minimum to the maximum value of each partition.
     Partition,
     /// Explicit bounds: lower inclusive, upper exclusive.
-    Between(Place, Place),
+    Between(AxisPoint, AxisPoint),
 }
 
 const NAME: &str = "$densify.range";
@@ -39,13 +39,13 @@ impl DenseRange {
         options.finish()?;
         let number = Number::from_raw(step).filter(|step| step.compare(Number::Int32(0)).is_gt());
         let Some(number) = number else {
-            return refuse(
+            return reject(
                 5_733_401,
                 "The step parameter in a range statement must be a strictly positive numeric value",
             );
         };
         if unit.is_some() && number.to_exact_i64().is_none() {
-            return refuse(
+            return reject(
                 6_586_400,
                 "The step parameter in a range statement must be a whole number when densifying a \
                  date range",
@@ -56,28 +56,28 @@ impl DenseRange {
     }
 
     /// Returns the value one step after `at`.
-    pub(super) fn next(&self, at: Place) -> Result<Place> {
+    pub(super) fn next(&self, at: AxisPoint) -> Result<AxisPoint> {
         Ok(match (at, self.unit) {
-            (Place::Date(at), Some(unit)) => {
-                Place::Date(unit.shift(at, self.step.to_i64_clamped())?)
+            (AxisPoint::Date(at), Some(unit)) => {
+                AxisPoint::Date(unit.shift(at, self.step.to_i64_clamped())?)
             }
-            (Place::Number(at), _) => Place::Number(at + self.step),
+            (AxisPoint::Number(at), _) => AxisPoint::Number(at + self.step),
             _ => at,
         })
     }
 
     /// Rejects a value whose type does not match the step (numeric, or date with a unit).
-    pub(super) fn check(&self, at: Place) -> Result<()> {
+    pub(super) fn check(&self, at: AxisPoint) -> Result<()> {
         match (at, self.unit) {
-            (Place::Number(_), None) | (Place::Date(_), Some(_)) => Ok(()),
-            (Place::Other(_), _) => {
-                refuse(5_733_201, "Densify field type must be numeric or a date")
+            (AxisPoint::Number(_), None) | (AxisPoint::Date(_), Some(_)) => Ok(()),
+            (AxisPoint::Other(_), _) => {
+                reject(5_733_201, "Densify field type must be numeric or a date")
             }
-            (Place::Number(_), Some(_)) => refuse(
+            (AxisPoint::Number(_), Some(_)) => reject(
                 6_053_600,
                 "Encountered numeric densify value in collection when step has a date unit.",
             ),
-            (Place::Date(_), None) => refuse(
+            (AxisPoint::Date(_), None) => reject(
                 6_053_600,
                 "Encountered date densify value in collection when step does not have a date unit.",
             ),
@@ -85,7 +85,7 @@ impl DenseRange {
     }
 }
 
-fn refuse<T>(number: i32, message: &str) -> Result<T> {
+fn reject<T>(number: i32, message: &str) -> Result<T> {
     Err(CommandError::location(number, message))
 }
 
@@ -94,11 +94,11 @@ fn read_bounds(bounds: RawValue<'_>, step: RawValue<'_>, has_unit: bool) -> Resu
         RawValue::String("full") => return Ok(DenseBounds::Full),
         RawValue::String("partition") => return Ok(DenseBounds::Partition),
         RawValue::String(_) => {
-            return refuse(5_946_802, "Bounds string must either be 'full' or 'partition'");
+            return reject(5_946_802, "Bounds string must either be 'full' or 'partition'");
         }
         RawValue::Array(ends) => ends,
         _ => {
-            return refuse(
+            return reject(
                 5_733_404,
                 "The bounds in a range statement must be the string 'full', 'partition', or an \
                  ascending array of two numbers or two dates",
@@ -106,38 +106,38 @@ fn read_bounds(bounds: RawValue<'_>, step: RawValue<'_>, has_unit: bool) -> Resu
         }
     };
     let (Some(from), Some(to), 2) = (ends.nth(0), ends.nth(1), ends.count()) else {
-        return refuse(
+        return reject(
             5_733_403,
             "A bounding array in a range statement must have exactly two elements",
         );
     };
     let (from, to) = (from.value(), to.value());
     if quire_bson::compare(from, to).is_gt() {
-        return refuse(
+        return reject(
             5_733_402,
             "A bounding array must be an ascending array of either two dates or two numbers",
         );
     }
-    let places = [from, to].map(|end| Place::of(Some(&end.to_bson())));
-    match places {
-        [Place::Number(_), _] if has_unit => {
-            refuse(5_733_409, "Numeric bounds may not have unit parameter")
+    let points = [from, to].map(|end| AxisPoint::of(Some(&end.to_bson())));
+    match points {
+        [AxisPoint::Number(_), _] if has_unit => {
+            reject(5_733_409, "Numeric bounds may not have unit parameter")
         }
-        [lower @ Place::Number(_), upper @ Place::Number(_)] => {
+        [lower @ AxisPoint::Number(_), upper @ AxisPoint::Number(_)] => {
             if from.tag() != to.tag() || from.tag() != step.tag() {
                 let text = "Upper bound, lower bound, and step must all have the same type";
-                return refuse(5_876_900, text);
+                return reject(5_876_900, text);
             }
             Ok(DenseBounds::Between(lower, upper))
         }
-        [Place::Number(_), _] => refuse(5_733_406, MIXED_BOUNDS),
-        [lower @ Place::Date(_), upper @ Place::Date(_)] if has_unit => {
+        [AxisPoint::Number(_), _] => reject(5_733_406, MIXED_BOUNDS),
+        [lower @ AxisPoint::Date(_), upper @ AxisPoint::Date(_)] if has_unit => {
             Ok(DenseBounds::Between(lower, upper))
         }
-        [Place::Date(_), Place::Date(_)] => {
-            refuse(5_733_410, "A bounding array of dates must specify a unit")
+        [AxisPoint::Date(_), AxisPoint::Date(_)] => {
+            reject(5_733_410, "A bounding array of dates must specify a unit")
         }
-        [Place::Date(_), _] => refuse(5_733_405, MIXED_BOUNDS),
-        [Place::Other(_), _] => refuse(5_946_800, "Explicit bounds must be numeric or dates"),
+        [AxisPoint::Date(_), _] => reject(5_733_405, MIXED_BOUNDS),
+        [AxisPoint::Other(_), _] => reject(5_946_800, "Explicit bounds must be numeric or dates"),
     }
 }

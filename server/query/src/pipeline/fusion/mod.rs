@@ -18,15 +18,15 @@ mod scoring;
 pub(super) use parse::{parse_rank_fusion, parse_score_fusion};
 pub(super) use score::parse as parse_score;
 
-use super::flow::{EVERYTHING, NoMoreRows, Output, Stage, StageStep, Stopped};
+use super::flow::{ALL_ROWS, NoMoreRows, Output, Stage, StageStep, Stopped};
 use super::foreign::ForeignCollections;
 use super::memory::StageMemory;
 use super::parsed::Pipeline;
-use super::run::Chain;
-use super::stage::{Definition, Rows};
+use super::run::StageChain;
+use super::stage::{RowMapping, StageDefinition};
 use crate::Constants;
 use crate::document::field_set::FieldSet;
-use crate::document::row::{Flow, KeptRow, PipelineRow};
+use crate::document::row::{Flow, OwnedPipelineRow, PipelineRow};
 use crate::expression::Variables;
 use crate::expression::value_key::append_key;
 use crate::limits::interruption::checkpoint;
@@ -45,7 +45,7 @@ struct FusionSpec {
     pipelines: Vec<RankedPipeline>,
     scoring: Scoring,
     /// Whether to attach `scoreDetails` metadata to each document.
-    tells_details: bool,
+    score_details: bool,
     constants: Arc<Constants>,
 }
 
@@ -60,14 +60,14 @@ struct RankedPipeline {
 #[derive(Debug)]
 struct Fusion(Arc<FusionSpec>);
 
-impl Definition for Fusion {
+impl StageDefinition for Fusion {
     fn start(&self, variables: &Variables) -> Box<dyn Stage> {
         let spec = self.0.clone();
         let chains = spec.pipelines.iter().map(|pipeline| pipeline.stages.start_with(variables));
         Box::new(Running {
             chains: chains.collect(),
             finished: 0,
-            gathered: Gathered::new(&spec),
+            candidates: FusionCandidates::new(&spec),
             variables: variables.clone(),
             spec,
             best: None,
@@ -75,8 +75,8 @@ impl Definition for Fusion {
         })
     }
 
-    fn rows(&self) -> Rows {
-        Rows::OfSeveral
+    fn rows(&self) -> RowMapping {
+        RowMapping::Blocking
     }
 
     fn writes(&self) -> FieldSet {
@@ -87,33 +87,33 @@ impl Definition for Fusion {
 struct Running {
     spec: Arc<FusionSpec>,
     variables: Variables,
-    chains: Vec<Chain>,
+    chains: Vec<StageChain>,
     /// Number of leading input pipelines that have finished.
     finished: usize,
-    gathered: Gathered,
+    candidates: FusionCandidates,
     /// The scored documents still to be emitted. Set once all input pipelines have finished.
     best: Option<std::vec::IntoIter<Scored>>,
     known: ScratchBuffer,
 }
 
 /// The collected output of the input pipelines.
-struct Gathered {
+struct FusionCandidates {
     spec: Arc<FusionSpec>,
     /// Documents keyed by their encoded `_id`.
-    documents: HashMap<Vec<u8>, Marked>,
-    places: Vec<PlaceInOrder>,
+    documents: HashMap<Vec<u8>, FusionCandidate>,
+    rank_counters: Vec<RankCounter>,
     memory: StageMemory,
 }
 
 /// A document with its rank or raw score from each input pipeline that returned it.
-struct Marked {
-    row: KeptRow,
+struct FusionCandidate {
+    row: OwnedPipelineRow,
     marks: Vec<Option<f64>>,
 }
 
 /// Assigns ranks to the output of one sorted input pipeline.
 #[derive(Clone, Default)]
-struct PlaceInOrder {
+struct RankCounter {
     documents: u64,
     /// The rank shared by all documents with the current sort key.
     rank: u64,
@@ -121,11 +121,13 @@ struct PlaceInOrder {
 }
 
 impl Stage for Running {
-    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
+    fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let mut flow = Flow::End;
-        for (at, chain) in self.chains.iter_mut().enumerate().filter(|(_, it)| !it.has_all()) {
+        for (at, chain) in self.chains.iter_mut().enumerate().filter(|(_, it)| !it.is_input_ended())
+        {
             // Input pipelines never read other collections, so they cannot pause.
-            if chain.take(row, &mut |row: PipelineRow<'_>| self.gathered.add(at, row))? != Flow::End
+            if chain.push(row, &mut |row: PipelineRow<'_>| self.candidates.add(at, row))?
+                != Flow::End
             {
                 flow = Flow::More;
             }
@@ -139,7 +141,7 @@ impl Stage for Running {
         foreign: &mut dyn ForeignCollections,
     ) -> Result<Flow> {
         while let Some(chain) = self.chains.get_mut(self.finished) {
-            let mut keep = |row: PipelineRow<'_>| self.gathered.add(self.finished, row);
+            let mut keep = |row: PipelineRow<'_>| self.candidates.add(self.finished, row);
             if chain.run(&mut NoMoreRows, &mut keep, foreign)? != Stopped::End {
                 return Ok(Flow::Pause);
             }
@@ -148,7 +150,7 @@ impl Stage for Running {
         let best = match &mut self.best {
             Some(best) => best,
             None => {
-                let documents = std::mem::take(&mut self.gathered.documents);
+                let documents = std::mem::take(&mut self.candidates.documents);
                 let documents = documents.into_iter().map(|(id, it)| (id, it.row, it.marks));
                 let scored =
                     self.spec.scoring.score(&self.spec.pipelines, documents, &self.variables)?;
@@ -157,41 +159,44 @@ impl Stage for Running {
         };
         for document in best {
             checkpoint()?;
-            self.gathered.memory.give_back(document.row.len());
+            self.candidates.memory.release(document.row.len());
             let row = document.row.as_row();
-            let flow =
-                output.take(row.telling(&["score", "scoreDetails"], &mut self.known, |known| {
+            let flow = output.push(row.with_metadata(
+                &["score", "scoreDetails"],
+                &mut self.known,
+                |known| {
                     known.append_f64("score", document.score);
-                    if self.spec.tells_details {
+                    if self.spec.score_details {
                         known.append_with("scoreDetails", |details| {
                             self.spec.scoring.explain(&self.spec.pipelines, &document, details);
                         });
                     }
-                }))?;
+                },
+            ))?;
             if flow != Flow::More {
                 return Ok(flow);
             }
         }
-        self.gathered.memory.settle(0);
+        self.candidates.memory.set_used(0);
         Ok(Flow::More)
     }
 
-    fn rest(&mut self) -> usize {
-        let stages = self.chains.iter_mut().map(Chain::rest);
-        stages.fold(self.gathered.memory.used(), usize::saturating_add)
+    fn on_idle(&mut self) -> usize {
+        let stages = self.chains.iter_mut().map(StageChain::on_idle);
+        stages.fold(self.candidates.memory.used(), usize::saturating_add)
     }
 
-    fn needs(&self, _: u64) -> u64 {
-        EVERYTHING
+    fn input_needed(&self, _: u64) -> u64 {
+        ALL_ROWS
     }
 }
 
-impl Gathered {
-    fn new(spec: &Arc<FusionSpec>) -> Gathered {
-        Gathered {
+impl FusionCandidates {
+    fn new(spec: &Arc<FusionSpec>) -> FusionCandidates {
+        FusionCandidates {
             spec: spec.clone(),
             documents: HashMap::new(),
-            places: vec![PlaceInOrder::default(); spec.pipelines.len()],
+            rank_counters: vec![RankCounter::default(); spec.pipelines.len()],
             memory: StageMemory::new(&spec.constants.workspace),
         }
     }
@@ -199,11 +204,11 @@ impl Gathered {
     /// Records a document emitted by the input pipeline at index `at`.
     fn add(&mut self, at: usize, row: PipelineRow<'_>) -> Result<Flow> {
         let order = &self.spec.constants.order;
-        let mark = match (self.spec.scoring.goes_by_rank(), self.places.get_mut(at)) {
-            (true, Some(place)) => {
+        let mark = match (self.spec.scoring.is_rank_based(), self.rank_counters.get_mut(at)) {
+            (true, Some(counter)) => {
                 let mut key = Vec::new();
                 append_key(&mut key, row.meta.get("sortKey").unwrap_or(RawValue::Null), order);
-                place.next(key) as f64
+                counter.next(key) as f64
             }
             _ => row.meta.get("score").and_then(Number::from_raw).map_or(0.0, Number::to_f64),
         };
@@ -213,10 +218,13 @@ impl Gathered {
         let document = match self.documents.entry(id) {
             Entry::Occupied(known) => known.into_mut(),
             Entry::Vacant(new) => {
-                let row = KeptRow::from(PipelineRow::from(row.doc));
-                let marks = vec![None; self.places.len()];
-                bytes = new.key().len() + row.len() + size_of_val(&marks[..]) + size_of::<Marked>();
-                new.insert(Marked { row, marks })
+                let row = OwnedPipelineRow::from(PipelineRow::from(row.doc));
+                let marks = vec![None; self.rank_counters.len()];
+                bytes = new.key().len()
+                    + row.len()
+                    + size_of_val(&marks[..])
+                    + size_of::<FusionCandidate>();
+                new.insert(FusionCandidate { row, marks })
             }
         };
         if let Some(known) = document.marks.get_mut(at) {
@@ -229,13 +237,13 @@ impl Gathered {
                 let not_allowed = || {
                     format!("{name} used too much memory and did not opt in to external sorting.")
                 };
-                Err(self.memory.refusal(full, name, disk, not_allowed))
+                Err(self.memory.limit_error(full, name, disk, not_allowed))
             }
         }
     }
 }
 
-impl PlaceInOrder {
+impl RankCounter {
     /// Returns the rank of the next document. Documents with equal sort keys share a rank.
     fn next(&mut self, key: Vec<u8>) -> u64 {
         self.documents = self.documents.saturating_add(1);

@@ -3,14 +3,14 @@
 use super::scoring::{Combination, Normalization, Scoring};
 use super::{Fusion, FusionSpec, RankedPipeline};
 use crate::Constants;
-use crate::context::details::RowDetail;
+use crate::context::metadata::MetadataKind;
 use crate::document::field_path;
 use crate::expression::Expression;
 use crate::filter::Filter;
 use crate::limits::interruption::checkpoint;
-use crate::pipeline::inner::within;
 use crate::pipeline::parse::{single_field, stage_options, unrecognized};
 use crate::pipeline::stage::{StageKind, StageSpec};
+use crate::pipeline::sub_pipeline::nested_constants;
 use crate::pipeline::{Pipeline, table};
 use memchr::memmem;
 use quire_bson::{DocBuilder, FieldReader, Number, RawDoc, RawValue, fields};
@@ -27,21 +27,21 @@ const RANKED_SOURCES: &[&str] = &["$geoNear", "$search", "$vectorSearch"];
 const FUSIONS: &[&str] = &["$rankFusion", "$scoreFusion"];
 
 /// MongoDB's error codes for invalid input pipelines, which differ between the two fusion stages.
-struct Refusals {
+struct FusionErrorCodes {
     empty: i32,
     nested: i32,
     unordered: (i32, &'static str),
     not_selecting: i32,
 }
 
-const OF_RANKS: Refusals = Refusals {
+const RANK_FUSION_ERRORS: FusionErrorCodes = FusionErrorCodes {
     empty: 9_834_300,
     nested: 10_473_002,
     unordered: (9_191_100, "a $sort, or begin with a stage that ranks documents"),
     not_selecting: 9_191_103,
 };
 
-const OF_SCORES: Refusals = Refusals {
+const SCORE_FUSION_ERRORS: FusionErrorCodes = FusionErrorCodes {
     empty: 9_402_503,
     nested: 10_473_003,
     unordered: (9_402_500, "a $score, or begin with a stage that scores documents"),
@@ -49,24 +49,24 @@ const OF_SCORES: Refusals = Refusals {
 };
 
 /// The options common to `$rankFusion` and `$scoreFusion`.
-struct Written<'a> {
+struct FusionOptions<'a> {
     input: FieldReader<'a>,
     combination: Option<RawDoc<'a>>,
-    tells_details: bool,
+    score_details: bool,
 }
 
-impl<'a> Written<'a> {
-    fn read(name: &'static str, spec: RawValue<'a>) -> Result<Written<'a>> {
+impl<'a> FusionOptions<'a> {
+    fn read(name: &'static str, spec: RawValue<'a>) -> Result<FusionOptions<'a>> {
         let mut options = stage_options(name, spec)?;
         let input = options.optional_doc("input")?;
         let combination = options.optional_doc("combination")?;
-        let tells_details = options.optional_bool("scoreDetails")?.unwrap_or(false);
+        let score_details = options.optional_bool("scoreDetails")?.unwrap_or(false);
         options.finish()?;
         let input = input.ok_or_else(|| fields::missing(&format!("{name}.input")))?;
-        Ok(Written {
+        Ok(FusionOptions {
             input: FieldReader::without_duplicate_check("input", input),
             combination,
-            tells_details,
+            score_details,
         })
     }
 }
@@ -76,7 +76,7 @@ pub(in crate::pipeline) fn parse_rank_fusion(
     spec: RawValue<'_>,
     constants: &Arc<Constants>,
 ) -> Result<Vec<StageSpec>> {
-    let Written { mut input, combination, tells_details } = Written::read(name, spec)?;
+    let FusionOptions { mut input, combination, score_details } = FusionOptions::read(name, spec)?;
     let pipelines = input.optional_doc("pipelines")?;
     input.finish()?;
     let pipelines = pipelines.ok_or_else(|| fields::missing("input.pipelines"))?;
@@ -89,12 +89,12 @@ pub(in crate::pipeline) fn parse_rank_fusion(
             weights.ok_or_else(|| fields::missing("combination.weights"))?
         }
     };
-    let pipelines = read_pipelines(name, pipelines, &OF_RANKS, constants)?;
+    let pipelines = read_pipelines(name, pipelines, &RANK_FUSION_ERRORS, constants)?;
     let parsed = FusionSpec {
         name,
-        pipelines: weigh(pipelines, weights)?,
+        pipelines: apply_weights(pipelines, weights)?,
         scoring: Scoring::Ranks,
-        tells_details,
+        score_details,
         constants: constants.clone(),
     };
     stages(spec, parsed)
@@ -105,13 +105,13 @@ pub(in crate::pipeline) fn parse_score_fusion(
     spec: RawValue<'_>,
     constants: &Arc<Constants>,
 ) -> Result<Vec<StageSpec>> {
-    let Written { mut input, combination, tells_details } = Written::read(name, spec)?;
+    let FusionOptions { mut input, combination, score_details } = FusionOptions::read(name, spec)?;
     let pipelines = input.optional_doc("pipelines")?;
     let normalization = normalization(&mut input)?;
     input.finish()?;
     let pipelines = pipelines.ok_or_else(|| fields::missing("input.pipelines"))?;
     let normalization = normalization.ok_or_else(|| fields::missing("input.normalization"))?;
-    let pipelines = read_pipelines(name, pipelines, &OF_SCORES, constants)?;
+    let pipelines = read_pipelines(name, pipelines, &SCORE_FUSION_ERRORS, constants)?;
     let mut combination =
         FieldReader::without_duplicate_check("combination", combination.unwrap_or(RawDoc::EMPTY));
     let weights = combination.optional_doc("weights")?;
@@ -138,9 +138,9 @@ pub(in crate::pipeline) fn parse_score_fusion(
     };
     let parsed = FusionSpec {
         name,
-        pipelines: weigh(pipelines, weights.unwrap_or(RawDoc::EMPTY))?,
+        pipelines: apply_weights(pipelines, weights.unwrap_or(RawDoc::EMPTY))?,
         scoring: Scoring::Scores(normalization, combination),
-        tells_details,
+        score_details,
         constants: constants.clone(),
     };
     stages(spec, parsed)
@@ -160,7 +160,7 @@ fn unknown_value(field: &str, value: &str) -> CommandError {
 }
 
 /// Parses the `weight` of `$score`, which must be in `[0, 1]` and defaults to 1.
-pub(super) fn between_0_and_1(weight: Option<RawValue<'_>>) -> Result<f64> {
+pub(super) fn parse_score_weight(weight: Option<RawValue<'_>>) -> Result<f64> {
     let Some(weight) = weight else { return Ok(1.0) };
     let Some(number) = Number::from_raw(weight).map(Number::to_f64) else {
         let text = format!("'weight' must be a number, not {}", weight.type_name());
@@ -177,7 +177,7 @@ pub(super) fn between_0_and_1(weight: Option<RawValue<'_>>) -> Result<f64> {
 /// Returns the fusion stage, preceded where possible by the `$or` of the input pipelines' leading
 /// filters so that the scan can use indexes.
 fn stages(spec: RawValue<'_>, parsed: FusionSpec) -> Result<Vec<StageSpec>> {
-    parsed.constants.details.add(RowDetail::Score);
+    parsed.constants.metadata.add(MetadataKind::Score);
     let filter = common_filter(&parsed)?;
     let fusion = StageSpec::new(parsed.name, spec, StageKind::other(Fusion(Arc::new(parsed))));
     Ok(filter.into_iter().chain([fusion]).collect())
@@ -209,7 +209,7 @@ fn is_random(filter: RawDoc<'_>) -> bool {
 fn read_pipelines(
     fusion: &'static str,
     pipelines: RawDoc<'_>,
-    refusals: &Refusals,
+    codes: &FusionErrorCodes,
     constants: &Arc<Constants>,
 ) -> Result<Vec<RankedPipeline>> {
     let mut written = Vec::new();
@@ -228,19 +228,19 @@ fn read_pipelines(
     }
     written.sort_by_key(|(name, _)| *name);
     let stages = written.iter().map(|(_, stages)| stages.count().max(1)).sum();
-    let inner = Arc::new(within(constants, stages)?);
-    inner.details.add(RowDetail::SortKey);
+    let inner = Arc::new(nested_constants(constants, stages)?);
+    inner.metadata.add(MetadataKind::SortKey);
     let parsed = written.into_iter().map(|(name, stages)| {
         checkpoint()?;
         field_path::check_name(name)?;
-        check_stages(fusion, stages, refusals)?;
+        check_stages(fusion, stages, codes)?;
         let stages = Pipeline::parse(stages, &inner)?.optimised()?;
         Ok(RankedPipeline { name: name.to_owned(), weight: 1.0, stages })
     });
     let parsed = parsed.collect::<Result<_>>()?;
-    for detail in [RowDetail::RecordId, RowDetail::IndexKey] {
-        if inner.details.has(detail) {
-            constants.details.add(detail);
+    for detail in [MetadataKind::RecordId, MetadataKind::IndexKey] {
+        if inner.metadata.has(detail) {
+            constants.metadata.add(detail);
         }
     }
     Ok(parsed)
@@ -251,8 +251,8 @@ fn wrong_type(pipeline: &str, found: RawValue<'_>, expected: &str) -> CommandErr
 }
 
 /// Rejects an input pipeline that modifies documents or does not rank them.
-fn check_stages(fusion: &'static str, stages: RawDoc<'_>, refusals: &Refusals) -> Result<()> {
-    let refuse = |number, text: String| Err(CommandError::location(number, text));
+fn check_stages(fusion: &'static str, stages: RawDoc<'_>, codes: &FusionErrorCodes) -> Result<()> {
+    let reject = |number, text: String| Err(CommandError::location(number, text));
     let names = stages.iter().map(|stage| {
         let (name, operand) = single_field(stage.value())?;
         table::find(name).ok_or_else(|| unrecognized(name))?;
@@ -260,21 +260,24 @@ fn check_stages(fusion: &'static str, stages: RawDoc<'_>, refusals: &Refusals) -
     });
     let names: Vec<_> = names.collect::<Result<_>>()?;
     let Some((first, _)) = names.first() else {
-        return refuse(refusals.empty, format!("An input pipeline of {fusion} cannot be empty"));
+        return reject(codes.empty, format!("An input pipeline of {fusion} cannot be empty"));
     };
     if let Some(at) = names.iter().position(|(name, _)| FUSIONS.contains(name)) {
-        let code = if at == 0 { refusals.nested } else { 10_170_100 };
-        return refuse(code, format!("An input pipeline of {fusion} cannot contain $rankFusion or $scoreFusion"));
+        let code = if at == 0 { codes.nested } else { 10_170_100 };
+        return reject(
+            code,
+            format!("An input pipeline of {fusion} cannot contain $rankFusion or $scoreFusion"),
+        );
     }
     let by_scores = fusion == "$scoreFusion";
     if !by_scores && names.iter().any(|(name, _)| *name == "$score") {
         let text = format!("An input pipeline of {fusion} cannot have a $score");
-        return refuse(10_614_800, text);
+        return reject(10_614_800, text);
     }
     let orders = if by_scores { "$score" } else { "$sort" };
     if !RANKED_SOURCES.contains(first) && names.iter().all(|(name, _)| *name != orders) {
-        let (code, wanted) = refusals.unordered;
-        return refuse(code, format!("An input pipeline of {fusion} must have {wanted}"));
+        let (code, wanted) = codes.unordered;
+        return reject(code, format!("An input pipeline of {fusion} must have {wanted}"));
     }
     let changes = |(name, operand): &&(&str, RawValue<'_>)| {
         let adds = |field: &str| operand.as_document().is_some_and(|it| it.get(field).is_some());
@@ -283,8 +286,8 @@ fn check_stages(fusion: &'static str, stages: RawDoc<'_>, refusals: &Refusals) -
     };
     match names.iter().find(changes) {
         None => Ok(()),
-        Some((name, _)) => refuse(
-            refusals.not_selecting,
+        Some((name, _)) => reject(
+            codes.not_selecting,
             format!(
                 "An input pipeline of {fusion} may only select and sort documents, so {name} is \
                  not allowed"
@@ -294,10 +297,13 @@ fn check_stages(fusion: &'static str, stages: RawDoc<'_>, refusals: &Refusals) -
 }
 
 /// Assigns weights to the input pipelines. The default weight is 1.
-fn weigh(mut pipelines: Vec<RankedPipeline>, weights: RawDoc<'_>) -> Result<Vec<RankedPipeline>> {
-    let refuse = |number, text: String| Err(CommandError::location(number, text));
+fn apply_weights(
+    mut pipelines: Vec<RankedPipeline>,
+    weights: RawDoc<'_>,
+) -> Result<Vec<RankedPipeline>> {
+    let reject = |number, text: String| Err(CommandError::location(number, text));
     if weights.count() > pipelines.len() {
-        return refuse(9_460_301, "There are more weights than input pipelines".to_owned());
+        return reject(9_460_301, "There are more weights than input pipelines".to_owned());
     }
     for weight in weights {
         let name = weight.key();
@@ -305,14 +311,14 @@ fn weigh(mut pipelines: Vec<RankedPipeline>, weights: RawDoc<'_>) -> Result<Vec<
             return Err(wrong_type(name, weight.value(), "number"));
         };
         if number.is_nan() || number < 0.0 {
-            return refuse(
+            return reject(
                 9_460_300,
                 format!("The weight of '{name}' must be a non-negative number, but found {number}"),
             );
         }
         match pipelines.iter_mut().find(|pipeline| pipeline.name == name) {
             Some(pipeline) => pipeline.weight = number,
-            None => return refuse(9_967_500, format!("No input pipeline has the name '{name}'")),
+            None => return reject(9_967_500, format!("No input pipeline has the name '{name}'")),
         }
     }
     Ok(pipelines)

@@ -1,17 +1,17 @@
 //! The `$score` stage, which computes a score for each document and stores it as metadata.
 
-use super::parse::{between_0_and_1, normalization};
+use super::parse::{normalization, parse_score_weight};
 use super::scoring::{Normalization, number};
 use crate::Constants;
-use crate::context::details::RowDetail;
+use crate::context::metadata::MetadataKind;
 use crate::document::field_set::FieldSet;
 use crate::document::row::{Flow, PipelineRow};
 use crate::expression::{Env, Expression, Variables};
-use crate::pipeline::flow::{EVERYTHING, Output, Stage, StageStep};
+use crate::pipeline::flow::{ALL_ROWS, Output, Stage, StageStep};
 use crate::pipeline::foreign::ForeignCollections;
 use crate::pipeline::parse::stage_options;
 use crate::pipeline::sorter::Sorter;
-use crate::pipeline::stage::{Definition, Rows, StageKind, StageSpec};
+use crate::pipeline::stage::{RowMapping, StageDefinition, StageKind, StageSpec};
 use quire_bson::{Bson, Number, RawValue, ScratchBuffer, fields};
 use quire_errors::Result;
 use std::sync::Arc;
@@ -22,14 +22,14 @@ struct ScoreSpec {
     written: Bson,
     normalization: Normalization,
     weight: f64,
-    tells_details: bool,
+    score_details: bool,
     constants: Arc<Constants>,
 }
 
 #[derive(Debug)]
 struct Score(Arc<ScoreSpec>);
 
-impl Definition for Score {
+impl StageDefinition for Score {
     fn start(&self, variables: &Variables) -> Box<dyn Stage> {
         // All sort keys are empty, so the sorter only buffers the documents in input order.
         let all = || Sorter::new("$score", None, &self.0.constants.workspace);
@@ -38,15 +38,15 @@ impl Definition for Score {
             spec: self.0.clone(),
             variables: variables.clone(),
             bounds: (f64::INFINITY, f64::NEG_INFINITY),
-            waiting: waits.then(all),
-            known: ScratchBuffer::default(),
+            buffered: waits.then(all),
+            metadata: ScratchBuffer::default(),
         })
     }
 
-    fn rows(&self) -> Rows {
+    fn rows(&self) -> RowMapping {
         match self.0.normalization {
-            Normalization::MinMaxScaler => Rows::OfSeveral,
-            Normalization::None | Normalization::Sigmoid => Rows::OneToOne,
+            Normalization::MinMaxScaler => RowMapping::Blocking,
+            Normalization::None | Normalization::Sigmoid => RowMapping::OneToOne,
         }
     }
 
@@ -63,58 +63,65 @@ struct Running {
     /// The minimum and maximum score so far.
     bounds: (f64, f64),
     /// Buffers all documents for `minMaxScaler`, which needs the global score bounds.
-    waiting: Option<Sorter>,
-    known: ScratchBuffer,
+    buffered: Option<Sorter>,
+    metadata: ScratchBuffer,
 }
 
 /// The metadata field that holds the raw score until it can be normalised.
 const RAW: &str = "score";
 
 impl Stage for Running {
-    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
+    fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let score = self.spec.score.evaluate(Env::new(row, &self.variables))?;
         let score = number(score.as_ref(), "score")?;
-        let Some(waiting) = &mut self.waiting else {
-            return Ok(StageStep::Row(self.spec.tell(row, score, self.bounds, &mut self.known)));
+        let Some(buffered) = &mut self.buffered else {
+            return Ok(StageStep::Row(self.spec.with_score(
+                row,
+                score,
+                self.bounds,
+                &mut self.metadata,
+            )));
         };
         let (least, most) = self.bounds;
         self.bounds = (least.min(score), most.max(score));
-        let row = row.telling(&[RAW], &mut self.known, |known| _ = known.append_f64(RAW, score));
-        waiting.add(&[], row).map(|()| StageStep::NoRow(Flow::More))
+        let row = row.with_metadata(&[RAW], &mut self.metadata, |metadata| {
+            _ = metadata.append_f64(RAW, score)
+        });
+        buffered.add(&[], row).map(|()| StageStep::NoRow(Flow::More))
     }
 
     fn finish(&mut self, output: &mut dyn Output, _: &mut dyn ForeignCollections) -> Result<Flow> {
-        let Some(waiting) = &mut self.waiting else { return Ok(Flow::More) };
-        waiting.finish(&mut |row: PipelineRow<'_>| {
+        let Some(buffered) = &mut self.buffered else { return Ok(Flow::More) };
+        buffered.finish(&mut |row: PipelineRow<'_>| {
             let score = row.meta.get(RAW).and_then(Number::from_raw).map_or(0.0, Number::to_f64);
-            output.take(self.spec.tell(row, score, self.bounds, &mut self.known))
+            output.push(self.spec.with_score(row, score, self.bounds, &mut self.metadata))
         })
     }
 
-    fn rest(&mut self) -> usize {
-        self.waiting.as_mut().map_or(0, Sorter::rest)
+    fn on_idle(&mut self) -> usize {
+        self.buffered.as_mut().map_or(0, Sorter::on_idle)
     }
 
-    fn needs(&self, wanted: u64) -> u64 {
-        if self.waiting.is_some() { EVERYTHING } else { wanted }
+    fn input_needed(&self, wanted: u64) -> u64 {
+        if self.buffered.is_some() { ALL_ROWS } else { wanted }
     }
 }
 
 impl ScoreSpec {
-    fn tell<'s>(
+    fn with_score<'s>(
         &self,
         row: PipelineRow<'s>,
         raw: f64,
         bounds: (f64, f64),
-        known: &'s mut ScratchBuffer,
+        metadata: &'s mut ScratchBuffer,
     ) -> PipelineRow<'s> {
         let score = self.normalization.apply(raw, self.weight, bounds);
-        row.telling(&["score", "scoreDetails"], known, |known| {
-            known.append_f64("score", score);
-            if !self.tells_details {
+        row.with_metadata(&["score", "scoreDetails"], metadata, |metadata| {
+            metadata.append_f64("score", score);
+            if !self.score_details {
                 return;
             }
-            known.append_with("scoreDetails", |details| {
+            metadata.append_with("scoreDetails", |details| {
                 details.append_f64("value", score);
                 details.append_str("description", DESCRIPTION);
                 details.append_f64("rawScore", raw);
@@ -138,8 +145,8 @@ pub(in crate::pipeline) fn parse(
     let mut options = stage_options(name, spec)?;
     let score = options.optional_value("score");
     let normalization = normalization(&mut options)?.unwrap_or_default();
-    let weight = between_0_and_1(options.optional_value("weight"))?;
-    let tells_details = options.optional_bool("scoreDetails")?.unwrap_or(false);
+    let weight = parse_score_weight(options.optional_value("weight"))?;
+    let score_details = options.optional_bool("scoreDetails")?.unwrap_or(false);
     options.finish()?;
     let score = score.ok_or_else(|| fields::missing(&format!("{name}.score")))?;
     let definition = ScoreSpec {
@@ -147,9 +154,9 @@ pub(in crate::pipeline) fn parse(
         written: score.to_bson(),
         normalization,
         weight,
-        tells_details,
+        score_details,
         constants: constants.clone(),
     };
-    constants.details.add(RowDetail::Score);
+    constants.metadata.add(MetadataKind::Score);
     Ok(vec![StageSpec::new(name, spec, StageKind::other(Score(Arc::new(definition))))])
 }

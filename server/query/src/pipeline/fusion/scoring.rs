@@ -2,7 +2,7 @@
 //! `scoreDetails`.
 
 use super::RankedPipeline;
-use crate::document::row::{KeptRow, PipelineRow};
+use crate::document::row::{OwnedPipelineRow, PipelineRow};
 use crate::expression::{Env, Expression, Variables};
 use quire_bson::{Bson, DocBuilder, Number, RawDoc};
 use quire_errors::{CommandError, Result};
@@ -38,7 +38,7 @@ pub(super) enum Combination {
 
 pub(super) struct Scored {
     pub(super) id: Vec<u8>,
-    pub(super) row: KeptRow,
+    pub(super) row: OwnedPipelineRow,
     pub(super) score: f64,
     /// The rank or raw score from each input pipeline; `shares` holds their weighted contributions.
     marks: Vec<Option<f64>>,
@@ -86,14 +86,14 @@ impl Normalization {
 }
 
 impl Scoring {
-    pub(super) fn goes_by_rank(&self) -> bool {
+    pub(super) fn is_rank_based(&self) -> bool {
         matches!(self, Scoring::Ranks)
     }
 
     pub(super) fn score(
         &self,
         pipelines: &[RankedPipeline],
-        documents: impl Iterator<Item = (Vec<u8>, KeptRow, Vec<Option<f64>>)>,
+        documents: impl Iterator<Item = (Vec<u8>, OwnedPipelineRow, Vec<Option<f64>>)>,
         variables: &Variables,
     ) -> Result<Vec<Scored>> {
         let documents: Vec<_> = documents.collect();
@@ -149,11 +149,11 @@ impl Scoring {
             Scoring::Scores(normalization, combination) => {
                 details.append_str("description", BY_SCORES);
                 details.append_str("normalization", normalization.name());
-                details.append_with("combination", |shown| match combination {
-                    Combination::Average => _ = shown.append_str("method", "average"),
+                details.append_with("combination", |out| match combination {
+                    Combination::Average => _ = out.append_str("method", "average"),
                     Combination::By(_, written) => {
-                        shown.append_str("method", "custom expression");
-                        shown.append_bson("expression", written);
+                        out.append_str("method", "custom expression");
+                        out.append_bson("expression", written);
                     }
                 });
             }
@@ -171,23 +171,23 @@ impl Scoring {
         pipeline: &RankedPipeline,
         mark: Option<f64>,
         share: f64,
-        shown: &mut DocBuilder,
+        out: &mut DocBuilder,
     ) {
-        shown.append_str("inputPipelineName", &pipeline.name);
+        out.append_str("inputPipelineName", &pipeline.name);
         match (self, mark) {
             (Scoring::Ranks, None) => {
-                shown.append_str("rank", "NA");
+                out.append_str("rank", "NA");
             }
             (Scoring::Ranks, Some(rank)) => {
-                shown.append_i32("rank", rank as i32);
-                shown.append_f64("weight", pipeline.weight);
+                out.append_i32("rank", rank as i32);
+                out.append_f64("weight", pipeline.weight);
             }
             (Scoring::Scores(..), mark) => {
-                shown.append_f64("inputPipelineRawScore", mark.unwrap_or(0.0));
-                shown.append_f64("weight", pipeline.weight).append_f64("value", share);
+                out.append_f64("inputPipelineRawScore", mark.unwrap_or(0.0));
+                out.append_f64("weight", pipeline.weight).append_f64("value", share);
             }
         }
-        shown.append_array("details", |_| {});
+        out.append_array("details", |_| {});
     }
 }
 

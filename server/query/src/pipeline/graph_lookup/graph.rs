@@ -3,8 +3,8 @@
 //! Documents and edge values are interned as integer ids, so that many traversals can share the
 //! graph cheaply.
 
-use super::super::memory::{Full, StageMemory};
-use super::super::value_search::{JoinKey, ValueSearch, join_key, show_items};
+use super::super::memory::{MemoryLimitHit, StageMemory};
+use super::super::value_search::{JoinKey, ValueSearch, join_key, visit_join_values};
 use crate::Constants;
 use crate::document::path::{FieldPath, LeafArrays};
 use hashbrown::HashMap;
@@ -17,7 +17,7 @@ use std::ops::Range;
 /// Estimated memory overhead per document or value.
 const ENTRY_BYTES: usize = 96;
 
-type Numbers = SmallVec<[usize; 2]>;
+type IdList = SmallVec<[usize; 2]>;
 
 /// The `connectFromField` and `connectToField` paths.
 #[derive(Debug)]
@@ -29,7 +29,7 @@ pub(super) struct Edges {
 struct Node {
     doc: DocBuf,
     /// Ids of the document's `connectFromField` values.
-    next: Numbers,
+    next: IdList,
 }
 
 pub(super) struct Graph {
@@ -37,20 +37,20 @@ pub(super) struct Graph {
     by_id: HashMap<JoinKey, usize>,
     values: HashMap<JoinKey, usize>,
     /// For each value id, the documents whose `connectToField` matches it.
-    found: Vec<Numbers>,
+    found: Vec<IdList>,
     /// Values that have not been queried yet.
-    unknown: ValueSearch,
+    unqueried: ValueSearch,
     /// Ids of the values in the most recent query.
     searched: Range<usize>,
     /// True if the whole collection is loaded instead of queried by value.
-    is_whole: bool,
+    is_full_scan: bool,
     /// True once the whole collection has been loaded.
     is_complete: bool,
     order: ValueOrder,
     /// Scratch buffer for encoding keys.
     scratch: Vec<u8>,
     memory: StageMemory,
-    full: Option<Full>,
+    full: Option<MemoryLimitHit>,
 }
 
 impl Graph {
@@ -60,9 +60,9 @@ impl Graph {
             by_id: HashMap::new(),
             values: HashMap::new(),
             found: Vec::new(),
-            unknown: ValueSearch::new(),
+            unqueried: ValueSearch::new(),
             searched: 0..0,
-            is_whole: false,
+            is_full_scan: false,
             is_complete: false,
             order: constants.order.clone(),
             scratch: Vec::new(),
@@ -71,18 +71,18 @@ impl Graph {
         }
     }
 
-    pub(super) fn is_whole(&self) -> bool {
-        self.is_whole
+    pub(super) fn is_full_scan(&self) -> bool {
+        self.is_full_scan
     }
 
     /// Switches to loading the whole collection.
-    pub(super) fn expect_whole(&mut self) {
-        self.is_whole = true;
+    pub(super) fn start_full_scan(&mut self) {
+        self.is_full_scan = true;
     }
 
     /// Records that the current foreign query is exhausted.
     pub(super) fn complete(&mut self) {
-        self.is_complete = self.is_whole;
+        self.is_complete = self.is_full_scan;
     }
 
     /// Returns the id of a `startWith` value, or `None` if the value is known to match nothing.
@@ -94,10 +94,10 @@ impl Graph {
     }
 
     /// Takes the values to query next, if any.
-    pub(super) fn take_unknown(&mut self) -> Option<ValueSearch> {
-        let unknown = std::mem::replace(&mut self.unknown, ValueSearch::new());
+    pub(super) fn take_unqueried(&mut self) -> Option<ValueSearch> {
+        let unqueried = std::mem::replace(&mut self.unqueried, ValueSearch::new());
         self.searched = self.searched.end..self.found.len();
-        Some(unknown).filter(|unknown| !unknown.is_empty())
+        Some(unqueried).filter(|unqueried| !unqueried.is_empty())
     }
 
     /// Interns a value and returns its id.
@@ -107,11 +107,11 @@ impl Graph {
             return *known;
         }
         let number = self.found.len();
-        self.hold(key.len() + value_bytes(value) + ENTRY_BYTES);
+        self.charge(key.len() + value_bytes(value) + ENTRY_BYTES);
         self.values.insert(key, number);
-        self.found.push(Numbers::new());
-        if !self.is_whole {
-            self.unknown.add(value);
+        self.found.push(IdList::new());
+        if !self.is_full_scan {
+            self.unqueried.add(value);
         }
         number
     }
@@ -120,16 +120,16 @@ impl Graph {
     /// deduplication requires.
     pub(super) fn add(&mut self, edges: &Edges, doc: RawDoc<'_>) -> bool {
         let Some(id) = doc.get("_id") else { return false };
-        let mut led_by = Numbers::new();
+        let mut incoming_edge = IdList::new();
         let mut visit = |value: Option<RawValue<'_>>, _| {
             // A missing `connectToField` does not match null.
             if let Some(value) = value.filter(|value| !matches!(value, RawValue::Undefined)) {
-                led_by.extend(self.led_by(value));
+                incoming_edge.extend(self.incoming_edge(value));
             }
             Ok::<_, Infallible>(false)
         };
         let Ok(_) = edges.to.any(doc, LeafArrays::Items, &mut visit);
-        if led_by.is_empty() {
+        if incoming_edge.is_empty() {
             return true;
         }
         let id = join_key(&mut self.scratch, id, &ValueOrder::BYTES);
@@ -137,7 +137,7 @@ impl Graph {
             Some(known) => *known,
             None => self.add_node(edges, id, doc),
         };
-        for value in led_by {
+        for value in incoming_edge {
             if let Some(found) = self.found.get_mut(value).filter(|it| it.last() != Some(&node)) {
                 found.push(node);
             }
@@ -147,8 +147,8 @@ impl Graph {
 
     /// Returns the id under which to index a document with this `connectToField` value, or `None`
     /// if the value is not part of the current query.
-    fn led_by(&mut self, value: RawValue<'_>) -> Option<usize> {
-        if self.is_whole {
+    fn incoming_edge(&mut self, value: RawValue<'_>) -> Option<usize> {
+        if self.is_full_scan {
             return Some(self.value(value));
         }
         // Other values are handled by an earlier or later query.
@@ -157,10 +157,10 @@ impl Graph {
     }
 
     fn add_node(&mut self, edges: &Edges, id: JoinKey, doc: RawDoc<'_>) -> usize {
-        let mut next = Numbers::new();
-        show_items(&edges.from, doc, &mut |value| next.push(self.value(value)));
+        let mut next = IdList::new();
+        visit_join_values(&edges.from, doc, &mut |value| next.push(self.value(value)));
         let bytes = doc.as_bytes().len() + id.len() + next.len() * size_of::<usize>();
-        self.hold(bytes + ENTRY_BYTES);
+        self.charge(bytes + ENTRY_BYTES);
         let number = self.nodes.len();
         self.nodes.push(Node { doc: DocBuf::from(doc), next });
         self.by_id.insert(id, number);
@@ -169,7 +169,7 @@ impl Graph {
 
     /// Returns the documents that match a value.
     pub(super) fn found(&self, value: usize) -> &[usize] {
-        self.found.get(value).map_or(&[], Numbers::as_slice)
+        self.found.get(value).map_or(&[], IdList::as_slice)
     }
 
     /// Returns the ids of a document's `connectFromField` values.
@@ -182,19 +182,19 @@ impl Graph {
     }
 
     /// Charges memory to the graph, recording a failure if a limit is exceeded.
-    pub(super) fn hold(&mut self, bytes: usize) {
+    pub(super) fn charge(&mut self, bytes: usize) {
         if let Err(full) = self.memory.take(bytes) {
             self.full = Some(full);
         }
     }
 
     /// Returns the memory limit exceeded since the last release, if any.
-    pub(super) fn full(&self) -> Option<Full> {
+    pub(super) fn full(&self) -> Option<MemoryLimitHit> {
         self.full
     }
 
     pub(super) fn release(&mut self, bytes: usize) {
-        self.memory.give_back(bytes);
+        self.memory.release(bytes);
         self.full = None;
     }
 

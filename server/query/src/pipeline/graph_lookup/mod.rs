@@ -18,14 +18,14 @@ pub(super) use parse::parse;
 
 use super::flow::{Output, Stage, StageStep};
 use super::foreign::ForeignCollections;
-use super::gathered_rows::GatheredRows;
-use super::memory::{Full, StageMemory};
+use super::memory::{MemoryLimitHit, StageMemory};
 use super::nested_field::set;
 use super::parsed::Pipeline;
-use super::stage::{Definition, Rows};
+use super::row_batch::LookupRowBatch;
+use super::stage::{RowMapping, StageDefinition};
 use crate::Constants;
 use crate::document::field_set::FieldSet;
-use crate::document::row::{Flow, KeptRow, PipelineRow};
+use crate::document::row::{Flow, OwnedPipelineRow, PipelineRow};
 use crate::expression::{Expression, Variables};
 use graph::Edges;
 use quire_bson::{ArrayBuilder, ScratchBuffer};
@@ -58,20 +58,20 @@ struct Spec {
 #[derive(Debug)]
 struct GraphLookup(Arc<Spec>);
 
-impl Definition for GraphLookup {
+impl StageDefinition for GraphLookup {
     fn start(&self, variables: &Variables) -> Box<dyn Stage> {
         Box::new(Running {
             spec: self.0.clone(),
-            waiting: GatheredRows::new(variables),
+            waiting: LookupRowBatch::new(variables),
             walk: GraphWalk::new(&self.0, variables),
-            shown: ScratchBuffer::default(),
+            scratch: ScratchBuffer::default(),
             with_depth: ScratchBuffer::default(),
             memory: StageMemory::new(&self.0.constants.workspace),
         })
     }
 
-    fn rows(&self) -> Rows {
-        Rows::OneToOne
+    fn rows(&self) -> RowMapping {
+        RowMapping::OneToOne
     }
 
     fn writes(&self) -> FieldSet {
@@ -88,17 +88,17 @@ impl Definition for GraphLookup {
 struct Running {
     spec: Arc<Spec>,
     /// The batch of input rows that are traversed together.
-    waiting: GatheredRows,
+    waiting: LookupRowBatch,
     walk: GraphWalk,
-    shown: ScratchBuffer,
+    scratch: ScratchBuffer,
     with_depth: ScratchBuffer,
     memory: StageMemory,
 }
 
 impl Stage for Running {
-    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
+    fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let bytes = self.waiting.add(|parts| row.append_parts(parts), None);
-        self.hold(bytes)?;
+        self.charge(bytes)?;
         Ok(StageStep::NoRow(self.waiting.flow()))
     }
 
@@ -107,7 +107,7 @@ impl Stage for Running {
         output: &mut dyn Output,
         foreign: &mut dyn ForeignCollections,
     ) -> Result<Flow> {
-        if self.waiting.is_due() { self.give(output, foreign) } else { Ok(Flow::More) }
+        if self.waiting.is_ready() { self.emit_batch(output, foreign) } else { Ok(Flow::More) }
     }
 
     fn finish(
@@ -116,25 +116,25 @@ impl Stage for Running {
         foreign: &mut dyn ForeignCollections,
     ) -> Result<Flow> {
         self.waiting.end();
-        self.give(output, foreign)
+        self.emit_batch(output, foreign)
     }
 
-    fn rest(&mut self) -> usize {
+    fn on_idle(&mut self) -> usize {
         self.memory.used().saturating_add(self.walk.graph().memory().used())
     }
 
-    fn needs(&self, wanted: u64) -> u64 {
+    fn input_needed(&self, wanted: u64) -> u64 {
         wanted
     }
 }
 
 impl Running {
-    fn hold(&mut self, bytes: usize) -> Result<()> {
-        self.memory.take(bytes).map_err(|full| refusal(&self.memory, full))
+    fn charge(&mut self, bytes: usize) -> Result<()> {
+        self.memory.take(bytes).map_err(|full| memory_error(&self.memory, full))
     }
 
     /// Emits the batched rows, each with the documents reachable from it.
-    fn give(
+    fn emit_batch(
         &mut self,
         output: &mut dyn Output,
         foreign: &mut dyn ForeignCollections,
@@ -143,25 +143,25 @@ impl Running {
             if !self.walk.run(&self.waiting, foreign)? {
                 return Ok(Flow::Pause);
             }
-            let first = self.waiting.take_first().map(|first| KeptRow::from(first.row));
-            let (Some(first), Some(way)) = (first, self.walk.take_first()) else { break };
-            let flow = self.show(first.as_row(), &way, output)?;
+            let first = self.waiting.take_first().map(|first| OwnedPipelineRow::from(first.row));
+            let (Some(first), Some(traversal)) = (first, self.walk.take_first()) else { break };
+            let flow = self.emit_row(first.as_row(), &traversal, output)?;
             if flow != Flow::More {
                 return Ok(flow);
             }
         }
-        self.memory.give_back(self.waiting.begin_again());
+        self.memory.release(self.waiting.reset());
         Ok(Flow::More)
     }
 
-    fn show(
+    fn emit_row(
         &mut self,
         row: PipelineRow<'_>,
-        way: &Traversal,
+        traversal: &Traversal,
         output: &mut dyn Output,
     ) -> Result<Flow> {
         let mut found = ArrayBuilder::detached();
-        for (node, depth) in &way.found {
+        for (node, depth) in &traversal.found {
             let doc = self.walk.graph().document(*node);
             found.push_doc(match &self.spec.depth_field {
                 None => doc,
@@ -172,25 +172,25 @@ impl Running {
         }
         let found = found.finish();
         let bytes = found.as_bytes().len();
-        self.hold(bytes)?;
+        self.charge(bytes)?;
         let value = Some((ARRAY, found.as_bytes()));
-        let flow = output.take(row.with(set(&mut self.shown, row.doc, &self.spec.into, value)));
-        self.memory.give_back(bytes);
+        let flow = output.push(row.with(set(&mut self.scratch, row.doc, &self.spec.into, value)));
+        self.memory.release(bytes);
         flow
     }
 }
 
-fn refusal(memory: &StageMemory, full: Full) -> CommandError {
+fn memory_error(memory: &StageMemory, full: MemoryLimitHit) -> CommandError {
     match full {
-        Full::Server => memory.refused_by_server(),
-        Full::Stage => {
+        MemoryLimitHit::Server => memory.server_limit_error(),
+        MemoryLimitHit::Stage => {
             CommandError::location(40099, "$graphLookup reached maximum memory consumption")
         }
     }
 }
 
 impl Spec {
-    fn without_id(&self) -> CommandError {
+    fn missing_id_error(&self) -> CommandError {
         CommandError::location(
             40271,
             format!(

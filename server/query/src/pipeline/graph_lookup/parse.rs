@@ -7,15 +7,15 @@ use crate::document::field_path;
 use crate::document::path::FieldPath;
 use crate::document::render;
 use crate::expression::Expression;
-use crate::pipeline::inner::{self, Inner};
 use crate::pipeline::stage::{StageKind, StageSpec};
+use crate::pipeline::sub_pipeline::{self, SubPipeline};
 use quire_bson::{ArrayBuilder, Number, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use std::sync::Arc;
 
 /// The `$graphLookup` options before validation.
 #[derive(Default)]
-struct Written<'a> {
+struct GraphLookupOptions<'a> {
     into: Option<&'a str>,
     start: Option<RawValue<'a>>,
     connect_from: Option<&'a str>,
@@ -37,32 +37,35 @@ pub(in crate::pipeline) fn parse(
         )));
     };
     let from = read_from(options)?;
-    let written = Written::read(options)?;
-    let (Some(into), Some(start), Some(connect_from), Some(connect_to)) =
-        (written.into, written.start, written.connect_from, written.connect_to)
-    else {
-        return refuse(
+    let parsed_options = GraphLookupOptions::read(options)?;
+    let (Some(into), Some(start), Some(connect_from), Some(connect_to)) = (
+        parsed_options.into,
+        parsed_options.start,
+        parsed_options.connect_from,
+        parsed_options.connect_to,
+    ) else {
+        return reject(
             40105,
             "$graphLookup requires 'from', 'as', 'startWith', 'connectFromField', and \
              'connectToField' to be specified.",
         );
     };
-    let Inner { stages: restrict, constants: inner, .. } =
-        read_restriction(name, written.restrict, constants)?;
+    let SubPipeline { stages: restrict, constants: inner, .. } =
+        read_restriction(name, parsed_options.restrict, constants)?;
     let lookup = Spec {
         from: from.to_owned(),
         into: field_path::names(into)?,
         start: Expression::parse_in_pipeline(start, constants)?,
         edges: Edges { from: path(connect_from)?, to: path(connect_to)? },
-        depth_field: written.depth_field.map(field_path::names).transpose()?,
-        max_depth: written.max_depth.unwrap_or(i64::MAX),
+        depth_field: parsed_options.depth_field.map(field_path::names).transpose()?,
+        max_depth: parsed_options.max_depth.unwrap_or(i64::MAX),
         restrict,
         constants: inner,
     };
     Ok(vec![StageSpec::new(name, spec, StageKind::other(GraphLookup(Arc::new(lookup))))])
 }
 
-fn refuse<T>(number: i32, message: impl Into<String>) -> Result<T> {
+fn reject<T>(number: i32, message: impl Into<String>) -> Result<T> {
     Err(CommandError::location(number, message))
 }
 
@@ -89,47 +92,51 @@ fn read_from(options: RawDoc<'_>) -> Result<&str> {
     }
 }
 
-impl<'a> Written<'a> {
-    fn read(options: RawDoc<'a>) -> Result<Written<'a>> {
-        let mut written = Written::default();
+impl<'a> GraphLookupOptions<'a> {
+    fn read(options: RawDoc<'a>) -> Result<GraphLookupOptions<'a>> {
+        let mut parsed_options = GraphLookupOptions::default();
         for option in options {
             let value = option.value();
             let text = match option.key() {
                 "startWith" => {
-                    written.start = Some(value);
+                    parsed_options.start = Some(value);
                     continue;
                 }
                 "maxDepth" => {
-                    written.max_depth = Some(read_depth(value)?);
+                    parsed_options.max_depth = Some(read_depth(value)?);
                     continue;
                 }
                 "restrictSearchWithMatch" => {
-                    written.restrict = Some(read_filter(value)?);
+                    parsed_options.restrict = Some(read_filter(value)?);
                     continue;
                 }
                 "from" => continue,
-                "as" => &mut written.into,
-                "connectFromField" => &mut written.connect_from,
-                "connectToField" => &mut written.connect_to,
-                "depthField" => &mut written.depth_field,
+                "as" => &mut parsed_options.into,
+                "connectFromField" => &mut parsed_options.connect_from,
+                "connectToField" => &mut parsed_options.connect_to,
+                "depthField" => &mut parsed_options.depth_field,
                 unknown => {
-                    return refuse(40104, format!("Unknown argument to $graphLookup: {unknown}"));
+                    return reject(40104, format!("Unknown argument to $graphLookup: {unknown}"));
                 }
             };
             *text = Some(read_text(option.key(), value)?);
         }
         // An empty string counts as absent, except for `depthField`, where it is an invalid path.
-        for name in [&mut written.into, &mut written.connect_from, &mut written.connect_to] {
+        for name in [
+            &mut parsed_options.into,
+            &mut parsed_options.connect_from,
+            &mut parsed_options.connect_to,
+        ] {
             *name = name.filter(|name| !name.is_empty());
         }
-        Ok(written)
+        Ok(parsed_options)
     }
 }
 
 fn read_text<'a>(name: &str, value: RawValue<'a>) -> Result<&'a str> {
     match value {
         RawValue::String(text) => Ok(text),
-        _ => refuse(
+        _ => reject(
             40103,
             format!("expected string as argument for {name}, found: {}", value.type_name()),
         ),
@@ -138,17 +145,17 @@ fn read_text<'a>(name: &str, value: RawValue<'a>) -> Result<&'a str> {
 
 fn read_depth(depth: RawValue<'_>) -> Result<i64> {
     let Some(number) = Number::from_raw(depth) else {
-        return refuse(
+        return reject(
             40100,
             format!("maxDepth must be numeric, found type: {}", depth.type_name()),
         );
     };
     let whole = number.to_i64_clamped();
     if whole < 0 {
-        return refuse(40101, format!("maxDepth requires a nonnegative argument, found: {whole}"));
+        return reject(40101, format!("maxDepth requires a nonnegative argument, found: {whole}"));
     }
     number.to_exact_i64().map_or_else(
-        || refuse(40102, format!("maxDepth could not be represented as a long long: {whole}")),
+        || reject(40102, format!("maxDepth could not be represented as a long long: {whole}")),
         Ok,
     )
 }
@@ -156,7 +163,7 @@ fn read_depth(depth: RawValue<'_>) -> Result<i64> {
 fn read_filter(filter: RawValue<'_>) -> Result<RawDoc<'_>> {
     match filter {
         RawValue::Document(filter) => Ok(filter),
-        _ => refuse(
+        _ => reject(
             40185,
             format!("restrictSearchWithMatch must be an object, found {}", filter.type_name()),
         ),
@@ -168,14 +175,14 @@ fn read_restriction(
     name: &str,
     filter: Option<RawDoc<'_>>,
     constants: &Arc<Constants>,
-) -> Result<Inner> {
+) -> Result<SubPipeline> {
     let mut stages = ArrayBuilder::detached();
     if let Some(filter) = filter {
         stages.push_with(|stage| {
             stage.append_doc("$match", filter);
         });
     }
-    let parsed = inner::parse(name, 40600, stages.finish().as_raw(), &[], constants);
+    let parsed = sub_pipeline::parse(name, 40600, stages.finish().as_raw(), &[], constants);
     parsed.map_err(|error| match filter {
         None => error,
         Some(_) => {

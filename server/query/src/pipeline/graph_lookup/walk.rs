@@ -5,15 +5,15 @@
 
 use super::graph::Graph;
 use super::traversal::Traversal;
-use super::{Spec, refusal};
+use super::{Spec, memory_error};
 use crate::document::row::{Flow, PipelineRow};
 use crate::expression::{Env, Evaluated, Variables};
 use crate::pipeline::flow::Stopped;
 use crate::pipeline::foreign::{ForeignCollections, ForeignCursor, ForeignQuery, ForeignSource};
-use crate::pipeline::gathered_rows::{GatheredRows, ROWS_MAX};
-use crate::pipeline::memory::Full;
+use crate::pipeline::memory::MemoryLimitHit;
 use crate::pipeline::parsed::Pipeline;
-use crate::pipeline::value_search::{ValueSearch, show_each};
+use crate::pipeline::row_batch::{LookupRowBatch, ROWS_MAX};
+use crate::pipeline::value_search::{ValueSearch, visit_elements};
 use quire_errors::Result;
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -22,11 +22,11 @@ pub(super) struct GraphWalk {
     spec: Arc<Spec>,
     variables: Variables,
     /// The traversals of the leading rows in the batch.
-    ways: VecDeque<Traversal>,
+    traversals: VecDeque<Traversal>,
     /// Maximum number of simultaneous traversals.
-    ways_max: usize,
+    traversals_max: usize,
     /// True while any traversal is unfinished.
-    is_underway: bool,
+    in_progress: bool,
     /// The current depth of all traversals.
     depth: i64,
     graph: Graph,
@@ -41,9 +41,9 @@ impl GraphWalk {
         GraphWalk {
             spec: spec.clone(),
             variables: variables.clone(),
-            ways: VecDeque::new(),
-            ways_max: ROWS_MAX,
-            is_underway: false,
+            traversals: VecDeque::new(),
+            traversals_max: ROWS_MAX,
+            in_progress: false,
             depth: 0,
             graph: Graph::new(&spec.constants),
             cursor: None,
@@ -59,23 +59,23 @@ impl GraphWalk {
     /// the time slice expired first.
     pub(super) fn run(
         &mut self,
-        rows: &GatheredRows,
+        rows: &LookupRowBatch,
         foreign: &mut dyn ForeignCollections,
     ) -> Result<bool> {
-        if self.ways.is_empty() {
-            self.ways_max = self.ways_max.saturating_mul(2).min(ROWS_MAX);
-            self.begin(rows)?;
+        if self.traversals.is_empty() {
+            self.traversals_max = self.traversals_max.saturating_mul(2).min(ROWS_MAX);
+            self.start_traversals(rows)?;
         }
-        while self.is_underway {
+        while self.in_progress {
             if let Some(full) = self.graph.full() {
-                self.make_room(rows, full, false)?;
+                self.restart_with_less_memory(rows, full, false)?;
                 continue;
             }
             if !self.search(rows, foreign)? {
                 return Ok(false);
             }
             match self.step()? {
-                Some(full) => self.make_room(rows, full, false)?,
+                Some(full) => self.restart_with_less_memory(rows, full, false)?,
                 None => self.depth = self.depth.saturating_add(1),
             }
         }
@@ -84,50 +84,50 @@ impl GraphWalk {
 
     /// Removes and returns the first row's traversal.
     pub(super) fn take_first(&mut self) -> Option<Traversal> {
-        let first = self.ways.pop_front()?;
+        let first = self.traversals.pop_front()?;
         self.graph.release(first.held);
         Some(first)
     }
 
-    fn begin(&mut self, rows: &GatheredRows) -> Result<()> {
+    fn start_traversals(&mut self, rows: &LookupRowBatch) -> Result<()> {
         let (spec, variables, graph) = (&self.spec, &self.variables, &mut self.graph);
-        graph.release(self.ways.drain(..).map(|way| way.held).sum());
-        if !graph.is_whole() {
+        graph.release(self.traversals.drain(..).map(|traversal| traversal.held).sum());
+        if !graph.is_full_scan() {
             *graph = Graph::new(&spec.constants);
         }
-        for waiting in rows.iter().take(self.ways_max) {
-            let mut way = Traversal::default();
+        for waiting in rows.iter().take(self.traversals_max) {
+            let mut traversal = Traversal::default();
             match spec.start.look_up(Env::new(waiting.row, variables))? {
                 Evaluated::Missing => {}
-                start => start.look(|start| {
-                    show_each(start, &mut |value| {
+                start => start.with_raw(|start| {
+                    visit_elements(start, &mut |value| {
                         if graph.full().is_none() {
-                            way.next.extend(graph.start(value));
+                            traversal.next.extend(graph.start(value));
                         }
                     });
                 }),
             }
-            self.ways.push_back(way);
+            self.traversals.push_back(traversal);
             if graph.full().is_some() {
                 break;
             }
         }
-        (self.is_underway, self.depth) = (true, 0);
+        (self.in_progress, self.depth) = (true, 0);
         Ok(())
     }
 
     /// Advances every traversal by one level. Returns the memory limit that was exceeded, if any.
-    fn step(&mut self) -> Result<Option<Full>> {
+    fn step(&mut self) -> Result<Option<MemoryLimitHit>> {
         let mut is_any_left = false;
-        for way in &mut self.ways {
-            let grown = way.step(&self.graph, self.depth)?;
-            self.graph.hold(grown);
-            is_any_left |= !way.next.is_empty();
+        for traversal in &mut self.traversals {
+            let grown = traversal.step(&self.graph, self.depth)?;
+            self.graph.charge(grown);
+            is_any_left |= !traversal.next.is_empty();
             if let Some(full) = self.graph.full() {
                 return Ok(Some(full));
             }
         }
-        self.is_underway = is_any_left && self.depth < self.spec.max_depth;
+        self.in_progress = is_any_left && self.depth < self.spec.max_depth;
         Ok(None)
     }
 
@@ -135,21 +135,21 @@ impl GraphWalk {
     /// first.
     fn search(
         &mut self,
-        rows: &GatheredRows,
+        rows: &LookupRowBatch,
         foreign: &mut dyn ForeignCollections,
     ) -> Result<bool> {
         loop {
             let cursor = match self.cursor.take() {
                 Some(cursor) => cursor,
-                None => match self.graph.take_unknown() {
-                    Some(unknown) => self.open(unknown, foreign)?,
+                None => match self.graph.take_unqueried() {
+                    Some(frontier) => self.open(frontier, foreign)?,
                     None => return Ok(true),
                 },
             };
             let (spec, graph) = (&self.spec, &mut self.graph);
             let mut keep = |row: PipelineRow<'_>| {
                 if !graph.add(&spec.edges, row.doc) {
-                    return Err(spec.without_id());
+                    return Err(spec.missing_id_error());
                 }
                 Ok(if graph.full().is_some() { Flow::End } else { Flow::More })
             };
@@ -159,7 +159,7 @@ impl GraphWalk {
                     if stopped != Stopped::End {
                         foreign.close(cursor);
                     }
-                    self.make_room(rows, full, true)?;
+                    self.restart_with_less_memory(rows, full, true)?;
                 }
                 (None, Stopped::End) => {
                     self.graph.complete();
@@ -175,7 +175,7 @@ impl GraphWalk {
 
     fn open(
         &mut self,
-        unknown: ValueSearch,
+        frontier: ValueSearch,
         foreign: &mut dyn ForeignCollections,
     ) -> Result<ForeignCursor> {
         let (spec, variables) = (&self.spec, &self.variables);
@@ -184,30 +184,35 @@ impl GraphWalk {
             pipeline: pipeline.with_variables(variables.clone()),
             constants: &spec.constants,
         };
-        let search = unknown.stages(spec.edges.to.as_str());
+        let search = frontier.stages(spec.edges.to.as_str());
         let search = Pipeline::parse(search.as_raw(), &spec.constants)?;
         let cursor = foreign.open(query(search.then(spec.restrict.clone())))?;
-        if !cursor.scans_everything || self.is_too_large {
+        if !cursor.is_collection_scan || self.is_too_large {
             return Ok(cursor);
         }
         // Without an index every query would scan the collection, so load it once instead.
         foreign.close(cursor);
-        self.graph.expect_whole();
+        self.graph.start_full_scan();
         foreign.open(query(spec.restrict.clone()))
     }
 
     /// Restarts the traversals using less memory, either without caching the whole collection or
     /// with half as many rows.
-    fn make_room(&mut self, rows: &GatheredRows, full: Full, is_reading: bool) -> Result<()> {
-        let ways = self.ways.len();
-        if self.graph.is_whole() && (is_reading || ways < 2) {
+    fn restart_with_less_memory(
+        &mut self,
+        rows: &LookupRowBatch,
+        full: MemoryLimitHit,
+        is_reading: bool,
+    ) -> Result<()> {
+        let traversals = self.traversals.len();
+        if self.graph.is_full_scan() && (is_reading || traversals < 2) {
             self.is_too_large = true;
             self.graph = Graph::new(&self.spec.constants);
-        } else if ways > 1 {
-            self.ways_max = ways / 2;
+        } else if traversals > 1 {
+            self.traversals_max = traversals / 2;
         } else {
-            return Err(refusal(self.graph.memory(), full));
+            return Err(memory_error(self.graph.memory(), full));
         }
-        self.begin(rows)
+        self.start_traversals(rows)
     }
 }

@@ -1,17 +1,17 @@
 //! The table of `$group` accumulators and the parsing of their operands.
 
-use super::elements::KeptElements;
+use super::elements::ElementAccumulator;
 use super::integer_sum::IntegerSum;
-use super::percentile::{self, Gathered};
-use super::picked::{Best, Extremes, First, Last, List, Merged};
-use super::ranked::{End, Ranked};
-use super::reduced::{self, Reduced};
-use super::scripted::Functions;
+use super::js_accumulator::Functions;
+use super::js_reduce::{self, Reduced};
+use super::percentile::{self, PercentileAccumulator};
+use super::selection::{First, Last, List, Merged, MinMax, MinMaxN};
 use super::set::Distinct;
-use super::state::{Kept, OfValue};
+use super::state::{AccumulatorSlot, NumericState};
+use super::top_bottom::{Ranked, TopOrBottom};
 use crate::context::scripts::Script;
 use crate::document::field_set::FieldSet;
-use crate::expression::accumulator::{Average, Deviation, Extreme, Percentiles, Shares};
+use crate::expression::accumulator::{Average, Deviation, Extreme, PercentileRanks, Percentiles};
 use crate::expression::{Env, Expression, Variables, count_of, n_and_input};
 use crate::sort::SortPattern;
 use crate::{Constants, Vocabulary};
@@ -20,8 +20,8 @@ use quire_collation::ValueOrder;
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
-type Start = fn(&ValueOrder) -> Kept;
-type StartWithN = fn(usize, &ValueOrder) -> Kept;
+type Start = fn(&ValueOrder) -> AccumulatorSlot;
+type StartWithN = fn(usize, &ValueOrder) -> AccumulatorSlot;
 
 /// The syntax of an accumulator's operand.
 enum Syntax {
@@ -34,9 +34,9 @@ enum Syntax {
     /// `{input: …, n: …}`
     Counted(StartWithN),
     /// `{sortBy: …, output: …}`
-    Ranked(End),
+    Ranked(TopOrBottom),
     /// `{sortBy: …, output: …, n: …}`
-    RankedN(End),
+    RankedN(TopOrBottom),
     /// `{init: …, accumulate: …, accumulateArgs: …, merge: …, lang: "js"}`
     Scripted,
     /// `{eval: …, data: …}`
@@ -48,40 +48,46 @@ enum Syntax {
 const TABLE: &[(&str, Syntax)] = &[
     ("$_internalJsReduce", Syntax::Reduced),
     ("$accumulator", Syntax::Scripted),
-    ("$addToSet", Syntax::Plain(|order| Kept::other(Distinct::by(order)))),
-    ("$avg", Syntax::Plain(|_| Kept::other(OfValue(Average::default())))),
-    ("$bottom", Syntax::Ranked(End::Bottom)),
-    ("$bottomN", Syntax::RankedN(End::Bottom)),
+    ("$addToSet", Syntax::Plain(|order| AccumulatorSlot::other(Distinct::by(order)))),
+    ("$avg", Syntax::Plain(|_| AccumulatorSlot::other(NumericState(Average::default())))),
+    ("$bottom", Syntax::Ranked(TopOrBottom::Bottom)),
+    ("$bottomN", Syntax::RankedN(TopOrBottom::Bottom)),
     (
         "$concatArrays",
-        Syntax::Since(Vocabulary::Of8_1, |_| {
-            Kept::other(KeptElements::of("$concatArrays", List::all()))
+        Syntax::Since(Vocabulary::V8_1, |_| {
+            AccumulatorSlot::other(ElementAccumulator::of("$concatArrays", List::all()))
         }),
     ),
-    ("$count", Syntax::Empty(|_| Kept::Integers(IntegerSum::default()))),
-    ("$first", Syntax::Plain(|_| Kept::other(First::default()))),
-    ("$firstN", Syntax::Counted(|n, _| Kept::other(List::first(n)))),
-    ("$last", Syntax::Plain(|_| Kept::other(Last::default()))),
-    ("$lastN", Syntax::Counted(|n, _| Kept::other(List::last(n)))),
-    ("$max", Syntax::Plain(|order| Kept::other(Best::of(Extreme::max(order))))),
-    ("$maxN", Syntax::Counted(|n, order| Kept::other(Extremes::largest(n, order)))),
+    ("$count", Syntax::Empty(|_| AccumulatorSlot::Integers(IntegerSum::default()))),
+    ("$first", Syntax::Plain(|_| AccumulatorSlot::other(First::default()))),
+    ("$firstN", Syntax::Counted(|n, _| AccumulatorSlot::other(List::first(n)))),
+    ("$last", Syntax::Plain(|_| AccumulatorSlot::other(Last::default()))),
+    ("$lastN", Syntax::Counted(|n, _| AccumulatorSlot::other(List::last(n)))),
+    ("$max", Syntax::Plain(|order| AccumulatorSlot::other(MinMax::of(Extreme::max(order))))),
+    ("$maxN", Syntax::Counted(|n, order| AccumulatorSlot::other(MinMaxN::largest(n, order)))),
     ("$median", Syntax::Percentile),
-    ("$mergeObjects", Syntax::Plain(|_| Kept::other(Merged::default()))),
-    ("$min", Syntax::Plain(|order| Kept::other(Best::of(Extreme::min(order))))),
-    ("$minN", Syntax::Counted(|n, order| Kept::other(Extremes::smallest(n, order)))),
+    ("$mergeObjects", Syntax::Plain(|_| AccumulatorSlot::other(Merged::default()))),
+    ("$min", Syntax::Plain(|order| AccumulatorSlot::other(MinMax::of(Extreme::min(order))))),
+    ("$minN", Syntax::Counted(|n, order| AccumulatorSlot::other(MinMaxN::smallest(n, order)))),
     ("$percentile", Syntax::Percentile),
-    ("$push", Syntax::Plain(|_| Kept::other(List::all()))),
+    ("$push", Syntax::Plain(|_| AccumulatorSlot::other(List::all()))),
     (
         "$setUnion",
-        Syntax::Since(Vocabulary::Of8_1, |order| {
-            Kept::other(KeptElements::of("$setUnion", Distinct::by(order)))
+        Syntax::Since(Vocabulary::V8_1, |order| {
+            AccumulatorSlot::other(ElementAccumulator::of("$setUnion", Distinct::by(order)))
         }),
     ),
-    ("$stdDevPop", Syntax::Plain(|_| Kept::other(OfValue(Deviation::of_population())))),
-    ("$stdDevSamp", Syntax::Plain(|_| Kept::other(OfValue(Deviation::of_sample())))),
-    ("$sum", Syntax::Plain(|_| Kept::Integers(IntegerSum::default()))),
-    ("$top", Syntax::Ranked(End::Top)),
-    ("$topN", Syntax::RankedN(End::Top)),
+    (
+        "$stdDevPop",
+        Syntax::Plain(|_| AccumulatorSlot::other(NumericState(Deviation::of_population()))),
+    ),
+    (
+        "$stdDevSamp",
+        Syntax::Plain(|_| AccumulatorSlot::other(NumericState(Deviation::of_sample()))),
+    ),
+    ("$sum", Syntax::Plain(|_| AccumulatorSlot::Integers(IntegerSum::default()))),
+    ("$top", Syntax::Ranked(TopOrBottom::Top)),
+    ("$topN", Syntax::RankedN(TopOrBottom::Top)),
 ];
 
 /// Returns the names of all accumulators, for query generators.
@@ -94,17 +100,17 @@ pub fn accumulator_names() -> impl Iterator<Item = &'static str> {
 #[derive(Debug)]
 pub(super) struct Accumulation {
     pub(super) argument: Expression,
-    begin: Begin,
+    init: AccumulatorInit,
 }
 
 #[derive(Debug)]
-enum Begin {
+enum AccumulatorInit {
     Plain(Start),
     Counted(Expression, StartWithN),
-    Ranked(Option<Expression>, SortPattern, End),
+    Ranked(Option<Expression>, SortPattern, TopOrBottom),
     Scripted(Arc<Functions>),
     Reduced(Arc<dyn Script>),
-    Percentile(Shares),
+    Percentile(PercentileRanks),
 }
 
 impl Accumulation {
@@ -115,7 +121,7 @@ impl Accumulation {
         id: &Bson,
         variables: &Variables,
         order: &ValueOrder,
-    ) -> Result<Kept> {
+    ) -> Result<AccumulatorSlot> {
         let root = || match id {
             Bson::Document(id) => DocBuf::from(id),
             _ => DocBuf::new(),
@@ -124,26 +130,30 @@ impl Accumulation {
             let n = n.evaluate(Env::new(root().as_raw(), variables))?;
             count_of(n.as_ref())
         };
-        Ok(match &self.begin {
-            Begin::Plain(start) => start(order),
-            Begin::Counted(n, start) => start(count(n)?, order),
-            Begin::Ranked(n, pattern, end) => {
+        Ok(match &self.init {
+            AccumulatorInit::Plain(start) => start(order),
+            AccumulatorInit::Counted(n, start) => start(count(n)?, order),
+            AccumulatorInit::Ranked(n, pattern, end) => {
                 let n = n.as_ref().map(count).transpose()?;
-                Kept::other(Ranked::new(pattern.clone(), *end, n))
+                AccumulatorSlot::other(Ranked::new(pattern.clone(), *end, n))
             }
-            Begin::Scripted(functions) => {
-                Kept::Other(functions.start(Env::new(root().as_raw(), variables))?)
+            AccumulatorInit::Scripted(functions) => {
+                AccumulatorSlot::Other(functions.start(Env::new(root().as_raw(), variables))?)
             }
-            Begin::Reduced(script) => Kept::other(Reduced::new(script.clone(), id.clone())),
-            Begin::Percentile(shares) => Kept::other(Gathered(Percentiles::of(shares.clone()))),
+            AccumulatorInit::Reduced(script) => {
+                AccumulatorSlot::other(Reduced::new(script.clone(), id.clone()))
+            }
+            AccumulatorInit::Percentile(shares) => {
+                AccumulatorSlot::other(PercentileAccumulator(Percentiles::of(shares.clone())))
+            }
         })
     }
 
     /// Returns the `sortBy` pattern of `$top`, `$bottom` and their N variants. Other accumulators
     /// read only their argument.
     pub(super) fn ranking(&self) -> Option<&SortPattern> {
-        match &self.begin {
-            Begin::Ranked(_, pattern, _) => Some(pattern),
+        match &self.init {
+            AccumulatorInit::Ranked(_, pattern, _) => Some(pattern),
             _ => None,
         }
     }
@@ -165,9 +175,11 @@ impl Accumulation {
     }
 
     /// Returns whether `n` is non-constant and must be evaluated per group.
-    pub(super) fn asks_for_group(&self) -> bool {
-        match &self.begin {
-            Begin::Counted(n, _) | Begin::Ranked(Some(n), ..) => n.as_constant().is_none(),
+    pub(super) fn depends_on_group_key(&self) -> bool {
+        match &self.init {
+            AccumulatorInit::Counted(n, _) | AccumulatorInit::Ranked(Some(n), ..) => {
+                n.as_constant().is_none()
+            }
             _ => false,
         }
     }
@@ -186,18 +198,19 @@ impl Accumulation {
                 format!("The {name} accumulator is a unary operator"),
             ));
         }
-        let is_served = |syntax: &Syntax| match syntax {
+        let is_available = |syntax: &Syntax| match syntax {
             Syntax::Since(since, _) => *since <= constants.vocabulary,
             _ => true,
         };
-        let known = TABLE.iter().find(|(known, syntax)| *known == name && is_served(syntax));
+        let known = TABLE.iter().find(|(known, syntax)| *known == name && is_available(syntax));
         let Some((name, syntax)) = known else {
             return Err(CommandError::location(15952, format!("unknown group operator '{name}'")));
         };
         Ok(match syntax {
-            Syntax::Plain(start) | Syntax::Since(_, start) => {
-                Accumulation { argument: expression(operand)?, begin: Begin::Plain(*start) }
-            }
+            Syntax::Plain(start) | Syntax::Since(_, start) => Accumulation {
+                argument: expression(operand)?,
+                init: AccumulatorInit::Plain(*start),
+            },
             Syntax::Empty(start) => {
                 if !operand.as_document().is_some_and(RawDoc::is_empty) {
                     return Err(CommandError::type_mismatch(format!(
@@ -205,26 +218,26 @@ impl Accumulation {
                     )));
                 }
                 let one = Expression::constant(Bson::Int32(1));
-                Accumulation { argument: one, begin: Begin::Plain(*start) }
+                Accumulation { argument: one, init: AccumulatorInit::Plain(*start) }
             }
             Syntax::Counted(start) => {
                 let [n, input] = n_and_input(name, operand)?;
-                let begin = Begin::Counted(count_expression(n, constants)?, *start);
-                Accumulation { argument: expression(input)?, begin }
+                let init = AccumulatorInit::Counted(count_expression(n, constants)?, *start);
+                Accumulation { argument: expression(input)?, init }
             }
             Syntax::Ranked(end) => ranked(name, operand, *end, false, constants)?,
             Syntax::RankedN(end) => ranked(name, operand, *end, true, constants)?,
             Syntax::Scripted => {
                 let (functions, argument) = Functions::parse(operand, constants)?;
-                Accumulation { argument, begin: Begin::Scripted(Arc::new(functions)) }
+                Accumulation { argument, init: AccumulatorInit::Scripted(Arc::new(functions)) }
             }
             Syntax::Reduced => {
-                let (script, argument) = reduced::parse(operand, constants)?;
-                Accumulation { argument, begin: Begin::Reduced(script) }
+                let (script, argument) = js_reduce::parse(operand, constants)?;
+                Accumulation { argument, init: AccumulatorInit::Reduced(script) }
             }
             Syntax::Percentile => {
                 let (argument, shares) = percentile::parse(name, operand, constants)?;
-                Accumulation { argument, begin: Begin::Percentile(shares) }
+                Accumulation { argument, init: AccumulatorInit::Percentile(shares) }
             }
         })
     }
@@ -236,9 +249,9 @@ pub(in crate::pipeline) struct AccumulatorOptions {
     /// The number of values to return.
     pub(in crate::pipeline) n: Option<Expression>,
     /// The sort pattern, and whether the top or the bottom is kept.
-    pub(in crate::pipeline) ranking: Option<(SortPattern, End)>,
+    pub(in crate::pipeline) ranking: Option<(SortPattern, TopOrBottom)>,
     /// The requested percentiles.
-    pub(in crate::pipeline) shares: Option<Shares>,
+    pub(in crate::pipeline) shares: Option<PercentileRanks>,
 }
 
 /// Parses an accumulator for use outside `$group`, such as in a window function.
@@ -246,12 +259,14 @@ pub(in crate::pipeline) fn accumulator_options(
     accumulator: RawElement<'_>,
     constants: &Arc<Constants>,
 ) -> Result<AccumulatorOptions> {
-    let Accumulation { argument, begin } = Accumulation::parse(accumulator, constants)?;
-    let (n, ranking, shares) = match begin {
-        Begin::Counted(n, _) => (Some(n), None, None),
-        Begin::Ranked(n, pattern, end) => (n, Some((pattern, end)), None),
-        Begin::Percentile(shares) => (None, None, Some(shares)),
-        Begin::Plain(_) | Begin::Scripted(_) | Begin::Reduced(_) => (None, None, None),
+    let Accumulation { argument, init } = Accumulation::parse(accumulator, constants)?;
+    let (n, ranking, shares) = match init {
+        AccumulatorInit::Counted(n, _) => (Some(n), None, None),
+        AccumulatorInit::Ranked(n, pattern, end) => (n, Some((pattern, end)), None),
+        AccumulatorInit::Percentile(shares) => (None, None, Some(shares)),
+        AccumulatorInit::Plain(_) | AccumulatorInit::Scripted(_) | AccumulatorInit::Reduced(_) => {
+            (None, None, None)
+        }
     };
     Ok(AccumulatorOptions { argument, n, ranking, shares })
 }
@@ -268,7 +283,7 @@ fn count_expression(n: RawValue<'_>, constants: &Arc<Constants>) -> Result<Expre
 fn ranked(
     name: &str,
     operand: RawValue<'_>,
-    end: End,
+    end: TopOrBottom,
     counted: bool,
     constants: &Arc<Constants>,
 ) -> Result<Accumulation> {
@@ -299,6 +314,6 @@ fn ranked(
     };
     Ok(Accumulation {
         argument: Expression::parse_in_pipeline(output, constants)?,
-        begin: Begin::Ranked(n, SortPattern::parse(pattern, &constants.order)?, end),
+        init: AccumulatorInit::Ranked(n, SortPattern::parse(pattern, &constants.order)?, end),
     })
 }

@@ -2,7 +2,7 @@
 //! boundary.
 
 use super::ranges::ValueRanges;
-use super::{Id, parse};
+use super::{GroupKey, parse};
 use crate::Constants;
 use crate::document::render;
 use crate::expression::{Expression, show, type_name};
@@ -19,7 +19,7 @@ pub(in crate::pipeline) fn parse_bucket(
     constants: &Arc<Constants>,
 ) -> Result<Vec<StageSpec>> {
     let RawValue::Document(options) = spec else {
-        return refuse(
+        return reject(
             40201,
             format!(
                 "Argument to $bucket stage must be an object, but found type: {}.",
@@ -35,11 +35,11 @@ pub(in crate::pipeline) fn parse_bucket(
             "boundaries" => boundaries = Some(read_boundaries(value, constants)?),
             "default" => default = read_default(value, constants)?,
             "output" => output = Some(read_output(value)?),
-            unknown => return refuse(40197, format!("Unrecognized option to $bucket: {unknown}.")),
+            unknown => return reject(40197, format!("Unrecognized option to $bucket: {unknown}.")),
         }
     }
     let (Some(by), Some(boundaries)) = (by, boundaries) else {
-        return refuse(40198, "$bucket requires 'groupBy' and 'boundaries' to be specified.");
+        return reject(40198, "$bucket requires 'groupBy' and 'boundaries' to be specified.");
     };
     if let Some(default) = &default {
         check_default(default, &boundaries, &constants.order)?;
@@ -54,12 +54,12 @@ pub(in crate::pipeline) fn parse_bucket(
     let mut order = DocBuilder::new();
     order.append_i32("_id", 1);
     let order = order.finish();
-    let mut stages = vec![parse::stage(name, spec, Id::Range(ranges), fields, constants)];
+    let mut stages = vec![parse::stage(name, spec, GroupKey::Range(ranges), fields, constants)];
     stages.extend(sort::parse("$sort", RawValue::Document(order.as_raw()), constants)?);
     Ok(stages)
 }
 
-fn refuse<T>(number: i32, message: impl Into<String>) -> Result<T> {
+fn reject<T>(number: i32, message: impl Into<String>) -> Result<T> {
     Err(CommandError::location(number, message))
 }
 
@@ -67,7 +67,7 @@ fn check_by(by: RawValue<'_>) -> Result<RawValue<'_>> {
     if parse::is_path_or_operator(by) {
         return Ok(by);
     }
-    refuse(
+    reject(
         40202,
         format!(
             "The $bucket 'groupBy' field must be defined as a $-prefixed path or an expression, but \
@@ -86,7 +86,7 @@ fn constant(value: RawValue<'_>, constants: &Arc<Constants>) -> Result<Option<Bs
 
 fn read_boundaries(boundaries: RawValue<'_>, constants: &Arc<Constants>) -> Result<Vec<Bson>> {
     let RawValue::Array(items) = boundaries else {
-        return refuse(
+        return reject(
             40200,
             format!(
                 "The $bucket 'boundaries' field must be an array, but found type: {}.",
@@ -96,7 +96,7 @@ fn read_boundaries(boundaries: RawValue<'_>, constants: &Arc<Constants>) -> Resu
     };
     let read = items.iter().map(|item| match constant(item.value(), constants)? {
         Some(value) => Ok(value),
-        None => refuse(
+        None => reject(
             40191,
             format!(
                 "The $bucket 'boundaries' field must be an array of constant values, but found \
@@ -107,7 +107,7 @@ fn read_boundaries(boundaries: RawValue<'_>, constants: &Arc<Constants>) -> Resu
     });
     let boundaries: Vec<Bson> = read.collect::<Result<_>>()?;
     if boundaries.len() < 2 {
-        return refuse(
+        return reject(
             40192,
             format!(
                 "The $bucket 'boundaries' field must have at least 2 values, but found {} value(s).",
@@ -125,7 +125,7 @@ fn read_boundaries(boundaries: RawValue<'_>, constants: &Arc<Constants>) -> Resu
 
 fn check_ascending(at: usize, lower: &Bson, upper: &Bson, order: &ValueOrder) -> Result<()> {
     if canonical_type(lower) != canonical_type(upper) {
-        return refuse(
+        return reject(
             40193,
             format!(
                 "The 'boundaries' of $bucket must all have the same type. Found \
@@ -138,7 +138,7 @@ fn check_ascending(at: usize, lower: &Bson, upper: &Bson, order: &ValueOrder) ->
     if order.compare_bson(lower, upper).is_lt() {
         return Ok(());
     }
-    refuse(
+    reject(
         40194,
         format!(
             "The 'boundaries' option to $bucket must be sorted, but elements {at} and {} are not in \
@@ -158,7 +158,7 @@ fn read_default(default: RawValue<'_>, constants: &Arc<Constants>) -> Result<Opt
     match constant(default, constants)? {
         Some(Bson::Undefined) => Ok(None),
         Some(value) => Ok(Some(value)),
-        None => refuse(
+        None => reject(
             40195,
             format!(
                 "The $bucket 'default' field must be a constant expression, but found: {}.",
@@ -177,7 +177,7 @@ fn check_default(default: &Bson, boundaries: &[Bson], order: &ValueOrder) -> Res
     if is_outside {
         return Ok(());
     }
-    refuse(
+    reject(
         40199,
         "The $bucket 'default' field must be less than the lowest boundary or greater than or equal to \
          the highest boundary.",
@@ -187,7 +187,7 @@ fn check_default(default: &Bson, boundaries: &[Bson], order: &ValueOrder) -> Res
 fn read_output(output: RawValue<'_>) -> Result<RawDoc<'_>> {
     match output {
         RawValue::Document(fields) => Ok(fields),
-        _ => refuse(
+        _ => reject(
             40196,
             format!(
                 "The $bucket 'output' field must be an object, but found type: {}.",

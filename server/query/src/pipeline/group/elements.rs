@@ -6,18 +6,18 @@ use crate::expression::{Evaluated, Value, show, type_name};
 use quire_bson::{Bson, RawDoc};
 use quire_errors::{CommandError, Result};
 
-pub(super) struct KeptElements<S> {
+pub(super) struct ElementAccumulator<S> {
     name: &'static str,
     into: S,
 }
 
-impl<S: AccumulatorState> KeptElements<S> {
-    pub(super) fn of(name: &'static str, into: S) -> KeptElements<S> {
-        KeptElements { name, into }
+impl<S: AccumulatorState> ElementAccumulator<S> {
+    pub(super) fn of(name: &'static str, into: S) -> ElementAccumulator<S> {
+        ElementAccumulator { name, into }
     }
 }
 
-impl<S: AccumulatorState> AccumulatorState for KeptElements<S> {
+impl<S: AccumulatorState> AccumulatorState for ElementAccumulator<S> {
     fn add(&mut self, doc: RawDoc<'_>, value: Evaluated<'_>) -> Result<Growth> {
         let elements = match value.into_value() {
             None => return Ok(Growth::NONE),
@@ -33,7 +33,7 @@ impl<S: AccumulatorState> AccumulatorState for KeptElements<S> {
         };
         let mut bytes = 0_usize;
         for element in elements {
-            let Growth(more) = self.into.add(doc, Evaluated::Made(element))?;
+            let Growth(more) = self.into.add(doc, Evaluated::Owned(element))?;
             bytes = bytes.saturating_add(more);
         }
         Ok(Growth(bytes))

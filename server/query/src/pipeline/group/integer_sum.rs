@@ -33,7 +33,7 @@ impl IntegerSum {
     }
 
     /// Converts to a general sum that accepts every numeric type.
-    pub(super) fn whole(self) -> Sum {
+    pub(super) fn general(self) -> Sum {
         Sum::of_integers(self.total(), self.has_long())
     }
 
@@ -54,7 +54,7 @@ impl IntegerSum {
 
 #[cfg(test)]
 mod tests {
-    use super::super::state::{AccumulatorState, Kept};
+    use super::super::state::{AccumulatorSlot, AccumulatorState};
     use super::IntegerSum;
     use crate::expression::accumulator::Sum;
     use crate::expression::{Env, Expression, Variables};
@@ -95,30 +95,30 @@ mod tests {
             numbers in numbers(),
             saved in 0..12_usize,
         ) {
-            let mut whole = Sum::default();
-            let mut kept = Kept::Integers(IntegerSum::default());
+            let mut general = Sum::default();
+            let mut kept = AccumulatorSlot::Integers(IntegerSum::default());
             let (constants, variables) = (Arc::default(), Variables::default());
             let field = Expression::parse(RawValue::String("$n"), &constants).unwrap();
             for (at, value) in numbers.into_iter().enumerate() {
                 if at == saved {
                     let state = kept.save();
-                    kept = Kept::Integers(IntegerSum::default());
+                    kept = AccumulatorSlot::Integers(IntegerSum::default());
                     prop_assert!(kept.load(state).is_some());
                 }
-                Number::from_bson(&value).into_iter().for_each(|number| whole.add_number(number));
+                Number::from_bson(&value).into_iter().for_each(|number| general.add_number(number));
                 let (doc, constant) = (DocBuf::from(&doc! { "n": value.clone() }), at % 3 == 0);
                 let argument = if constant { Expression::constant(value) } else { field.clone() };
                 let env = Env::new(doc.as_raw(), &variables);
-                if at % 2 == 0 || !kept.add_at_hand(&argument, env) {
+                if at % 2 == 0 || !kept.try_add_inline(&argument, env) {
                     kept.add(doc.as_raw(), argument.look_up(env).unwrap()).unwrap();
                 }
             }
-            prop_assert_eq!(kept.finish().unwrap(), Some(whole.total()));
+            prop_assert_eq!(kept.finish().unwrap(), Some(general.total()));
         }
     }
 
     #[test]
     fn two_sum_states_fit_in_cache_line() {
-        assert!(2 * size_of::<Kept>() <= 64);
+        assert!(2 * size_of::<AccumulatorSlot>() <= 64);
     }
 }

@@ -21,29 +21,29 @@ mod bucket;
 mod bucket_auto;
 mod elements;
 mod integer_sum;
+mod js_accumulator;
+mod js_reduce;
+mod key_cache;
 mod parse;
 mod percentile;
-mod picked;
 mod ranges;
-mod ranked;
-mod recent;
-mod reduced;
-mod scripted;
+mod selection;
 mod set;
-mod spilled;
+mod spill;
 mod state;
 mod table;
+mod top_bottom;
 
 pub(super) use accumulators::{AccumulatorOptions, accumulator_options};
 pub(super) use bucket::parse_bucket;
 pub(super) use bucket_auto::parse_bucket_auto;
 pub(super) use parse::{parse, parse_sort_by_count};
-pub(super) use ranked::End;
+pub(super) use top_bottom::TopOrBottom;
 
-use super::flow::{EVERYTHING, Output, Stage, StageStep};
+use super::flow::{ALL_ROWS, Output, Stage, StageStep};
 use super::foreign::ForeignCollections;
 use super::joined_row::JoinedRow;
-use super::stage::{Definition, RenamedField, Rows};
+use super::stage::{RenamedField, RowMapping, StageDefinition};
 use crate::context::workspace::Workspace;
 use crate::document::field_set::FieldSet;
 use crate::document::row::{Flow, PipelineRow};
@@ -55,14 +55,14 @@ use quire_bson::{Bson, DocBuilder, Document, RawElement, ScratchBuffer};
 use quire_collation::ValueOrder;
 use quire_errors::{CommandError, Result};
 use ranges::ValueRanges;
-use state::{AccumulatorState, Kept};
+use state::{AccumulatorSlot, AccumulatorState};
 use std::sync::Arc;
 use table::GroupTable;
 
 /// A parsed `$group`.
 #[derive(Debug)]
 pub(super) struct GroupSpec {
-    id: Id,
+    id: GroupKey,
     order: ValueOrder,
     fields: Vec<(String, Accumulation)>,
     workspace: Workspace,
@@ -70,7 +70,7 @@ pub(super) struct GroupSpec {
 
 /// The grouping key.
 #[derive(Debug)]
-enum Id {
+enum GroupKey {
     Value(Expression),
     /// An `_id` object with a single field. Documents are grouped by that field's value, so missing
     /// and null share a group.
@@ -79,41 +79,49 @@ enum Id {
     Range(ValueRanges),
 }
 
-impl Id {
+impl GroupKey {
     fn look_up<'d>(&'d self, env: Env<'d>) -> Result<Evaluated<'d>> {
         match self {
-            Id::Value(expression) | Id::Field(_, expression) => expression.look_up(env),
-            Id::Range(ranges) => ranges.look_up(env),
+            GroupKey::Value(expression) | GroupKey::Field(_, expression) => expression.look_up(env),
+            GroupKey::Range(ranges) => ranges.look_up(env),
         }
     }
 
     /// Returns whether the key is constant, so all documents form one group.
     fn is_constant(&self) -> bool {
         match self {
-            Id::Value(expression) | Id::Field(_, expression) => expression.as_constant().is_some(),
-            Id::Range(_) => false,
+            GroupKey::Value(expression) | GroupKey::Field(_, expression) => {
+                expression.as_constant().is_some()
+            }
+            GroupKey::Range(_) => false,
         }
     }
 
     /// Returns the stored field that supplies the key, if the key is a plain field reference.
     fn field_in<'d>(&self, env: Env<'d>) -> Option<RawElement<'d>> {
         match self {
-            Id::Value(expression) | Id::Field(_, expression) => expression.field_in(env),
-            Id::Range(_) => None,
+            GroupKey::Value(expression) | GroupKey::Field(_, expression) => {
+                expression.field_in(env)
+            }
+            GroupKey::Range(_) => None,
         }
     }
 
     fn reads(&self) -> FieldSet {
         match self {
-            Id::Value(expression) | Id::Field(_, expression) => expression.reads().clone(),
-            Id::Range(ranges) => ranges.by.reads().clone(),
+            GroupKey::Value(expression) | GroupKey::Field(_, expression) => {
+                expression.reads().clone()
+            }
+            GroupKey::Range(ranges) => ranges.by.reads().clone(),
         }
     }
 
     fn reads_below(&self, field: &str) -> FieldSet {
         match self {
-            Id::Value(expression) | Id::Field(_, expression) => expression.reads_below(field),
-            Id::Range(ranges) => ranges.by.reads_below(field),
+            GroupKey::Value(expression) | GroupKey::Field(_, expression) => {
+                expression.reads_below(field)
+            }
+            GroupKey::Range(ranges) => ranges.by.reads_below(field),
         }
     }
 
@@ -121,25 +129,27 @@ impl Id {
     fn renames(&self) -> Vec<RenamedField> {
         let within = |name: &str| format!("_id.{name}");
         let renamed: Vec<(String, String)> = match self {
-            Id::Value(expression) => {
+            GroupKey::Value(expression) => {
                 let whole = expression.as_field_path().map(|path| (path, "_id".to_owned()));
                 let fields = expression.field_paths().map(|(name, path)| (path, within(name)));
                 whole.into_iter().chain(fields).collect()
             }
-            Id::Field(name, field) => {
+            GroupKey::Field(name, field) => {
                 field.as_field_path().map(|path| (path, within(name))).into_iter().collect()
             }
-            Id::Range(_) => Vec::new(),
+            GroupKey::Range(_) => Vec::new(),
         };
         renamed.into_iter().filter_map(|(from, to)| RenamedField::of(from, &to)).collect()
     }
 
     /// Builds a group's output `_id` from its key value.
-    fn shown(&self, value: Evaluated<'_>) -> Bson {
+    fn output(&self, value: Evaluated<'_>) -> Bson {
         let value = value.into_value().unwrap_or(Bson::Null);
         match self {
-            Id::Value(_) | Id::Range(_) => value,
-            Id::Field(name, _) => Bson::Document(Document::from_iter([(name.clone(), value)])),
+            GroupKey::Value(_) | GroupKey::Range(_) => value,
+            GroupKey::Field(name, _) => {
+                Bson::Document(Document::from_iter([(name.clone(), value)]))
+            }
         }
     }
 }
@@ -149,22 +159,22 @@ struct Group {
     spec: Arc<GroupSpec>,
 }
 
-impl Definition for Group {
+impl StageDefinition for Group {
     fn start(&self, variables: &Variables) -> Box<dyn Stage> {
         let has_ranking = self.spec.fields.iter().any(|(_, field)| field.ranking().is_some());
         Box::new(Running {
             spec: Arc::clone(&self.spec),
-            needs_whole: has_ranking || matches!(self.reads(), FieldSet::AllBut(_)),
+            needs_whole_document: has_ranking || matches!(self.reads(), FieldSet::AllBut(_)),
             variables: variables.clone(),
             groups: GroupTable::new(&self.spec.workspace),
-            giving: None,
+            emitting: None,
             spilled: Vec::new(),
-            shown: ScratchBuffer::default(),
+            output: ScratchBuffer::default(),
         })
     }
 
-    fn rows(&self) -> Rows {
-        Rows::OfSeveral
+    fn rows(&self) -> RowMapping {
+        RowMapping::Blocking
     }
 
     fn reads(&self) -> FieldSet {
@@ -175,8 +185,8 @@ impl Definition for Group {
 
     fn reads_below(&self, field: &str) -> FieldSet {
         let mut reads = self.spec.id.reads_below(field);
-        for (_, gathered) in &self.spec.fields {
-            gathered.add_reads_below(field, &mut reads);
+        for (_, accumulation) in &self.spec.fields {
+            accumulation.add_reads_below(field, &mut reads);
         }
         reads
     }
@@ -185,7 +195,7 @@ impl Definition for Group {
         self.spec.id.renames()
     }
 
-    fn only_looks_up(&self) -> bool {
+    fn ignores_field_order(&self) -> bool {
         true
     }
 }
@@ -193,77 +203,80 @@ impl Definition for Group {
 struct Running {
     spec: Arc<GroupSpec>,
     /// True if accumulators read the document directly, so joined rows must be materialised.
-    needs_whole: bool,
+    needs_whole_document: bool,
     variables: Variables,
     groups: GroupTable,
     /// The completed in-memory groups that remain to be emitted.
-    giving: Option<(std::vec::IntoIter<Bson>, std::vec::IntoIter<Kept>)>,
+    emitting: Option<(std::vec::IntoIter<Bson>, std::vec::IntoIter<AccumulatorSlot>)>,
     /// A stack of spill files. Each subdivides a partition of the previous one.
     spilled: Vec<SpilledPartitions>,
-    shown: ScratchBuffer,
+    output: ScratchBuffer,
 }
 
 impl Stage for Running {
-    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
+    fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         self.groups
             .add(&self.spec, Env::new(row, &self.variables))
             .map(|()| StageStep::NoRow(Flow::More))
-            .map_err(renumbered)
+            .map_err(with_sbe_error_code)
     }
 
-    fn take_joined<'a>(&'a mut self, joined: JoinedRow<'a>) -> Result<StageStep<'a>> {
-        let Some(beside) = joined.beside().filter(|_| !self.needs_whole) else {
-            return self.take(joined.made());
+    fn push_joined<'a>(&'a mut self, joined: JoinedRow<'a>) -> Result<StageStep<'a>> {
+        let Some(beside) = joined.virtual_field().filter(|_| !self.needs_whole_document) else {
+            return self.push(joined.materialise());
         };
-        let env = Env::new(joined.row, &self.variables).with_beside(&beside);
-        self.groups.add(&self.spec, env).map(|()| StageStep::NoRow(Flow::More)).map_err(renumbered)
+        let env = Env::new(joined.row, &self.variables).with_overlay(&beside);
+        self.groups
+            .add(&self.spec, env)
+            .map(|()| StageStep::NoRow(Flow::More))
+            .map_err(with_sbe_error_code)
     }
 
     fn finish(&mut self, output: &mut dyn Output, _: &mut dyn ForeignCollections) -> Result<Flow> {
         loop {
-            let flow = self.give(output)?;
-            if flow != Flow::More || !self.read_spilled().map_err(renumbered)? {
+            let flow = self.emit_groups(output)?;
+            if flow != Flow::More || !self.read_spilled().map_err(with_sbe_error_code)? {
                 return Ok(flow);
             }
         }
     }
 
-    fn rest(&mut self) -> usize {
-        self.groups.rest()
+    fn on_idle(&mut self) -> usize {
+        self.groups.on_idle()
     }
 
-    fn needs(&self, _: u64) -> u64 {
-        EVERYTHING
+    fn input_needed(&self, _: u64) -> u64 {
+        ALL_ROWS
     }
 }
 
 impl Running {
     /// Emits the in-memory groups.
-    fn give(&mut self, output: &mut dyn Output) -> Result<Flow> {
-        let (ids, states) = self.giving.get_or_insert_with(|| {
+    fn emit_groups(&mut self, output: &mut dyn Output) -> Result<Flow> {
+        let (ids, states) = self.emitting.get_or_insert_with(|| {
             let (ids, states) = self.groups.take_groups();
             (ids.into_iter(), states.into_iter())
         });
         for id in ids {
-            let shown = self.shown.try_make(|shown| self.spec.show(&id, states, shown))?;
-            let flow = output.take(shown.into())?;
+            let shown = self.output.try_make(|shown| self.spec.write_group(&id, states, shown))?;
+            let flow = output.push(shown.into())?;
             if flow != Flow::More {
                 return Ok(flow);
             }
         }
-        self.groups.forget();
+        self.groups.release_memory();
         Ok(Flow::More)
     }
 
     /// Aggregates the next spilled partition. Returns false if none remain.
     fn read_spilled(&mut self) -> Result<bool> {
         self.spilled.extend(self.groups.take_spilled()?);
-        let Running { spec, variables, groups, spilled, giving, .. } = self;
+        let Running { spec, variables, groups, spilled, emitting, .. } = self;
         while let Some(file) = spilled.last_mut() {
             let mut add =
                 |key: &[u8], row: PipelineRow<'_>| groups.add_spilled(spec, variables, key, row);
             if file.read_next(&mut add)? {
-                *giving = None;
+                *emitting = None;
                 return Ok(true);
             }
             spilled.pop();
@@ -274,7 +287,7 @@ impl Running {
 
 /// Maps error codes to those of MongoDB's slot-based engine, which executes `$group` and numbers
 /// the same errors differently.
-fn renumbered(error: CommandError) -> CommandError {
+fn with_sbe_error_code(error: CommandError) -> CommandError {
     let number = match error.code().number() {
         2 if error.message() == "can't $divide by zero" => 4_848_401,
         16610 => 4_848_403,
@@ -287,21 +300,21 @@ fn renumbered(error: CommandError) -> CommandError {
 
 impl GroupSpec {
     /// Writes one group's result, consuming its accumulator states from `states`.
-    fn show(
+    fn write_group(
         &self,
         id: &Bson,
-        states: &mut impl Iterator<Item = Kept>,
+        states: &mut impl Iterator<Item = AccumulatorSlot>,
         out: &mut DocBuilder,
     ) -> Result<()> {
         out.append_bson("_id", id);
-        show_fields(&self.fields, states, out)
+        write_accumulated_fields(&self.fields, states, out)
     }
 }
 
 /// Writes the result of each accumulator, consuming its state from `states`.
-fn show_fields(
+fn write_accumulated_fields(
     fields: &[(String, Accumulation)],
-    states: &mut impl Iterator<Item = Kept>,
+    states: &mut impl Iterator<Item = AccumulatorSlot>,
     out: &mut DocBuilder,
 ) -> Result<()> {
     for ((name, _), mut state) in fields.iter().zip(states) {

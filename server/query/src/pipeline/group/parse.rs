@@ -1,7 +1,7 @@
 //! Parsing of `$group` and `$sortByCount`, with helpers shared by `$bucket` and `$bucketAuto`.
 
 use super::accumulators::Accumulation;
-use super::{Group, GroupSpec, Id};
+use super::{Group, GroupKey, GroupSpec};
 use crate::Constants;
 use crate::expression::Expression;
 use crate::pipeline::sort;
@@ -26,7 +26,7 @@ pub(in crate::pipeline) fn parse(
     for field in fields {
         if field.key() == "_id" {
             if id.is_some() {
-                return Err(second_id());
+                return Err(duplicate_id_error());
             }
             id = Some(parse_id(field.value(), constants)?);
         } else {
@@ -44,7 +44,7 @@ pub(in crate::pipeline) fn parse(
 pub(super) fn stage(
     name: &'static str,
     spec: RawValue<'_>,
-    id: Id,
+    id: GroupKey,
     fields: Vec<(String, Accumulation)>,
     constants: &Constants,
 ) -> StageSpec {
@@ -53,7 +53,7 @@ pub(super) fn stage(
     StageSpec::new(name, spec, StageKind::other(group))
 }
 
-fn second_id() -> CommandError {
+fn duplicate_id_error() -> CommandError {
     CommandError::location(15948, "a group's _id may only be specified once")
 }
 
@@ -68,7 +68,7 @@ pub(super) fn output_fields(
     });
     let count = count.finish();
     let fields = output.unwrap_or(count.as_raw()).iter().map(|field| match field.key() {
-        "_id" => Err(second_id()),
+        "_id" => Err(duplicate_id_error()),
         name => Ok((name.to_owned(), accumulation(field, constants)?)),
     });
     fields.collect()
@@ -84,15 +84,15 @@ pub(super) fn is_path_or_operator(by: RawValue<'_>) -> bool {
     }
 }
 
-fn parse_id(id: RawValue<'_>, constants: &Arc<Constants>) -> Result<Id> {
+fn parse_id(id: RawValue<'_>, constants: &Arc<Constants>) -> Result<GroupKey> {
     let expression = Expression::parse_in_pipeline(id, constants)?;
     let fields = match id {
         RawValue::Document(fields) => fields,
-        _ => return Ok(Id::Value(expression)),
+        _ => return Ok(GroupKey::Value(expression)),
     };
     let mut all = fields.iter();
     let first = all.next().filter(|first| !first.key().starts_with('$'));
-    let Some(first) = first else { return Ok(Id::Value(expression)) };
+    let Some(first) = first else { return Ok(GroupKey::Value(expression)) };
     let includes = |field: RawElement<'_>| {
         field.value().is_number() || matches!(field.value(), RawValue::Boolean(_))
     };
@@ -103,31 +103,31 @@ fn parse_id(id: RawValue<'_>, constants: &Arc<Constants>) -> Result<Id> {
         ));
     }
     if all.next().is_some() {
-        return Ok(Id::Value(expression));
+        return Ok(GroupKey::Value(expression));
     }
     let value = Expression::parse_in_pipeline(first.value(), constants)?;
-    Ok(Id::Field(first.key().to_owned(), value))
+    Ok(GroupKey::Field(first.key().to_owned(), value))
 }
 
 fn accumulation(field: RawElement<'_>, constants: &Arc<Constants>) -> Result<Accumulation> {
     let name = field.key();
-    let refuse = |number, message: String| Err(CommandError::location(number, message));
+    let reject = |number, message: String| Err(CommandError::location(number, message));
     if name.contains('.') {
-        return refuse(40235, format!("The field name '{name}' cannot contain '.'"));
+        return reject(40235, format!("The field name '{name}' cannot contain '.'"));
     }
     if name.starts_with('$') {
-        return refuse(40236, format!("The field name '{name}' cannot be an operator name"));
+        return reject(40236, format!("The field name '{name}' cannot be an operator name"));
     }
     let RawValue::Document(accumulator) = field.value() else {
-        return refuse(40234, format!("The field '{name}' must be an accumulator object"));
+        return reject(40234, format!("The field '{name}' must be an accumulator object"));
     };
     let mut operators = accumulator.iter();
     match (operators.next(), operators.next()) {
         (Some(operator), None) if operator.key().starts_with('$') => {
             Accumulation::parse(operator, constants)
         }
-        (_, None) => refuse(40234, format!("The field '{name}' must be an accumulator object")),
-        _ => refuse(40238, format!("The field '{name}' must specify one accumulator")),
+        (_, None) => reject(40234, format!("The field '{name}' must be an accumulator object")),
+        _ => reject(40238, format!("The field '{name}' must specify one accumulator")),
     }
 }
 
@@ -137,11 +137,11 @@ pub(in crate::pipeline) fn parse_sort_by_count(
     spec: RawValue<'_>,
     constants: &Arc<Constants>,
 ) -> Result<Vec<StageSpec>> {
-    let refuse = |number, message: &str| Err(CommandError::location(number, message));
+    let reject = |number, message: &str| Err(CommandError::location(number, message));
     match spec {
         RawValue::Document(doc) => {
             if !doc.iter().next().is_some_and(|first| first.key().starts_with('$')) {
-                return refuse(
+                return reject(
                     40147,
                     "the sortByCount field must be defined as a $-prefixed path or an expression \
                      inside an object",
@@ -150,7 +150,7 @@ pub(in crate::pipeline) fn parse_sort_by_count(
         }
         RawValue::String(path) => {
             if !path.starts_with('$') {
-                return refuse(
+                return reject(
                     40148,
                     "the sortByCount field must be defined as a $-prefixed path or an expression \
                      inside an object",
@@ -158,7 +158,7 @@ pub(in crate::pipeline) fn parse_sort_by_count(
             }
         }
         _ => {
-            return refuse(
+            return reject(
                 40149,
                 "the sortByCount field must be specified as a string or as an object",
             );

@@ -2,7 +2,7 @@
 
 use super::state::{AccumulatorState, Growth};
 use crate::Constants;
-use crate::expression::accumulator::{Accumulator, Percentiles, Shares};
+use crate::expression::accumulator::{Accumulator, PercentileRanks, Percentiles};
 use crate::expression::{Evaluated, Expression, Value, WrittenPercentile};
 use quire_bson::{Bson, RawDoc, RawValue};
 use quire_errors::Result;
@@ -13,22 +13,22 @@ pub(super) fn parse(
     name: &str,
     operand: RawValue<'_>,
     constants: &Arc<Constants>,
-) -> Result<(Expression, Shares)> {
+) -> Result<(Expression, PercentileRanks)> {
     let not_an_object = if name == "$median" { 7_436_100 } else { 7_429_703 };
     let written = WrittenPercentile::read(name, operand, not_an_object)?;
     let argument = Expression::parse_in_pipeline(written.input, constants)?;
-    let shares = match written.shares {
-        None => Shares::Median,
+    let shares = match written.ranks {
+        None => PercentileRanks::Median,
         Some(shares) => {
-            Shares::read(Expression::parse_in_pipeline(shares, constants)?.as_constant())?
+            PercentileRanks::read(Expression::parse_in_pipeline(shares, constants)?.as_constant())?
         }
     };
     Ok((argument, shares))
 }
 
-pub(super) struct Gathered(pub(super) Percentiles);
+pub(super) struct PercentileAccumulator(pub(super) Percentiles);
 
-impl AccumulatorState for Gathered {
+impl AccumulatorState for PercentileAccumulator {
     fn add(&mut self, _: RawDoc<'_>, value: Evaluated<'_>) -> Result<Growth> {
         self.0.add(value).map(|()| Growth(size_of::<f64>()))
     }

@@ -19,13 +19,14 @@ pub(super) struct ValueRanges {
 impl ValueRanges {
     /// Returns the lower boundary of the range that contains the document's value, or the default.
     pub(super) fn look_up<'d>(&'d self, env: Env<'d>) -> Result<Evaluated<'d>> {
-        let begun = self.by.look_up(env)?.look(|value| {
-            self.boundaries.partition_point(|begin| self.order.compare(held(begin), value).is_le())
+        let begun = self.by.look_up(env)?.with_raw(|value| {
+            self.boundaries
+                .partition_point(|begin| self.order.compare(unwrapped(begin), value).is_le())
         });
         // The last boundary only ends a range.
         let at = begun.checked_sub(1).filter(|_| begun < self.boundaries.len());
         let found = at.and_then(|at| self.boundaries.get(at)).or(self.default.as_ref());
-        found.map(|found| Evaluated::Stored(held(found))).ok_or_else(|| {
+        found.map(|found| Evaluated::Borrowed(unwrapped(found))).ok_or_else(|| {
             CommandError::location(
                 40066,
                 "$switch could not find a matching branch for an input, and no default was specified.",
@@ -34,6 +35,6 @@ impl ValueRanges {
     }
 }
 
-fn held(value: &DocBuf) -> RawValue<'_> {
+fn unwrapped(value: &DocBuf) -> RawValue<'_> {
     value.as_raw().nth(0).map_or(RawValue::Null, |element| element.value())
 }

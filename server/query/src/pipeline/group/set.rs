@@ -50,7 +50,7 @@ impl AccumulatorState for Distinct {
         let Bson::Array(values) = saved else { return None };
         let mut held = 0_usize;
         for value in values {
-            let Growth(bytes) = self.add(RawDoc::EMPTY, Evaluated::Made(value)).ok()?;
+            let Growth(bytes) = self.add(RawDoc::EMPTY, Evaluated::Owned(value)).ok()?;
             held = held.saturating_add(bytes);
         }
         Some(Growth(held))

@@ -34,14 +34,14 @@ impl Growth {
 }
 
 /// Returns the heap size of a value, excluding its inline size.
-pub(super) fn bytes_beside(value: Option<&Bson>) -> usize {
+pub(super) fn heap_bytes(value: Option<&Bson>) -> usize {
     value.map_or(0, |value| size_of_value(value).saturating_sub(size_of::<Bson>()))
 }
 
 /// Adapts a fixed-size numeric accumulator, which reads only the argument value.
-pub(super) struct OfValue<A>(pub(super) A);
+pub(super) struct NumericState<A>(pub(super) A);
 
-impl<A: Accumulator> AccumulatorState for OfValue<A> {
+impl<A: Accumulator> AccumulatorState for NumericState<A> {
     fn add(&mut self, _: RawDoc<'_>, value: Evaluated<'_>) -> Result<Growth> {
         self.0.add(value).map(|()| Growth::NONE)
     }
@@ -61,115 +61,115 @@ impl<A: Accumulator> AccumulatorState for OfValue<A> {
 
 /// Storage for one accumulator state. Integer and double sums are inline; all other states are
 /// boxed.
-pub(super) enum Kept {
+pub(super) enum AccumulatorSlot {
     Integers(IntegerSum),
     Doubles(Compensated),
     Other(Box<dyn AccumulatorState>),
 }
 
-impl Kept {
-    pub(super) fn other(state: impl AccumulatorState + 'static) -> Kept {
-        Kept::Other(Box::new(state))
+impl AccumulatorSlot {
+    pub(super) fn other(state: impl AccumulatorState + 'static) -> AccumulatorSlot {
+        AccumulatorSlot::Other(Box::new(state))
     }
 
     /// Returns the initial memory size of the state.
     pub(super) fn bytes(&self) -> usize {
-        size_of::<Kept>()
+        size_of::<AccumulatorSlot>()
             + match self {
-                Kept::Integers(_) | Kept::Doubles(_) => 0,
-                Kept::Other(state) => size_of_val(state.as_ref()),
+                AccumulatorSlot::Integers(_) | AccumulatorSlot::Doubles(_) => 0,
+                AccumulatorSlot::Other(state) => size_of_val(state.as_ref()),
             }
     }
 
     /// Fast path: adds the argument to an inline sum. Returns false and changes nothing if the
     /// state is boxed, or the argument is not a directly readable number that fits.
     #[inline]
-    pub(super) fn add_at_hand(&mut self, argument: &Expression, env: Env<'_>) -> bool {
-        let is_here = !matches!(self, Kept::Other(_));
-        is_here && argument.number_in(env).is_some_and(|number| self.add_here(number))
+    pub(super) fn try_add_inline(&mut self, argument: &Expression, env: Env<'_>) -> bool {
+        let is_inline = !matches!(self, AccumulatorSlot::Other(_));
+        is_inline && argument.number_in(env).is_some_and(|number| self.add_inline(number))
     }
 
     /// Adds a number to an inline sum. Returns false if it does not fit.
-    fn add_here(&mut self, number: Number) -> bool {
+    fn add_inline(&mut self, number: Number) -> bool {
         match self {
-            Kept::Integers(sum) => match (sum.with(number), number) {
+            AccumulatorSlot::Integers(sum) => match (sum.with(number), number) {
                 (Some(more), _) => *sum = more,
                 // The integer sum is still zero, so it can become a double sum.
                 (None, Number::Double(x)) if *sum == IntegerSum::default() => {
                     let mut doubles = Compensated::default();
                     doubles.add(x);
-                    *self = Kept::Doubles(doubles);
+                    *self = AccumulatorSlot::Doubles(doubles);
                 }
                 _ => return false,
             },
-            Kept::Doubles(doubles) => match number {
+            AccumulatorSlot::Doubles(doubles) => match number {
                 Number::Double(x) => doubles.add(x),
                 _ => return false,
             },
-            Kept::Other(_) => return false,
+            AccumulatorSlot::Other(_) => return false,
         }
         true
     }
 
     /// Converts the inline sum to a general sum.
-    fn whole(&self) -> Sum {
+    fn general_sum(&self) -> Sum {
         match self {
-            Kept::Integers(sum) => sum.whole(),
-            Kept::Doubles(doubles) => Sum::of_doubles(*doubles),
-            Kept::Other(_) => Sum::default(),
+            AccumulatorSlot::Integers(sum) => sum.general(),
+            AccumulatorSlot::Doubles(doubles) => Sum::of_doubles(*doubles),
+            AccumulatorSlot::Other(_) => Sum::default(),
         }
     }
 
     /// Replaces the inline sum with a boxed general sum.
-    fn become_whole(&mut self, sum: Sum) -> Growth {
-        *self = Kept::other(OfValue(sum));
-        Growth(size_of::<OfValue<Sum>>())
+    fn promote(&mut self, sum: Sum) -> Growth {
+        *self = AccumulatorSlot::other(NumericState(sum));
+        Growth(size_of::<NumericState<Sum>>())
     }
 }
 
-impl AccumulatorState for Kept {
+impl AccumulatorState for AccumulatorSlot {
     #[inline]
     fn add(&mut self, doc: RawDoc<'_>, value: Evaluated<'_>) -> Result<Growth> {
-        if let Kept::Other(state) = self {
+        if let AccumulatorSlot::Other(state) = self {
             return state.add(doc, value);
         }
         let Some(number) = value.number() else { return Ok(Growth::NONE) };
-        if self.add_here(number) {
+        if self.add_inline(number) {
             return Ok(Growth::NONE);
         }
-        let mut whole = self.whole();
-        whole.add_number(number);
-        Ok(self.become_whole(whole))
+        let mut general_sum = self.general_sum();
+        general_sum.add_number(number);
+        Ok(self.promote(general_sum))
     }
 
     fn finish(&mut self) -> Result<Value> {
         match self {
-            Kept::Integers(sum) => Ok(Some(sum.to_bson())),
-            Kept::Doubles(doubles) => Ok(Some(Sum::of_doubles(*doubles).total())),
-            Kept::Other(state) => state.finish(),
+            AccumulatorSlot::Integers(sum) => Ok(Some(sum.to_bson())),
+            AccumulatorSlot::Doubles(doubles) => Ok(Some(Sum::of_doubles(*doubles).total())),
+            AccumulatorSlot::Other(state) => state.finish(),
         }
     }
 
     fn save(&mut self) -> Bson {
         match self {
-            Kept::Other(state) => state.save(),
-            Kept::Integers(_) | Kept::Doubles(_) => self.whole().save(),
+            AccumulatorSlot::Other(state) => state.save(),
+            AccumulatorSlot::Integers(_) | AccumulatorSlot::Doubles(_) => self.general_sum().save(),
         }
     }
 
     fn load(&mut self, saved: Bson) -> Option<Growth> {
-        if let Kept::Other(state) = self {
+        if let AccumulatorSlot::Other(state) = self {
             return state.load(saved);
         }
         let mut sum = Sum::default();
         sum.load(saved)?;
-        let integers = IntegerSum::of(&sum).map(Kept::Integers);
-        match integers.or_else(|| sum.as_doubles().map(Kept::Doubles)) {
-            Some(here) => {
-                *self = here;
+        let integers = IntegerSum::of(&sum).map(AccumulatorSlot::Integers);
+        match integers.or_else(|| sum.as_doubles().map(AccumulatorSlot::Doubles)) {
+            Some(inline) => {
+                *self = inline;
                 Some(Growth::NONE)
             }
-            None => Some(self.become_whole(sum)),
+            None => Some(self.promote(sum)),
         }
     }
 }

@@ -7,16 +7,16 @@
 //! existing groups continue to accumulate. If those keep growing, they are all spilled too.
 
 use super::GroupSpec;
-use super::recent::RecentGroups;
-use super::spilled::{self, GroupSpill};
-use super::state::bytes_beside;
-use super::state::{AccumulatorState, Growth, Kept};
+use super::key_cache::GroupKeyCache;
+use super::spill::{self, GroupSpill};
+use super::state::heap_bytes;
+use super::state::{AccumulatorSlot, AccumulatorState, Growth};
 use crate::context::workspace::{DiskUse, Workspace};
 use crate::document::row::PipelineRow;
 use crate::expression::value_key::append_evaluated_key;
 use crate::expression::{Env, Evaluated, Variables};
 use crate::limits::interruption::checkpoint;
-use crate::pipeline::memory::{Full, STAGE_BYTES_MAX, StageMemory};
+use crate::pipeline::memory::{MemoryLimitHit, STAGE_BYTES_MAX, StageMemory};
 use crate::spill::{PartitionWriter, SpilledPartitions};
 use hashbrown::HashMap;
 use quire_bson::{Bson, RawDoc, RawValue};
@@ -27,12 +27,12 @@ use smallvec::SmallVec;
 /// The in-memory groups, in order of first appearance.
 pub(super) struct GroupTable {
     by_key: HashMap<Key, usize>,
-    recent: RecentGroups,
+    recent: GroupKeyCache,
     /// Scratch buffer for the current document's key.
     key: Vec<u8>,
     ids: Vec<Bson>,
     /// One state per accumulated field for each group, stored contiguously.
-    states: Vec<Kept>,
+    states: Vec<AccumulatorSlot>,
     memory: StageMemory,
     /// Receives the documents of new groups once the memory limit has been reached.
     spill: Option<GroupSpill>,
@@ -53,7 +53,7 @@ impl GroupTable {
     pub(super) fn new(workspace: &Workspace) -> GroupTable {
         GroupTable {
             by_key: HashMap::new(),
-            recent: RecentGroups::default(),
+            recent: GroupKeyCache::default(),
             key: Vec::new(),
             ids: Vec::new(),
             states: Vec::new(),
@@ -73,7 +73,7 @@ impl GroupTable {
             return self.add_to(spec, env, at);
         }
         let id = match field {
-            Some(field) => Evaluated::Stored(field.value()),
+            Some(field) => Evaluated::Borrowed(field.value()),
             None => spec.id.look_up(env)?,
         };
         self.key.clear();
@@ -83,7 +83,7 @@ impl GroupTable {
             return self.add_new(spec, env.variables, env.root, id, arguments);
         };
         if let Some(field) = field {
-            self.recent.note(field, at, self.ids.len());
+            self.recent.insert(field, at, self.ids.len());
         }
         self.add_to(spec, env, at)
     }
@@ -95,16 +95,16 @@ impl GroupTable {
         let first = at.saturating_mul(spec.fields.len());
         let states = self.states.get_mut(first..).unwrap_or_default();
         for (state, (_, field)) in states.iter_mut().zip(&spec.fields) {
-            if state.add_at_hand(&field.argument, env) {
+            if state.try_add_inline(&field.argument, env) {
                 continue;
             }
             let Growth(bytes) = state.add(env.root, field.argument.look_up(env)?)?;
             held = held.saturating_add(bytes);
             if held > STAGE_BYTES_MAX {
-                return Err(self.refusal(spec, Full::Stage));
+                return Err(self.memory_error(spec, MemoryLimitHit::Stage));
             }
         }
-        if held == 0 { Ok(()) } else { self.hold(spec, held) }
+        if held == 0 { Ok(()) } else { self.charge(spec, held) }
     }
 
     /// Adds the first document of the group whose key is in `self.key`.
@@ -119,13 +119,13 @@ impl GroupTable {
         if let Some(spill) = &mut self.spill {
             return spill.put_document(&self.key, doc, &id, arguments);
         }
-        let held = self.make(spec, variables, spec.id.shown(id))?;
-        self.gather(spec, doc, self.ids.len().saturating_sub(1), held, arguments)
+        let held = self.create_group(spec, variables, spec.id.output(id))?;
+        self.accumulate(spec, doc, self.ids.len().saturating_sub(1), held, arguments)
     }
 
     /// Feeds already evaluated arguments to the group at index `at`, and charges the growth plus
     /// `held` bytes.
-    fn gather<'a>(
+    fn accumulate<'a>(
         &mut self,
         spec: &GroupSpec,
         doc: RawDoc<'_>,
@@ -139,22 +139,22 @@ impl GroupTable {
             held = held.saturating_add(bytes);
             // One group must fit into memory, and one document can feed any number of accumulators.
             if held > STAGE_BYTES_MAX {
-                return Err(self.refusal(spec, Full::Stage));
+                return Err(self.memory_error(spec, MemoryLimitHit::Stage));
             }
         }
-        if held == 0 { Ok(()) } else { self.hold(spec, held) }
+        if held == 0 { Ok(()) } else { self.charge(spec, held) }
     }
 
     /// Creates the group whose key is in `self.key`. Returns its memory size.
-    fn make(&mut self, spec: &GroupSpec, variables: &Variables, id: Bson) -> Result<usize> {
+    fn create_group(&mut self, spec: &GroupSpec, variables: &Variables, id: Bson) -> Result<usize> {
         let first = self.states.len();
         let started = spec.fields.iter().map(|(_, field)| field.start(&id, variables, &spec.order));
         for state in started {
             self.states.push(state?);
         }
-        let states = self.states.iter().skip(first).map(Kept::bytes);
+        let states = self.states.iter().skip(first).map(AccumulatorSlot::bytes);
         // A decoded array or document is many times larger than its key.
-        let id_bytes = bytes_beside(Some(&id)).max(self.key.len());
+        let id_bytes = heap_bytes(Some(&id)).max(self.key.len());
         let bytes = states.fold(GROUP_BYTES + self.key.len() + id_bytes, usize::saturating_add);
         self.by_key.insert(Key::from_slice(&self.key), self.ids.len());
         self.ids.push(id);
@@ -172,48 +172,50 @@ impl GroupTable {
         let mut values = row.doc.iter();
         let id = values.next().map_or(RawValue::Null, |id| id.value());
         if key.is_empty() {
-            let arguments = values.map(|value| Ok(spilled::argument(value)));
-            let id = Evaluated::Stored(id);
+            let arguments = values.map(|value| Ok(spill::argument(value)));
+            let id = Evaluated::Borrowed(id);
             self.key.clear();
             append_evaluated_key(&mut self.key, &id, &spec.order);
             return match self.by_key.get(self.key.as_slice()).copied() {
-                Some(at) => self.gather(spec, row.meta, at, 0, arguments),
+                Some(at) => self.accumulate(spec, row.meta, at, 0, arguments),
                 None => self.add_new(spec, variables, row.meta, id, arguments),
             };
         }
         if let Some(spill) = &mut self.spill {
-            return spill.pass_on(key, row);
+            return spill.put_group_record(key, row);
         }
         self.key.clear();
         self.key.extend_from_slice(key);
         let first = self.states.len();
-        let mut held = self.make(spec, variables, id.to_bson())?;
+        let mut held = self.create_group(spec, variables, id.to_bson())?;
         for (state, saved) in self.states.iter_mut().skip(first).zip(values) {
-            let Growth(bytes) = state.load(saved.value().to_bson()).ok_or_else(not_saved)?;
+            let Growth(bytes) =
+                state.load(saved.value().to_bson()).ok_or_else(corrupt_spill_error)?;
             held = held.saturating_add(bytes);
         }
-        self.hold(spec, held)
+        self.charge(spec, held)
     }
 
-    fn hold(&mut self, spec: &GroupSpec, bytes: usize) -> Result<()> {
-        self.memory.take(bytes).or_else(|full| self.make_room(spec, full))
+    fn charge(&mut self, spec: &GroupSpec, bytes: usize) -> Result<()> {
+        self.memory.take(bytes).or_else(|full| self.spill_or_fail(spec, full))
     }
 
     #[cold]
-    fn make_room(&mut self, spec: &GroupSpec, full: Full) -> Result<()> {
-        let is_worth_a_file = full == Full::Stage || self.memory.used() >= SPILLED_BYTES_MIN;
+    fn spill_or_fail(&mut self, spec: &GroupSpec, full: MemoryLimitHit) -> Result<()> {
+        let is_worth_spilling =
+            full == MemoryLimitHit::Stage || self.memory.used() >= SPILLED_BYTES_MIN;
         let store = match &spec.workspace.disk {
             // A single group cannot be spilled, because it must fit in memory.
-            DiskUse::Allowed(store) if is_worth_a_file && self.ids.len() > 1 => store,
-            _ => return Err(self.refusal(spec, full)),
+            DiskUse::Allowed(store) if is_worth_spilling && self.ids.len() > 1 => store,
+            _ => return Err(self.memory_error(spec, full)),
         };
         let Some(spill) = &mut self.spill else {
             self.spill = Some(GroupSpill::new(store.as_ref(), spec, self.spills)?);
             self.spills = self.spills.saturating_add(1);
-            self.memory.settle(self.memory.used().saturating_add(PartitionWriter::BYTES));
+            self.memory.set_used(self.memory.used().saturating_add(PartitionWriter::BYTES));
             return Ok(());
         };
-        self.recent.forget();
+        self.recent.clear();
         let mut keys: Vec<_> = std::mem::take(&mut self.by_key).into_iter().collect();
         keys.sort_unstable_by_key(|(_, at)| *at);
         let mut states = std::mem::take(&mut self.states).into_iter();
@@ -221,12 +223,12 @@ impl GroupTable {
             checkpoint()?;
             spill.put_group(&key, &id, states.by_ref().take(spec.fields.len()))?;
         }
-        self.memory.settle(PartitionWriter::BYTES);
+        self.memory.set_used(PartitionWriter::BYTES);
         Ok(())
     }
 
-    fn refusal(&self, spec: &GroupSpec, full: Full) -> CommandError {
-        self.memory.refusal(full, "$group", &spec.workspace.disk, || {
+    fn memory_error(&self, spec: &GroupSpec, full: MemoryLimitHit) -> CommandError {
+        self.memory.limit_error(full, "$group", &spec.workspace.disk, || {
             "Exceeded memory limit for $group, but didn't allow external sort. Pass \
              allowDiskUse:true to opt in."
                 .to_owned()
@@ -234,9 +236,9 @@ impl GroupTable {
     }
 
     /// Removes and returns the `_id`s and states of all groups at the end of input.
-    pub(super) fn take_groups(&mut self) -> (Vec<Bson>, Vec<Kept>) {
+    pub(super) fn take_groups(&mut self) -> (Vec<Bson>, Vec<AccumulatorSlot>) {
         self.by_key = HashMap::new();
-        self.recent.forget();
+        self.recent.clear();
         (std::mem::take(&mut self.ids), std::mem::take(&mut self.states))
     }
 
@@ -249,18 +251,18 @@ impl GroupTable {
     }
 
     /// Releases the memory charged for the groups that were taken.
-    pub(super) fn forget(&mut self) {
-        self.memory.settle(0);
+    pub(super) fn release_memory(&mut self) {
+        self.memory.set_used(0);
     }
 
     /// Releases unused memory reservations and returns the bytes still held.
-    pub(super) fn rest(&mut self) -> usize {
+    pub(super) fn on_idle(&mut self) -> usize {
         let held = self.memory.used();
-        self.memory.settle(held);
+        self.memory.set_used(held);
         held
     }
 }
 
-fn not_saved() -> CommandError {
+fn corrupt_spill_error() -> CommandError {
     CommandError::internal("corrupt accumulator state in a $group spill file")
 }

@@ -3,10 +3,10 @@
 //! Each element of a local array is a separate key, and a missing value counts as null. A foreign
 //! document matches if its field equals any key under query filter semantics.
 
-use super::super::value_search::{JoinKey, ValueSearch, join_key, show_items};
-use super::keys_in_order::KeysInOrder;
-use super::places::{DocumentsByKey, PlacesByKey};
-use super::range_kind::{RangeKind, RangePlace};
+use super::super::value_search::{JoinKey, ValueSearch, join_key, visit_join_values};
+use super::key_index::{DocumentsByKey, JoinKeyIndex};
+use super::range_kind::{RangeKind, RangeOrdinal};
+use super::sorted_keys::SortedJoinKeys;
 use crate::document::path::{FieldPath, LeafArrays};
 use crate::document::row::PipelineRow;
 use crate::expression::Variables;
@@ -60,19 +60,19 @@ impl Join {
         &self,
         row: PipelineRow<'_>,
         variables: &Variables,
-        show: &mut dyn FnMut(RawValue<'_>),
+        visit_value: &mut dyn FnMut(RawValue<'_>),
     ) -> bool {
         match &self.local {
-            Local::Field(path) => show_field(path, row.doc, show),
+            Local::Field(path) => visit_field(path, row.doc, visit_value),
             Local::Variable(slot) => match variables.get(*slot) {
                 // `$expr` compares an array as a whole, and indexes store only its elements.
                 Some(Bson::Array(_)) => return false,
-                None | Some(Bson::Undefined) => show(RawValue::Null),
+                None | Some(Bson::Undefined) => visit_value(RawValue::Null),
                 Some(value) => {
                     let mut holder = DocBuilder::new();
                     holder.append_bson("", value);
                     let holder = holder.finish();
-                    holder.as_raw().nth(0).iter().for_each(|value| show(value.value()));
+                    holder.as_raw().nth(0).iter().for_each(|value| visit_value(value.value()));
                 }
             },
         }
@@ -80,7 +80,7 @@ impl Join {
     }
 
     /// Returns the row's local field value, if there is exactly one and it is not an array.
-    pub(super) fn named<'d>(&self, row: PipelineRow<'d>) -> Option<RawValue<'d>> {
+    pub(super) fn local_value<'d>(&self, row: PipelineRow<'d>) -> Option<RawValue<'d>> {
         let Local::Field(path) = &self.local else { return None };
         if let Some(value) = path.value_in(row.doc) {
             return Some(value);
@@ -99,14 +99,21 @@ impl Join {
     #[inline]
     pub(super) fn has_bytes_of(&self, row: PipelineRow<'_>, id: RawElement<'_>) -> bool {
         let Local::Field(path) = &self.local else { return false };
-        path.field_in(row.doc)
-            .is_some_and(|named| named.tag() == id.tag() && named.value_bytes() == id.value_bytes())
+        path.field_in(row.doc).is_some_and(|local_value| {
+            local_value.tag() == id.tag() && local_value.value_bytes() == id.value_bytes()
+        })
     }
 
     /// Returns whether both rows have join values of the same range type, and the second is
     /// greater.
-    fn rises(&self, first: PipelineRow<'_>, second: PipelineRow<'_>, order: &ValueOrder) -> bool {
-        let (Some(first), Some(second)) = (self.named(first), self.named(second)) else {
+    fn is_ascending(
+        &self,
+        first: PipelineRow<'_>,
+        second: PipelineRow<'_>,
+        order: &ValueOrder,
+    ) -> bool {
+        let (Some(first), Some(second)) = (self.local_value(first), self.local_value(second))
+        else {
             return false;
         };
         let kind = RangeKind::of(first);
@@ -117,21 +124,21 @@ impl Join {
 
     /// Builds a range query from the first to the last row's join value, if the values are strictly
     /// ascending.
-    pub(super) fn rising_range<'a>(
+    pub(super) fn ascending_range<'a>(
         &self,
         rows: impl Iterator<Item = PipelineRow<'a>>,
         order: &ValueOrder,
     ) -> Option<DocBuf> {
         let Local::Field(path) = &self.local else { return None };
-        let mut rows = rows.map(|row| (row, path.field_in(row.doc).and_then(RangePlace::of)));
+        let mut rows = rows.map(|row| (row, path.field_in(row.doc).and_then(RangeOrdinal::of)));
         let first = rows.next()?;
         let (mut count, mut last) = (1, first);
         for next in rows {
-            let rises = match (last.1, next.1) {
+            let is_ascending = match (last.1, next.1) {
                 (Some(last), Some(next)) if last.kind == next.kind => last.at < next.at,
-                _ => self.rises(last.0, next.0, order),
+                _ => self.is_ascending(last.0, next.0, order),
             };
-            if !rises {
+            if !is_ascending {
                 return None;
             }
             (count, last) = (count + 1, next);
@@ -139,7 +146,10 @@ impl Join {
         if !RANGE_KEYS.contains(&count) {
             return None;
         }
-        Some(self.search_between(&self.named(first.0)?.to_bson(), &self.named(last.0)?.to_bson()))
+        Some(self.search_between(
+            &self.local_value(first.0)?.to_bson(),
+            &self.local_value(last.0)?.to_bson(),
+        ))
     }
 
     /// Returns the rows' keys and a range query that covers them, or `None` if no suitable range
@@ -158,11 +168,11 @@ impl Join {
         rows: impl Iterator<Item = (PipelineRow<'a>, &'a Variables)>,
         order: &ValueOrder,
     ) -> Option<JoinRange> {
-        let (mut keys, mut bytes) = (KeysInOrder::default(), Vec::new());
+        let (mut keys, mut bytes) = (SortedJoinKeys::default(), Vec::new());
         let (mut kind, mut ends) = (None, None);
         for (row, variables) in rows {
             let (mut count, mut is_next) = (0, true);
-            let is_told = self.values(row, variables, &mut |value| {
+            let is_complete = self.values(row, variables, &mut |value| {
                 count += 1;
                 bytes.clear();
                 append_key(&mut bytes, value, order);
@@ -170,7 +180,7 @@ impl Join {
                 is_next &=
                     found.is_some() && *kind.get_or_insert(found) == found && keys.add_row(&bytes);
             });
-            if !is_told || !is_next || count != 1 || keys.len() > *RANGE_KEYS.end() {
+            if !is_complete || !is_next || count != 1 || keys.len() > *RANGE_KEYS.end() {
                 return None;
             }
             let (first, _) = ends.unwrap_or(((row, variables), (row, variables)));
@@ -183,7 +193,7 @@ impl Join {
             found
         };
         let search = self.search_between(&value(first), &value(last));
-        Some(JoinRange { keys: PlacesByKey::InOrder(keys), search })
+        Some(JoinRange { keys: JoinKeyIndex::InOrder(keys), search })
     }
 
     fn range_of_any<'a>(
@@ -219,7 +229,7 @@ impl Join {
         }
         let [(_, first), (_, last)] = ends.filter(|_| RANGE_KEYS.contains(&keys.len()))?;
         let search = self.search_between(&first, &last);
-        Some(JoinRange { keys: PlacesByKey::only(keys), search })
+        Some(JoinRange { keys: JoinKeyIndex::only(keys), search })
     }
 
     /// Builds a pipeline that matches the foreign field between `first` and `last`, inclusive.
@@ -259,18 +269,18 @@ impl Join {
         doc: RawDoc<'_>,
         order: &ValueOrder,
         bytes: &mut Vec<u8>,
-        show: &mut dyn FnMut(&[u8]),
+        visit_value: &mut dyn FnMut(&[u8]),
     ) {
         if let Some(value) = self.foreign.value_in(doc) {
             bytes.clear();
             append_key(bytes, value, order);
-            return show(bytes);
+            return visit_value(bytes);
         }
         let mut visit = |value: Option<RawValue<'_>>, _| {
             yield_point();
             bytes.clear();
             append_key(bytes, value.unwrap_or(RawValue::Null), order);
-            show(bytes);
+            visit_value(bytes);
             Ok::<_, Infallible>(false)
         };
         let Ok(_) = self.foreign.any(doc, LeafArrays::Items, &mut visit);
@@ -288,13 +298,13 @@ pub(super) struct KeySearch {
 /// A foreign query that scans the whole range spanned by the keys.
 pub(super) struct JoinRange {
     /// The join keys, with no documents attached yet.
-    pub(super) keys: PlacesByKey,
+    pub(super) keys: JoinKeyIndex,
     /// The pipeline that matches values from the smallest to the largest key.
     pub(super) search: DocBuf,
 }
 
-fn show_field(path: &FieldPath, doc: RawDoc<'_>, show: &mut dyn FnMut(RawValue<'_>)) {
-    if !show_items(path, doc, show) {
-        show(RawValue::Null);
+fn visit_field(path: &FieldPath, doc: RawDoc<'_>, visit_value: &mut dyn FnMut(RawValue<'_>)) {
+    if !visit_join_values(path, doc, visit_value) {
+        visit_value(RawValue::Null);
     }
 }

@@ -11,10 +11,10 @@
 
 use super::super::flow::{Output, Stopped};
 use super::super::foreign::{ForeignCollections, ForeignCursor};
-use super::super::gathered_rows::GatheredRows;
+use super::super::row_batch::LookupRowBatch;
+use super::absorbed_unwind::AbsorbedUnwind;
 use super::join::Join;
-use super::table::is_scattered;
-use super::unwound::Unwound;
+use super::table::is_sparse;
 use crate::document::field_set::{FieldPicker, FieldSet};
 use crate::document::row::{Flow, PipelineRow};
 use quire_bson::RawDoc;
@@ -26,8 +26,8 @@ pub(super) struct MergeJoin {
     /// The cursor over the foreign documents.
     cursor: ForeignCursor,
     /// Number of foreign documents that matched a row; `unmatched` counts the rest.
-    named: usize,
-    strays: usize,
+    matched: usize,
+    unmatched: usize,
     /// Selects the needed fields of foreign documents.
     kept: FieldPicker,
     order: ValueOrder,
@@ -36,8 +36,8 @@ pub(super) struct MergeJoin {
 /// The input rows of a merge join and its output.
 pub(super) struct MergedRows<'r> {
     pub(super) join: &'r Join,
-    pub(super) waiting: &'r mut GatheredRows,
-    pub(super) unwound: &'r mut Unwound,
+    pub(super) waiting: &'r mut LookupRowBatch,
+    pub(super) unwound: &'r mut AbsorbedUnwind,
     pub(super) output: &'r mut dyn Output,
 }
 
@@ -46,16 +46,16 @@ pub(super) enum MergeProgress {
     /// The merge is suspended and resumes later.
     Stopped(Flow),
     /// All rows with a match have been emitted.
-    Whole(Flow),
+    Complete(Flow),
     /// Too few documents in the range match, so another strategy is faster for the remaining rows.
-    Scattered,
+    Sparse,
 }
 
 impl MergeJoin {
     /// Creates a merge join over a cursor in `_id` order, keeping only the fields in `kept`.
     pub(super) fn new(cursor: ForeignCursor, kept: &FieldSet, order: &ValueOrder) -> MergeJoin {
         let (kept, order) = (FieldPicker::new(kept), order.clone());
-        MergeJoin { cursor, named: 0, strays: 0, kept, order }
+        MergeJoin { cursor, matched: 0, unmatched: 0, kept, order }
     }
 
     /// Emits joined rows until the merge ends, the output is full or the time slice expires.
@@ -64,25 +64,25 @@ impl MergeJoin {
         rows: &mut MergedRows<'_>,
         foreign: &mut dyn ForeignCollections,
     ) -> Result<MergeProgress> {
-        let MergeJoin { cursor, named, strays, kept, order } = self;
+        let MergeJoin { cursor, matched, unmatched, kept, order } = self;
         let (mut flow, mut is_over) = (Flow::More, false);
         let mut meet = |found: PipelineRow<'_>| {
-            if !rows.pass_to(found.doc, order) {
-                *strays += 1;
-                is_over = is_scattered(*strays, *named);
+            if !rows.advance_to(found.doc, order) {
+                *unmatched += 1;
+                is_over = is_sparse(*unmatched, *matched);
                 return Ok(if is_over { Flow::End } else { Flow::More });
             }
-            *named += 1;
-            flow = rows.give_first(found, kept)?;
+            *matched += 1;
+            flow = rows.emit_first(found, kept)?;
             Ok(flow)
         };
         let stopped = foreign.read(cursor, &mut meet)?;
         Ok(match (stopped, flow) {
-            (Stopped::End, _) if is_over => MergeProgress::Scattered,
+            (Stopped::End, _) if is_over => MergeProgress::Sparse,
             (Stopped::End, _) => {
                 // The remaining rows have no match.
                 while rows.waiting.take_first().is_some() {}
-                MergeProgress::Whole(flow)
+                MergeProgress::Complete(flow)
             }
             (Stopped::Full | Stopped::Yield, Flow::More) => MergeProgress::Stopped(Flow::Pause),
             (Stopped::Full | Stopped::Yield, _) => MergeProgress::Stopped(flow),
@@ -93,7 +93,7 @@ impl MergeJoin {
 impl MergedRows<'_> {
     /// Skips rows whose join value is less than this document's `_id`. Returns whether the next row
     /// matches it.
-    fn pass_to(&mut self, found: RawDoc<'_>, order: &ValueOrder) -> bool {
+    fn advance_to(&mut self, found: RawDoc<'_>, order: &ValueOrder) -> bool {
         let Some(id) = found.find("_id") else { return false };
         // Fast path: the next row usually matches, with a byte-identical value.
         let first = self.waiting.first();
@@ -102,8 +102,8 @@ impl MergedRows<'_> {
         }
         let id = id.value();
         while let Some(first) = self.waiting.first() {
-            let named = self.join.named(first.row);
-            match named.map_or(Ordering::Less, |named| order.compare(named, id)) {
+            let matched = self.join.local_value(first.row);
+            match matched.map_or(Ordering::Less, |matched| order.compare(matched, id)) {
                 Ordering::Less => _ = self.waiting.take_first(),
                 Ordering::Equal => return true,
                 Ordering::Greater => return false,
@@ -113,13 +113,13 @@ impl MergedRows<'_> {
     }
 
     /// Emits the first row joined with `found`, if that passes the absorbed filter.
-    fn give_first(&mut self, found: PipelineRow<'_>, kept: &mut FieldPicker) -> Result<Flow> {
+    fn emit_first(&mut self, found: PipelineRow<'_>, kept: &mut FieldPicker) -> Result<Flow> {
         let Some(first) = self.waiting.take_first() else { return Ok(Flow::End) };
         if let Some(filter) = &self.unwound.filter
             && !filter.matches(found.doc)?
         {
             return Ok(Flow::More);
         }
-        self.unwound.give_only(first.row, found.doc, kept, self.output)
+        self.unwound.emit_single_match(first.row, found.doc, kept, self.output)
     }
 }

@@ -20,42 +20,42 @@
 //! uncorrelated. A following `$unwind` is absorbed into the stage, so matches are streamed as they
 //! are found and only the fields needed downstream are retained.
 
+mod absorbed_unwind;
+mod document_arena;
 mod join;
 mod joined;
-mod keys_in_order;
+mod key_index;
 mod merge;
-mod packed;
 mod parse;
-mod places;
 mod range_kind;
-mod searching;
+mod sorted_keys;
 mod spec;
+mod strategy;
 mod table;
-mod unwound;
-mod ways;
+mod table_loader;
 
 pub(super) use parse::parse;
 
 use super::flow::{Output, Stage, StageStep, Stopped};
 use super::foreign::{ForeignCollections, ForeignCursor, ForeignQuery, ForeignSource};
-use super::gathered_rows::GatheredRows;
-use super::memory::{Full, StageMemory};
+use super::memory::{MemoryLimitHit, StageMemory};
 use super::nested_field::set;
 use super::parsed::Pipeline;
+use super::row_batch::LookupRowBatch;
 use crate::document::field_set::{FieldPicker, FieldSet};
 use crate::document::row::{Flow, PipelineRow};
 use crate::expression::{Env, Variables, collect_values};
+use absorbed_unwind::AbsorbedUnwind;
 use join::{Join, KeySearch};
-use joined::{Joined, Matching};
+use joined::{KeyLookupResult, RowMatches};
+use key_index::JoinPositions;
 use merge::{MergeJoin, MergeProgress, MergedRows};
-use places::TablePlaces;
 use quire_bson::{ArrayBuilder, DocBuf, ScratchBuffer};
 use quire_errors::{CommandError, Result};
 use spec::{LookupSpec, LookupStage};
 use std::sync::Arc;
+use strategy::JoinStrategyChooser;
 use table::{JoinTable, TableProgress};
-use unwound::Unwound;
-use ways::JoinWays;
 
 /// Batch size multiplier used when each batch scans a collection that is too large to cache.
 const SCAN_FACTOR: usize = 8;
@@ -69,14 +69,14 @@ struct Running {
     spec: Arc<LookupSpec>,
     /// The sub-pipeline.
     stages: Pipeline,
-    unwound: Option<Unwound>,
+    unwound: Option<AbsorbedUnwind>,
     outer: Variables,
     /// The current batch of input rows.
-    waiting: GatheredRows,
+    waiting: LookupRowBatch,
     table: Option<JoinTable>,
     /// The merge join in progress, if any.
     merge: Option<MergeJoin>,
-    ways: JoinWays,
+    strategy: JoinStrategyChooser,
     /// Maximum number of input rows served by one join table.
     table_rows: usize,
     /// True once the foreign collection has proved too large to cache.
@@ -85,22 +85,22 @@ struct Running {
     inner: Option<ForeignCursor>,
     found: ArrayBuilder,
     /// True if the result of an uncorrelated sub-pipeline was too large to cache.
-    is_too_much: bool,
+    result_too_large: bool,
     /// The matches for the first row of the batch.
-    joined: Option<Joined>,
+    joined: Option<RowMatches>,
     /// Selects the needed fields of input rows.
-    kept: FieldPicker,
+    local_picker: FieldPicker,
     /// The needed fields of foreign documents.
-    kept_of_others: FieldSet,
-    shown: ScratchBuffer,
+    foreign_fields: FieldSet,
+    scratch: ScratchBuffer,
     memory: StageMemory,
 }
 
 impl Stage for Running {
-    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
+    fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let variables = self.variables_for(row)?;
-        let bytes = self.waiting.add(|parts| self.kept.keep(row, parts), variables);
-        self.memory.take(bytes).map_err(|full| self.refuse(full))?;
+        let bytes = self.waiting.add(|parts| self.local_picker.keep(row, parts), variables);
+        self.memory.take(bytes).map_err(|full| self.memory_error(full))?;
         Ok(StageStep::NoRow(self.waiting.flow()))
     }
 
@@ -109,7 +109,7 @@ impl Stage for Running {
         output: &mut dyn Output,
         foreign: &mut dyn ForeignCollections,
     ) -> Result<Flow> {
-        if self.waiting.is_due() { self.give(output, foreign) } else { Ok(Flow::More) }
+        if self.waiting.is_ready() { self.emit_batch(output, foreign) } else { Ok(Flow::More) }
     }
 
     fn finish(
@@ -118,14 +118,14 @@ impl Stage for Running {
         foreign: &mut dyn ForeignCollections,
     ) -> Result<Flow> {
         self.waiting.end();
-        self.give(output, foreign)
+        self.emit_batch(output, foreign)
     }
 
-    fn rest(&mut self) -> usize {
+    fn on_idle(&mut self) -> usize {
         self.memory.used() + self.table.as_ref().map_or(0, JoinTable::bytes)
     }
 
-    fn needs(&self, wanted: u64) -> u64 {
+    fn input_needed(&self, wanted: u64) -> u64 {
         if self.unwound.is_some() { wanted.min(1) } else { wanted }
     }
 }
@@ -137,19 +137,19 @@ impl Running {
             stages: lookup.stages.clone(),
             unwound: lookup.unwound.clone(),
             outer: variables.clone(),
-            waiting: GatheredRows::new(variables),
+            waiting: LookupRowBatch::new(variables),
             table: None,
             merge: None,
-            ways: JoinWays::default(),
+            strategy: JoinStrategyChooser::default(),
             table_rows: usize::MAX,
             is_too_large: false,
             inner: None,
             found: ArrayBuilder::detached(),
-            is_too_much: false,
+            result_too_large: false,
             joined: None,
-            kept: FieldPicker::new(&lookup.kept),
-            kept_of_others: lookup.kept_of_others.clone(),
-            shown: ScratchBuffer::default(),
+            local_picker: FieldPicker::new(&lookup.local_fields),
+            foreign_fields: lookup.foreign_fields.clone(),
+            scratch: ScratchBuffer::default(),
             memory: StageMemory::new(&lookup.spec.constants.workspace),
         }
     }
@@ -166,7 +166,7 @@ impl Running {
     }
 
     /// Emits the batched rows with their matches.
-    fn give(
+    fn emit_batch(
         &mut self,
         output: &mut dyn Output,
         foreign: &mut dyn ForeignCollections,
@@ -177,25 +177,25 @@ impl Running {
                 return Ok(Flow::Pause);
             }
             if self.merge.is_some() {
-                match self.give_merged(output, foreign)? {
+                match self.emit_merged(output, foreign)? {
                     Flow::More => continue,
                     flow => return Ok(flow),
                 }
             }
-            let (flow, is_done) = self.give_first(output, foreign)?;
+            let (flow, is_done) = self.emit_first(output, foreign)?;
             if is_done {
-                self.forget_first();
+                self.discard_first();
             }
             if flow != Flow::More {
                 return Ok(flow);
             }
         }
-        self.memory.give_back(self.waiting.begin_again());
+        self.memory.release(self.waiting.reset());
         Ok(Flow::More)
     }
 
     /// Emits rows through the merge join.
-    fn give_merged(
+    fn emit_merged(
         &mut self,
         output: &mut dyn Output,
         foreign: &mut dyn ForeignCollections,
@@ -208,13 +208,13 @@ impl Running {
         let mut rows = MergedRows { join, waiting: &mut self.waiting, unwound, output };
         let flow = match merge.run(&mut rows, foreign)? {
             MergeProgress::Stopped(flow) => return Ok(flow),
-            MergeProgress::Scattered => {
-                self.ways.found_scattered();
+            MergeProgress::Sparse => {
+                self.strategy.record_sparse_range();
                 Flow::More
             }
-            MergeProgress::Whole(flow) => {
-                self.ways.found_together();
-                self.waiting.gather_longer(RANGE_FACTOR);
+            MergeProgress::Complete(flow) => {
+                self.strategy.record_dense_range();
+                self.waiting.raise_row_limit(RANGE_FACTOR);
                 flow
             }
         };
@@ -223,7 +223,7 @@ impl Running {
     }
 
     /// Emits the first row, and returns whether all of its output has been emitted.
-    fn give_first(
+    fn emit_first(
         &mut self,
         output: &mut dyn Output,
         foreign: &mut dyn ForeignCollections,
@@ -233,30 +233,30 @@ impl Running {
         };
         let row = first.row;
         match (&mut self.unwound, joined) {
-            (Some(unwound), Joined::Coming(cursor)) => {
-                unwound.pass_on(row, cursor, foreign, output)
+            (Some(unwound), RowMatches::Streamed(cursor)) => {
+                unwound.stream_matches(row, cursor, foreign, output)
             }
-            (Some(unwound), _) => unwound.give(row, joined, self.table.as_ref(), output),
-            (None, Joined::InTable(_) | Joined::Coming(_)) => {
+            (Some(unwound), _) => unwound.emit_matches(row, joined, self.table.as_ref(), output),
+            (None, RowMatches::InTable(_) | RowMatches::Streamed(_)) => {
                 Err(CommandError::internal("$lookup matches were not collected into an array"))
             }
-            (None, Joined::Array(joined)) => {
+            (None, RowMatches::Array(joined)) => {
                 let value = Some((ARRAY, joined.as_bytes()));
-                let shown = set(&mut self.shown, row.doc, &self.spec.into, value);
-                output.take(row.with(shown)).map(|flow| (flow, true))
+                let scratch = set(&mut self.scratch, row.doc, &self.spec.into, value);
+                output.push(row.with(scratch)).map(|flow| (flow, true))
             }
         }
     }
 
     /// Removes the first row after it has been emitted, and releases its matches.
-    fn forget_first(&mut self) {
+    fn discard_first(&mut self) {
         self.waiting.take_first();
-        if self.spec.finds_for_each() || matches!(self.joined, Some(Joined::Coming(_))) {
+        if self.spec.runs_per_row() || matches!(self.joined, Some(RowMatches::Streamed(_))) {
             let joined = self.joined.take();
-            self.memory.give_back(joined.map_or(0, |joined| joined.bytes()));
+            self.memory.release(joined.map_or(0, |joined| joined.bytes()));
         }
         if let Some(table) = self.table.take_if(JoinTable::served_one) {
-            self.ways.note_kept(table.kept_size());
+            self.strategy.record_pruned_size(table.pruned_size());
         }
     }
 
@@ -265,34 +265,36 @@ impl Running {
         if self.joined.is_some() {
             return Ok(true);
         }
-        if let Some(places) = self.known_places() {
-            self.joined = Some(Joined::InTable(places));
+        if let Some(positions) = self.known_positions() {
+            self.joined = Some(RowMatches::InTable(positions));
             return Ok(true);
         }
         if self.inner.is_none() {
             let Some(matching) = self.matching(foreign)? else { return Ok(false) };
             let spec = self.spec.clone();
             let (source, pipeline) = match matching {
-                Matching::InTable(places) => {
-                    self.joined = Some(Joined::InTable(places));
+                KeyLookupResult::InTable(positions) => {
+                    self.joined = Some(RowMatches::InTable(positions));
                     return Ok(true);
                 }
-                Matching::Merged => return Ok(true),
-                Matching::These(found) if spec.stages.is_empty() => {
-                    self.memory.take(found.as_bytes().len()).map_err(|full| self.refuse(full))?;
-                    self.joined = Some(Joined::Array(found));
+                KeyLookupResult::Merged => return Ok(true),
+                KeyLookupResult::Candidates(found) if spec.stages.is_empty() => {
+                    self.memory
+                        .take(found.as_bytes().len())
+                        .map_err(|full| self.memory_error(full))?;
+                    self.joined = Some(RowMatches::Array(found));
                     return Ok(true);
                 }
-                Matching::These(found) => {
+                KeyLookupResult::Candidates(found) => {
                     let documents = found.as_raw().iter().filter_map(|it| it.value().as_document());
                     let documents = documents.map(DocBuf::from).collect();
-                    (ForeignSource::Given(documents), self.stages.clone())
+                    (ForeignSource::Documents(documents), self.stages.clone())
                 }
-                Matching::Searched(search) => {
+                KeyLookupResult::Query(search) => {
                     let found = spec.source.clone().then(search);
                     (spec.foreign(), found.then(self.stages.clone()))
                 }
-                Matching::Unknown => {
+                KeyLookupResult::NoKey => {
                     (spec.foreign(), spec.source.clone().then(self.stages.clone()))
                 }
             };
@@ -300,8 +302,8 @@ impl Running {
             let pipeline = pipeline.with_variables(variables.clone());
             let query = ForeignQuery { source, pipeline, constants: &spec.constants };
             let cursor = foreign.open(query)?;
-            if self.passes_on() {
-                self.joined = Some(Joined::Coming(cursor));
+            if self.streams_results() {
+                self.joined = Some(RowMatches::Streamed(cursor));
                 return Ok(true);
             }
             self.inner = Some(cursor);
@@ -311,15 +313,15 @@ impl Running {
 
     /// Returns the table positions of the first row's matches, if they are known from row order
     /// alone and can be emitted unchanged.
-    fn known_places(&self) -> Option<TablePlaces> {
-        let is_given_so = self.unwound.is_some() && self.spec.stages.is_empty();
-        self.table.as_ref().filter(|_| is_given_so)?.of_next_row()
+    fn known_positions(&self) -> Option<JoinPositions> {
+        let emits_unchanged = self.unwound.is_some() && self.spec.stages.is_empty();
+        self.table.as_ref().filter(|_| emits_unchanged)?.of_next_row()
     }
 
     /// Returns whether sub-pipeline results are streamed rather than collected. An uncorrelated
     /// result is cached instead, unless it is too large.
-    fn passes_on(&self) -> bool {
-        self.unwound.is_some() && (self.spec.finds_for_each() || self.is_too_much)
+    fn streams_results(&self) -> bool {
+        self.unwound.is_some() && (self.spec.runs_per_row() || self.result_too_large)
     }
 
     /// Runs the sub-pipeline for the first row. Returns false if the time slice expired first.
@@ -336,14 +338,14 @@ impl Running {
         let stopped = foreign.read(cursor, &mut keep)?;
         if let Some(full) = full {
             if self.unwound.is_none() {
-                return Err(self.refuse(full));
+                return Err(self.memory_error(full));
             }
             if let Some(cursor) = self.inner.take_if(|_| stopped != Stopped::End) {
                 foreign.close(cursor);
             }
             let found = std::mem::replace(&mut self.found, ArrayBuilder::detached());
-            self.memory.give_back(found.len());
-            (self.inner, self.is_too_much) = (None, true);
+            self.memory.release(found.len());
+            (self.inner, self.result_too_large) = (None, true);
             return self.join_first(foreign);
         }
         if stopped != Stopped::End {
@@ -351,63 +353,68 @@ impl Running {
         }
         self.inner = None;
         let found = std::mem::replace(&mut self.found, ArrayBuilder::detached());
-        self.joined = Some(Joined::Array(found.finish()));
+        self.joined = Some(RowMatches::Array(found.finish()));
         Ok(true)
     }
 
     /// Finds the first row's matches by join key, in foreign collection order. Returns `None` if
     /// the time slice expired first.
-    fn matching(&mut self, foreign: &mut dyn ForeignCollections) -> Result<Option<Matching>> {
+    fn matching(
+        &mut self,
+        foreign: &mut dyn ForeignCollections,
+    ) -> Result<Option<KeyLookupResult>> {
         let spec = self.spec.clone();
         let (Some(join), Some(first)) = (&spec.join, self.waiting.first()) else {
-            return Ok(Some(Matching::Unknown));
+            return Ok(Some(KeyLookupResult::NoKey));
         };
         let Some(keys) = join.keys(first.row, first.variables, &spec.constants.order) else {
-            return Ok(Some(Matching::Unknown));
+            return Ok(Some(KeyLookupResult::NoKey));
         };
-        if self.stages.asks_index() {
+        if self.stages.requires_indexed_source() {
             // The sub-pipeline needs an index, so it must run on the collection rather than on
             // cached documents.
             return self.search_for_first(join).map(Some);
         }
         let full = match self.fill_table(join, foreign)? {
-            TableProgress::Whole => {
+            TableProgress::Complete => {
                 let Some(table) = &self.table else { return Ok(None) };
-                let places = table.matching(&keys);
+                let positions = table.matching(&keys);
                 // The matches can be streamed from the table one at a time.
                 if self.unwound.is_some() && spec.stages.is_empty() {
-                    return Ok(Some(Matching::InTable(places)));
+                    return Ok(Some(KeyLookupResult::InTable(positions)));
                 }
-                match table.gathered(&places)? {
-                    Some(found) => return Ok(Some(Matching::These(found))),
-                    None => Full::Stage,
+                match table.collect_array(&positions)? {
+                    Some(found) => return Ok(Some(KeyLookupResult::Candidates(found))),
+                    None => MemoryLimitHit::Stage,
                 }
             }
-            TableProgress::Merged => return Ok(Some(Matching::Merged)),
+            TableProgress::Merged => return Ok(Some(KeyLookupResult::Merged)),
             TableProgress::Paused => return Ok(None),
             TableProgress::Full(full) => full,
-            TableProgress::Scattered => return Err(CommandError::internal("$lookup did not abandon a sparse range scan")),
+            TableProgress::Sparse => {
+                return Err(CommandError::internal("$lookup did not abandon a sparse range scan"));
+            }
         };
         // The matches are too large to hold, but the sub-pipeline may reduce them.
         match spec.stages.is_empty() {
-            true => Err(self.refuse(full)),
+            true => Err(self.memory_error(full)),
             false => self.search_for_first(join).map(Some),
         }
     }
 
     /// Builds the foreign query for the first row alone.
-    fn search_for_first(&self, join: &Join) -> Result<Matching> {
+    fn search_for_first(&self, join: &Join) -> Result<KeyLookupResult> {
         let constants = &self.spec.constants;
         let first = self.waiting.first().map(|first| (first.row, first.variables));
         let KeySearch { search, .. } = join.search(first.into_iter(), &constants.order);
-        Pipeline::parse(search.as_raw(), constants).map(Matching::Searched)
+        Pipeline::parse(search.as_raw(), constants).map(KeyLookupResult::Query)
     }
 
-    fn refuse(&self, full: Full) -> CommandError {
+    fn memory_error(&self, full: MemoryLimitHit) -> CommandError {
         let from = self.spec.from.as_deref().unwrap_or_default();
         match full {
-            Full::Server => self.memory.refused_by_server(),
-            Full::Stage => CommandError::location(
+            MemoryLimitHit::Server => self.memory.server_limit_error(),
+            MemoryLimitHit::Stage => CommandError::location(
                 4568,
                 format!(
                     "Total size of documents in {from} matching pipeline's $lookup stage exceeds {} \

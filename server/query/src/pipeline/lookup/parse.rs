@@ -6,9 +6,9 @@ use crate::Constants;
 use crate::document::field_path;
 use crate::document::path::FieldPath;
 use crate::expression::{Expression, check_variable_name};
-use crate::pipeline::inner::{self, Inner};
 use crate::pipeline::parse::stage_options;
 use crate::pipeline::stage::{StageKind, StageSpec};
+use crate::pipeline::sub_pipeline::{self, SubPipeline};
 use quire_bson::{RawDoc, RawValue, fields};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
@@ -34,30 +34,30 @@ pub(in crate::pipeline) fn parse(
         }
         (None, None) if stages.is_some() => None,
         _ if stages.is_some() => {
-            return refuse(
+            return reject(
                 "$lookup requires both or neither of 'localField' and 'foreignField' to be specified",
             );
         }
         _ => {
-            return refuse(
+            return reject(
                 "$lookup requires either 'pipeline' or both 'localField' and 'foreignField' to be \
                  specified",
             );
         }
     };
     if variables.is_some() && stages.is_none() {
-        return refuse("$lookup with a 'let' argument must also specify 'pipeline'");
+        return reject("$lookup with a 'let' argument must also specify 'pipeline'");
     }
     let variables = variables.unwrap_or(RawDoc::EMPTY);
     let stages = stages.unwrap_or(RawDoc::EMPTY);
     let (names, variables) = read_variables(variables, constants)?;
-    let is_correlated = names.iter().any(|name| inner::mentions(stages, name));
-    let Inner { source, stages: parsed, constants: inner } =
-        inner::parse(name, 51047, stages, &names, constants)?;
+    let is_correlated = names.iter().any(|name| sub_pipeline::mentions(stages, name));
+    let SubPipeline { source, stages: parsed, constants: inner } =
+        sub_pipeline::parse(name, 51047, stages, &names, constants)?;
     if from.is_some_and(|from| !from.is_empty()) {
-        inner::check_on_collection(&source)?;
+        sub_pipeline::check_on_collection(&source)?;
     } else if source.source().is_none() {
-        return refuse("must specify 'from' unless 'pipeline' begins with a $documents stage");
+        return reject("must specify 'from' unless 'pipeline' begins with a $documents stage");
     }
     let join = join.or_else(|| equality(stages, &inner));
     let from = from.filter(|from| !from.is_empty()).map(str::to_owned);
@@ -76,7 +76,7 @@ pub(in crate::pipeline) fn parse(
     Ok(vec![StageSpec::new(name, spec, StageKind::other(lookup))])
 }
 
-fn refuse<T>(message: &str) -> Result<T> {
+fn reject<T>(message: &str) -> Result<T> {
     Err(CommandError::failed_to_parse(message))
 }
 

@@ -35,14 +35,14 @@ impl RangeKind {
 /// An order-preserving integer read directly from the bytes of an integer, date or ObjectId, which
 /// are the most common join keys.
 #[derive(Clone, Copy)]
-pub(super) struct RangePlace {
+pub(super) struct RangeOrdinal {
     pub(super) kind: RangeKind,
     pub(super) at: i128,
 }
 
-impl RangePlace {
+impl RangeOrdinal {
     #[inline]
-    pub(super) fn of(field: RawElement<'_>) -> Option<RangePlace> {
+    pub(super) fn of(field: RawElement<'_>) -> Option<RangeOrdinal> {
         let bytes = field.value_bytes();
         let (kind, at) = match field.tag() {
             INT32 => (RangeKind::Number, i32::from_le_bytes(*bytes.first_chunk()?).into()),
@@ -55,6 +55,6 @@ impl RangePlace {
             }
             _ => return None,
         };
-        Some(RangePlace { kind, at })
+        Some(RangeOrdinal { kind, at })
     }
 }

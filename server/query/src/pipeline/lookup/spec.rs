@@ -5,11 +5,13 @@ use super::super::flow::Stage;
 use super::super::foreign::ForeignSource;
 use super::super::optimise::{needed, needed_below};
 use super::super::parsed::Pipeline;
-use super::super::stage::{AskingStage, Definition, Rows, StageSpec, WantedFields};
+use super::super::stage::{
+    AbsorbedPredicates, RowMapping, StageDefinition, StageSpec, WantedFields,
+};
 use super::super::unwind::Unwind;
 use super::Running;
+use super::absorbed_unwind::AbsorbedUnwind;
 use super::join::{Join, Local};
-use super::unwound::Unwound;
 use crate::Constants;
 use crate::document::field_set::FieldSet;
 use crate::expression::{Expression, Variables};
@@ -42,7 +44,7 @@ impl LookupSpec {
     }
 
     /// Whether the inner pipeline runs again for each document. Otherwise its result is cached.
-    pub(super) fn finds_for_each(&self) -> bool {
+    pub(super) fn runs_per_row(&self) -> bool {
         self.is_correlated || self.join.is_some() || self.constants.is_random()
     }
 }
@@ -53,11 +55,11 @@ pub(super) struct LookupStage {
     /// The sub-pipeline, including any absorbed `$match`.
     pub(super) stages: Pipeline,
     /// The absorbed `$unwind`, if any.
-    pub(super) unwound: Option<Unwound>,
+    pub(super) unwound: Option<AbsorbedUnwind>,
     /// The input fields to retain while a row waits in the batch.
-    pub(super) kept: FieldSet,
+    pub(super) local_fields: FieldSet,
     /// The foreign fields needed by the sub-pipeline or, without one, by later stages.
-    pub(super) kept_of_others: FieldSet,
+    pub(super) foreign_fields: FieldSet,
 }
 
 impl LookupStage {
@@ -65,13 +67,13 @@ impl LookupStage {
     pub(super) fn new(
         spec: Arc<LookupSpec>,
         stages: Pipeline,
-        unwound: Option<Unwound>,
+        unwound: Option<AbsorbedUnwind>,
     ) -> LookupStage {
-        let kept_of_others = match spec.stages.is_empty() {
+        let foreign_fields = match spec.stages.is_empty() {
             true => FieldSet::ALL,
             false => needed(stages.stages()),
         };
-        LookupStage { spec, stages, unwound, kept: FieldSet::ALL, kept_of_others }
+        LookupStage { spec, stages, unwound, local_fields: FieldSet::ALL, foreign_fields }
     }
 
     /// Returns the paths that the stage writes.
@@ -81,13 +83,13 @@ impl LookupStage {
     }
 }
 
-impl Definition for LookupStage {
+impl StageDefinition for LookupStage {
     fn start(&self, variables: &Variables) -> Box<dyn Stage> {
         Box::new(Running::new(self, variables))
     }
 
-    fn rows(&self) -> Rows {
-        if self.unwound.is_some() { Rows::OfEach } else { Rows::OneToOne }
+    fn rows(&self) -> RowMapping {
+        if self.unwound.is_some() { RowMapping::OneToMany } else { RowMapping::OneToOne }
     }
 
     fn writes(&self) -> FieldSet {
@@ -103,39 +105,39 @@ impl Definition for LookupStage {
         reads
     }
 
-    fn joined(&self, next: &StageSpec) -> Option<Arc<dyn Definition>> {
+    fn coalesce(&self, next: &StageSpec) -> Option<Arc<dyn StageDefinition>> {
         if self.unwound.is_some() || next.name() != "$unwind" {
             return None;
         }
         let unwind = Unwind::read(next.operand()).ok()?;
         (unwind.path == self.spec.into).then(|| {
             let (spec, stages) = (self.spec.clone(), self.stages.clone());
-            let lookup = LookupStage::new(spec, stages, Some(Unwound::new(unwind)));
-            Arc::new(lookup) as Arc<dyn Definition>
+            let lookup = LookupStage::new(spec, stages, Some(AbsorbedUnwind::new(unwind)));
+            Arc::new(lookup) as Arc<dyn StageDefinition>
         })
     }
 
     /// Absorbs predicates on the unwound field into the foreign query, unless
     /// `preserveNullAndEmptyArrays` or `includeArrayIndex` would expose the difference.
-    fn with_conditions(&self, conditions: Vec<Filter>) -> Result<AskingStage> {
-        let is_told = |unwind: &Unwind| unwind.preserve || unwind.index.is_some();
-        let Some(unwound) = self.unwound.as_ref().filter(|it| !is_told(&it.unwind)) else {
+    fn absorb_predicates(&self, conditions: Vec<Filter>) -> Result<AbsorbedPredicates> {
+        let exposes_matches = |unwind: &Unwind| unwind.preserve || unwind.index.is_some();
+        let Some(unwound) = self.unwound.as_ref().filter(|it| !exposes_matches(&it.unwind)) else {
             return Ok((None, conditions));
         };
-        let place = format!("{}.", self.spec.into.join("."));
-        let below = |path: &str| path.strip_prefix(&place).map(str::to_owned);
-        let (mut asked, mut left) = (Vec::new(), Vec::new());
+        let prefix = format!("{}.", self.spec.into.join("."));
+        let below = |path: &str| path.strip_prefix(&prefix).map(str::to_owned);
+        let (mut absorbed, mut left) = (Vec::new(), Vec::new());
         for condition in conditions {
             match condition.renamed(&below)? {
-                Some(renamed) => asked.push(renamed),
+                Some(renamed) => absorbed.push(renamed),
                 None => left.push(condition),
             }
         }
-        if asked.is_empty() {
+        if absorbed.is_empty() {
             return Ok((None, left));
         }
-        asked.extend(unwound.filter.iter().map(|filter| Filter::clone(filter)));
-        let filter = Arc::new(Filter::all_of(asked)?);
+        absorbed.extend(unwound.filter.iter().map(|filter| Filter::clone(filter)));
+        let filter = Arc::new(Filter::all_of(absorbed)?);
         let mut stages = self.spec.stages.clone();
         stages.stages.push(StageSpec::filter(filter.clone()));
         let mut unwound = unwound.clone();
@@ -144,51 +146,55 @@ impl Definition for LookupStage {
         Ok((Some(Arc::new(lookup)), left))
     }
 
-    fn holds_documents(&self) -> bool {
+    fn buffers_documents(&self) -> bool {
         true
     }
 
-    fn keeping(&self, wanted: &WantedFields, behind: &[StageSpec]) -> Option<Arc<dyn Definition>> {
+    fn with_needed_fields(
+        &self,
+        wanted: &WantedFields,
+        behind: &[StageSpec],
+    ) -> Option<Arc<dyn StageDefinition>> {
         // A nested `as` path replaces only part of its top-level field.
         let replaced = self.written().filter(|path| path.len() == 1).flatten();
         let replaces = FieldSet::of(replaced.map(String::as_str));
-        let mut kept = wanted.kept_beside(&self.writes(), &replaces);
+        let mut local_fields = wanted.fields_to_retain(&self.writes(), &replaces);
         if let Some(Join { local: Local::Field(path), .. }) = &self.spec.join {
-            kept.add(path.first());
+            local_fields.add(path.first());
         }
-        let kept_of_others = match self.spec.into.as_slice() {
+        let foreign_fields = match self.spec.into.as_slice() {
             [into] if self.spec.stages.is_empty() => needed_below(behind, into),
-            _ => self.kept_of_others.clone(),
+            _ => self.foreign_fields.clone(),
         };
         let (spec, stages, unwound) =
             (self.spec.clone(), self.stages.clone(), self.unwound.clone());
-        Some(Arc::new(LookupStage { spec, stages, unwound, kept, kept_of_others }))
+        Some(Arc::new(LookupStage { spec, stages, unwound, local_fields, foreign_fields }))
     }
 
     fn explain(&self, written: RawValue<'_>) -> Option<DocBuf> {
-        let Unwound { unwind, filter, .. } = self.unwound.as_ref()?;
+        let AbsorbedUnwind { unwind, filter, .. } = self.unwound.as_ref()?;
         let written = written.as_document().unwrap_or(RawDoc::EMPTY);
-        let mut shown = DocBuilder::new();
+        let mut out = DocBuilder::new();
         for option in written.iter().filter(|option| !matches!(option.key(), "let" | "pipeline")) {
-            shown.append_element(option);
+            out.append_element(option);
         }
         let stages = written.get("pipeline").and_then(RawValue::as_array);
         if stages.is_some() || filter.is_some() {
             let variables = written.get("let").and_then(RawValue::as_document);
-            shown.append_doc("let", variables.unwrap_or(RawDoc::EMPTY));
-            shown.append_array("pipeline", |shown| {
-                stages.into_iter().flatten().for_each(|stage| _ = shown.push(stage.value()));
+            out.append_doc("let", variables.unwrap_or(RawDoc::EMPTY));
+            out.append_array("pipeline", |out| {
+                stages.into_iter().flatten().for_each(|stage| _ = out.push(stage.value()));
                 if let Some(filter) = filter {
-                    shown.push_doc(StageSpec::filter(filter.clone()).to_bson().as_raw());
+                    out.push_doc(StageSpec::filter(filter.clone()).to_bson().as_raw());
                 }
             });
         }
-        shown.append_with("unwinding", |shown| {
-            shown.append_bool("preserveNullAndEmptyArrays", unwind.preserve);
+        out.append_with("unwinding", |out| {
+            out.append_bool("preserveNullAndEmptyArrays", unwind.preserve);
             if let Some(index) = &unwind.index {
-                shown.append_str("includeArrayIndex", &index.join("."));
+                out.append_str("includeArrayIndex", &index.join("."));
             }
         });
-        Some(shown.finish())
+        Some(out.finish())
     }
 }

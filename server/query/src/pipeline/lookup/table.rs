@@ -5,11 +5,11 @@
 
 use super::super::flow::Stopped;
 use super::super::foreign::{ForeignCollections, ForeignCursor, ForeignSize};
-use super::super::memory::{Full, STAGE_BYTES_MAX, StageMemory};
+use super::super::memory::{MemoryLimitHit, STAGE_BYTES_MAX, StageMemory};
 use super::super::value_search::JoinKey;
+use super::document_arena::DocumentArena;
 use super::join::Join;
-use super::packed::PackedDocuments;
-use super::places::{PlacesByKey, TablePlaces};
+use super::key_index::{JoinKeyIndex, JoinPositions};
 use crate::Constants;
 use crate::context::workspace::DiskUse;
 use crate::document::field_set::{FieldPicker, FieldSet};
@@ -25,11 +25,11 @@ use std::sync::Arc;
 
 /// A range scan is abandoned once its unmatched documents exceed both this number and twice the
 /// matched ones.
-const STRAYS_MIN: usize = 64;
+const UNMATCHED_MIN: usize = 64;
 
 /// Returns whether a range scan has read too many documents that match no row.
-pub(super) fn is_scattered(strays: usize, wanted: usize) -> bool {
-    strays > STRAYS_MIN.max(wanted.saturating_mul(2))
+pub(super) fn is_sparse(unmatched: usize, wanted: usize) -> bool {
+    unmatched > UNMATCHED_MIN.max(wanted.saturating_mul(2))
 }
 
 /// Foreign documents indexed by join key, loaded incrementally from a cursor.
@@ -39,36 +39,36 @@ pub(super) struct JoinTable {
     /// An optional filter on the documents to store.
     filter: Option<Arc<Filter>>,
     /// Selects the fields to store.
-    kept: FieldPicker,
+    picker: FieldPicker,
     /// Number of remaining input rows that the table serves, or `None` if it holds the whole
     /// collection.
     rows: Option<usize>,
     documents: JoinedDocuments,
     /// Number of stored documents.
     count: usize,
-    by_key: PlacesByKey,
+    by_key: JoinKeyIndex,
     /// Scratch buffer for encoding keys.
     key: Vec<u8>,
     /// For a range scan, the number of documents that matched no row.
-    strays: Option<usize>,
+    unmatched: Option<usize>,
     order: ValueOrder,
     memory: StageMemory,
     disk: DiskUse,
 }
 
 enum JoinedDocuments {
-    InMemory(PackedDocuments),
+    InMemory(DocumentArena),
     OnDisk(SpilledRows),
 }
 
 /// The outcome of loading a join table.
 pub(super) enum TableProgress {
-    Whole,
+    Complete,
     /// The time slice expired.
     Paused,
-    Full(Full),
+    Full(MemoryLimitHit),
     /// Most documents in the scanned range match no row.
-    Scattered,
+    Sparse,
     /// A merge join is used instead of a table.
     Merged,
 }
@@ -79,13 +79,13 @@ impl JoinTable {
         JoinTable {
             cursor: Some(cursor),
             filter: None,
-            kept: FieldPicker::new(&FieldSet::ALL),
+            picker: FieldPicker::new(&FieldSet::ALL),
             rows: Some(rows),
-            documents: JoinedDocuments::InMemory(PackedDocuments::default()),
+            documents: JoinedDocuments::InMemory(DocumentArena::default()),
             count: 0,
-            by_key: PlacesByKey::of_all(),
+            by_key: JoinKeyIndex::of_all(),
             key: Vec::new(),
-            strays: None,
+            unmatched: None,
             order: constants.order.clone(),
             memory: StageMemory::new(&constants.workspace),
             disk: constants.workspace.disk.clone(),
@@ -96,10 +96,10 @@ impl JoinTable {
     pub(super) fn of_range(
         cursor: ForeignCursor,
         rows: usize,
-        by_key: PlacesByKey,
+        by_key: JoinKeyIndex,
         constants: &Constants,
     ) -> JoinTable {
-        JoinTable { by_key, strays: Some(0), ..JoinTable::of_rows(cursor, rows, constants) }
+        JoinTable { by_key, unmatched: Some(0), ..JoinTable::of_rows(cursor, rows, constants) }
     }
 
     /// Creates a table of the whole foreign collection.
@@ -113,15 +113,15 @@ impl JoinTable {
     }
 
     /// Restricts stored documents to `fields`.
-    pub(super) fn keeping(self, fields: &FieldSet) -> JoinTable {
-        JoinTable { kept: FieldPicker::new(fields), ..self }
+    pub(super) fn with_fields(self, fields: &FieldSet) -> JoinTable {
+        JoinTable { picker: FieldPicker::new(fields), ..self }
     }
 
     /// Returns the table's in-memory size, if field pruning made it smaller than the source
     /// documents.
-    pub(super) fn kept_size(&self) -> Option<ForeignSize> {
+    pub(super) fn pruned_size(&self) -> Option<ForeignSize> {
         let is_in_memory = matches!(self.documents, JoinedDocuments::InMemory(_));
-        let is_less = is_in_memory && !self.kept.picks_all() && self.count > 0;
+        let is_less = is_in_memory && !self.picker.picks_all() && self.count > 0;
         let size = ForeignSize { documents: self.count as u64, bytes: self.memory.used() as u64 };
         is_less.then_some(size)
     }
@@ -131,7 +131,7 @@ impl JoinTable {
     }
 
     pub(super) fn is_of_range(&self) -> bool {
-        self.strays.is_some()
+        self.unmatched.is_some()
     }
 
     pub(super) fn rows(&self) -> usize {
@@ -145,7 +145,7 @@ impl JoinTable {
     /// Records that a row was emitted. Returns true if the table has served all of its rows.
     pub(super) fn served_one(&mut self) -> bool {
         self.rows = self.rows.map(|rows| rows.saturating_sub(1));
-        self.by_key.pass_row();
+        self.by_key.advance_row();
         self.rows == Some(0)
     }
 
@@ -155,20 +155,20 @@ impl JoinTable {
         join: &Join,
         foreign: &mut dyn ForeignCollections,
     ) -> Result<TableProgress> {
-        let Some(cursor) = self.cursor.take() else { return Ok(TableProgress::Whole) };
-        let mut given_up = None;
+        let Some(cursor) = self.cursor.take() else { return Ok(TableProgress::Complete) };
+        let mut abandoned = None;
         let mut keep = |row: PipelineRow<'_>| {
-            given_up = self.add(join, row)?;
-            Ok(if given_up.is_some() { Flow::End } else { Flow::More })
+            abandoned = self.add(join, row)?;
+            Ok(if abandoned.is_some() { Flow::End } else { Flow::More })
         };
         let stopped = foreign.read(&cursor, &mut keep)?;
-        Ok(match (given_up, stopped) {
+        Ok(match (abandoned, stopped) {
             (Some(why), _) => why,
             (None, Stopped::End) => {
                 if let JoinedDocuments::OnDisk(rows) = &mut self.documents {
                     rows.end()?;
                 }
-                TableProgress::Whole
+                TableProgress::Complete
             }
             (None, Stopped::Full | Stopped::Yield) => {
                 self.cursor = Some(cursor);
@@ -180,22 +180,22 @@ impl JoinTable {
     /// Stores a document if it is needed. Returns a reason if loading should be abandoned.
     fn add(&mut self, join: &Join, row: PipelineRow<'_>) -> Result<Option<TableProgress>> {
         let by_key = &mut self.by_key;
-        join.foreign_keys(row.doc, &self.order, &mut self.key, &mut |key| by_key.note(key));
-        if let Some(strays) = &mut self.strays
-            && !by_key.has_noted()
+        join.foreign_keys(row.doc, &self.order, &mut self.key, &mut |key| by_key.record_key(key));
+        if let Some(unmatched) = &mut self.unmatched
+            && !by_key.has_pending()
         {
-            *strays += 1;
-            return Ok(is_scattered(*strays, self.count).then_some(TableProgress::Scattered));
+            *unmatched += 1;
+            return Ok(is_sparse(*unmatched, self.count).then_some(TableProgress::Sparse));
         }
         if let Some(filter) = &self.filter
             && !filter.matches(row.doc)?
         {
-            by_key.leave_out();
+            by_key.discard_pending();
             return Ok(None);
         }
         let at = self.count;
         self.count = at.saturating_add(1);
-        let doc = self.kept.pick(row.doc);
+        let doc = self.picker.pick(row.doc);
         let mut bytes = match &mut self.documents {
             JoinedDocuments::InMemory(documents) => {
                 documents.push(doc);
@@ -209,13 +209,13 @@ impl JoinTable {
         bytes += by_key.put(at);
         match self.memory.take(bytes) {
             Ok(()) => Ok(None),
-            Err(full) => Ok(self.make_room(full)?.map(TableProgress::Full)),
+            Err(full) => Ok(self.spill(full)?.map(TableProgress::Full)),
         }
     }
 
     /// Spills the documents to disk. Returns `full` if disk use is not allowed or they are already
     /// spilled.
-    fn make_room(&mut self, full: Full) -> Result<Option<Full>> {
+    fn spill(&mut self, full: MemoryLimitHit) -> Result<Option<MemoryLimitHit>> {
         let (JoinedDocuments::InMemory(documents), DiskUse::Allowed(store)) =
             (&mut self.documents, &self.disk)
         else {
@@ -228,48 +228,54 @@ impl JoinTable {
             held = held.saturating_sub(document.as_bytes().len());
             rows.put(document.into())?;
         }
-        self.memory.settle(held.saturating_add(self.count.saturating_mul(SpilledRows::ROW_BYTES)));
+        self.memory
+            .set_used(held.saturating_add(self.count.saturating_mul(SpilledRows::ROW_BYTES)));
         self.documents = JoinedDocuments::OnDisk(rows);
         Ok(None)
     }
 
     /// Returns the positions of the matches for the next row, which has these keys.
-    pub(super) fn matching(&self, keys: &[JoinKey]) -> TablePlaces {
+    pub(super) fn matching(&self, keys: &[JoinKey]) -> JoinPositions {
         self.by_key.of_row(keys)
     }
 
     /// Returns the positions of the next row's matches, if loading is complete and row order alone
     /// determines them.
-    pub(super) fn of_next_row(&self) -> Option<TablePlaces> {
+    pub(super) fn of_next_row(&self) -> Option<JoinPositions> {
         if self.cursor.is_none() { self.by_key.of_next_row() } else { None }
     }
 
     /// Collects the documents at these positions into an array. Returns `None` if they exceed the
     /// memory limit.
-    pub(super) fn gathered(&self, places: &[usize]) -> Result<Option<DocBuf>> {
+    pub(super) fn collect_array(&self, positions: &[usize]) -> Result<Option<DocBuf>> {
         if let JoinedDocuments::OnDisk(rows) = &self.documents {
-            let bytes = places.iter().fold(0, |sum: u64, at| sum.saturating_add(rows.len_of(*at)));
+            let bytes =
+                positions.iter().fold(0, |sum: u64, at| sum.saturating_add(rows.len_of(*at)));
             if bytes > STAGE_BYTES_MAX as u64 {
                 return Ok(None);
             }
         }
-        let mut gathered = ArrayBuilder::detached();
-        for place in places {
-            self.show(*place, &mut |document| _ = gathered.push_doc(document))?;
+        let mut collect_array = ArrayBuilder::detached();
+        for position in positions {
+            self.visit_document(*position, &mut |document| _ = collect_array.push_doc(document))?;
         }
-        Ok(Some(gathered.finish()))
+        Ok(Some(collect_array.finish()))
     }
 
     /// Visits the document at a table position.
-    pub(super) fn show(&self, place: usize, look: &mut dyn FnMut(RawDoc<'_>)) -> Result<()> {
+    pub(super) fn visit_document(
+        &self,
+        position: usize,
+        look: &mut dyn FnMut(RawDoc<'_>),
+    ) -> Result<()> {
         match &self.documents {
             JoinedDocuments::InMemory(documents) => {
-                documents.get(place).into_iter().for_each(look);
+                documents.get(position).into_iter().for_each(look);
                 Ok(())
             }
             JoinedDocuments::OnDisk(rows) => {
                 checkpoint()?;
-                rows.read(place, |row| look(row.doc))
+                rows.read(position, |row| look(row.doc))
             }
         }
     }

@@ -5,47 +5,47 @@ use crate::pipeline::stage::{StageKind, StageSpec, WantedFields};
 
 /// Maximum number of stages analysed for subfield reads. Beyond it, all subfields are assumed to be
 /// needed.
-const STAGES_LOOKED_THROUGH: usize = 16;
+const LOOKAHEAD_STAGES_MAX: usize = 16;
 
 /// Restricts each buffering stage to the fields that later stages need.
-pub(super) fn narrow(stages: &mut [StageSpec]) {
+pub(super) fn prune_fields(stages: &mut [StageSpec]) {
     let holds_documents = |stage: &StageSpec| match &stage.kind {
         StageKind::Sort(_) => true,
-        StageKind::Other(stage) => stage.holds_documents(),
+        StageKind::Other(stage) => stage.buffers_documents(),
         StageKind::Match(_) | StageKind::Skip(_) | StageKind::Limit(_) => false,
     };
     if !stages.iter().any(holds_documents) {
         return;
     }
-    let mut wanted = WantedFields { fields: FieldSet::ALL, shows_order: true };
+    let mut wanted = WantedFields { fields: FieldSet::ALL, exposes_field_order: true };
     for at in (0..stages.len()).rev() {
-        let (until, behind) = stages.split_at_mut(at + 1);
+        let (until, downstream) = stages.split_at_mut(at + 1);
         let Some(stage) = until.last_mut() else { break };
         match &mut stage.kind {
-            StageKind::Sort(sort) => sort.kept = wanted.fields.clone(),
+            StageKind::Sort(sort) => sort.retained = wanted.fields.clone(),
             StageKind::Other(stage) => {
-                if let Some(keeping) = stage.keeping(&wanted, behind) {
+                if let Some(keeping) = stage.with_needed_fields(&wanted, downstream) {
                     *stage = keeping;
                 }
             }
             StageKind::Match(_) | StageKind::Skip(_) | StageKind::Limit(_) => {}
         }
-        let shows_order = shows_order(stage, wanted.shows_order);
-        wanted = WantedFields { fields: before(stage, wanted.fields), shows_order };
+        let exposes_field_order = exposes_field_order(stage, wanted.exposes_field_order);
+        wanted = WantedFields { fields: needed_before(stage, wanted.fields), exposes_field_order };
     }
 }
 
 /// Returns whether the field order of a stage's input is observable, given whether that of its
 /// output is.
-fn shows_order(stage: &StageSpec, behind: bool) -> bool {
+fn exposes_field_order(stage: &StageSpec, downstream: bool) -> bool {
     let is_whole = |reads: &FieldSet| matches!(reads, FieldSet::AllBut(_));
     match &stage.kind {
-        StageKind::Skip(_) | StageKind::Limit(_) | StageKind::Sort(_) => behind,
-        StageKind::Match(filter) => behind || is_whole(&filter.reads()),
+        StageKind::Skip(_) | StageKind::Limit(_) | StageKind::Sort(_) => downstream,
+        StageKind::Match(filter) => downstream || is_whole(&filter.reads()),
         StageKind::Other(stage) if is_whole(&stage.reads()) => true,
-        StageKind::Other(stage) if stage.only_looks_up() => false,
+        StageKind::Other(stage) if stage.ignores_field_order() => false,
         // A stage that builds new documents may embed whole input documents in them.
-        StageKind::Other(stage) => behind || stage.writes() == FieldSet::ALL,
+        StageKind::Other(stage) => downstream || stage.writes() == FieldSet::ALL,
     }
 }
 
@@ -56,13 +56,13 @@ pub(in crate::pipeline) fn needed(stages: &[StageSpec]) -> FieldSet {
 
 /// Returns the input fields that `stages` need to produce the output fields in `wanted`.
 pub(in crate::pipeline) fn needed_for(stages: &[StageSpec], wanted: FieldSet) -> FieldSet {
-    stages.iter().rev().fold(wanted, |wanted, stage| before(stage, wanted))
+    stages.iter().rev().fold(wanted, |wanted, stage| needed_before(stage, wanted))
 }
 
 /// Returns the subfields of `field` that `stages` need when all output fields are needed.
 pub(in crate::pipeline) fn needed_below(stages: &[StageSpec], field: &str) -> FieldSet {
     let mut needed = FieldSet::NONE;
-    for stage in stages.iter().take(STAGES_LOOKED_THROUGH) {
+    for stage in stages.iter().take(LOOKAHEAD_STAGES_MAX) {
         let (reads, is_last) = match &stage.kind {
             StageKind::Skip(_) | StageKind::Limit(_) => continue,
             StageKind::Match(filter) => (filter.reads_below(field), false),
@@ -79,7 +79,7 @@ pub(in crate::pipeline) fn needed_below(stages: &[StageSpec], field: &str) -> Fi
 }
 
 /// Returns the fields needed before a stage, given those needed after it.
-fn before(stage: &StageSpec, mut wanted: FieldSet) -> FieldSet {
+fn needed_before(stage: &StageSpec, mut wanted: FieldSet) -> FieldSet {
     match &stage.kind {
         StageKind::Skip(_) | StageKind::Limit(_) => {}
         StageKind::Match(filter) => wanted.extend(&filter.reads()),

@@ -6,7 +6,7 @@
 use crate::document::field_set::FieldSet;
 use crate::filter::Filter;
 use crate::limits::interruption::checkpoint;
-use crate::pipeline::stage::{Definition, RenamedField, Rows, StageKind, StageSpec};
+use crate::pipeline::stage::{RenamedField, RowMapping, StageDefinition, StageKind, StageSpec};
 use quire_errors::Result;
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ pub(super) const COPY_BUDGET: usize = 32 << 20;
 const RENAMES_MAX: usize = 256;
 
 /// Inserts a filter as early in the pipeline as is valid.
-pub(super) fn place(
+pub(super) fn push_down(
     placed: &mut Vec<StageSpec>,
     stage: StageSpec,
     mut filter: Arc<Filter>,
@@ -27,7 +27,7 @@ pub(super) fn place(
     let filter_bytes = stage.to_bson().as_bytes().len();
     let (mut written, mut reads) = (Some(stage), filter.reads());
     // Keep adjacent filters in their original order.
-    let mut place = placed.len();
+    let mut push_down = placed.len();
     for at in (0..placed.len()).rev() {
         checkpoint()?;
         let Some(earlier) = placed.get_mut(at) else { break };
@@ -35,19 +35,20 @@ pub(super) fn place(
             StageKind::Match(_) => continue,
             StageKind::Skip(_) | StageKind::Limit(_) => break,
             StageKind::Sort(_) => {}
-            StageKind::Other(stage) if leaves_alone(stage.as_ref(), &reads) => {}
+            StageKind::Other(stage) if preserves_fields(stage.as_ref(), &reads) => {}
             StageKind::Other(stage) => {
                 let Some(left) = copy_budget.checked_sub(filter_bytes) else { break };
                 *copy_budget = left;
-                let Conditions { before, behind, asked_by } = ask(stage, &filter)?;
-                if before.is_empty() && asked_by.is_none() {
+                let SplitPredicates { before, after, absorbed_by } =
+                    split_at_stage(stage, &filter)?;
+                if before.is_empty() && absorbed_by.is_none() {
                     break;
                 }
-                if let Some(stage) = asked_by {
+                if let Some(stage) = absorbed_by {
                     earlier.kind = StageKind::Other(stage);
                 }
-                if !behind.is_empty() {
-                    put_behind(placed, place, behind)?;
+                if !after.is_empty() {
+                    insert_filter(placed, push_down, after)?;
                 }
                 if before.is_empty() {
                     return Ok(());
@@ -56,78 +57,79 @@ pub(super) fn place(
                 (written, reads) = (None, filter.reads());
             }
         }
-        place = at;
+        push_down = at;
     }
-    placed.insert(place, written.unwrap_or_else(|| StageSpec::filter(filter)));
+    placed.insert(push_down, written.unwrap_or_else(|| StageSpec::filter(filter)));
     Ok(())
 }
 
 /// Puts conditions in a place. With a filter that stands right before it they are one: every stage costs
 /// time for each document, so there may not be many more than were written.
-fn put_behind(
+fn insert_filter(
     placed: &mut Vec<StageSpec>,
-    place: usize,
+    push_down: usize,
     mut conditions: Vec<Filter>,
 ) -> Result<()> {
-    let before = place.checked_sub(1).and_then(|before| placed.get_mut(before));
+    let before = push_down.checked_sub(1).and_then(|before| placed.get_mut(before));
     if let Some(before) = before
         && let StageKind::Match(filter) = &before.kind
     {
         conditions.insert(0, Filter::clone(filter));
         *before = StageSpec::filter(Arc::new(Filter::all_of(conditions)?));
     } else {
-        placed.insert(place, StageSpec::filter(Arc::new(Filter::all_of(conditions)?)));
+        placed.insert(push_down, StageSpec::filter(Arc::new(Filter::all_of(conditions)?)));
     }
     Ok(())
 }
 
 /// Returns whether a stage processes documents individually and leaves `fields` unchanged.
-fn leaves_alone(stage: &dyn Definition, fields: &FieldSet) -> bool {
-    matches!(stage.rows(), Rows::OneToOne | Rows::OfEach) && !stage.writes().meets(fields)
+fn preserves_fields(stage: &dyn StageDefinition, fields: &FieldSet) -> bool {
+    matches!(stage.rows(), RowMapping::OneToOne | RowMapping::OneToMany)
+        && !stage.writes().intersects(fields)
 }
 
 /// The result of splitting a filter's predicates at a stage.
 #[derive(Default)]
-struct Conditions {
+struct SplitPredicates {
     /// Predicates that move before the stage.
     before: Vec<Filter>,
     /// Predicates that must stay after the stage.
-    behind: Vec<Filter>,
+    after: Vec<Filter>,
     /// The rewritten stage, if it absorbed any predicates.
-    asked_by: Option<Arc<dyn Definition>>,
+    absorbed_by: Option<Arc<dyn StageDefinition>>,
 }
 
-fn ask(stage: &Arc<dyn Definition>, filter: &Filter) -> Result<Conditions> {
+fn split_at_stage(stage: &Arc<dyn StageDefinition>, filter: &Filter) -> Result<SplitPredicates> {
     let (rows, writes, mut renames) = (stage.rows(), stage.writes(), stage.renames());
     renames.truncate(RENAMES_MAX);
-    let mut conditions = Conditions::default();
+    let mut conditions = SplitPredicates::default();
     for condition in filter.conditions() {
         checkpoint()?;
-        if let Some(same) = ask_before(rows, &writes, &renames, &condition)? {
+        if let Some(same) = rewrite_for_input(rows, &writes, &renames, &condition)? {
             conditions.before.push(same);
         } else {
-            conditions.behind.push(condition);
+            conditions.after.push(condition);
         }
     }
-    if !conditions.behind.is_empty() {
-        let asked = std::mem::take(&mut conditions.behind);
-        if rows == Rows::AndOthers {
-            conditions.before.extend_from_slice(&asked);
+    if !conditions.after.is_empty() {
+        let remaining = std::mem::take(&mut conditions.after);
+        if rows == RowMapping::Union {
+            conditions.before.extend_from_slice(&remaining);
         }
-        (conditions.asked_by, conditions.behind) = stage.with_conditions(asked)?;
+        (conditions.absorbed_by, conditions.after) = stage.absorb_predicates(remaining)?;
     }
     Ok(conditions)
 }
 
 /// Rewrites a predicate on a stage's output into an equivalent one on its input, if possible.
-fn ask_before(
-    rows: Rows,
+fn rewrite_for_input(
+    rows: RowMapping,
     writes: &FieldSet,
     renames: &[RenamedField],
     condition: &Filter,
 ) -> Result<Option<Filter>> {
-    let passes = matches!(rows, Rows::OneToOne | Rows::OfEach);
-    if passes && !writes.meets(&condition.reads()) {
+    let passes = matches!(rows, RowMapping::OneToOne | RowMapping::OneToMany);
+    if passes && !writes.intersects(&condition.reads()) {
         return Ok(Some(condition.clone()));
     }
     // A grouping stage outputs one representative of equal values, so only pure comparisons can
@@ -136,7 +138,7 @@ fn ask_before(
         return Ok(None);
     }
     condition.renamed(&|path| {
-        let renamed = renames.iter().find_map(|field| field.before(path));
+        let renamed = renames.iter().find_map(|field| field.input_path(path));
         let name = path.split('.').next().unwrap_or(path);
         renamed.or_else(|| (passes && !writes.has(name)).then(|| path.to_owned()))
     })

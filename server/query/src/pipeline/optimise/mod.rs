@@ -2,7 +2,7 @@
 //! field pruning.
 //!
 //! Each stage describes its row cardinality and the fields that it reads and writes through
-//! [`Definition`], so no rule names a specific stage. Filters and sorts that reach the front of the
+//! [`StageDefinition`], so no rule names a specific stage. Filters and sorts that reach the front of the
 //! pipeline can use indexes.
 //!
 //! | original | optimised | condition |
@@ -24,7 +24,7 @@ mod filters;
 pub(super) use fields::{needed, needed_below, needed_for};
 
 use super::parsed::Pipeline;
-use super::stage::{Definition, Rows, StageKind, StageSpec};
+use super::stage::{RowMapping, StageDefinition, StageKind, StageSpec};
 use crate::document::field_set::FieldSet;
 use crate::limits::interruption::checkpoint;
 use quire_errors::Result;
@@ -47,19 +47,20 @@ fn optimise(stages: Vec<StageSpec>) -> Result<Vec<StageSpec>> {
         match &stage.kind {
             StageKind::Match(filter) => {
                 let filter = filter.clone();
-                filters::place(&mut placed, stage, filter, &mut copy_budget)?;
+                filters::push_down(&mut placed, stage, filter, &mut copy_budget)?;
             }
             StageKind::Skip(_) | StageKind::Limit(_) => {
-                place_before(&mut placed, stage, |earlier| earlier.rows() == Rows::OneToOne);
+                insert_before(&mut placed, stage, |earlier| earlier.rows() == RowMapping::OneToOne);
             }
             StageKind::Sort(sort) => {
                 let sorted_by = FieldSet::of(sort.pattern.names());
-                place_before(&mut placed, stage, |earlier| {
-                    earlier.rows() == Rows::OneToOne && !earlier.writes().meets(&sorted_by)
+                insert_before(&mut placed, stage, |earlier| {
+                    earlier.rows() == RowMapping::OneToOne
+                        && !earlier.writes().intersects(&sorted_by)
                 });
             }
             StageKind::Other(_) => {
-                if let Some(joined) = placed.last().and_then(|last| last.joined(&stage))
+                if let Some(joined) = placed.last().and_then(|last| last.coalesce(&stage))
                     && let Some(last) = placed.last_mut()
                 {
                     last.kind = joined;
@@ -70,15 +71,15 @@ fn optimise(stages: Vec<StageSpec>) -> Result<Vec<StageSpec>> {
         }
     }
     bound_sorts(&mut placed);
-    fields::narrow(&mut placed);
+    fields::prune_fields(&mut placed);
     Ok(placed)
 }
 
 /// Inserts `stage` before the longest run of trailing stages that it may swap with.
-fn place_before(
+fn insert_before(
     placed: &mut Vec<StageSpec>,
     stage: StageSpec,
-    may_pass: impl Fn(&dyn Definition) -> bool,
+    may_pass: impl Fn(&dyn StageDefinition) -> bool,
 ) {
     let is_passed = |earlier: &&StageSpec| match &earlier.kind {
         StageKind::Other(definition) => may_pass(definition.as_ref()),

@@ -64,18 +64,18 @@ impl WindowBounds {
         constants: &Arc<Constants>,
     ) -> Result<WindowBounds> {
         let RawValue::Document(options) = window else {
-            return refuse("'window' field must be an object");
+            return reject("'window' field must be an object");
         };
         let [documents, range, unit] = ["documents", "range", "unit"].map(|name| options.get(name));
         let known = [documents, range, unit].iter().flatten().count();
         match (documents, range, unit) {
             (Some(_), Some(_), _) => {
-                refuse("Window bounds can specify either 'documents' or 'range', not both.")
+                reject("Window bounds can specify either 'documents' or 'range', not both.")
             }
             (_, None, Some(_)) => {
-                refuse("Window bounds can only specify 'unit' with range-based bounds.")
+                reject("Window bounds can only specify 'unit' with range-based bounds.")
             }
-            _ if options.count() != known => refuse(
+            _ if options.count() != known => reject(
                 "'window' field can only contain 'documents' as the only argument or 'range' with \
                  an optional 'unit' field",
             ),
@@ -86,7 +86,7 @@ impl WindowBounds {
     }
 }
 
-fn refuse<T>(message: impl Into<String>) -> Result<T> {
+fn reject<T>(message: impl Into<String>) -> Result<T> {
     Err(CommandError::failed_to_parse(message))
 }
 
@@ -97,7 +97,7 @@ fn by_documents(
 ) -> Result<WindowBounds> {
     let whole = |number: Option<Number>| match number.and_then(Number::to_exact_i32) {
         Some(whole) => Ok(Number::Int32(whole)),
-        None => refuse("Numeric document-based bounds must be an integer"),
+        None => reject("Numeric document-based bounds must be an integer"),
     };
     let edges = edges("documents", value, constants, whole)?;
     let bounds = WindowBounds::Documents(edges);
@@ -116,14 +116,14 @@ fn by_range(
     let unit = match unit {
         None => None,
         Some(RawValue::String(name)) => Some(name),
-        Some(_) => return refuse("'unit' must be a string"),
+        Some(_) => return reject("'unit' must be a string"),
     };
     let distance = |number: Option<Number>| match number {
         Some(number) if unit.is_none() => Ok(number),
-        None if unit.is_none() => refuse("Range-based bounds expression must be a number"),
+        None if unit.is_none() => reject("Range-based bounds expression must be a number"),
         number => match number.and_then(Number::to_exact_i32) {
             Some(whole) => Ok(Number::Int32(whole)),
-            None => refuse("With 'unit', range-based bounds must be an integer"),
+            None => reject("With 'unit', range-based bounds must be an integer"),
         },
     };
     let edges = edges("range", value, constants, distance)?;
@@ -152,17 +152,17 @@ fn edges(
     let ends = array.and_then(|array| Some([array.nth(0)?.value(), array.nth(1)?.value()]));
     let Some([from, to]) = ends else {
         let shown = render::element(name, value);
-        return refuse(format!("Window bounds must be a 2-element array: {shown}"));
+        return reject(format!("Window bounds must be a 2-element array: {shown}"));
     };
     let edge = |value: RawValue<'_>| match value {
         RawValue::String("unbounded") => Ok(WindowEdge::Unbounded),
         RawValue::String("current") => Ok(WindowEdge::Current),
-        RawValue::String(_) => refuse("Window bounds must be 'unbounded', 'current', or a number."),
+        RawValue::String(_) => reject("Window bounds must be 'unbounded', 'current', or a number."),
         _ => match Expression::parse_in_pipeline(value, constants)?.as_constant() {
             Some(constant) => {
                 read(constant.as_ref().and_then(Number::from_bson)).map(WindowEdge::At)
             }
-            None => refuse("Window bounds expression must be a constant."),
+            None => reject("Window bounds expression must be a constant."),
         },
     };
     let edges = [edge(from)?, edge(to)?];

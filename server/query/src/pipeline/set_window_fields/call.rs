@@ -2,7 +2,7 @@
 //! parsing helpers.
 
 use super::bounds::WindowBounds;
-use super::gathering::{Gathering, WindowFunctionSpec};
+use super::function_spec::{WindowAggregate, WindowFunctionSpec};
 use crate::Constants;
 use crate::document::render;
 use crate::expression::{Expression, TimeUnit};
@@ -20,7 +20,7 @@ pub(super) struct WindowCall<'a> {
     pub(super) constants: &'a Arc<Constants>,
 }
 
-pub(super) fn refuse<T>(message: impl Into<String>) -> Result<T> {
+pub(super) fn reject<T>(message: impl Into<String>) -> Result<T> {
     Err(CommandError::failed_to_parse(message))
 }
 
@@ -42,22 +42,22 @@ impl<'a> WindowCall<'a> {
     }
 
     /// Builds a function whose operand is a single expression.
-    pub(super) fn of_expression(&self, gathering: Gathering) -> Result<WindowFunctionSpec> {
+    pub(super) fn of_expression(&self, aggregate: WindowAggregate) -> Result<WindowFunctionSpec> {
         let argument = self.expression(self.function.value())?;
-        Ok(WindowFunctionSpec { argument, bounds: self.bounds()?, gathering })
+        Ok(WindowFunctionSpec { argument, bounds: self.bounds()?, aggregate })
     }
 
     /// Builds a single-expression function with fixed `bounds`, rejecting an explicit `window`.
     pub(super) fn without_window(
         &self,
         bounds: WindowBounds,
-        gathering: Gathering,
+        aggregate: WindowAggregate,
     ) -> Result<WindowFunctionSpec> {
         if self.window.is_some() {
-            return refuse(format!("'window' field is not allowed in {}", self.name()));
+            return reject(format!("'window' field is not allowed in {}", self.name()));
         }
         let argument = self.expression(self.function.value())?;
-        Ok(WindowFunctionSpec { argument, bounds, gathering })
+        Ok(WindowFunctionSpec { argument, bounds, aggregate })
     }
 
     /// Rejects the call unless `sortBy` has exactly one field.
@@ -77,12 +77,12 @@ impl<'a> WindowCall<'a> {
         let name = self.name();
         match self.sort.map(|sort| sort.fields().len()) {
             Some(1) => {}
-            None => return refuse(format!("{name} requires a sortBy")),
-            Some(_) => return refuse(format!("{name} requires a non-compound sortBy")),
+            None => return reject(format!("{name} requires a sortBy")),
+            Some(_) => return reject(format!("{name} requires a non-compound sortBy")),
         }
         let RawValue::Document(options) = self.function.value() else {
             let found = self.function.value();
-            return refuse(format!(
+            return reject(format!(
                 "{name} expects an object, but got a {}: {}",
                 found.type_name(),
                 render::element(name, found)
@@ -93,19 +93,19 @@ impl<'a> WindowCall<'a> {
             match option.key() {
                 "input" => input = Some(self.expression(option.value())?),
                 "unit" => unit = Some(read_unit(option.value())?),
-                unknown => return refuse(format!("{name} got unexpected argument: {unknown}")),
+                unknown => return reject(format!("{name} got unexpected argument: {unknown}")),
             }
         }
         match input {
             Some(input) => Ok((input, unit)),
-            None => refuse(format!("{name} requires an 'input' expression")),
+            None => reject(format!("{name} requires an 'input' expression")),
         }
     }
 }
 
 fn read_unit(value: RawValue<'_>) -> Result<i64> {
     let Some(name) = value.as_str() else {
-        return refuse(format!("'unit' must be a string, but got {}", value.type_name()));
+        return reject(format!("'unit' must be a string, but got {}", value.type_name()));
     };
     TimeUnit::named(name)?
         .millis()

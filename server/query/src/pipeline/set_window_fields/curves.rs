@@ -4,7 +4,7 @@
 use super::function::{WindowItem, WindowState};
 use crate::expression::accumulator::MovingSum;
 use crate::expression::{Value, size_of_value, subtract};
-use crate::pipeline::place::Place;
+use crate::pipeline::axis_point::AxisPoint;
 use quire_bson::{Bson, Decimal, Number};
 use quire_errors::{CommandError, Result};
 use std::collections::VecDeque;
@@ -14,7 +14,7 @@ pub(super) struct Derivative {
     /// The time unit in milliseconds, or `None` for a numeric `sortBy` field.
     unit: Option<i64>,
     slides: bool,
-    points: VecDeque<(Place, Value)>,
+    points: VecDeque<(AxisPoint, Value)>,
     bytes: usize,
 }
 
@@ -23,9 +23,9 @@ impl Derivative {
         Derivative { unit, slides, points: VecDeque::new(), bytes: 0 }
     }
 
-    fn check(&self, ends: [Place; 2]) -> Result<()> {
-        let is_date = |place: &Place| matches!(place, Place::Date(_));
-        let is_number = |place: &Place| matches!(place, Place::Number(_));
+    fn check(&self, ends: [AxisPoint; 2]) -> Result<()> {
+        let is_date = |point: &AxisPoint| matches!(point, AxisPoint::Date(_));
+        let is_number = |point: &AxisPoint| matches!(point, AxisPoint::Number(_));
         let (code, message) = match self.unit {
             Some(_) if ends.iter().all(is_date) => return Ok(()),
             None if ends.iter().all(is_number) => return Ok(()),
@@ -41,8 +41,8 @@ impl Derivative {
     }
 }
 
-fn bytes_of((_, value): &(Place, Value)) -> usize {
-    size_of::<(Place, Value)>().saturating_add(value.as_ref().map_or(0, size_of_value))
+fn bytes_of((_, value): &(AxisPoint, Value)) -> usize {
+    size_of::<(AxisPoint, Value)>().saturating_add(value.as_ref().map_or(0, size_of_value))
 }
 
 impl WindowState for Derivative {
@@ -52,7 +52,7 @@ impl WindowState for Derivative {
             let dropped = self.points.pop_back().as_ref().map_or(0, bytes_of);
             self.bytes = self.bytes.saturating_sub(dropped);
         }
-        let point = (item.place, item.value);
+        let point = (item.point, item.value);
         self.bytes = self.bytes.saturating_add(bytes_of(&point));
         self.points.push_back(point);
         Ok(())
@@ -64,12 +64,12 @@ impl WindowState for Derivative {
     }
 
     fn result(&mut self) -> Result<Value> {
-        let (Some((from, before)), Some((to, behind))) = (self.points.front(), self.points.back())
+        let (Some((from, before)), Some((to, after))) = (self.points.front(), self.points.back())
         else {
             return Ok(Some(Bson::Null));
         };
         self.check([*from, *to])?;
-        let rise = subtract(behind.clone(), before.clone())?;
+        let rise = subtract(after.clone(), before.clone())?;
         let rise = rise.as_ref().and_then(Number::from_bson).ok_or_else(|| {
             CommandError::location(5_624_903, "$derivative input must not be null or missing")
         })?;
@@ -90,7 +90,7 @@ impl WindowState for Derivative {
 pub(super) struct Integral {
     unit: Option<i64>,
     slides: bool,
-    points: VecDeque<(Place, Number)>,
+    points: VecDeque<(AxisPoint, Number)>,
     area: MovingSum,
     nan_count: usize,
 }
@@ -101,16 +101,16 @@ impl Integral {
         Integral { unit, slides, points, area, nan_count: 0 }
     }
 
-    fn check(&self, item: &WindowItem) -> Result<(Place, Number)> {
+    fn check(&self, item: &WindowItem) -> Result<(AxisPoint, Number)> {
         let number = item.value.as_ref().and_then(Number::from_bson);
-        let (code, message) = match (number, item.place, self.unit) {
-            (Some(number), Place::Date(_), Some(_)) | (Some(number), Place::Number(_), None) => {
-                return Ok((item.place, number));
+        let (code, message) = match (number, item.point, self.unit) {
+            (Some(number), AxisPoint::Date(_), Some(_))
+            | (Some(number), AxisPoint::Number(_), None) => {
+                return Ok((item.point, number));
             }
-            (None, ..) | (_, Place::Other(_), _) => (
-                5_423_900,
-                "$integral requires numeric input and a numeric or date sortBy field",
-            ),
+            (None, ..) | (_, AxisPoint::Other(_), _) => {
+                (5_423_900, "$integral requires numeric input and a numeric or date sortBy field")
+            }
             (_, _, Some(_)) => {
                 (5_423_901, "$integral with 'unit' expects the sortBy field to be a Date")
             }
@@ -124,14 +124,14 @@ impl Integral {
 
 /// Returns the trapezoid area between two points, or zero if it is NaN. NaN points are counted
 /// separately, and make the integral NaN while they are in the window.
-fn trapezoid((from, before): (Place, Number), (to, behind): (Place, Number)) -> Number {
-    let area = to.distance_from(from).map(|run| (before + behind) * run);
+fn trapezoid((from, before): (AxisPoint, Number), (to, after): (AxisPoint, Number)) -> Number {
+    let area = to.distance_from(from).map(|run| (before + after) * run);
     let half = area.and_then(|area| area.divided_by(Number::Double(2.0)));
     half.filter(|half| !half.is_nan()).unwrap_or(Number::Int32(0))
 }
 
-fn has_nan((place, number): (Place, Number)) -> bool {
-    number.is_nan() || matches!(place, Place::Number(place) if place.is_nan())
+fn has_nan((point, number): (AxisPoint, Number)) -> bool {
+    number.is_nan() || matches!(point, AxisPoint::Number(point) if point.is_nan())
 }
 
 impl WindowState for Integral {
@@ -167,7 +167,7 @@ impl WindowState for Integral {
     }
 
     fn bytes(&self) -> usize {
-        self.points.len().saturating_mul(size_of::<(Place, Number)>())
+        self.points.len().saturating_mul(size_of::<(AxisPoint, Number)>())
     }
 }
 

@@ -47,10 +47,10 @@ impl<S: WindowState> WindowState for WindowElements<S> {
             counts.push_back(elements.len());
         }
         elements.into_iter().try_for_each(|element| {
-            let element = Evaluated::Made(element);
+            let element = Evaluated::Owned(element);
             let mut key = Vec::new();
             append_evaluated_key(&mut key, &element, &self.order);
-            self.into.add(WindowItem { value: element.into_value(), key, place: item.place })
+            self.into.add(WindowItem { value: element.into_value(), key, point: item.point })
         })
     }
 

@@ -33,7 +33,7 @@ impl MovingExtreme {
         }
     }
 
-    fn forget(&mut self, dropped: Option<(u64, Bson)>) {
+    fn release(&mut self, dropped: Option<(u64, Bson)>) {
         let bytes = dropped.as_ref().map_or(0, |(_, value)| size_of_value(value));
         self.bytes = self.bytes.saturating_sub(bytes);
     }
@@ -51,7 +51,7 @@ impl WindowState for MovingExtreme {
             && self.order.compare_bson(&value, last) == self.wanted
         {
             let dropped = self.candidates.pop_back();
-            self.forget(dropped);
+            self.release(dropped);
         }
         // If the window does not slide, only the best value is needed.
         if self.slides || self.candidates.is_empty() {
@@ -65,7 +65,7 @@ impl WindowState for MovingExtreme {
         self.removed = self.removed.saturating_add(1);
         if self.candidates.front().is_some_and(|(number, _)| *number < self.removed) {
             let dropped = self.candidates.pop_front();
-            self.forget(dropped);
+            self.release(dropped);
         }
     }
 

@@ -4,7 +4,7 @@
 
 use super::bounds::{WindowBounds, WindowEdge};
 use crate::expression::TimeUnit;
-use crate::pipeline::place::Place;
+use crate::pipeline::axis_point::AxisPoint;
 use quire_bson::Number;
 use quire_errors::{CommandError, Result};
 use std::cmp::Ordering;
@@ -15,13 +15,13 @@ pub(super) struct WindowFrame {
     bounds: WindowBounds,
     /// Number of the partition's documents read so far; `is_complete` is set after the last one.
     read: usize,
-    is_whole: bool,
+    is_complete: bool,
     /// Index of the document whose frame is computed next.
     current: usize,
     window: Range<usize>,
     /// For range windows, the `sortBy` values of the documents from index `first_point` onwards.
-    places: VecDeque<Place>,
-    first_place: usize,
+    points: VecDeque<AxisPoint>,
+    first_point: usize,
 }
 
 impl WindowFrame {
@@ -29,29 +29,29 @@ impl WindowFrame {
         WindowFrame {
             bounds,
             read: 0,
-            is_whole: false,
+            is_complete: false,
             current: 0,
             window: 0..0,
-            places: VecDeque::new(),
-            first_place: 0,
+            points: VecDeque::new(),
+            first_point: 0,
         }
     }
 
     /// Registers the next document of the partition.
-    pub(super) fn read(&mut self, place: Place) {
+    pub(super) fn read(&mut self, point: AxisPoint) {
         self.read += 1;
         if matches!(self.bounds, WindowBounds::Range(..)) {
-            self.places.push_back(place.as_decimal());
+            self.points.push_back(point.as_decimal());
         }
     }
 
     /// Marks the end of the partition.
     pub(super) fn end(&mut self) {
-        self.is_whole = true;
+        self.is_complete = true;
     }
 
     pub(super) fn bytes(&self) -> usize {
-        self.places.len().saturating_mul(size_of::<Place>())
+        self.points.len().saturating_mul(size_of::<AxisPoint>())
     }
 
     /// Returns the current document's frame, or `None` if more input is needed to determine it.
@@ -70,7 +70,7 @@ impl WindowFrame {
 
     /// Returns whether the frame is cumulative (unbounded to current) and the current document is
     /// the last one read.
-    pub(super) fn is_all_known(&self) -> bool {
+    pub(super) fn is_cumulative_at_last_row(&self) -> bool {
         let grows = matches!(
             self.bounds,
             WindowBounds::Documents([WindowEdge::Unbounded, WindowEdge::Current])
@@ -86,8 +86,8 @@ impl WindowFrame {
             WindowBounds::Range([WindowEdge::Unbounded, _], _) => self.window.end,
             WindowBounds::Range(..) => self.window.start,
         };
-        while self.first_place < needed.min(self.current) && self.places.pop_front().is_some() {
-            self.first_place += 1;
+        while self.first_point < needed.min(self.current) && self.points.pop_front().is_some() {
+            self.first_point += 1;
         }
     }
 
@@ -101,7 +101,7 @@ impl WindowFrame {
             WindowEdge::Current => self.current + 1,
             WindowEdge::At(distance) => at(distance, 1),
         };
-        if end > self.read && !self.is_whole {
+        if end > self.read && !self.is_complete {
             return None;
         }
         let end = end.min(self.read);
@@ -121,16 +121,16 @@ impl WindowFrame {
         to: WindowEdge,
         unit: Option<TimeUnit>,
     ) -> Result<bool> {
-        let Some(base) = self.place(self.current) else { return Ok(false) };
+        let Some(base) = self.point(self.current) else { return Ok(false) };
         check_type(base, unit)?;
         let mut is_known = true;
         self.window.start = match from {
             WindowEdge::Unbounded => 0,
             WindowEdge::Current => self.current,
             WindowEdge::At(distance) => {
-                let least = moved(base, distance, unit)?;
+                let least = offset_by(base, distance, unit)?;
                 let start = self
-                    .pass(self.window.start, |place| place.compare(least) == Some(Ordering::Less));
+                    .pass(self.window.start, |point| point.compare(least) == Some(Ordering::Less));
                 is_known &= self.is_known(start);
                 start
             }
@@ -138,10 +138,10 @@ impl WindowFrame {
         let first = self.window.end.max(self.window.start);
         self.window.end = match to {
             WindowEdge::Current => self.current + 1,
-            WindowEdge::Unbounded => self.pass(first, |place| place.compare(base).is_some()),
+            WindowEdge::Unbounded => self.pass(first, |point| point.compare(base).is_some()),
             WindowEdge::At(distance) => {
-                let most = moved(base, distance, unit)?;
-                self.pass(first, |place| place.compare(most).is_some_and(Ordering::is_le))
+                let most = offset_by(base, distance, unit)?;
+                self.pass(first, |point| point.compare(most).is_some_and(Ordering::is_le))
             }
         };
         let is_at_current = matches!(to, WindowEdge::Current);
@@ -150,8 +150,8 @@ impl WindowFrame {
 
     /// Returns the first index from `at` for which `is_passed` is false, or the number of documents
     /// read.
-    fn pass(&self, mut at: usize, is_passed: impl Fn(Place) -> bool) -> usize {
-        while self.place(at).is_some_and(&is_passed) {
+    fn pass(&self, mut at: usize, is_passed: impl Fn(AxisPoint) -> bool) -> usize {
+        while self.point(at).is_some_and(&is_passed) {
             at += 1;
         }
         at
@@ -159,23 +159,23 @@ impl WindowFrame {
 
     /// Returns whether a bound at index `at` is final, so further input cannot move it.
     fn is_known(&self, at: usize) -> bool {
-        at < self.read || self.is_whole
+        at < self.read || self.is_complete
     }
 
-    fn place(&self, at: usize) -> Option<Place> {
-        self.places.get(at.checked_sub(self.first_place)?).copied()
+    fn point(&self, at: usize) -> Option<AxisPoint> {
+        self.points.get(at.checked_sub(self.first_point)?).copied()
     }
 }
 
 /// Rejects a `sortBy` value whose type does not match the range window.
-fn check_type(base: Place, unit: Option<TimeUnit>) -> Result<()> {
-    let found = |place: Place| match place {
-        Place::Number(number) => crate::expression::type_name(Some(&number.to_bson())),
-        Place::Date(_) => "date",
-        Place::Other(name) => name,
+fn check_type(base: AxisPoint, unit: Option<TimeUnit>) -> Result<()> {
+    let found = |point: AxisPoint| match point {
+        AxisPoint::Number(number) => crate::expression::type_name(Some(&number.to_bson())),
+        AxisPoint::Date(_) => "date",
+        AxisPoint::Other(name) => name,
     };
     let (code, message) = match (base, unit) {
-        (Place::Date(_), Some(_)) | (Place::Number(_), None) => return Ok(()),
+        (AxisPoint::Date(_), Some(_)) | (AxisPoint::Number(_), None) => return Ok(()),
         (_, Some(_)) => (
             5_429_513,
             format!(
@@ -183,12 +183,12 @@ fn check_type(base: Place, unit: Option<TimeUnit>) -> Result<()> {
                 found(base)
             ),
         ),
-        (Place::Date(_), None) => (
+        (AxisPoint::Date(_), None) => (
             5_429_413,
             "Invalid range: For windows that involve date or time ranges, a unit must be provided."
                 .to_owned(),
         ),
-        (Place::Other(name), None) => (
+        (AxisPoint::Other(name), None) => (
             5_429_414,
             format!("Invalid range: Expected the sortBy field to be a number, but it was {name}"),
         ),
@@ -198,11 +198,13 @@ fn check_type(base: Place, unit: Option<TimeUnit>) -> Result<()> {
 
 /// Returns `base` offset by `distance`. Numbers are added as decimals to avoid binary rounding
 /// errors.
-fn moved(base: Place, distance: Number, unit: Option<TimeUnit>) -> Result<Place> {
+fn offset_by(base: AxisPoint, distance: Number, unit: Option<TimeUnit>) -> Result<AxisPoint> {
     Ok(match (base, unit) {
-        (Place::Date(at), Some(unit)) => Place::Date(unit.shift(at, distance.to_i64_clamped())?),
-        (Place::Number(number), _) => {
-            Place::Number(Number::Decimal(number.to_decimal() + distance.to_decimal()))
+        (AxisPoint::Date(at), Some(unit)) => {
+            AxisPoint::Date(unit.shift(at, distance.to_i64_clamped())?)
+        }
+        (AxisPoint::Number(number), _) => {
+            AxisPoint::Number(Number::Decimal(number.to_decimal() + distance.to_decimal()))
         }
         _ => base,
     })

@@ -1,7 +1,7 @@
 //! The interfaces of a running window function.
 
 use crate::expression::{Value, size_of_value};
-use crate::pipeline::place::Place;
+use crate::pipeline::axis_point::AxisPoint;
 use quire_errors::Result;
 
 /// One document's input to a window function.
@@ -9,7 +9,7 @@ pub(super) struct WindowItem {
     pub(super) value: Value,
     /// The key for deduplication or ranking, if the function needs one.
     pub(super) key: Vec<u8>,
-    pub(super) place: Place,
+    pub(super) point: AxisPoint,
 }
 
 impl WindowItem {
@@ -23,7 +23,7 @@ impl WindowItem {
 /// A window function running over one partition. It receives every document and produces one result
 /// per document, both in order.
 pub(super) trait WindowFunction: Send {
-    fn take(&mut self, item: WindowItem) -> Result<()>;
+    fn push(&mut self, item: WindowItem) -> Result<()>;
 
     /// Marks the end of the partition.
     fn end(&mut self);

@@ -2,90 +2,90 @@
 
 use super::function::{WindowFunction, WindowItem};
 use crate::expression::{Value, type_name};
-use crate::pipeline::place::Place;
+use crate::pipeline::axis_point::AxisPoint;
 use quire_bson::{Bson, Number};
 use quire_errors::{CommandError, Result};
 use std::cmp::Ordering;
 use std::collections::VecDeque;
 
-type Point = (Place, Number);
+type Point = (AxisPoint, Number);
 
 #[derive(Default)]
 pub(super) struct LinearFill {
     /// The documents without a result yet, each with its value, if any.
-    waiting: VecDeque<(Place, Option<Number>)>,
+    waiting: VecDeque<(AxisPoint, Option<Number>)>,
     /// A deferred type error and the index of the document for which to report it.
-    refused: Option<(usize, CommandError)>,
+    deferred_error: Option<(usize, CommandError)>,
     /// Number of documents received; `emitted` counts the results returned.
     taken: usize,
-    given: usize,
+    emitted: usize,
     /// The last known point before the pending documents; `after` holds the later ones.
     before: Option<Point>,
-    behind: VecDeque<Point>,
-    is_whole: bool,
-    last: Option<Place>,
+    after: VecDeque<Point>,
+    is_complete: bool,
+    last: Option<AxisPoint>,
 }
 
 impl WindowFunction for LinearFill {
-    fn take(&mut self, item: WindowItem) -> Result<()> {
+    fn push(&mut self, item: WindowItem) -> Result<()> {
         let number = item.value.as_ref().and_then(Number::from_bson);
         let is_null = matches!(item.value, None | Some(Bson::Null | Bson::Undefined));
-        if number.is_none() && !is_null && self.refused.is_none() {
+        if number.is_none() && !is_null && self.deferred_error.is_none() {
             let found = type_name(item.value.as_ref());
             let text = format!("Value to be filled must be numeric or nullish, but found {found}");
-            self.refused = Some((self.taken, CommandError::type_mismatch(text)));
+            self.deferred_error = Some((self.taken, CommandError::type_mismatch(text)));
         }
         self.taken += 1;
-        self.waiting.push_back((item.place, number));
-        self.behind.extend(number.map(|number| (item.place, number)));
+        self.waiting.push_back((item.point, number));
+        self.after.extend(number.map(|number| (item.point, number)));
         Ok(())
     }
 
     fn end(&mut self) {
-        self.is_whole = true;
+        self.is_complete = true;
     }
 
     fn is_ready(&mut self) -> Result<bool> {
         let Some((_, number)) = self.waiting.front() else { return Ok(false) };
-        let is_known = number.is_some() || self.before.is_none() || !self.behind.is_empty();
-        Ok(is_known || self.is_whole || self.refused.is_some())
+        let is_known = number.is_some() || self.before.is_none() || !self.after.is_empty();
+        Ok(is_known || self.is_complete || self.deferred_error.is_some())
     }
 
     fn next_result(&mut self) -> Result<Value> {
-        let Some((place, number)) = self.waiting.pop_front() else { return Ok(None) };
-        if self.refused.as_ref().is_some_and(|(at, _)| *at == self.given)
-            && let Some((_, error)) = self.refused.take()
+        let Some((position, number)) = self.waiting.pop_front() else { return Ok(None) };
+        if self.deferred_error.as_ref().is_some_and(|(at, _)| *at == self.emitted)
+            && let Some((_, error)) = self.deferred_error.take()
         {
             return Err(error);
         }
-        self.given += 1;
-        self.check_place(place)?;
+        self.emitted += 1;
+        self.check_position(position)?;
         if let Some(number) = number {
-            self.before = self.behind.pop_front();
+            self.before = self.after.pop_front();
             return Ok(Some(number.to_bson()));
         }
-        let (Some(before), Some(behind)) = (self.before, self.behind.front()) else {
+        let (Some(before), Some(after)) = (self.before, self.after.front()) else {
             return Ok(Some(Bson::Null));
         };
-        Ok(Some(on_line(before, *behind, place).map_or(Bson::Null, Number::to_bson)))
+        Ok(Some(interpolate(before, *after, position).map_or(Bson::Null, Number::to_bson)))
     }
 
     fn bytes(&self) -> usize {
-        let waiting = self.waiting.len().saturating_mul(size_of::<(Place, Option<Number>)>());
-        waiting.saturating_add(self.behind.len().saturating_mul(size_of::<Point>()))
+        let waiting = self.waiting.len().saturating_mul(size_of::<(AxisPoint, Option<Number>)>());
+        waiting.saturating_add(self.after.len().saturating_mul(size_of::<Point>()))
     }
 }
 
 impl LinearFill {
     /// Rejects `sortBy` values that cannot be interpolated: duplicates, mixed types and non-numeric
     /// values other than dates.
-    fn check_place(&mut self, place: Place) -> Result<()> {
-        if let Place::Other(found) = place {
+    fn check_position(&mut self, position: AxisPoint) -> Result<()> {
+        if let AxisPoint::Other(found) = position {
             return Err(CommandError::type_mismatch(format!(
                 "Value of the sortBy field must be numeric or a date, but found {found}"
             )));
         }
-        match self.last.replace(place).map(|last| last.compare(place)) {
+        match self.last.replace(position).map(|last| last.compare(position)) {
             Some(Some(Ordering::Equal)) => Err(CommandError::location(
                 6_050_106,
                 "There can be no repeated values in the sort field",
@@ -99,7 +99,7 @@ impl LinearFill {
 }
 
 /// Interpolates the value at `position` between two points.
-fn on_line((from, y1): Point, (to, y2): Point, place: Place) -> Option<Number> {
+fn interpolate((from, y1): Point, (to, y2): Point, position: AxisPoint) -> Option<Number> {
     let slope = (y2 - y1).divided_by(to.distance_from(from)?)?;
-    Some(y1 + place.distance_from(from)? * slope)
+    Some(y1 + position.distance_from(from)? * slope)
 }

@@ -21,38 +21,38 @@ mod elements;
 mod extremes;
 mod frame;
 mod function;
-mod gathering;
-mod in_order;
-mod later;
+mod function_spec;
 mod linear_fill;
 mod moving_window;
 mod parse;
 mod partition;
 mod percentiles;
 mod positions;
+mod presorted;
 mod ranking;
 mod scaler;
 mod sums;
 mod table;
 mod values;
+mod versioned;
 
 pub(super) use parse::parse;
 pub use table::window_function_names;
 
 use super::add_fields::AssignedFields;
-use super::flow::{EVERYTHING, Output, Stage, StageStep};
+use super::flow::{ALL_ROWS, Output, Stage, StageStep};
 use super::foreign::ForeignCollections;
 use super::memory::StageMemory;
 use super::partition_sorter::{PartitionKeys, PartitionSorter};
-use super::stage::{Definition, RenamedField, Rows, StageSpec, WantedFields};
+use super::stage::{RenamedField, RowMapping, StageDefinition, StageSpec, WantedFields};
 use crate::context::workspace::Workspace;
 use crate::document::field_set::{FieldPicker, FieldSet};
-use crate::document::row::{Flow, KeptRow, PipelineRow};
+use crate::document::row::{Flow, OwnedPipelineRow, PipelineRow};
 use crate::expression::{Env, Evaluated, Expression, Variables};
 use crate::sort::SortPattern;
-use gathering::WindowFunctionSpec;
-use in_order::InOrder;
+use function_spec::WindowFunctionSpec;
 use partition::WindowPartition;
+use presorted::PresortedWindowStage;
 use quire_bson::{RawValue, ScratchBuffer};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
@@ -66,7 +66,7 @@ struct Spec {
     partition_by: Option<Expression>,
     sort: SortPattern,
     /// The single `sortBy` field, if a function needs its value.
-    measured: Option<Expression>,
+    sort_value: Option<Expression>,
     functions: Vec<WindowFunctionSpec>,
     /// The output fields.
     assigned: AssignedFields,
@@ -77,24 +77,24 @@ struct Spec {
 struct SetWindowFields {
     spec: Arc<Spec>,
     /// The input fields to retain.
-    kept: FieldSet,
+    retained: FieldSet,
     /// The retained fields that later stages need.
-    given: FieldSet,
+    passed_through: FieldSet,
     /// True if the input already arrives in `sortBy` order.
     is_sorted: bool,
 }
 
 impl SetWindowFields {
     fn of(spec: Spec) -> SetWindowFields {
-        let (kept, given) = (FieldSet::ALL, FieldSet::ALL);
-        SetWindowFields { spec: Arc::new(spec), kept, given, is_sorted: false }
+        let (retained, passed_through) = (FieldSet::ALL, FieldSet::ALL);
+        SetWindowFields { spec: Arc::new(spec), retained, passed_through, is_sorted: false }
     }
 }
 
-impl Definition for SetWindowFields {
+impl StageDefinition for SetWindowFields {
     fn start(&self, variables: &Variables) -> Box<dyn Stage> {
         if self.is_sorted {
-            return Box::new(InOrder::new(self, variables));
+            return Box::new(PresortedWindowStage::new(self, variables));
         }
         let spec = Arc::clone(&self.spec);
         let sorter = PartitionSorter::new("$setWindowFields", spec.sort.clone(), &spec.workspace);
@@ -103,16 +103,16 @@ impl Definition for SetWindowFields {
             sorter,
             partition: None,
             next: None,
-            is_read: false,
-            kept: FieldPicker::new(&self.kept),
-            shown: ScratchBuffer::default(),
+            input_exhausted: false,
+            retained: FieldPicker::new(&self.retained),
+            scratch: ScratchBuffer::default(),
             memory: StageMemory::new(&spec.workspace),
             spec,
         })
     }
 
-    fn rows(&self) -> Rows {
-        Rows::OfSeveral
+    fn rows(&self) -> RowMapping {
+        RowMapping::Blocking
     }
 
     fn writes(&self) -> FieldSet {
@@ -127,22 +127,27 @@ impl Definition for SetWindowFields {
 
     fn renames(&self) -> Vec<RenamedField> {
         let partition_by = self.spec.partition_by.as_ref().and_then(Expression::as_field_path);
-        let kept = partition_by.filter(|name| !self.spec.assigned.writes().has(name));
-        kept.and_then(|name| RenamedField::of(name.clone(), &name)).into_iter().collect()
+        let retained = partition_by.filter(|name| !self.spec.assigned.writes().has(name));
+        retained.and_then(|name| RenamedField::of(name.clone(), &name)).into_iter().collect()
     }
 
-    fn holds_documents(&self) -> bool {
+    fn buffers_documents(&self) -> bool {
         true
     }
 
-    fn keeping(&self, wanted: &WantedFields, _: &[StageSpec]) -> Option<Arc<dyn Definition>> {
-        let given = wanted.kept_beside(&self.writes(), &self.spec.assigned.replaces());
-        let mut kept = given.clone();
-        self.spec.add_reads(&mut kept);
-        Some(Arc::new(SetWindowFields { kept, given, ..self.clone() }))
+    fn with_needed_fields(
+        &self,
+        wanted: &WantedFields,
+        _: &[StageSpec],
+    ) -> Option<Arc<dyn StageDefinition>> {
+        let passed_through =
+            wanted.fields_to_retain(&self.writes(), &self.spec.assigned.replaces());
+        let mut retained = passed_through.clone();
+        self.spec.add_reads(&mut retained);
+        Some(Arc::new(SetWindowFields { retained, passed_through, ..self.clone() }))
     }
 
-    fn for_sorted(&self) -> Option<(&SortPattern, Arc<dyn Definition>)> {
+    fn for_sorted_input(&self) -> Option<(&SortPattern, Arc<dyn StageDefinition>)> {
         if self.spec.partition_by.is_some() || self.spec.sort.is_empty() {
             return None;
         }
@@ -164,10 +169,10 @@ impl Spec {
         &self,
         row: PipelineRow<'a>,
         results: &Variables,
-        shown: &'a mut ScratchBuffer,
+        scratch: &'a mut ScratchBuffer,
     ) -> Result<PipelineRow<'a>> {
         let env = Env::new(row, results);
-        Ok(row.with(shown.try_make(|shown| self.assigned.write(&env, row.doc, shown))?))
+        Ok(row.with(scratch.try_make(|scratch| self.assigned.write(&env, row.doc, scratch))?))
     }
 }
 
@@ -179,72 +184,72 @@ struct Running {
     /// The first document of the next partition, with its keys.
     next: Option<FirstRow>,
     /// True once the sorter is exhausted.
-    is_read: bool,
-    kept: FieldPicker,
-    shown: ScratchBuffer,
+    input_exhausted: bool,
+    retained: FieldPicker,
+    scratch: ScratchBuffer,
     memory: StageMemory,
 }
 
 struct FirstRow {
     partition: Vec<u8>,
     sort_key: Vec<u8>,
-    row: KeptRow,
+    row: OwnedPipelineRow,
 }
 
 impl Stage for Running {
-    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
+    fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let env = Env::new(row, &self.variables);
         let partition = match &self.spec.partition_by {
             Some(expression) => expression.look_up(env)?,
             None => Evaluated::Missing,
         };
-        if partition.look(|value| matches!(value, RawValue::Array(_))) {
+        if partition.with_raw(|value| matches!(value, RawValue::Array(_))) {
             let text = "Cannot 'partitionBy' an expression of type array";
             return Err(CommandError::type_mismatch(text));
         }
-        let kept = row.with(self.kept.pick(row.doc));
-        self.sorter.add(&partition, kept).map(|()| StageStep::NoRow(Flow::More))
+        let retained = row.with(self.retained.pick(row.doc));
+        self.sorter.add(&partition, retained).map(|()| StageStep::NoRow(Flow::More))
     }
 
     fn finish(&mut self, output: &mut dyn Output, _: &mut dyn ForeignCollections) -> Result<Flow> {
         loop {
-            let flow = self.give(output)?;
+            let flow = self.emit(output)?;
             if flow != Flow::More || !self.read()? {
                 return Ok(flow);
             }
         }
     }
 
-    fn rest(&mut self) -> usize {
+    fn on_idle(&mut self) -> usize {
         if let Some(partition) = &mut self.partition {
-            partition.rest();
+            partition.on_idle();
         }
-        self.sorter.rest().saturating_add(self.memory.used())
+        self.sorter.on_idle().saturating_add(self.memory.used())
     }
 
-    fn needs(&self, _: u64) -> u64 {
-        EVERYTHING
+    fn input_needed(&self, _: u64) -> u64 {
+        ALL_ROWS
     }
 }
 
 impl Running {
     /// Emits the documents whose results are ready.
-    fn give(&mut self, output: &mut dyn Output) -> Result<Flow> {
+    fn emit(&mut self, output: &mut dyn Output) -> Result<Flow> {
         let Some(partition) = &mut self.partition else { return Ok(Flow::More) };
-        partition.give(&self.spec, &self.variables, &mut self.shown, output)
+        partition.emit(&self.spec, &self.variables, &mut self.scratch, output)
     }
 
     /// Feeds more sorted rows to the window functions. Returns false once all rows have been
     /// emitted.
     fn read(&mut self) -> Result<bool> {
         if let Some(FirstRow { partition, sort_key, row }) = self.next.take() {
-            let begun = WindowPartition::begin(&self.spec, &self.variables, &partition)?;
+            let started = WindowPartition::begin(&self.spec, &self.variables, &partition)?;
             let keys = PartitionKeys { partition: &partition, sort_key: &sort_key };
-            let begun = self.partition.insert(begun);
-            begun.take(&self.spec, &self.variables, keys, row.as_row(), &mut self.memory)?;
-        } else if self.is_read {
+            let started = self.partition.insert(started);
+            started.push(&self.spec, &self.variables, keys, row.as_row(), &mut self.memory)?;
+        } else if self.input_exhausted {
             self.partition = None;
-            self.memory.settle(0);
+            self.memory.set_used(0);
             return Ok(false);
         }
         let Running { spec, variables, sorter, partition, next, memory, .. } = self;
@@ -252,18 +257,19 @@ impl Running {
         let flow = sorter.finish(&mut |keys, row| {
             read += 1;
             match partition.as_mut().filter(|partition| partition.has(keys)) {
-                Some(partition) => partition.take(spec, variables, keys, row, memory)?,
+                Some(partition) => partition.push(spec, variables, keys, row, memory)?,
                 None => {
                     let (partition, sort_key) = (keys.partition.to_vec(), keys.sort_key.to_vec());
-                    *next = Some(FirstRow { partition, sort_key, row: KeptRow::from(row) });
+                    *next =
+                        Some(FirstRow { partition, sort_key, row: OwnedPipelineRow::from(row) });
                     return Ok(Flow::Full);
                 }
             }
             Ok(if read < ROWS_AT_ONCE { Flow::More } else { Flow::Full })
         })?;
-        self.is_read = flow == Flow::More;
+        self.input_exhausted = flow == Flow::More;
         if let Some(partition) = &mut self.partition
-            && (self.is_read || self.next.is_some())
+            && (self.input_exhausted || self.next.is_some())
         {
             partition.end();
         }

@@ -58,10 +58,10 @@ impl MovingWindow {
 }
 
 impl WindowFunction for MovingWindow {
-    fn take(&mut self, item: WindowItem) -> Result<()> {
-        self.frame.read(item.place);
+    fn push(&mut self, item: WindowItem) -> Result<()> {
+        self.frame.read(item.point);
         // Fast path: the document belongs in the next frame, so add it without buffering.
-        if self.is_all || self.ahead.is_empty() && self.frame.is_all_known() {
+        if self.is_all || self.ahead.is_empty() && self.frame.is_cumulative_at_last_row() {
             self.inside.end += 1;
             return self.state.add(item);
         }
@@ -80,8 +80,11 @@ impl WindowFunction for MovingWindow {
 
     fn next_result(&mut self) -> Result<Value> {
         let window = self.frame.window()?;
-        let window =
-            window.ok_or_else(|| CommandError::internal("window function result was requested before its frame was complete"))?;
+        let window = window.ok_or_else(|| {
+            CommandError::internal(
+                "window function result was requested before its frame was complete",
+            )
+        })?;
         self.move_to(&window)?;
         self.frame.advance();
         self.state.result()

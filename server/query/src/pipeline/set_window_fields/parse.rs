@@ -1,6 +1,6 @@
 //! Parsing of the `$setWindowFields` stage.
 
-use super::gathering::WindowFunctionSpec;
+use super::function_spec::WindowFunctionSpec;
 use super::{SetWindowFields, Spec, table};
 use crate::Constants;
 use crate::expression::Expression;
@@ -29,15 +29,15 @@ pub(in crate::pipeline) fn parse(
     let assigned = read_fields(output, constants)?;
     let functions = output.iter().map(|field| table::parse(field, sort.as_ref(), constants));
     let functions: Vec<WindowFunctionSpec> = functions.collect::<Result<_>>()?;
-    let measured = match &sort {
-        Some(sort) if functions.iter().any(WindowFunctionSpec::measures) => {
+    let sort_value = match &sort {
+        Some(sort) if functions.iter().any(WindowFunctionSpec::needs_sort_value) => {
             sorted_value(sort, constants)?
         }
         _ => None,
     };
     let stage = Spec {
         partition_by: partition_by.flatten(),
-        measured,
+        sort_value,
         sort: sort.unwrap_or_else(|| SortPattern::unsorted(&constants.order)),
         functions,
         assigned,

@@ -3,12 +3,12 @@
 use super::Spec;
 use super::function::WindowFunction;
 use crate::context::workspace::DiskUse;
-use crate::document::row::{Flow, KeptRow, PipelineRow};
+use crate::document::row::{Flow, OwnedPipelineRow, PipelineRow};
 use crate::expression::{Env, Value, Variables, collect_values};
+use crate::pipeline::axis_point::AxisPoint;
 use crate::pipeline::flow::Output;
-use crate::pipeline::memory::{Full, STAGE_BYTES_MAX, StageMemory};
+use crate::pipeline::memory::{MemoryLimitHit, STAGE_BYTES_MAX, StageMemory};
 use crate::pipeline::partition_sorter::PartitionKeys;
-use crate::pipeline::place::Place;
 use crate::pipeline::row_queue::RowQueue;
 use quire_bson::ScratchBuffer;
 use quire_errors::{CommandError, Result};
@@ -32,7 +32,7 @@ impl WindowPartition {
     }
 
     /// Feeds a document to the window functions and buffers it until its results are ready.
-    pub(super) fn take(
+    pub(super) fn push(
         &mut self,
         spec: &Spec,
         variables: &Variables,
@@ -40,12 +40,12 @@ impl WindowPartition {
         row: PipelineRow<'_>,
         memory: &mut StageMemory,
     ) -> Result<()> {
-        self.show(spec, variables, keys, row, memory)?;
-        self.keep(spec, row, memory)
+        self.feed(spec, variables, keys, row, memory)?;
+        self.buffer(spec, row, memory)
     }
 
     /// Feeds a document to the window functions.
-    pub(super) fn show(
+    pub(super) fn feed(
         &mut self,
         spec: &Spec,
         variables: &Variables,
@@ -54,15 +54,15 @@ impl WindowPartition {
         memory: &mut StageMemory,
     ) -> Result<()> {
         let env = Env::new(row, variables);
-        let place = match &spec.measured {
-            Some(field) => Place::of(field.evaluate(env)?.as_ref()),
-            None => Place::Other("missing"),
+        let point = match &spec.sort_value {
+            Some(field) => AxisPoint::of(field.evaluate(env)?.as_ref()),
+            None => AxisPoint::Other("missing"),
         };
-        for (number, written) in spec.functions.iter().enumerate() {
-            let item = written.item(env, place, keys.sort_key, spec.sort.order())?;
+        for (number, function_spec) in spec.functions.iter().enumerate() {
+            let item = function_spec.item(env, point, keys.sort_key, spec.sort.order())?;
             let held = memory.take(item.bytes());
             if let Some(function) = self.functions.get_mut(number) {
-                function.take(item)?;
+                function.push(item)?;
             }
             if held.is_err() {
                 self.account(spec, memory)?;
@@ -72,7 +72,7 @@ impl WindowPartition {
     }
 
     /// Buffers the document that was just fed to the window functions.
-    pub(super) fn keep(
+    pub(super) fn buffer(
         &mut self,
         spec: &Spec,
         row: PipelineRow<'_>,
@@ -86,16 +86,16 @@ impl WindowPartition {
     /// Recomputes the memory charge, which is overestimated as rows arrive. Spills the buffered
     /// documents if it exceeds the limit.
     pub(super) fn account(&mut self, spec: &Spec, memory: &mut StageMemory) -> Result<()> {
-        if hold(memory, self.bytes()).is_ok() {
+        if set_charge(memory, self.bytes()).is_ok() {
             return Ok(());
         }
         if let DiskUse::Allowed(store) = &spec.workspace.disk {
             self.rows.spill(store.as_ref())?;
         }
         let held = self.bytes();
-        hold(memory, held).map_err(|full| match full {
-            Full::Server => memory.refused_by_server(),
-            Full::Stage => CommandError::location(
+        set_charge(memory, held).map_err(|full| match full {
+            MemoryLimitHit::Server => memory.server_limit_error(),
+            MemoryLimitHit::Stage => CommandError::location(
                 5_414_201,
                 format!(
                     "$setWindowFields exceeded its memory limit: the windows need {held} bytes \
@@ -111,16 +111,16 @@ impl WindowPartition {
     }
 
     /// Emits the buffered documents whose results are ready.
-    pub(super) fn give(
+    pub(super) fn emit(
         &mut self,
         spec: &Spec,
         variables: &Variables,
-        shown: &mut ScratchBuffer,
+        scratch: &mut ScratchBuffer,
         output: &mut dyn Output,
     ) -> Result<Flow> {
-        while let Some((kept, results)) = self.next_row()? {
-            let row = spec.with_results(kept.as_row(), &variables.with(results), shown)?;
-            let flow = output.take(row)?;
+        while let Some((buffered, results)) = self.next_row()? {
+            let row = spec.with_results(buffered.as_row(), &variables.with(results), scratch)?;
+            let flow = output.push(row)?;
             if flow != Flow::More {
                 return Ok(flow);
             }
@@ -129,11 +129,11 @@ impl WindowPartition {
     }
 
     /// Returns the next document with its results, if all window functions are ready.
-    pub(super) fn next_row(&mut self) -> Result<Option<(KeptRow, Vec<Value>)>> {
+    pub(super) fn next_row(&mut self) -> Result<Option<(OwnedPipelineRow, Vec<Value>)>> {
         if self.rows.is_empty() {
             return Ok(None);
         }
-        if !self.knows_next()? {
+        if !self.is_next_ready()? {
             return Ok(None);
         }
         let results = self.functions.iter_mut().map(|function| function.next_result());
@@ -145,7 +145,7 @@ impl WindowPartition {
     /// Returns false if the document must be buffered, because earlier ones are waiting or a result
     /// is not ready.
     pub(super) fn put_results(&mut self, results: &mut Variables, first: usize) -> Result<bool> {
-        if !self.rows.is_empty() || !self.knows_next()? {
+        if !self.rows.is_empty() || !self.is_next_ready()? {
             return Ok(false);
         }
         for (slot, function) in (first..).zip(&mut self.functions) {
@@ -154,7 +154,7 @@ impl WindowPartition {
         Ok(true)
     }
 
-    fn knows_next(&mut self) -> Result<bool> {
+    fn is_next_ready(&mut self) -> Result<bool> {
         for function in &mut self.functions {
             if !function.is_ready()? {
                 return Ok(false);
@@ -169,14 +169,14 @@ impl WindowPartition {
         functions.fold(self.rows.bytes(), usize::saturating_add)
     }
 
-    pub(super) fn rest(&mut self) {
-        self.rows.rest();
+    pub(super) fn on_idle(&mut self) {
+        self.rows.on_idle();
     }
 }
 
 /// Sets the memory charge to `bytes`.
-fn hold(memory: &mut StageMemory, bytes: usize) -> Result<(), Full> {
+fn set_charge(memory: &mut StageMemory, bytes: usize) -> Result<(), MemoryLimitHit> {
     let before = memory.used();
-    memory.give_back(before.saturating_sub(bytes));
+    memory.release(before.saturating_sub(bytes));
     memory.take(bytes.saturating_sub(before))
 }

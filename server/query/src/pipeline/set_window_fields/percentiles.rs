@@ -2,21 +2,21 @@
 
 use super::sums::Removable;
 use crate::expression::Value;
-use crate::expression::accumulator::Shares;
+use crate::expression::accumulator::PercentileRanks;
 use quire_bson::{Bson, Number};
 
 /// Maximum block length, small enough to make insertion cheap.
 const BLOCK_MAX: usize = 1024;
 
 pub(super) struct MovingPercentiles {
-    shares: Shares,
+    shares: PercentileRanks,
     /// The values in sorted order, split into non-empty blocks.
     blocks: Vec<Vec<f64>>,
     count: usize,
 }
 
 impl MovingPercentiles {
-    pub(super) fn of(shares: Shares) -> MovingPercentiles {
+    pub(super) fn of(shares: PercentileRanks) -> MovingPercentiles {
         MovingPercentiles { shares, blocks: Vec::new(), count: 0 }
     }
 
@@ -56,17 +56,17 @@ impl Removable for MovingPercentiles {
         };
         block.insert(block.partition_point(|other| *other < x), x);
         if block.len() > BLOCK_MAX {
-            let behind = block.split_off(BLOCK_MAX / 2);
-            self.blocks.insert(at + 1, behind);
+            let upper_half = block.split_off(BLOCK_MAX / 2);
+            self.blocks.insert(at + 1, upper_half);
         }
     }
 
     fn remove(&mut self, x: f64) {
         let at = self.block_of(x);
         let Some(block) = self.blocks.get_mut(at) else { return };
-        let place = block.partition_point(|other| *other < x);
-        if block.get(place).is_some_and(|found| *found == x) {
-            block.remove(place);
+        let index = block.partition_point(|other| *other < x);
+        if block.get(index).is_some_and(|found| *found == x) {
+            block.remove(index);
             self.count = self.count.saturating_sub(1);
         }
         if block.is_empty() {
@@ -76,8 +76,8 @@ impl Removable for MovingPercentiles {
 
     fn result(&self) -> Bson {
         match &self.shares {
-            Shares::Median => self.at(0.5),
-            Shares::Each(shares) => {
+            PercentileRanks::Median => self.at(0.5),
+            PercentileRanks::Each(shares) => {
                 Bson::Array(shares.iter().map(|share| self.at(*share)).collect())
             }
         }

@@ -3,7 +3,7 @@
 
 use super::function::{WindowItem, WindowState};
 use crate::expression::{Value, size_of_value};
-use crate::pipeline::group::End;
+use crate::pipeline::group::TopOrBottom;
 use quire_bson::Bson;
 use quire_errors::Result;
 use std::collections::{BTreeMap, VecDeque};
@@ -12,17 +12,17 @@ use std::sync::Arc;
 /// Which of the ordered values form the result.
 pub(super) enum RankedValues {
     /// The top or bottom `n` values, or a single value for `$top` and `$bottom`.
-    Of(End, Option<usize>),
+    Of(TopOrBottom, Option<usize>),
     /// The largest `n` values in descending order (`$maxN`).
     LastFirst(usize),
 }
 
 impl RankedValues {
     /// Returns the end from which values are taken, and their count.
-    fn wanted(&self) -> (End, usize) {
+    fn wanted(&self) -> (TopOrBottom, usize) {
         match self {
             RankedValues::Of(end, n) => (*end, n.unwrap_or(1)),
-            RankedValues::LastFirst(n) => (End::Bottom, *n),
+            RankedValues::LastFirst(n) => (TopOrBottom::Bottom, *n),
         }
     }
 }
@@ -31,25 +31,25 @@ impl RankedValues {
 type Rank = (Arc<[u8]>, u64);
 
 pub(super) struct Ranking {
-    shown: RankedValues,
+    selection: RankedValues,
     /// True if null and missing values are ignored.
     skips_null: bool,
     values: BTreeMap<Rank, Bson>,
     bytes: usize,
     added: u64,
     /// The keys in insertion order, for removal. `None` if the window does not slide.
-    arrivals: Option<VecDeque<Option<Rank>>>,
+    insertion_order: Option<VecDeque<Option<Rank>>>,
 }
 
 impl Ranking {
-    pub(super) fn new(shown: RankedValues, skips_null: bool, slides: bool) -> Ranking {
+    pub(super) fn new(selection: RankedValues, skips_null: bool, slides: bool) -> Ranking {
         Ranking {
-            shown,
+            selection,
             skips_null,
             values: BTreeMap::new(),
             bytes: 0,
             added: 0,
-            arrivals: slides.then(VecDeque::new),
+            insertion_order: slides.then(VecDeque::new),
         }
     }
 }
@@ -65,15 +65,15 @@ impl WindowState for Ranking {
             self.bytes = self.bytes.saturating_add(bytes_of(&key.0, &value));
             self.values.insert(key.clone(), value);
         }
-        match &mut self.arrivals {
-            Some(arrivals) => arrivals.push_back(key),
+        match &mut self.insertion_order {
+            Some(insertion_order) => insertion_order.push_back(key),
             // The window does not slide, so a value outside the result can be dropped.
             None => {
-                let (end, most) = self.shown.wanted();
+                let (end, most) = self.selection.wanted();
                 let dropped = match end {
                     _ if self.values.len() <= most => None,
-                    End::Top => self.values.pop_last(),
-                    End::Bottom => self.values.pop_first(),
+                    TopOrBottom::Top => self.values.pop_last(),
+                    TopOrBottom::Bottom => self.values.pop_first(),
                 };
                 let bytes = dropped.map_or(0, |((key, _), value)| bytes_of(&key, &value));
                 self.bytes = self.bytes.saturating_sub(bytes);
@@ -83,7 +83,7 @@ impl WindowState for Ranking {
     }
 
     fn remove_first(&mut self) {
-        let first = self.arrivals.as_mut().and_then(VecDeque::pop_front).flatten();
+        let first = self.insertion_order.as_mut().and_then(VecDeque::pop_front).flatten();
         if let Some(key) = first
             && let Some(value) = self.values.remove(&key)
         {
@@ -94,23 +94,23 @@ impl WindowState for Ranking {
     fn result(&mut self) -> Result<Value> {
         let values = self.values.values().cloned();
         // Iterate from the relevant end, since the window may be much larger than the result.
-        let (end, most) = self.shown.wanted();
+        let (end, most) = self.selection.wanted();
         let mut values: Vec<Bson> = match end {
-            End::Top => values.take(most).collect(),
-            End::Bottom => values.rev().take(most).collect(),
+            TopOrBottom::Top => values.take(most).collect(),
+            TopOrBottom::Bottom => values.rev().take(most).collect(),
         };
-        if end == End::Bottom && matches!(self.shown, RankedValues::Of(..)) {
+        if end == TopOrBottom::Bottom && matches!(self.selection, RankedValues::Of(..)) {
             values.reverse();
         }
-        Ok(Some(match self.shown {
+        Ok(Some(match self.selection {
             RankedValues::Of(_, None) => values.pop().unwrap_or(Bson::Null),
             RankedValues::Of(..) | RankedValues::LastFirst(_) => Bson::Array(values),
         }))
     }
 
     fn bytes(&self) -> usize {
-        let arrivals = self.arrivals.as_ref().map_or(0, VecDeque::len);
-        self.bytes.saturating_add(arrivals.saturating_mul(size_of::<Option<Rank>>()))
+        let insertion_order = self.insertion_order.as_ref().map_or(0, VecDeque::len);
+        self.bytes.saturating_add(insertion_order.saturating_mul(size_of::<Option<Rank>>()))
     }
 }
 
@@ -118,12 +118,12 @@ impl WindowState for Ranking {
 pub(super) struct MovingSet {
     values: BTreeMap<Arc<[u8]>, (u64, Bson)>,
     bytes: usize,
-    arrivals: Option<VecDeque<Option<Arc<[u8]>>>>,
+    insertion_order: Option<VecDeque<Option<Arc<[u8]>>>>,
 }
 
 impl MovingSet {
     pub(super) fn new(slides: bool) -> MovingSet {
-        MovingSet { values: BTreeMap::new(), bytes: 0, arrivals: slides.then(VecDeque::new) }
+        MovingSet { values: BTreeMap::new(), bytes: 0, insertion_order: slides.then(VecDeque::new) }
     }
 }
 
@@ -142,14 +142,14 @@ impl WindowState for MovingSet {
             entry.0 = entry.0.saturating_add(1);
             key = Some(known);
         }
-        if let Some(arrivals) = &mut self.arrivals {
-            arrivals.push_back(key);
+        if let Some(insertion_order) = &mut self.insertion_order {
+            insertion_order.push_back(key);
         }
         Ok(())
     }
 
     fn remove_first(&mut self) {
-        let first = self.arrivals.as_mut().and_then(VecDeque::pop_front).flatten();
+        let first = self.insertion_order.as_mut().and_then(VecDeque::pop_front).flatten();
         let Some(key) = first else { return };
         let Some((count, value)) = self.values.get_mut(&key) else { return };
         *count = count.saturating_sub(1);
@@ -164,8 +164,8 @@ impl WindowState for MovingSet {
     }
 
     fn bytes(&self) -> usize {
-        let arrivals = self.arrivals.as_ref().map_or(0, VecDeque::len);
-        self.bytes.saturating_add(arrivals.saturating_mul(size_of::<Option<Arc<[u8]>>>()))
+        let insertion_order = self.insertion_order.as_ref().map_or(0, VecDeque::len);
+        self.bytes.saturating_add(insertion_order.saturating_mul(size_of::<Option<Arc<[u8]>>>()))
     }
 }
 

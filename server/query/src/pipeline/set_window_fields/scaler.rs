@@ -32,7 +32,7 @@ impl MinMaxScaler {
 }
 
 impl WindowFunction for MinMaxScaler {
-    fn take(&mut self, item: WindowItem) -> Result<()> {
+    fn push(&mut self, item: WindowItem) -> Result<()> {
         let number = item.value.as_ref().and_then(Number::from_bson).ok_or_else(|| {
             let found = type_name(item.value.as_ref());
             let text = format!("'input' argument to $minMaxScaler must be numeric, not {found}");
@@ -41,7 +41,7 @@ impl WindowFunction for MinMaxScaler {
         self.waiting.push_back(number);
         self.extremes.iter_mut().try_for_each(|extreme| {
             let value = Some(number.to_bson());
-            extreme.take(WindowItem { value, key: Vec::new(), place: item.place })
+            extreme.push(WindowItem { value, key: Vec::new(), point: item.point })
         })
     }
 

@@ -87,16 +87,16 @@ impl<S: Removable> WindowState for Sliding<S> {
 /// The sliding state of `$sum` or `$avg`.
 pub(super) struct MovingNumbers {
     sum: MovingSum,
-    show: fn(&MovingSum) -> Option<Number>,
+    finalise: fn(&MovingSum) -> Option<Number>,
 }
 
 impl MovingNumbers {
     pub(super) fn total() -> MovingNumbers {
-        MovingNumbers { sum: MovingSum::default(), show: |sum| Some(sum.total()) }
+        MovingNumbers { sum: MovingSum::default(), finalise: |sum| Some(sum.total()) }
     }
 
     pub(super) fn average() -> MovingNumbers {
-        MovingNumbers { sum: MovingSum::default(), show: MovingSum::average }
+        MovingNumbers { sum: MovingSum::default(), finalise: MovingSum::average }
     }
 }
 
@@ -116,7 +116,7 @@ impl Removable for MovingNumbers {
     }
 
     fn result(&self) -> Bson {
-        (self.show)(&self.sum).map_or(Bson::Null, Number::to_bson)
+        (self.finalise)(&self.sum).map_or(Bson::Null, Number::to_bson)
     }
 }
 

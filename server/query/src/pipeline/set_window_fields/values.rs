@@ -18,27 +18,27 @@ pub(super) enum FirstValues {
 }
 
 pub(super) struct FromFirst {
-    shown: FirstValues,
+    selection: FirstValues,
     /// Maximum number of values to store; unlimited if the window slides.
-    most: usize,
+    limit: usize,
     values: ValueQueue,
 }
 
 impl FromFirst {
-    pub(super) fn new(shown: FirstValues, slides: bool) -> FromFirst {
-        let most = match shown {
+    pub(super) fn new(selection: FirstValues, slides: bool) -> FromFirst {
+        let limit = match selection {
             _ if slides => usize::MAX,
             FirstValues::One(_) => 1,
             FirstValues::N(n) => n,
             FirstValues::All => usize::MAX,
         };
-        FromFirst { shown, most, values: ValueQueue::default() }
+        FromFirst { selection, limit, values: ValueQueue::default() }
     }
 }
 
 impl WindowState for FromFirst {
     fn add(&mut self, item: WindowItem) -> Result<()> {
-        if self.values.len() < self.most {
+        if self.values.len() < self.limit {
             self.values.push(item.value);
         }
         Ok(())
@@ -50,7 +50,7 @@ impl WindowState for FromFirst {
 
     fn result(&mut self) -> Result<Value> {
         let mut values = self.values.iter();
-        Ok(Some(match &self.shown {
+        Ok(Some(match &self.selection {
             FirstValues::One(default) => values.next().map_or_else(|| default.clone(), or_null),
             FirstValues::N(n) => Bson::Array(values.take(*n).map(or_null).collect()),
             FirstValues::All => Bson::Array(values.flatten().cloned().collect()),

@@ -35,12 +35,16 @@ fn all(sorter: &mut Sorter) -> Vec<i32> {
     let mut found = Vec::new();
     let mut keep = |row: PipelineRow<'_>| {
         let Some(RawValue::Int32(n)) = row.doc.get("n") else { panic!("{row:?}") };
-        assert_eq!(row.meta.get("n").map(RawValue::to_bson), Some(n.into()), "metadata stays with its row");
+        assert_eq!(
+            row.meta.get("n").map(RawValue::to_bson),
+            Some(n.into()),
+            "metadata stays with its row"
+        );
         found.push(n);
         Ok(if found.len() % 100 == 0 { Flow::Full } else { Flow::More })
     };
     while sorter.finish(&mut keep).expect("sorted") == Flow::Full {
-        sorter.rest();
+        sorter.on_idle();
     }
     found
 }
@@ -63,7 +67,7 @@ fn spills_to_disk_when_memory_is_exceeded() {
         drop(sorter);
         assert_eq!(workspace.memory.used(), 0);
     }
-    assert_eq!(store.made.load(Ordering::Relaxed), 2, "one file per sort that spilled");
+    assert_eq!(store.created.load(Ordering::Relaxed), 2, "one file per sort that spilled");
     assert_eq!(store.open.load(Ordering::Relaxed), 0);
 }
 
@@ -75,7 +79,7 @@ fn idle_spilled_sort_holds_no_memory() {
     let first = sorter.finish(&mut |_: PipelineRow<'_>| Ok(Flow::Full));
     assert_eq!(first.expect("sorted"), Flow::Full);
     assert_ne!(workspace.memory.used(), 0);
-    assert_eq!((sorter.rest(), workspace.memory.used()), (0, 0));
+    assert_eq!((sorter.on_idle(), workspace.memory.used()), (0, 0));
 }
 
 #[test]
@@ -84,9 +88,9 @@ fn without_disk_only_newest_sort_fails() {
     let mut old = Sorter::new("Sort", None, &workspace);
     (0..1000).for_each(|n| add(&mut old, n).expect("enough memory"));
     let mut new = Sorter::new("Sort", None, &workspace);
-    let refused = (0..1000).find_map(|n| add(&mut new, n).err()).expect("memory is exhausted");
-    assert_eq!(refused.code().number(), 462);
-    assert_eq!(refused.labels(), ["SystemOverloadedError", "RetryableError"]);
+    let error = (0..1000).find_map(|n| add(&mut new, n).err()).expect("memory is exhausted");
+    assert_eq!(error.code().number(), 462);
+    assert_eq!(error.labels(), ["SystemOverloadedError", "RetryableError"]);
     drop(new);
     assert_eq!(all(&mut old).len(), 1000);
 }

@@ -15,7 +15,7 @@ fn prices() -> [Document; 5] {
 
 #[test]
 fn bucket_ranges_are_half_open() {
-    gives(
+    assert_output(
         [doc! { "$bucket": { "groupBy": "$price", "boundaries": [0, 10, 20, 30] } }],
         prices(),
         [
@@ -24,7 +24,7 @@ fn bucket_ranges_are_half_open() {
             doc! { "_id": 20, "count": 1 },
         ],
     );
-    gives(
+    assert_output(
         [doc! { "$bucket": {
             "groupBy": { "$multiply": ["$price", 2] },
             "boundaries": [{ "$add": [5, 5] }, 20.0, 50],
@@ -51,14 +51,14 @@ fn out_of_range_value_requires_default() {
     {
         let error = run([stage(None)], [outside.clone()]).unwrap_err();
         assert_eq!(error.code().number(), 7_158_303, "{outside}");
-        gives([stage(Some(bson!(null)))], [outside], [doc! { "_id": null, "count": 1 }]);
+        assert_output([stage(Some(bson!(null)))], [outside], [doc! { "_id": null, "count": 1 }]);
     }
 }
 
 #[test]
 fn malformed_bucket_is_rejected() {
     let boundaries = |list: Bson| doc! { "$bucket": { "groupBy": "$a", "boundaries": list } };
-    all_refused([
+    assert_all_rejected([
         (
             doc! { "$bucket": 1 },
             40201,
@@ -136,7 +136,7 @@ fn malformed_bucket_is_rejected() {
 
 /// Runs `$bucketAuto` and returns each bucket as `[min, max, count]`.
 #[track_caller]
-fn divides(options: Document, docs: impl IntoIterator<Item = Document>) -> Vec<Bson> {
+fn auto_buckets(options: Document, docs: impl IntoIterator<Item = Document>) -> Vec<Bson> {
     let shown = doc! { "$replaceWith": { "is": ["$_id.min", "$_id.max", "$count"] } };
     let found = run([doc! { "$bucketAuto": options }, shown], docs).unwrap();
     found.iter().map(|bucket| bucket.get("is").unwrap().clone()).collect()
@@ -152,11 +152,11 @@ fn bucket_auto_splits_evenly_keeping_ties_together() {
         (vec![], 3, vec![]),
     ] {
         let docs = values.iter().map(|n| doc! { "n": n });
-        let found = divides(doc! { "groupBy": "$n", "buckets": buckets }, docs);
+        let found = auto_buckets(doc! { "groupBy": "$n", "buckets": buckets }, docs);
         assert_eq!(found, expected, "{values:?} in {buckets}");
     }
     let docs = [doc! { "n": "b" }, doc! {}, doc! { "n": null }, doc! { "n": 7 }];
-    let found = divides(doc! { "groupBy": "$n", "buckets": 2 }, docs);
+    let found = auto_buckets(doc! { "groupBy": "$n", "buckets": 2 }, docs);
     assert_eq!(found, [bson!([null, 7, 2]), bson!([7, "b", 2])]);
 }
 
@@ -177,11 +177,15 @@ fn bucket_auto_rounds_boundaries_to_granularity() {
         ("POWERSOF2", vec![bson!([0, 32, 32]), bson!([32, 64, 32]), bson!([64, 128, 36])]),
     ] {
         let options = doc! { "groupBy": "$n", "buckets": 5, "granularity": granularity };
-        assert_eq!(divides(options, (0..100).map(|n| doc! { "n": n })), expected, "{granularity}");
+        assert_eq!(
+            auto_buckets(options, (0..100).map(|n| doc! { "n": n })),
+            expected,
+            "{granularity}"
+        );
     }
     let options = doc! { "groupBy": "$n", "buckets": 2, "granularity": "R5" };
     let zeros = [0, 0, 0, 3].map(|n| doc! { "n": n });
-    assert_eq!(divides(options, zeros), [bson!([0, 2.5, 3]), bson!([2.5, 4.0, 1])]);
+    assert_eq!(auto_buckets(options, zeros), [bson!([0, 2.5, 3]), bson!([2.5, 4.0, 1])]);
     for (value, code) in
         [(bson!("x"), 40258), (Bson::Null, 40258), (bson!(f64::NAN), 40259), (bson!(-1), 40260)]
     {
@@ -193,7 +197,7 @@ fn bucket_auto_rounds_boundaries_to_granularity() {
 
 #[test]
 fn bucket_auto_accumulates_in_value_order() {
-    gives(
+    assert_output(
         [doc! { "$bucketAuto": {
             "groupBy": { "$mod": ["$_id", 3] },
             "buckets": 2,
@@ -214,7 +218,7 @@ fn malformed_bucket_auto_is_rejected() {
         options.insert(name, value);
         doc! { "$bucketAuto": options }
     };
-    all_refused([
+    assert_all_rejected([
         (
             doc! { "$bucketAuto": [] },
             40240,

@@ -12,7 +12,7 @@ fn densifies<const D: usize, const R: usize>(
 ) {
     let fields: Vec<Bson> = partition_by.iter().map(|field| Bson::from(*field)).collect();
     let options = doc! { "field": "t", "partitionByFields": fields, "range": range };
-    gives([doc! { "$densify": options }], docs, expected);
+    assert_output([doc! { "$densify": options }], docs, expected);
 }
 
 #[test]
@@ -133,7 +133,7 @@ fn invalid_range_is_rejected() {
         (doc! { "step": 1, "unit": "day", "bounds": [0, 1] }, 5_733_409),
         (doc! { "step": 1, "bounds": "partition" }, 5_733_408),
     ] {
-        let error = refused([doc! { "$densify": { "field": "t", "range": range.clone() } }]);
+        let error = parse_error([doc! { "$densify": { "field": "t", "range": range.clone() } }]);
         assert_eq!(error.code().number(), code, "{range}: {error:?}");
     }
     let full = || doc! { "step": 1, "bounds": "full" };
@@ -148,6 +148,6 @@ fn invalid_range_is_rejected() {
         (bson!({ "field": "t.a", "partitionByFields": ["t"], "range": full() }), 9_554_500),
         (by(bson!([1])), 14),
     ] {
-        assert_eq!(refused([doc! { "$densify": stage }]).code().number(), code);
+        assert_eq!(parse_error([doc! { "$densify": stage }]).code().number(), code);
     }
 }

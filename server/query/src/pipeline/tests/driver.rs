@@ -1,6 +1,6 @@
 //! The driver loop: constant stack depth, backtracking and early termination.
 
-use super::{gives, parse, run_both};
+use super::{assert_output, parse, run_both};
 use crate::pipeline::parse::STAGES_MAX;
 use quire_bson::{Document, doc};
 
@@ -40,7 +40,7 @@ fn suspended_and_blocking_stages_run_on_a_small_stack() {
 #[test]
 fn nested_unwinds_backtrack_in_order() {
     let row = |a: i32, i: i64| doc! { "a": a, "i": i };
-    gives(
+    assert_output(
         [doc! { "$unwind": "$a" }, doc! { "$unwind": { "path": "$a", "includeArrayIndex": "i" } }],
         [doc! { "a": [[1, 2], [], [3]] }, doc! { "a": [[4, 5]] }],
         [row(1, 0), row(2, 1), row(3, 0), row(4, 0), row(5, 1)],
@@ -52,7 +52,7 @@ fn no_row_is_evaluated_beyond_a_limit() {
     let unwind = || doc! { "$unwind": "$a" };
     let divide = || doc! { "$set": { "a": { "$divide": [1, "$a"] } } };
     let docs = || [doc! { "a": [1, 0] }, doc! { "a": 0 }];
-    gives([unwind(), divide(), doc! { "$limit": 1 }], docs(), [doc! { "a": 1.0 }]);
+    assert_output([unwind(), divide(), doc! { "$limit": 1 }], docs(), [doc! { "a": 1.0 }]);
     let facet = doc! { "$facet": { "f": [{ "$limit": 1 }] } };
-    gives([unwind(), divide(), facet], docs(), [doc! { "f": [{ "a": 1.0 }] }]);
+    assert_output([unwind(), divide(), facet], docs(), [doc! { "f": [{ "a": 1.0 }] }]);
 }

@@ -36,11 +36,11 @@ fn input_stops_when_all_sub_pipelines_end() {
     /// An input of identical documents that counts how many remain.
     struct Ten(u32);
     impl Input for Ten {
-        fn give(&mut self, output: &mut dyn Output) -> Result<Stopped> {
+        fn produce(&mut self, output: &mut dyn Output) -> Result<Stopped> {
             let doc = DocBuf::from(&doc! { "a": 1 });
             while self.0 > 0 {
                 self.0 -= 1;
-                if output.take(doc.as_raw().into())? == Flow::End {
+                if output.push(doc.as_raw().into())? == Flow::End {
                     break;
                 }
             }
@@ -86,7 +86,7 @@ fn result_size_is_limited() {
 #[test]
 fn malformed_facet_is_rejected() {
     let with = |stage: Document| doc! { "$facet": { "a": [{ "$limit": 1 }, stage] } };
-    all_refused([
+    assert_all_rejected([
         (
             doc! { "$facet": {} },
             40169,
@@ -125,10 +125,10 @@ fn malformed_facet_is_rejected() {
         ),
         (with(doc! { "$foo": 1 }), 40324, "Unrecognized pipeline stage name: '$foo'"),
     ]);
-    let error = refused([with(doc! { "$listLocalSessions": {} })]);
+    let error = parse_error([with(doc! { "$listLocalSessions": {} })]);
     assert_eq!(error.code().number(), 73);
     let longest = vec![doc! { "$skip": 1 }; 1001];
-    assert_eq!(refused([doc! { "$facet": { "a": longest } }]).code().number(), 7_749_501);
+    assert_eq!(parse_error([doc! { "$facet": { "a": longest } }]).code().number(), 7_749_501);
 }
 
 #[test]

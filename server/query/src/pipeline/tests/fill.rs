@@ -4,7 +4,7 @@ use super::*;
 
 #[test]
 fn fills_by_method_or_value() {
-    gives(
+    assert_output(
         [doc! { "$fill": {
             "sortBy": { "t": 1 },
             "output": {
@@ -24,7 +24,7 @@ fn fills_by_method_or_value() {
             doc! { "t": 3, "line": 30, "last": "a", "own": 4 },
         ],
     );
-    gives(
+    assert_output(
         [doc! { "$fill": { "output": { "x": { "method": "locf" } } } }],
         [doc! { "x": 1 }, doc! { "x": null }, doc! { "x": 3 }],
         [doc! { "x": 1 }, doc! { "x": 1 }, doc! { "x": 3 }],
@@ -47,14 +47,18 @@ fn partitions_are_filled_separately() {
     ] {
         let mut options = doc! { "output": { "x": { "method": "locf" } } };
         options.insert(name, value);
-        gives([doc! { "$fill": options }], docs.clone(), filled.clone());
+        assert_output([doc! { "$fill": options }], docs.clone(), filled.clone());
     }
 }
 
 #[test]
 fn malformed_fill_is_rejected() {
     let (x, value) = (doc! { "x": { "method": "locf" } }, doc! { "x": { "value": 1 } });
-    gives([doc! { "$fill": { "output": { "x": {} } } }], [doc! { "a": 1 }], [doc! { "a": 1 }]);
+    assert_output(
+        [doc! { "$fill": { "output": { "x": {} } } }],
+        [doc! { "a": 1 }],
+        [doc! { "a": 1 }],
+    );
     for (options, code) in [
         (doc! {}, 40414),
         (doc! { "output": {} }, 6_050_203),
@@ -71,7 +75,7 @@ fn malformed_fill_is_rejected() {
         (doc! { "output": &x, "partitionByFields": [1] }, 14),
         (doc! { "output": &x, "other": 1 }, 40415),
     ] {
-        let error = refused([doc! { "$fill": options.clone() }]);
+        let error = parse_error([doc! { "$fill": options.clone() }]);
         assert_eq!(error.code().number(), code, "{options}: {error:?}");
     }
 }

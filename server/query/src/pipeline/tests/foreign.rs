@@ -1,6 +1,6 @@
 //! Tests of stages that read foreign collections: `$lookup` and `$unionWith`.
 
-mod ways;
+mod strategies;
 
 use super::*;
 use crate::pipeline::{
@@ -18,7 +18,7 @@ pub(super) struct CollectionsInMemory {
     has_indexes: bool,
     /// The reported size per document, or `None` to report no collection size.
     document_bytes: Option<u64>,
-    open: BTreeMap<usize, (Yielding, Chain, CollectionsInMemory)>,
+    open: BTreeMap<usize, (YieldingInput, StageChain, CollectionsInMemory)>,
     /// The first stage of each opened query.
     opened: Vec<String>,
 }
@@ -39,7 +39,7 @@ impl ForeignCollections for CollectionsInMemory {
             ForeignSource::Collection(name) => {
                 self.collections.get(name).cloned().unwrap_or_default()
             }
-            ForeignSource::Given(docs) => {
+            ForeignSource::Documents(docs) => {
                 docs.iter().map(|doc| doc.as_raw().to_document()).collect()
             }
             ForeignSource::Pipeline => {
@@ -60,8 +60,8 @@ impl ForeignCollections for CollectionsInMemory {
         );
         let id = self.opened.len();
         let is_filtered = matches!(query.pipeline.stages(), [only] if only.name() == "$match");
-        let is_by_id = self.has_indexes && is_filtered && lie_by_id(&docs);
-        let source = Yielding { docs: docs.into_iter(), yielded: false };
+        let is_by_id = self.has_indexes && is_filtered && is_in_id_order(&docs);
+        let source = YieldingInput { docs: docs.into_iter(), yielded: false };
         let collections = self.collections.clone();
         let below = CollectionsInMemory {
             collections,
@@ -70,7 +70,7 @@ impl ForeignCollections for CollectionsInMemory {
             ..CollectionsInMemory::default()
         };
         self.open.insert(id, (source, query.pipeline.start(), below));
-        Ok(ForeignCursor { id, scans_everything: !self.has_indexes, is_by_id })
+        Ok(ForeignCursor { id, is_collection_scan: !self.has_indexes, is_in_id_order: is_by_id })
     }
 
     fn size(&mut self, cursor: &ForeignCursor) -> Result<Option<ForeignSize>> {
@@ -95,7 +95,7 @@ impl ForeignCollections for CollectionsInMemory {
 }
 
 /// Returns whether the documents are in strictly ascending `_id` order.
-fn lie_by_id(docs: &[Document]) -> bool {
+fn is_in_id_order(docs: &[Document]) -> bool {
     let ids: Option<Vec<&Bson>> = docs.iter().map(|doc| doc.get("_id")).collect();
     ids.is_some_and(|ids| ids.is_sorted_by(|a, b| quire_bson::compare_bson(a, b).is_lt()))
 }
@@ -134,7 +134,7 @@ fn join_with(
     docs: Vec<Document>,
     flow: Flow,
 ) -> Result<Vec<Document>> {
-    let mut source = Yielding { docs: docs.into_iter(), yielded: false };
+    let mut source = YieldingInput { docs: docs.into_iter(), yielded: false };
     let (mut chain, mut out) = (pipeline.start(), Vec::new());
     let mut keep = |row: PipelineRow<'_>| {
         out.push(row.doc.to_document());
@@ -155,8 +155,8 @@ fn finds(local: &Bson, foreign: &[Document]) -> Vec<i32> {
         Bson::Undefined => doc! { "_id": 0 },
         local => doc! { "_id": 0, "l": local },
     };
-    let given = joins(&[("f", foreign.to_vec())], &[stage], vec![row]);
-    let found = given[0].get_array("found").unwrap();
+    let output = joins(&[("f", foreign.to_vec())], &[stage], vec![row]);
+    let found = output[0].get_array("found").unwrap();
     found.iter().map(|found| found.as_document().unwrap().get_i32("_id").unwrap()).collect()
 }
 
@@ -209,8 +209,8 @@ fn missing_local_field_matches_null_only_without_values() {
         (bson!([{ "b": [] }]), vec![2]),
     ] {
         let row = doc! { "a": &items };
-        let given = joins(&[("f", foreign.to_vec())], std::slice::from_ref(&stage), vec![row]);
-        let found = given[0].get_array("found").unwrap();
+        let output = joins(&[("f", foreign.to_vec())], std::slice::from_ref(&stage), vec![row]);
+        let found = output[0].get_array("found").unwrap();
         let found: Vec<i32> =
             found.iter().map(|it| it.as_document().unwrap().get_i32("_id").unwrap()).collect();
         assert_eq!(found, expected, "{items}");
@@ -328,8 +328,8 @@ fn union_with_appends_foreign_documents() {
 
 #[test]
 fn malformed_lookup_is_rejected() {
-    let refuses = |options: Document, code: i32| {
-        let error = refused([doc! { "$lookup": options.clone() }]);
+    let rejects = |options: Document, code: i32| {
+        let error = parse_error([doc! { "$lookup": options.clone() }]);
         assert_eq!(error.code().number(), code, "{options}: {error:?}");
     };
     let fields = doc! { "from": "f", "localField": "l", "foreignField": "f", "as": "j" };
@@ -351,19 +351,19 @@ fn malformed_lookup_is_rejected() {
         ("pipeline", bson!([{ "$out": "x" }]), 51047),
         ("pipeline", bson!([{ "$set": { "x": "$$unknown" } }]), 17276),
     ] {
-        refuses(with(name, value), code);
+        rejects(with(name, value), code);
     }
-    refuses(doc! { "from": "f", "let": { "X": 1 }, "pipeline": [], "as": "j" }, 9);
+    rejects(doc! { "from": "f", "let": { "X": 1 }, "pipeline": [], "as": "j" }, 9);
     let mut nested = doc! { "from": "f", "pipeline": [], "as": "j" };
     for _ in 0..19 {
         nested = doc! { "from": "f", "pipeline": [{ "$lookup": nested }], "as": "j" };
     }
     assert!(parse([doc! { "$lookup": nested.clone() }]).is_ok());
-    refuses(doc! { "from": "f", "pipeline": [{ "$lookup": nested }], "as": "j" }, 232);
+    rejects(doc! { "from": "f", "pipeline": [{ "$lookup": nested }], "as": "j" }, 232);
     let mut many = vec![doc! { "$set": { "a": 1 } }; 400];
     for _ in 0..2 {
         many.extend_from_within(..200);
         many.push(doc! { "$unionWith": { "coll": "f", "pipeline": many.clone() } });
     }
-    assert_eq!(refused(many).code().number(), 7_749_501);
+    assert_eq!(parse_error(many).code().number(), 7_749_501);
 }

@@ -26,13 +26,16 @@ fn rank_fusion_sums_weighted_reciprocal_ranks() {
         spec.extend(combination);
         doc! { "$rankFusion": spec }
     };
-    let place = |rank: f64| 1.0 / (60.0 + rank);
+    let reciprocal = |rank: f64| 1.0 / (60.0 + rank);
     assert_eq!(
         scores(fusion(doc! {})),
-        [(3, place(3.0) + place(1.0)), (1, place(1.0)), (2, place(2.0))]
+        [(3, reciprocal(3.0) + reciprocal(1.0)), (1, reciprocal(1.0)), (2, reciprocal(2.0))]
     );
     let weights = doc! { "combination": { "weights": { "b": 0 } } };
-    assert_eq!(scores(fusion(weights)), [(1, place(1.0)), (2, place(2.0)), (3, place(3.0))]);
+    assert_eq!(
+        scores(fusion(weights)),
+        [(1, reciprocal(1.0)), (2, reciprocal(2.0)), (3, reciprocal(3.0))]
+    );
 }
 
 #[test]
@@ -108,11 +111,11 @@ fn malformed_rank_fusion_is_rejected() {
         (weighed(doc! { "p": 1, "q": 1 }), 9_460_301),
         (weighed(doc! { "q": 1 }), 9_967_500),
     ] {
-        let error = refused([doc! { "$rankFusion": spec.clone() }]);
+        let error = parse_error([doc! { "$rankFusion": spec.clone() }]);
         assert_eq!(error.code().number(), code, "{spec}: {error:?}");
     }
     for (spec, code) in [(of(vec![sort()]), 40602), (doc! {}, 40414)] {
-        let late = refused([doc! { "$limit": 1 }, doc! { "$rankFusion": spec }]);
+        let late = parse_error([doc! { "$limit": 1 }, doc! { "$rankFusion": spec }]);
         assert_eq!(late.code().number(), code);
     }
     let constants = Arc::new(Constants::default());

@@ -36,8 +36,8 @@ fn stage(start: Bson, others: Document) -> Document {
 fn finds(start: impl Into<Bson>, others: Document) -> Vec<i32> {
     let stages = [stage("$start".into(), others)];
     let row = doc! { "start": start.into() };
-    let given = joins(&[("staff", staff())], &stages, vec![row]);
-    let found = given[0].get_array("found").unwrap();
+    let output = joins(&[("staff", staff())], &stages, vec![row]);
+    let found = output[0].get_array("found").unwrap();
     found.iter().map(|found| found.as_document().unwrap().get_i32("_id").unwrap()).collect()
 }
 
@@ -119,7 +119,7 @@ fn up() -> Document {
 }
 
 /// Returns each tree node's expected path to the root.
-fn ways_up(size: i32) -> Vec<Document> {
+fn paths_to_root(size: i32) -> Vec<Document> {
     let up = |n: i32| std::iter::successors(Some(n), |n| Some(n / 10)).take_while(|n| *n > 0);
     (1..=size).map(|n| doc! { "_id": n, "up": up(n).map(Bson::from).collect::<Vec<_>>() }).collect()
 }
@@ -128,7 +128,7 @@ fn ways_up(size: i32) -> Vec<Document> {
 fn batched_traversals_find_all_paths() {
     let shown = doc! { "$project": { "up": "$up._id" } };
     let found = joins(&[("tree", tree(2500, 0))], &[up(), shown], tree(2500, 0));
-    assert_eq!(found, ways_up(2500));
+    assert_eq!(found, paths_to_root(2500));
 }
 
 #[test]
@@ -144,12 +144,12 @@ fn batch_shrinks_under_memory_pressure() {
     for has_indexes in [true, false] {
         let shown = doc! { "$project": { "up": "$up._id" } };
         let found = run(vec![up(), shown], tree(300, 0), has_indexes).unwrap();
-        assert_eq!(found, ways_up(300));
+        assert_eq!(found, paths_to_root(300));
         let mut all = up();
         let options = all.get_document_mut("$graphLookup").unwrap();
         options.insert("startWith", (1..=300).map(Bson::from).collect::<Vec<_>>());
-        let refused = run(vec![all], tree(1, 0), has_indexes).unwrap_err();
-        assert_eq!(refused.code().number(), 462, "{refused:?}");
+        let error = run(vec![all], tree(1, 0), has_indexes).unwrap_err();
+        assert_eq!(error.code().number(), 462, "{error:?}");
         // Start values without matches also use memory until they have been queried.
         let mut nowhere = up();
         let options = nowhere.get_document_mut("$graphLookup").unwrap();
@@ -164,7 +164,7 @@ fn malformed_graph_lookup_is_rejected() {
     let with = |name: &str, value: Bson| stage("$a".into(), doc! { name: value });
     let mut no_start = stage(Bson::Null, doc! {});
     no_start.get_document_mut("$graphLookup").unwrap().remove("startWith");
-    all_refused([
+    assert_all_rejected([
         (
             doc! { "$graphLookup": 1 },
             9,
@@ -204,7 +204,7 @@ fn malformed_graph_lookup_is_rejected() {
         ("depthField", bson!(""), 40352),
         ("restrictSearchWithMatch", bson!({ "a": { "$foo": 1 } }), 2),
     ] {
-        let error = refused([with(name, value)]);
+        let error = parse_error([with(name, value)]);
         assert_eq!(error.code().number(), code, "{name}: {error:?}");
     }
 }

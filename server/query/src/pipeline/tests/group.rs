@@ -80,7 +80,7 @@ fn accumulators_compute_expected_values() {
 #[test]
 fn array_accumulators_combine_elements() {
     let docs = [doc! { "l": [1, 2] }, doc! {}, doc! { "l": [2, 3, 3] }];
-    gives(
+    assert_output(
         [doc! { "$group": {
             "_id": null, "all": { "$concatArrays": "$l" }, "each": { "$setUnion": "$l" },
         } }],
@@ -114,28 +114,28 @@ fn accumulator_n_may_depend_on_group_key() {
 
 #[test]
 fn equal_numbers_and_null_missing_share_groups() {
-    gives(
+    assert_output(
         [doc! { "$group": { "_id": "$a", "n": { "$sum": 1 } } }],
         [doc! { "a": 1 }, doc! { "a": 1.0 }, doc! {}, doc! { "a": 1_i64 }, doc! { "a": null }],
         [doc! { "_id": 1, "n": 3 }, doc! { "_id": null, "n": 2 }],
     );
-    gives(
+    assert_output(
         [doc! { "$group": { "_id": { "x": "$a", "y": "$b" } } }],
         [doc! { "a": 1, "b": 2 }, doc! { "a": 1.0, "b": 2 }, doc! { "a": 1 }],
         [doc! { "_id": { "x": 1, "y": 2 } }, doc! { "_id": { "x": 1 } }],
     );
-    gives([doc! { "$group": { "_id": null } }], [], []);
+    assert_output([doc! { "$group": { "_id": null } }], [], []);
 }
 
 #[test]
 fn single_field_id_treats_missing_as_null() {
     let docs = [doc! { "a": null }, doc! {}, doc! { "a": 1 }];
-    gives(
+    assert_output(
         [doc! { "$group": { "_id": { "a": "$a" }, "n": { "$sum": 1 } } }],
         docs.clone(),
         [doc! { "_id": { "a": null }, "n": 2 }, doc! { "_id": { "a": 1 }, "n": 1 }],
     );
-    gives(
+    assert_output(
         [doc! { "$group": { "_id": { "a": "$a", "b": "$b" }, "n": { "$sum": 1 } } }],
         docs,
         [
@@ -148,12 +148,12 @@ fn single_field_id_treats_missing_as_null() {
 
 #[test]
 fn sort_by_count_orders_by_descending_count() {
-    gives(
+    assert_output(
         [doc! { "$sortByCount": "$a" }],
         [doc! { "a": "x" }, doc! { "a": "y" }, doc! { "a": "y" }],
         [doc! { "_id": "y", "count": 2 }, doc! { "_id": "x", "count": 1 }],
     );
-    all_refused([
+    assert_all_rejected([
         (
             doc! { "$sortByCount": 1 },
             40149,
@@ -170,7 +170,7 @@ fn sort_by_count_orders_by_descending_count() {
 
 #[test]
 fn malformed_group_is_rejected() {
-    all_refused([
+    assert_all_rejected([
         (doc! { "$group": 1 }, 15947, "a group's fields must be specified in an object"),
         (doc! { "$group": {} }, 15955, "a group specification must include an _id"),
         (

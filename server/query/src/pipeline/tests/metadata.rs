@@ -7,12 +7,12 @@ use crate::projection::{Projection, ProjectionMode};
 struct Search(std::ops::RangeInclusive<i32>);
 
 impl Input for Search {
-    fn give(&mut self, output: &mut dyn Output) -> Result<Stopped> {
+    fn produce(&mut self, output: &mut dyn Output) -> Result<Stopped> {
         for n in self.0.by_ref() {
             let found = DocBuf::from(&doc! { "_id": n, "in": { "_id": n }, "list": [n, n] });
             let meta = DocBuf::from(&doc! { "searchScore": f64::from(n) / 2.0 });
             let row = PipelineRow { doc: found.as_raw(), meta: meta.as_raw() };
-            match output.take(row)? {
+            match output.push(row)? {
                 Flow::More => {}
                 Flow::Full => return Ok(Stopped::Full),
                 Flow::Pause => return Ok(Stopped::Yield),
@@ -121,7 +121,7 @@ fn sort_and_sample_expose_keys_as_metadata() {
 fn unavailable_metadata_is_rejected() {
     let ask = |name: &str| doc! { "$project": { "x": { "$meta": name } } };
     for name in ["textScore", "geoNearDistance", "geoNearPoint", "score", "scoreDetails"] {
-        assert_eq!(refused([ask(name)]).code().number(), 40218, "{name}");
+        assert_eq!(parse_error([ask(name)]).code().number(), 40218, "{name}");
     }
-    assert_eq!(refused([ask("nothing")]).code().number(), 17308);
+    assert_eq!(parse_error([ask("nothing")]).code().number(), 17308);
 }

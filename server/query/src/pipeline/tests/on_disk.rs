@@ -17,9 +17,9 @@ fn small_workspace(store: &MemoryStore) -> Workspace {
 
 /// A fake script engine whose scripts return their arguments as one flattened array.
 #[derive(Debug)]
-struct Listing;
+struct EchoScripts;
 
-impl Scripts for Listing {
+impl Scripts for EchoScripts {
     fn compile(self: Arc<Self>, _: &str) -> Result<Arc<dyn Script>> {
         Ok(self)
     }
@@ -28,12 +28,12 @@ impl Scripts for Listing {
         true
     }
 
-    fn rest(&self) {}
+    fn suspend(&self) {}
 
     fn resume(&self, _: Check) {}
 }
 
-impl Script for Listing {
+impl Script for EchoScripts {
     fn holds(&self, _: RawDoc<'_>) -> Result<bool> {
         Ok(true)
     }
@@ -52,7 +52,7 @@ impl Script for Listing {
 fn both(group: &Document, docs: &[Document]) -> (Vec<Document>, Vec<Document>, usize) {
     let store = MemoryStore::default();
     let workspace = small_workspace(&store);
-    let scripting = Scripting::On(Arc::new(Listing));
+    let scripting = Scripting::On(Arc::new(EchoScripts));
     let large = Constants { scripting, ..(*constants()).clone() };
     let small = Constants { workspace: workspace.clone(), ..large.clone() };
     let grouped = |constants: Arc<Constants>| {
@@ -62,12 +62,16 @@ fn both(group: &Document, docs: &[Document]) -> (Vec<Document>, Vec<Document>, u
         groups
     };
     let found = (grouped(Arc::new(small)), grouped(Arc::new(large)));
-    assert_eq!((workspace.memory.used(), store.open.load(Relaxed)), (0, 0), "all memory and files are released");
-    (found.0, found.1, store.made.load(Relaxed))
+    assert_eq!(
+        (workspace.memory.used(), store.open.load(Relaxed)),
+        (0, 0),
+        "all memory and files are released"
+    );
+    (found.0, found.1, store.created.load(Relaxed))
 }
 
 #[track_caller]
-fn are_the_same(group: &Document, docs: &[Document]) {
+fn assert_same_when_spilled(group: &Document, docs: &[Document]) {
     let (small, large, files) = both(group, docs);
     assert!(files > 0, "expected a spill: {group}");
     assert_eq!(small.len(), large.len(), "{group}");
@@ -139,7 +143,7 @@ fn every_accumulator_resumes_after_spill() {
     for accumulator in accumulators {
         let grows =
             doc! { "$push": { "$concat": ["0123456789012345678901234567890123456789", ""] } };
-        are_the_same(&doc! { "_id": "$k", "v": accumulator, "grows": grows }, &docs);
+        assert_same_when_spilled(&doc! { "_id": "$k", "v": accumulator, "grows": grows }, &docs);
     }
 }
 
@@ -150,10 +154,13 @@ fn spilled_group_keys_match_in_memory_keys() {
     docs.extend((0..2000).chain(0..2000).map(wide));
     docs.extend((0..8000).map(|n| doc! { "k": { "a": n } }));
     let sum = doc! { "$sum": 1 };
-    are_the_same(&doc! { "_id": "$k", "n": sum.clone() }, &docs);
-    are_the_same(&doc! { "_id": { "one": "$k" }, "n": sum.clone() }, &docs);
-    are_the_same(&doc! { "_id": { "a": "$k", "b": "$v" }, "n": sum.clone() }, &docs);
-    are_the_same(&doc! { "_id": ["$k", "$s"], "n": sum, "s": { "$first": "$s" } }, &docs);
+    assert_same_when_spilled(&doc! { "_id": "$k", "n": sum.clone() }, &docs);
+    assert_same_when_spilled(&doc! { "_id": { "one": "$k" }, "n": sum.clone() }, &docs);
+    assert_same_when_spilled(&doc! { "_id": { "a": "$k", "b": "$v" }, "n": sum.clone() }, &docs);
+    assert_same_when_spilled(
+        &doc! { "_id": ["$k", "$s"], "n": sum, "s": { "$first": "$s" } },
+        &docs,
+    );
 }
 
 #[test]
@@ -219,7 +226,7 @@ fn lookup_joins_from_spilled_table() {
             let small = Constants { workspace: workspace.clone(), ..(*constants()).clone() };
             assert!(joined(&Arc::new(small), has_indexes) == expected);
             // With an index, only one batch's matches are loaded, and those fit in memory.
-            assert_eq!(store.made.load(Relaxed) == 0, has_indexes);
+            assert_eq!(store.created.load(Relaxed) == 0, has_indexes);
             assert_eq!((workspace.memory.used(), store.open.load(Relaxed)), (0, 0));
         }
     }

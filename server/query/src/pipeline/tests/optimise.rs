@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::document::field_set::FieldSet;
-use crate::pipeline::stage::{Rows, StageKind};
+use crate::pipeline::stage::{RowMapping, StageKind};
 use quire_bson::bson;
 
 #[test]
@@ -11,7 +11,7 @@ fn stages_declare_cardinality_reads_and_writes() {
     const NONE: FieldSet = FieldSet::NONE;
     let of = |names: &[&str]| FieldSet::of(names.iter().copied());
     let but = |names: &[&str]| FieldSet::all_but(names.iter().copied());
-    let (one, each, several) = (Rows::OneToOne, Rows::OfEach, Rows::OfSeveral);
+    let (one, each, several) = (RowMapping::OneToOne, RowMapping::OneToMany, RowMapping::Blocking);
     let unwind = doc! { "path": "$a.b", "includeArrayIndex": "n.at" };
     let lookup = doc! {
         "from": "f", "localField": "l.m", "foreignField": "k", "let": { "x": "$v.w" }, "pipeline": [],
@@ -54,7 +54,7 @@ fn stages_declare_cardinality_reads_and_writes() {
         (doc! { "$facet": facet }, several, ALL, of(&["a", "b"])),
         (doc! { "$lookup": lookup }, one, of(&["a"]), of(&["a", "l", "v"])),
         (doc! { "$graphLookup": graph }, one, of(&["a"]), of(&["a", "s"])),
-        (doc! { "$unionWith": "f" }, Rows::AndOthers, NONE, NONE),
+        (doc! { "$unionWith": "f" }, RowMapping::Union, NONE, NONE),
         (
             doc! { "$setWindowFields": windows },
             several,
@@ -64,14 +64,17 @@ fn stages_declare_cardinality_reads_and_writes() {
     ] {
         let pipeline = parse([stage.clone()]).unwrap();
         let StageKind::Other(definition) = &pipeline.stages()[0].kind else { panic!("{stage}") };
-        let said = (definition.rows(), definition.writes(), definition.reads());
-        assert_eq!(said, (rows, writes, reads), "{stage}");
+        let declared = (definition.rows(), definition.writes(), definition.reads());
+        assert_eq!(declared, (rows, writes, reads), "{stage}");
     }
 }
 
 /// Asserts that the stages optimise to `expected`, in `explain` format.
 #[track_caller]
-fn becomes<const N: usize, const R: usize>(stages: [Document; N], expected: [Document; R]) {
+fn assert_optimises_to<const N: usize, const R: usize>(
+    stages: [Document; N],
+    expected: [Document; R],
+) {
     let written: Vec<String> = stages.iter().map(Document::to_string).collect();
     let optimised = parse(stages).unwrap().optimised().unwrap();
     let shown = optimised.stages().iter().map(|stage| stage.explained().as_raw().to_document());
@@ -128,7 +131,7 @@ fn match_moves_before_independent_stages() {
 fn match_is_split_by_predicate() {
     let set = || doc! { "$set": { "x": "$y" } };
     let unwind = || doc! { "$unwind": "$l" };
-    becomes(
+    assert_optimises_to(
         [
             set(),
             unwind(),
@@ -143,9 +146,9 @@ fn match_is_split_by_predicate() {
     );
     // Filters keep their order unless reordering moves one past another stage.
     let (first, second) = (doc! { "$match": { "b": 1 } }, doc! { "$match": { "a": 1 } });
-    becomes([first.clone(), second.clone()], [first, second]);
+    assert_optimises_to([first.clone(), second.clone()], [first, second]);
     let (first, second) = (doc! { "$match": { "l": 1 } }, doc! { "$match": { "a": 1 } });
-    becomes([unwind(), first.clone(), second.clone()], [second, unwind(), first]);
+    assert_optimises_to([unwind(), first.clone(), second.clone()], [second, unwind(), first]);
 }
 
 #[test]
@@ -165,40 +168,40 @@ fn match_follows_field_renames() {
     ] {
         match before {
             Some(before) => {
-                becomes([stage.clone(), eq(path, 1)], [eq(before, 1), stage]);
+                assert_optimises_to([stage.clone(), eq(path, 1)], [eq(before, 1), stage]);
             }
-            None => becomes([stage.clone(), eq(path, 1)], [stage, eq(path, 1)]),
+            None => assert_optimises_to([stage.clone(), eq(path, 1)], [stage, eq(path, 1)]),
         }
     }
     // A group key represents several equal values, and null also stands for missing, so these
     // predicates cannot move.
     for condition in [doc! { "$type": "int" }, doc! { "$exists": true }] {
         let stages = [doc! { "$group": { "_id": "$a" } }, doc! { "$match": { "_id": condition } }];
-        becomes(stages.clone(), stages);
+        assert_optimises_to(stages.clone(), stages);
     }
     let partitions = doc! { "$setWindowFields": {
         "partitionBy": "$a", "sortBy": { "b": 1 }, "output": { "n": { "$documentNumber": {} } },
     } };
-    becomes([partitions.clone(), eq("a", 1)], [eq("a", 1), partitions.clone()]);
-    becomes([partitions.clone(), eq("n", 1)], [partitions, eq("n", 1)]);
+    assert_optimises_to([partitions.clone(), eq("a", 1)], [eq("a", 1), partitions.clone()]);
+    assert_optimises_to([partitions.clone(), eq("n", 1)], [partitions, eq("n", 1)]);
 }
 
 #[test]
 fn match_is_pushed_into_both_union_branches() {
     let filter = doc! { "$match": { "a": { "$eq": 1 } } };
     let limit = doc! { "$limit": 1 };
-    becomes(
+    assert_optimises_to(
         [doc! { "$unionWith": "f" }, filter.clone()],
         [filter.clone(), doc! { "$unionWith": { "coll": "f", "pipeline": [filter.clone()] } }],
     );
-    becomes(
+    assert_optimises_to(
         [doc! { "$unionWith": { "coll": "f", "pipeline": [limit.clone()] } }, filter.clone()],
         [
             filter.clone(),
             doc! { "$unionWith": { "coll": "f", "pipeline": [limit.clone(), filter.clone()] } },
         ],
     );
-    becomes(
+    assert_optimises_to(
         [doc! { "$unionWith": "f" }, limit.clone(), filter.clone()],
         [doc! { "$unionWith": "f" }, limit, filter],
     );
@@ -234,7 +237,7 @@ fn sort_and_limit_precede_one_to_one_stages() {
 #[test]
 fn sort_keeps_only_needed_rows_and_fields() {
     let group = doc! { "$group": { "_id": "$a" } };
-    becomes(
+    assert_optimises_to(
         [
             group.clone(),
             doc! { "$sort": { "_id": 1 } },
@@ -249,7 +252,7 @@ fn sort_keeps_only_needed_rows_and_fields() {
         ],
     );
     let of = |names: &[&str]| FieldSet::of(names.iter().copied());
-    for (behind, kept) in [
+    for (following, kept) in [
         (vec![], FieldSet::ALL),
         (vec![doc! { "$group": { "_id": "$b", "c": { "$first": "$c.d" } } }], of(&["b", "c"])),
         (vec![doc! { "$project": { "b": 1, "x": "$y" } }], of(&["_id", "b", "y"])),
@@ -266,10 +269,10 @@ fn sort_keeps_only_needed_rows_and_fields() {
         ),
         (vec![doc! { "$project": { "b": "$$ROOT" } }], FieldSet::ALL),
     ] {
-        let stages = [doc! { "$sort": { "a": 1 } }].into_iter().chain(behind.clone());
+        let stages = [doc! { "$sort": { "a": 1 } }].into_iter().chain(following.clone());
         let optimised = parse(stages).unwrap().optimised().unwrap();
-        let StageKind::Sort(sort) = &optimised.stages()[0].kind else { panic!("{behind:?}") };
-        assert_eq!(sort.kept, kept, "{behind:?}");
+        let StageKind::Sort(sort) = &optimised.stages()[0].kind else { panic!("{following:?}") };
+        assert_eq!(sort.retained, kept, "{following:?}");
     }
     let stages = [
         doc! { "$sort": { "a": 1 } },
@@ -314,7 +317,7 @@ fn overwritten_field_keeps_position_when_observable() {
         ),
     ] {
         let optimised = parse(stages.clone()).unwrap().optimised().unwrap();
-        let (_, in_order) = optimised.for_sorted().expect("a presorted variant");
+        let (_, in_order) = optimised.for_sorted_input().expect("a presorted variant");
         for pipeline in [optimised, in_order] {
             let given = run_parsed(&pipeline, vec![document()]).unwrap();
             // Compare bytes, because document equality ignores field order.
@@ -333,9 +336,9 @@ fn lookup_absorbs_unwind_and_match() {
     };
     let unwind = || doc! { "$unwind": "$x.y" };
     let unwinding = || bson!({ "preserveNullAndEmptyArrays": false });
-    becomes([lookup(doc! {}), unwind()], [lookup(doc! { "unwinding": unwinding() })]);
+    assert_optimises_to([lookup(doc! {}), unwind()], [lookup(doc! { "unwinding": unwinding() })]);
     let of_found = doc! { "$match": { "n": { "$gt": 1 } } };
-    becomes(
+    assert_optimises_to(
         [lookup(doc! {}), unwind(), doc! { "$match": { "x.y.n": { "$gt": 1 }, "b": 1, "x.z": 1 } }],
         [
             doc! { "$match": { "b": { "$eq": 1 } } },
@@ -347,26 +350,26 @@ fn lookup_absorbs_unwind_and_match() {
         doc! { "path": "$x.y", "preserveNullAndEmptyArrays": true, "includeArrayIndex": "at" };
     let filter = doc! { "$match": { "x.y.n": 1 } };
     let unwinding = doc! { "preserveNullAndEmptyArrays": true, "includeArrayIndex": "at" };
-    becomes(
+    assert_optimises_to(
         [lookup(doc! {}), doc! { "$unwind": all }, filter.clone()],
         [lookup(doc! { "unwinding": unwinding }), filter],
     );
     let other = [lookup(doc! {}), doc! { "$unwind": "$x" }];
-    becomes(other.clone(), other);
+    assert_optimises_to(other.clone(), other);
 }
 
 #[test]
 fn splitting_filters_keeps_stage_count_bounded() {
-    let asks = |count: i32| {
+    let filter_with = |count: i32| {
         let conditions = (0..count).map(|n| (format!("f{n}"), bson!({ "$ne": 7 })));
         doc! { "$match": conditions.collect::<Document>() }
     };
     let sets = (0..20).map(|n| doc! { "$set": { format!("f{n}"): 1 } });
-    let stages: Vec<Document> = sets.chain((0..50).map(|_| asks(20))).collect();
+    let stages: Vec<Document> = sets.chain((0..50).map(|_| filter_with(20))).collect();
     assert!(parse(stages).unwrap().optimised().unwrap().stages().len() <= 2 * 70);
 
     let union = doc! { "$unionWith": { "coll": "f", "pipeline": [{ "$limit": 1 }] } };
-    let optimised = parse([union, asks(1000)]).unwrap().optimised().unwrap();
+    let optimised = parse([union, filter_with(1000)]).unwrap().optimised().unwrap();
     let [_, union] = optimised.stages() else { panic!("{optimised:?}") };
     let shown = union.explained().as_raw().to_document();
     let inner = shown.get_document("$unionWith").unwrap().get_array("pipeline").unwrap();

@@ -1,12 +1,12 @@
 //! Table-driven tests of pipeline parsing and the basic stages.
 
 use super::*;
-use crate::pipeline::Provided;
+use crate::pipeline::PushedDown;
 use quire_bson::bson;
 
 #[test]
 fn invalid_pipeline_structure_is_rejected() {
-    all_refused([
+    assert_all_rejected([
         (doc! { "$foo": 1 }, 40324, "Unrecognized pipeline stage name: '$foo'"),
         (doc! {}, 40323, "A pipeline stage specification object must contain exactly one field."),
         (
@@ -23,11 +23,11 @@ fn invalid_pipeline_structure_is_rejected() {
     let holder = DocBuf::from(&doc! { "p": [1] });
     let stages = holder.as_raw().get("p").unwrap().as_array().unwrap();
     assert_eq!(Pipeline::parse(stages, &constants()).unwrap_err().code().number(), 14);
-    let error = refused([doc! { "$out": "x" }, doc! { "$limit": 1 }]);
+    let error = parse_error([doc! { "$out": "x" }, doc! { "$limit": 1 }]);
     assert_eq!(error.message(), "$out can only be the final stage in the pipeline");
-    let error = refused([doc! { "$limit": 1 }, doc! { "$collStats": {} }]);
+    let error = parse_error([doc! { "$limit": 1 }, doc! { "$collStats": {} }]);
     assert_eq!(error.message(), "$collStats is only valid as the first stage in a pipeline");
-    let error = refused(std::iter::repeat_n(doc! { "$skip": 1 }, 1001));
+    let error = parse_error(std::iter::repeat_n(doc! { "$skip": 1 }, 1001));
     assert_eq!(error.code().number(), 7_749_501);
 }
 
@@ -39,7 +39,7 @@ fn maximum_length_pipeline_runs() {
 
 #[test]
 fn empty_pipeline_passes_documents_through() {
-    gives([], [doc! { "a": 1 }], [doc! { "a": 1 }]);
+    assert_output([], [doc! { "a": 1 }], [doc! { "a": 1 }]);
 }
 
 #[test]
@@ -56,8 +56,8 @@ fn sink_stage_is_separated_and_survives_split() {
     let pipeline = parse([doc! { "$limit": 1 }, doc! { "$out": "x" }]).unwrap();
     assert_eq!(pipeline.sink().unwrap().name(), "$out");
     assert_eq!(pipeline.stages().len(), 1);
-    let (front, rest) = pipeline.split_front().unwrap();
-    let whole = front.remaining(Provided::Nothing).then(rest);
+    let (front, rest) = pipeline.split_pushdown_prefix().unwrap();
+    let whole = front.remaining(PushedDown::Nothing).then(rest);
     assert_eq!(whole.sink().unwrap().options().as_str(), Some("x"));
 }
 
@@ -72,7 +72,7 @@ fn sink_is_detected_before_parsing() {
     ] {
         let holder = DocBuf::from(&doc! { "p": stages.clone() });
         let array = holder.as_raw().get("p").unwrap().as_array().unwrap();
-        assert_eq!(crate::pipeline::fills_sink(array), fills, "{stages}");
+        assert_eq!(crate::pipeline::ends_in_sink(array), fills, "{stages}");
     }
 }
 
@@ -100,13 +100,17 @@ fn documents_stage_evaluates_literals() {
 #[test]
 fn match_limit_skip_and_count() {
     let docs = || [doc! { "a": 1 }, doc! { "a": 2 }, doc! { "a": 3 }, doc! { "a": 4 }];
-    gives([doc! { "$match": { "a": { "$gt": 2 } } }], docs(), [doc! { "a": 3 }, doc! { "a": 4 }]);
-    gives([doc! { "$limit": 2 }], docs(), [doc! { "a": 1 }, doc! { "a": 2 }]);
-    gives([doc! { "$skip": 3.0 }], docs(), [doc! { "a": 4 }]);
-    gives([doc! { "$skip": 1 }, doc! { "$limit": 1 }], docs(), [doc! { "a": 2 }]);
-    gives([doc! { "$count": "n" }], docs(), [doc! { "n": 4 }]);
-    gives([doc! { "$match": { "a": 9 } }, doc! { "$count": "n" }], docs(), []);
-    all_refused([
+    assert_output(
+        [doc! { "$match": { "a": { "$gt": 2 } } }],
+        docs(),
+        [doc! { "a": 3 }, doc! { "a": 4 }],
+    );
+    assert_output([doc! { "$limit": 2 }], docs(), [doc! { "a": 1 }, doc! { "a": 2 }]);
+    assert_output([doc! { "$skip": 3.0 }], docs(), [doc! { "a": 4 }]);
+    assert_output([doc! { "$skip": 1 }, doc! { "$limit": 1 }], docs(), [doc! { "a": 2 }]);
+    assert_output([doc! { "$count": "n" }], docs(), [doc! { "n": 4 }]);
+    assert_output([doc! { "$match": { "a": 9 } }, doc! { "$count": "n" }], docs(), []);
+    assert_all_rejected([
         (doc! { "$match": 1 }, 15959, "the match filter must be an expression in an object"),
         (doc! { "$limit": 0 }, 15958, "the limit must be positive"),
         (
@@ -139,16 +143,16 @@ fn match_limit_skip_and_count() {
 #[test]
 fn project_and_unset_shape_documents() {
     let docs = || [doc! { "_id": 1, "a": 2, "b": { "c": 3, "d": 4 } }];
-    gives([doc! { "$project": { "a": 1 } }], docs(), [doc! { "_id": 1, "a": 2 }]);
-    gives(
+    assert_output([doc! { "$project": { "a": 1 } }], docs(), [doc! { "_id": 1, "a": 2 }]);
+    assert_output(
         [doc! { "$project": { "_id": 0, "b.c": 1, "sum": { "$add": ["$a", "$b.c"] } } }],
         docs(),
         [doc! { "b": { "c": 3 }, "sum": 5 }],
     );
-    gives([doc! { "$project": { "b": 0 } }], docs(), [doc! { "_id": 1, "a": 2 }]);
-    gives([doc! { "$unset": "b.c" }], docs(), [doc! { "_id": 1, "a": 2, "b": { "d": 4 } }]);
-    gives([doc! { "$unset": ["a", "b"] }], docs(), [doc! { "_id": 1 }]);
-    all_refused([
+    assert_output([doc! { "$project": { "b": 0 } }], docs(), [doc! { "_id": 1, "a": 2 }]);
+    assert_output([doc! { "$unset": "b.c" }], docs(), [doc! { "_id": 1, "a": 2, "b": { "d": 4 } }]);
+    assert_output([doc! { "$unset": ["a", "b"] }], docs(), [doc! { "_id": 1 }]);
+    assert_all_rejected([
         (doc! { "$project": 1 }, 15969, "$project specification must be an object"),
         (
             doc! { "$project": {} },
@@ -177,26 +181,30 @@ fn project_and_unset_shape_documents() {
 #[test]
 fn add_fields_merges_into_documents_and_arrays() {
     let docs = || [doc! { "a": 1, "b": { "c": 2 }, "l": [{ "x": 1 }, 5, [{ "x": 2 }]] }];
-    gives(
+    assert_output(
         [doc! { "$addFields": { "n": { "$add": ["$a", 1] }, "a": "$b.c" } }],
         docs(),
         [doc! { "a": 2, "b": { "c": 2 }, "l": [{ "x": 1 }, 5, [{ "x": 2 }]], "n": 2 }],
     );
-    gives(
+    assert_output(
         [doc! { "$set": { "b.d": "$a", "l.y": 0, "a.z": 1 } }],
         docs(),
         [doc! { "a": { "z": 1 }, "b": { "c": 2, "d": 1 },
         "l": [{ "x": 1, "y": 0 }, { "y": 0 }, [{ "x": 2, "y": 0 }]] }],
     );
-    gives(
+    assert_output(
         [doc! { "$set": { "b": { "e": 1, "f": { "g": "$a" } }, "l": "$$REMOVE" } }],
         docs(),
         [doc! { "a": 1, "b": { "c": 2, "e": 1, "f": { "g": 1 } } }],
     );
-    gives([doc! { "$set": { "l": "$gone", "b": {} } }], docs(), [doc! { "a": 1, "b": {} }]);
-    gives([doc! { "$set": { "x.y.z": 1 } }], [doc! {}], [doc! { "x": { "y": { "z": 1 } } }]);
-    gives([doc! { "$addFields": {} }], [doc! { "a": 1 }], [doc! { "a": 1 }]);
-    all_refused([
+    assert_output([doc! { "$set": { "l": "$gone", "b": {} } }], docs(), [doc! { "a": 1, "b": {} }]);
+    assert_output(
+        [doc! { "$set": { "x.y.z": 1 } }],
+        [doc! {}],
+        [doc! { "x": { "y": { "z": 1 } } }],
+    );
+    assert_output([doc! { "$addFields": {} }], [doc! { "a": 1 }], [doc! { "a": 1 }]);
+    assert_all_rejected([
         (
             doc! { "$addFields": 1 },
             40272,
@@ -222,7 +230,7 @@ fn constant_folding_errors_fail_at_parse_time() {
         doc! { "$set": { "a": { "$divide": [1, 0] } } },
         doc! { "$group": { "_id": { "$divide": [1, 0] } } },
     ] {
-        all_refused([(
+        assert_all_rejected([(
             stage,
             2,
             "Failed to optimize pipeline :: caused by :: can't $divide by zero",
@@ -232,12 +240,12 @@ fn constant_folding_errors_fail_at_parse_time() {
 
 #[test]
 fn replace_root_requires_object() {
-    gives(
+    assert_output(
         [doc! { "$replaceRoot": { "newRoot": "$b" } }],
         [doc! { "b": { "c": 1 } }],
         [doc! { "c": 1 }],
     );
-    gives(
+    assert_output(
         [doc! { "$replaceWith": { "$mergeObjects": ["$b", { "d": "$a" }] } }],
         [doc! { "a": 2, "b": { "c": 1 } }],
         [doc! { "c": 1, "d": 2 }],
@@ -248,7 +256,7 @@ fn replace_root_requires_object() {
         "'newRoot' expression  must evaluate to an object, but resulting value was: 1. Type of \
          resulting value: 'int'. Input document: {a: 1}"
     );
-    all_refused([
+    assert_all_rejected([
         (
             doc! { "$replaceRoot": 1 },
             40229,
@@ -260,7 +268,7 @@ fn replace_root_requires_object() {
 
 #[test]
 fn unwind_emits_document_per_element() {
-    gives(
+    assert_output(
         [doc! { "$unwind": "$l" }],
         [
             doc! { "_id": 1, "l": [1, "x"], "z": 0 },
@@ -275,7 +283,7 @@ fn unwind_emits_document_per_element() {
             doc! { "_id": 5, "l": 7 },
         ],
     );
-    gives(
+    assert_output(
         [doc! { "$unwind": { "path": "$l", "preserveNullAndEmptyArrays": true,
         "includeArrayIndex": "i" } }],
         [
@@ -293,12 +301,12 @@ fn unwind_emits_document_per_element() {
             doc! { "_id": 5, "l": 7, "i": null },
         ],
     );
-    gives(
+    assert_output(
         [doc! { "$unwind": "$a.b" }],
         [doc! { "a": { "b": [{ "c": 1 }, { "c": 2 }], "d": 0 } }],
         [doc! { "a": { "b": { "c": 1 }, "d": 0 } }, doc! { "a": { "b": { "c": 2 }, "d": 0 } }],
     );
-    all_refused([
+    assert_all_rejected([
         (
             doc! { "$unwind": 1 },
             15981,
@@ -347,7 +355,7 @@ fn sort_is_stable_with_and_without_limit() {
     assert_eq!(ids(&[sort.clone(), doc! { "$skip": 1 }, doc! { "$limit": 2 }]), [4, 3]);
     assert_eq!(ids(&[sort, doc! { "$limit": 3 }, doc! { "$skip": 2 }]), [3]);
     assert_eq!(ids(&[doc! { "$sort": { "a": -1, "_id": -1 } }]), [1, 3, 4, 2]);
-    all_refused([
+    assert_all_rejected([
         (doc! { "$sort": 1 }, 15973, "the $sort key specification must be an object"),
         (doc! { "$sort": {} }, 15976, "$sort stage must have at least one sort key"),
     ]);
@@ -389,7 +397,7 @@ fn sample_is_distinct_and_seeded() {
         let sample = run([doc! { "$sample": { "size": size.clone() } }], docs());
         assert_eq!(sample.unwrap().len(), count, "{size}");
     }
-    all_refused([
+    assert_all_rejected([
         (
             doc! { "$sample": { "size": 0.9 } },
             28747,
@@ -418,7 +426,7 @@ fn redact_keeps_prunes_and_descends() {
         { "case": { "$eq": ["$level", 9] }, "then": "$$PRUNE" },
         { "case": { "$eq": ["$level", 1] }, "then": "$$KEEP" },
     ], "default": "$$DESCEND" } } };
-    gives(
+    assert_output(
         [stage],
         [
             doc! { "a": { "level": 9 }, "b": { "level": 1, "c": { "level": 9 } },

@@ -14,7 +14,7 @@ fn results(function: &Document, docs: &[Document]) -> Result<Vec<Bson>> {
     let stage = doc! { "$setWindowFields": { "sortBy": { "t": 1 }, "output": { "v": function } } };
     let pipeline = parse([stage])?;
     let found = run_parsed(&pipeline, docs.to_vec());
-    let (order, sorted) = pipeline.for_sorted().expect("a presorted variant");
+    let (order, sorted) = pipeline.for_sorted_input().expect("a presorted variant");
     let key = |doc: &Document| order.key(DocBuf::from(doc).as_raw()).unwrap();
     if docs.is_sorted_by_key(key) {
         let in_order = run_parsed(&sorted, docs.to_vec());
@@ -29,7 +29,7 @@ fn results(function: &Document, docs: &[Document]) -> Result<Vec<Bson>> {
 }
 
 #[track_caller]
-fn give<const N: usize>(function: Document, docs: &[Document], expected: [Bson; N]) {
+fn assert_results<const N: usize>(function: Document, docs: &[Document], expected: [Bson; N]) {
     match results(&function, docs) {
         Ok(found) => assert_eq!(found, expected, "{function}"),
         Err(error) => panic!("{function} failed: {error:?}"),
@@ -108,7 +108,7 @@ fn window_results_match_group_results() {
                     let grouped = run([group], window).unwrap();
                     let expected = match grouped.first() {
                         Some(group) => group.get("v").unwrap().clone(),
-                        None => of_nothing(&function),
+                        None => empty_window_result(&function),
                     };
                     assert!(same(&expected, &found), "{windowed} at {at}: {found}");
                 }
@@ -118,7 +118,7 @@ fn window_results_match_group_results() {
 }
 
 /// Returns a function's expected result for an empty window.
-fn of_nothing(function: &Document) -> Bson {
+fn empty_window_result(function: &Document) -> Bson {
     match function.keys().next().unwrap().as_str() {
         "$sum" | "$count" => bson!(0),
         "$push" | "$firstN" | "$lastN" | "$minN" | "$maxN" | "$topN" | "$bottomN" => bson!([]),
@@ -136,22 +136,22 @@ fn same(a: &Bson, b: &Bson) -> bool {
 fn values_leaving_window_are_removed() {
     let passing = series([bson!(10), bson!(f64::INFINITY), bson!(20), bson!(30), bson!(40)]);
     let window = doc! { "documents": [-1, 0] };
-    give(
+    assert_results(
         doc! { "$sum": "$x", "window": &window },
         &passing,
         [bson!(10), bson!(f64::INFINITY), bson!(f64::INFINITY), bson!(50), bson!(70)],
     );
-    give(
+    assert_results(
         doc! { "$stdDevPop": "$x", "window": &window },
         &passing,
         [bson!(0), bson!(null), bson!(null), bson!(5.0), bson!(5.0)],
     );
-    give(
+    assert_results(
         doc! { "$stdDevPop": "$x", "window": { "documents": [-1, 1] } },
         &series([10, 20, 30, 40, 50].map(Bson::Int32)),
         [5.0, 8.16496580927726, 8.16496580927726, 8.16496580927726, 5.0].map(Bson::Double),
     );
-    give(
+    assert_results(
         doc! { "$addToSet": "$x", "window": { "documents": [-1, 1] } },
         &series([10, 10, 20, 30, 20].map(Bson::Int32)),
         [bson!([10]), bson!([10, 20]), bson!([10, 20, 30]), bson!([20, 30]), bson!([20, 30])],
@@ -165,12 +165,12 @@ fn covariance_handles_sliding_and_infinite_values() {
     };
     let line = pairs(&[(1, 2), (2, 4), (3, 6), (4, 8), (5, 10)].map(|(x, y)| (bson!(x), y)));
     let pair = bson!(["$x", "$y"]);
-    give(
+    assert_results(
         doc! { "$covariancePop": &pair, "window": { "documents": [-1, 1] } },
         &line,
         [0.5, 4.0 / 3.0, 4.0 / 3.0, 4.0 / 3.0, 0.5].map(Bson::Double),
     );
-    give(
+    assert_results(
         doc! { "$covarianceSamp": &pair, "window": { "documents": ["unbounded", "current"] } },
         &line,
         [bson!(null), bson!(1.0), bson!(2.0), bson!(10.0 / 3.0), bson!(5.0)],
@@ -187,7 +187,7 @@ fn covariance_handles_sliding_and_infinite_values() {
     let found: Vec<f64> = found.unwrap().iter().map(|it| it.as_f64().unwrap()).collect();
     assert_eq!(found[..4], [5.0, f64::INFINITY, f64::INFINITY, f64::INFINITY]);
     assert!((found[4] - 5.0).abs() < 1e-9);
-    give(doc! { "$covariancePop": ["$x"] }, &line[..1], [bson!(null)]);
+    assert_results(doc! { "$covariancePop": ["$x"] }, &line[..1], [bson!(null)]);
 }
 
 #[test]
@@ -203,14 +203,14 @@ fn range_window_uses_sort_field_values() {
         (bson!([-10, -5]), [0, 0, 0, 0, 15]),
     ] {
         let function = doc! { "$sum": "$x", "window": { "range": range } };
-        give(function, &docs, expected.map(Bson::Int32));
+        assert_results(function, &docs, expected.map(Bson::Int32));
     }
     // Range bounds use decimal arithmetic, not binary floating point.
     let docs = [(0.1, 1), (0.7, 2), (0.8, 4)].map(|(t, x)| doc! { "t": t, "x": x });
     for (range, expected) in [([-10.0, 0.0], [1, 3, 7]), ([-0.1, 0.1], [1, 6, 6])] {
         let function =
             doc! { "$sum": "$x", "window": { "range": range.map(Bson::Double).to_vec() } };
-        give(function, &docs, expected.map(Bson::Int32));
+        assert_results(function, &docs, expected.map(Bson::Int32));
     }
     let sum = doc! { "$sum": "$x", "window": { "range": [-1, 1] } };
     assert_eq!(fails(&sum, &[doc! { "t": "a" }]), 5_429_414);
@@ -234,7 +234,7 @@ fn date_range_window_follows_calendar() {
         ("hour", 1, [1, 2, 4, 8]),
     ] {
         let window = doc! { "range": [-distance, distance], "unit": unit };
-        give(doc! { "$sum": "$x", "window": window }, &docs, expected.map(Bson::Int32));
+        assert_results(doc! { "$sum": "$x", "window": window }, &docs, expected.map(Bson::Int32));
     }
     let sum = doc! { "$sum": "$x", "window": { "range": [-1, 1], "unit": "day" } };
     assert_eq!(fails(&sum, &numbers()), 5_429_513);
@@ -244,7 +244,7 @@ fn date_range_window_follows_calendar() {
 fn rank_functions_number_each_partition() {
     let docs = [("b", 5), ("a", 7), ("a", 7), ("b", 1), ("a", 9)];
     let docs = docs.map(|(p, s)| doc! { "p": p, "s": s });
-    gives(
+    assert_output(
         [doc! { "$setWindowFields": {
             "partitionBy": "$p",
             "sortBy": { "s": 1 },
@@ -269,7 +269,7 @@ fn rank_functions_number_each_partition() {
 fn partition_key_merges_null_and_rejects_arrays() {
     let count =
         doc! { "$setWindowFields": { "partitionBy": "$p", "output": { "n": { "$count": {} } } } };
-    gives(
+    assert_output(
         [count.clone()],
         [doc! { "p": null }, doc! { "p": 1 }, doc! {}, doc! { "p": 1.0 }],
         [
@@ -286,34 +286,34 @@ fn partition_key_merges_null_and_rejects_arrays() {
 fn shift_reads_document_at_offset() {
     let function =
         |by: i32| doc! { "$shift": { "output": "$x", "by": by, "default": { "$add": [1, 2] } } };
-    give(function(1), &numbers(), [2, 4, 8, 16, 3].map(Bson::Int32));
-    give(function(-2), &numbers(), [3, 3, 1, 2, 4].map(Bson::Int32));
+    assert_results(function(1), &numbers(), [2, 4, 8, 16, 3].map(Bson::Int32));
+    assert_results(function(-2), &numbers(), [3, 3, 1, 2, 4].map(Bson::Int32));
     // The default applies only outside the partition, not to missing fields.
     let gone = doc! { "$shift": { "output": "$gone", "by": -1, "default": "none" } };
-    give(gone, &numbers()[..2], [bson!("none"), bson!(null)]);
+    assert_results(gone, &numbers()[..2], [bson!("none"), bson!(null)]);
 }
 
 #[test]
 fn derivative_and_integral() {
     let window = |from: Bson, to: Bson| doc! { "documents": [from, to] };
-    give(
+    assert_results(
         doc! { "$derivative": { "input": "$x" }, "window": window(bson!(-1), bson!(0)) },
         &numbers(),
         [bson!(null), bson!(1.0), bson!(2.0), bson!(4.0), bson!(8.0)],
     );
-    give(
+    assert_results(
         doc! {
             "$derivative": { "input": "$x" }, "window": window(bson!("unbounded"), bson!("current"))
         },
         &numbers(),
         [bson!(null), bson!(1.0), bson!(1.5), bson!(7.0 / 3.0), bson!(3.75)],
     );
-    give(
+    assert_results(
         doc! { "$integral": { "input": "$x" }, "window": window(bson!(-1), bson!(1)) },
         &numbers(),
         [1.5, 4.5, 9.0, 18.0, 12.0].map(Bson::Double),
     );
-    give(
+    assert_results(
         doc! { "$integral": { "input": "$x" }, "window": window(bson!("unbounded"), bson!(0)) },
         &numbers(),
         [bson!(0), bson!(1.5), bson!(4.5), bson!(10.5), bson!(22.5)],
@@ -323,12 +323,12 @@ fn derivative_and_integral() {
         .map(|(t, x)| doc! { "t": DateTime::from_millis(t * hour), "x": x })
         .to_vec();
     let of_hours = doc! { "input": "$x", "unit": "hour" };
-    give(
+    assert_results(
         doc! { "$derivative": &of_hours, "window": window(bson!(-1), bson!(0)) },
         &drive,
         [bson!(null), bson!(30.0), bson!(30.0)],
     );
-    give(doc! { "$integral": &of_hours }, &drive, [165.0; 3].map(Bson::Double));
+    assert_results(doc! { "$integral": &of_hours }, &drive, [165.0; 3].map(Bson::Double));
     let integral = doc! { "$integral": { "input": "$x" } };
     assert_eq!(fails(&integral, &drive), 5_423_902);
     assert_eq!(fails(&integral, &[doc! { "t": 1 }]), 5_423_900);
@@ -344,11 +344,15 @@ fn derivative_and_integral() {
 fn exp_moving_avg_weights_recent_values() {
     let docs = series([bson!(10), bson!("a"), bson!(20), bson!(30)]);
     let halves = [10.0, 10.0, 15.0, 22.5].map(Bson::Double);
-    give(doc! { "$expMovingAvg": { "input": "$x", "alpha": 0.5 } }, &docs, halves.clone());
-    give(doc! { "$expMovingAvg": { "input": "$x", "N": 3 } }, &docs, halves);
+    assert_results(
+        doc! { "$expMovingAvg": { "input": "$x", "alpha": 0.5 } },
+        &docs,
+        halves.clone(),
+    );
+    assert_results(doc! { "$expMovingAvg": { "input": "$x", "N": 3 } }, &docs, halves);
     let decimal =
         |text: &str| quire_bson::Number::Decimal(Decimal::from_str(text).unwrap()).to_bson();
-    give(
+    assert_results(
         doc! { "$expMovingAvg": { "input": "$x", "N": 3 } },
         &series([decimal("1"), bson!(2)]),
         [decimal("1"), decimal("1.5")],
@@ -358,12 +362,12 @@ fn exp_moving_avg_weights_recent_values() {
 #[test]
 fn locf_and_linear_fill_fill_gaps() {
     let docs = series([bson!(null), bson!(10), bson!(null), bson!(null), bson!(40), bson!(null)]);
-    give(
+    assert_results(
         doc! { "$locf": "$x" },
         &docs,
         [bson!(null), bson!(10), bson!(10), bson!(10), bson!(40), bson!(40)],
     );
-    give(
+    assert_results(
         doc! { "$linearFill": "$x" },
         &docs,
         [bson!(null), bson!(10), bson!(20.0), bson!(30.0), bson!(40), bson!(null)],
@@ -377,7 +381,7 @@ fn locf_and_linear_fill_fill_gaps() {
 #[test]
 fn outputs_are_written_to_paths_and_chain() {
     let sum = |of: &str| doc! { "$sum": of, "window": { "documents": ["unbounded", "current"] } };
-    gives(
+    assert_output(
         [
             doc! { "$setWindowFields": {
                 "sortBy": { "_id": -1 }, "output": { "_id": { "$count": {} }, "a.sum": sum("$x") },
@@ -390,7 +394,7 @@ fn outputs_are_written_to_paths_and_chain() {
             doc! { "_id": 2, "x": 2, "a": { "sum": 2 }, "b": 5 },
         ],
     );
-    gives(
+    assert_output(
         [doc! { "$setWindowFields": { "output": {} } }],
         [doc! { "_id": 2 }, doc! { "_id": 1 }],
         [doc! { "_id": 2 }, doc! { "_id": 1 }],
@@ -449,7 +453,7 @@ fn field_pruning_preserves_window_results() {
             let plain = parse([windows.clone(), doc! { "$project": shown }]).unwrap();
             let expected = run_parsed(&plain, docs.clone()).unwrap();
             let optimised = plain.optimised().unwrap();
-            let (_, in_order) = optimised.for_sorted().expect("a presorted variant");
+            let (_, in_order) = optimised.for_sorted_input().expect("a presorted variant");
             for pipeline in [optimised, in_order] {
                 assert_eq!(run_parsed(&pipeline, docs.clone()).unwrap(), expected);
             }
@@ -459,7 +463,7 @@ fn field_pruning_preserves_window_results() {
 
 #[test]
 fn malformed_window_specification_is_rejected() {
-    let code = |stage: Document| refused([doc! { "$setWindowFields": stage }]).code().number();
+    let code = |stage: Document| parse_error([doc! { "$setWindowFields": stage }]).code().number();
     let of = |function: Document| code(doc! { "sortBy": { "t": 1 }, "output": { "v": function } });
     let window = |window: Bson| of(doc! { "$sum": "$x", "window": window });
     for (bounds, expected) in [

@@ -19,10 +19,10 @@ fn on_a(order: &ValueOrder) -> IndexDescription {
     index
 }
 
-fn uses_index(asked: &ValueOrder, of_index: &ValueOrder, filter: Document) -> bool {
+fn uses_index(query_order: &ValueOrder, of_index: &ValueOrder, filter: Document) -> bool {
     let index = on_a(of_index);
-    let options = PlanOptions { sort_order: asked, ..options() };
-    let plan = choose(&by(asked, &filter), None, &[index], &options).unwrap();
+    let options = PlanOptions { sort_order: query_order, ..options() };
+    let plan = choose(&by(query_order, &filter), None, &[index], &options).unwrap();
     matches!(plan.access, AccessPath::Index(_))
 }
 
@@ -60,13 +60,13 @@ fn collated_string_id_needs_collection_scan() {
 fn index_with_other_collation_cannot_sort() {
     let (plain, english) = (ValueOrder::BYTES, english());
     let sort = [("a".to_owned(), 1)];
-    for (asked, of_index) in [(&plain, &plain), (&plain, &english), (&english, &english)] {
+    for (query_order, of_index) in [(&plain, &plain), (&plain, &english), (&english, &english)] {
         let index = on_a(of_index);
-        let options = PlanOptions { sort_order: asked, ..options() };
-        let filter = by(asked, &doc! {"a": {"$gt": 1}});
+        let options = PlanOptions { sort_order: query_order, ..options() };
+        let filter = by(query_order, &doc! {"a": {"$gt": 1}});
         let plan = choose(&filter, Some(&sort), &[index], &options).unwrap();
         assert!(matches!(plan.access, AccessPath::Index(_)));
-        assert_eq!(plan.provides_sort, asked == of_index);
+        assert_eq!(plan.provides_sort, query_order == of_index);
     }
 }
 
@@ -78,5 +78,5 @@ fn explain_shows_collation_keys() {
     let plan = choose(&by(&english, &doc! {"a": "B"}), None, &[index], &options).unwrap();
     let AccessPath::Index(scan) = plan.access else { panic!("an index serves the equality") };
     let key = "CollationKey(0x2d0105)";
-    assert_eq!(shown_bounds(&scan.bounds), format!("a: [{key}, {key}]"));
+    assert_eq!(format_bounds(&scan.bounds), format!("a: [{key}, {key}]"));
 }

@@ -139,19 +139,26 @@ fn visited(access: &AccessPath, entries: &[Entries], rows: usize) -> Vec<usize> 
             (in_ranges(ranges, all.iter()), *backwards)
         }
         AccessPath::Index(scan) => {
-            let passing = entries[scan.index].iter().filter(|(key, _)| scan.checks.let_pass(key));
-            for (key, _) in entries[scan.index].iter().filter(|(key, _)| !scan.checks.let_pass(key))
+            let passing = entries[scan.index].iter().filter(|(key, _)| scan.checks.accepts(key));
+            for (key, _) in entries[scan.index].iter().filter(|(key, _)| !scan.checks.accepts(key))
             {
-                let [behind, before] = [false, true].map(|back| scan.checks.next_place(key, back));
+                let [after, before] =
+                    [false, true].map(|back| scan.checks.next_seek_key(key, back));
                 let is_left_out = |(other, _): &&(Vec<u8>, usize)| match other > key {
-                    true => behind.as_ref().is_some_and(|behind| other < behind),
+                    true => after.as_ref().is_some_and(|after| other < after),
                     false => before.as_ref().is_some_and(|before| other >= before),
                 };
-                assert!(!passing.clone().any(|entry| is_left_out(&entry)), "a seek skipped matching keys");
+                assert!(
+                    !passing.clone().any(|entry| is_left_out(&entry)),
+                    "a seek skipped matching keys"
+                );
             }
             let found = in_ranges(&scan.ranges, passing);
             let distinct: BTreeSet<_> = found.iter().collect();
-            assert!(scan.repeats || distinct.len() == found.len(), "duplicates in a scan not marked as repeating");
+            assert!(
+                scan.repeats || distinct.len() == found.len(),
+                "duplicates in a scan not marked as repeating"
+            );
             (found, scan.backwards)
         }
         AccessPath::Merged(parts) => {
@@ -159,15 +166,18 @@ fn visited(access: &AccessPath, entries: &[Entries], rows: usize) -> Vec<usize> 
             for MergedScan { scan, prefix } in parts {
                 let within = |key: &[u8]| scan.ranges.iter().any(|range| range.contains(key));
                 for (key, id) in entries[scan.index].iter().filter(|(key, _)| within(key)) {
-                    let behind = key.strip_prefix(prefix.as_slice());
-                    found.push((behind.expect("every key starts with the scan's prefix"), *id));
+                    let after = key.strip_prefix(prefix.as_slice());
+                    found.push((after.expect("every key starts with the scan's prefix"), *id));
                 }
             }
             found.sort_unstable();
             let found: Vec<usize> = found.into_iter().map(|(_, id)| id).collect();
             let distinct: BTreeSet<_> = found.iter().collect();
             let repeats = parts.iter().any(|part| part.scan.repeats);
-            assert!(repeats || distinct.len() == found.len(), "duplicates in a scan not marked as repeating");
+            assert!(
+                repeats || distinct.len() == found.len(),
+                "duplicates in a scan not marked as repeating"
+            );
             (found, parts.first().is_some_and(|part| part.scan.backwards))
         }
         // Index intersection requires statistics, which this test does not supply.

@@ -2,7 +2,7 @@
 
 use crate::expression::value_key::append_key;
 use crate::update::operator::{
-    Argument, OperatorChange, OperatorPlace, ParsedOperator, UpdateOperator, one,
+    Argument, OperatorChange, OperatorContext, ParsedOperator, UpdateOperator, one,
 };
 use crate::update::tree::{Tree, TreeValue};
 use quire_bson::{RawDoc, RawValue};
@@ -11,7 +11,7 @@ use quire_errors::{CommandError, Result};
 use std::collections::BTreeSet;
 
 /// A set of encoded values, in which equal numbers of different types are identical.
-type Known = BTreeSet<Vec<u8>>;
+type KeySet = BTreeSet<Vec<u8>>;
 
 #[derive(Debug)]
 struct AddToSet {
@@ -27,7 +27,7 @@ pub(super) fn parse(argument: &Argument<'_>) -> Result<ParsedOperator> {
         }
         _ => vec![TreeValue::of_element(argument.element)],
     };
-    let mut known = Known::new();
+    let mut known = KeySet::new();
     let mut distinct = values;
     let order = argument.constants.order.clone();
     distinct.retain(|value| known.insert(identity(&order, value.as_raw())));
@@ -58,13 +58,17 @@ fn identity(order: &ValueOrder, value: RawValue<'_>) -> Vec<u8> {
 }
 
 impl UpdateOperator for AddToSet {
-    fn change(&self, current: &mut Tree<'_>, place: &OperatorPlace<'_>) -> Result<OperatorChange> {
+    fn change(
+        &self,
+        current: &mut Tree<'_>,
+        context: &OperatorContext<'_>,
+    ) -> Result<OperatorChange> {
         let found = current.type_name();
         let Some(items) = current.items_mut() else {
             return Err(CommandError::bad_value(format!(
                 "Cannot apply $addToSet to non-array field. Field named '{}' has non-array type \
                  {found}",
-                place.name()
+                context.name()
             )));
         };
         let order = &self.order;
@@ -80,7 +84,7 @@ impl UpdateOperator for AddToSet {
             }
         } else {
             let identities = items.iter().map(|item| item.with_value(|v| identity(order, v)));
-            let known: Known = identities.collect();
+            let known: KeySet = identities.collect();
             missing.retain(|(identity, _)| !known.contains(identity));
         }
         if missing.is_empty() {
@@ -90,7 +94,7 @@ impl UpdateOperator for AddToSet {
         Ok(OperatorChange::Appended)
     }
 
-    fn create(&self, _place: &OperatorPlace<'_>) -> Result<Option<TreeValue>> {
+    fn create(&self, _context: &OperatorContext<'_>) -> Result<Option<TreeValue>> {
         Ok(Some(TreeValue::array(&self.values)))
     }
 }

@@ -4,7 +4,7 @@
 //! overflow is an error, so an update never silently loses digits.
 
 use crate::update::operator::{
-    Argument, OperatorChange, OperatorPlace, ParsedOperator, UpdateOperator, one, replace,
+    Argument, OperatorChange, OperatorContext, ParsedOperator, UpdateOperator, one, replace,
 };
 use crate::update::tree::{Tree, TreeValue};
 use quire_bson::{Decimal, Number, RawValue};
@@ -138,15 +138,19 @@ fn quoted(number: Number) -> String {
 }
 
 impl UpdateOperator for Arithmetic {
-    fn change(&self, current: &mut Tree<'_>, place: &OperatorPlace<'_>) -> Result<OperatorChange> {
+    fn change(
+        &self,
+        current: &mut Tree<'_>,
+        context: &OperatorContext<'_>,
+    ) -> Result<OperatorChange> {
         let operation = self.operation;
         let Some(number) = current.with_value(Number::from_raw) else {
             return Err(CommandError::type_mismatch(format!(
                 "Cannot apply {} to a value of non-numeric type. {} has the field '{}' of \
                  non-numeric type {}",
                 operation.name(),
-                place.document_id(),
-                place.name(),
+                context.document_id(),
+                context.name(),
                 current.type_name()
             )));
         };
@@ -155,7 +159,7 @@ impl UpdateOperator for Arithmetic {
                 "Failed to apply {} operations to current value ({}) for document {}",
                 operation.name(),
                 quoted(number),
-                place.document_id()
+                context.document_id()
             )));
         };
         // An equal result keeps the stored representation: the digits of a decimal, the sign of a zero.
@@ -165,7 +169,7 @@ impl UpdateOperator for Arithmetic {
         Ok(replace(current, &TreeValue::of(as_raw(result))))
     }
 
-    fn create(&self, _place: &OperatorPlace<'_>) -> Result<Option<TreeValue>> {
+    fn create(&self, _context: &OperatorContext<'_>) -> Result<Option<TreeValue>> {
         let value = match self.operation {
             Operation::Add => Some(self.operand),
             // Multiplying a missing field sets it to zero, in the argument's type.

@@ -1,7 +1,7 @@
 //! The `$bit` update operator: bitwise `and`, `or` and `xor` on integers.
 
 use crate::update::operator::{
-    Argument, OperatorChange, OperatorPlace, ParsedOperator, UpdateOperator, one, replace,
+    Argument, OperatorChange, OperatorContext, ParsedOperator, UpdateOperator, one, replace,
 };
 use crate::update::tree::{Tree, TreeValue};
 use quire_bson::{RawElement, RawValue};
@@ -125,20 +125,24 @@ impl Bit {
 }
 
 impl UpdateOperator for Bit {
-    fn change(&self, current: &mut Tree<'_>, place: &OperatorPlace<'_>) -> Result<OperatorChange> {
+    fn change(
+        &self,
+        current: &mut Tree<'_>,
+        context: &OperatorContext<'_>,
+    ) -> Result<OperatorChange> {
         let Some(start) = current.with_value(Integer::of) else {
             return Err(CommandError::bad_value(format!(
                 "Cannot apply $bit to a value of non-integral type.{} has the field {} of \
                  non-integer type {}",
-                place.document_id(),
-                place.name(),
+                context.document_id(),
+                context.name(),
                 current.type_name()
             )));
         };
         Ok(replace(current, &self.result(start)))
     }
 
-    fn create(&self, _place: &OperatorPlace<'_>) -> Result<Option<TreeValue>> {
+    fn create(&self, _context: &OperatorContext<'_>) -> Result<Option<TreeValue>> {
         Ok(Some(self.result(Integer::Narrow(0))))
     }
 }

@@ -2,7 +2,7 @@
 //! timestamp.
 
 use crate::update::operator::{
-    Argument, OperatorChange, OperatorPlace, ParsedOperator, UpdateOperator, one, replace,
+    Argument, OperatorChange, OperatorContext, ParsedOperator, UpdateOperator, one, replace,
 };
 use crate::update::timestamps;
 use crate::update::tree::{Tree, TreeValue};
@@ -54,11 +54,11 @@ fn kind_of(spec: RawDoc<'_>) -> Result<CurrentDate> {
 }
 
 impl CurrentDate {
-    fn value(&self, place: &OperatorPlace<'_>) -> TreeValue {
+    fn value(&self, context: &OperatorContext<'_>) -> TreeValue {
         TreeValue::of(match self {
-            CurrentDate::Date => RawValue::DateTime(place.constants.now_millis),
+            CurrentDate::Date => RawValue::DateTime(context.constants.now_millis),
             CurrentDate::Timestamp => {
-                let (time, increment) = timestamps::now(place.constants);
+                let (time, increment) = timestamps::now(context.constants);
                 RawValue::Timestamp { time, increment }
             }
         })
@@ -66,11 +66,15 @@ impl CurrentDate {
 }
 
 impl UpdateOperator for CurrentDate {
-    fn change(&self, current: &mut Tree<'_>, place: &OperatorPlace<'_>) -> Result<OperatorChange> {
-        Ok(replace(current, &self.value(place)))
+    fn change(
+        &self,
+        current: &mut Tree<'_>,
+        context: &OperatorContext<'_>,
+    ) -> Result<OperatorChange> {
+        Ok(replace(current, &self.value(context)))
     }
 
-    fn create(&self, place: &OperatorPlace<'_>) -> Result<Option<TreeValue>> {
-        Ok(Some(self.value(place)))
+    fn create(&self, context: &OperatorContext<'_>) -> Result<Option<TreeValue>> {
+        Ok(Some(self.value(context)))
     }
 }

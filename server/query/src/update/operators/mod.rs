@@ -7,7 +7,7 @@ mod add_to_set;
 mod arithmetic;
 mod bit;
 mod current_date;
-mod minimum;
+mod min_max;
 mod pop;
 mod pull;
 mod push;
@@ -21,8 +21,8 @@ const OPERATORS: &[(&str, Parser)] = &[
     ("$bit", bit::parse),
     ("$currentDate", current_date::parse),
     ("$inc", arithmetic::parse_inc),
-    ("$max", minimum::parse_max),
-    ("$min", minimum::parse_min),
+    ("$max", min_max::parse_max),
+    ("$min", min_max::parse_min),
     ("$mul", arithmetic::parse_mul),
     ("$pop", pop::parse),
     ("$pull", pull::parse),
@@ -45,7 +45,7 @@ pub(super) fn parse(name: &str, argument: &Argument<'_>) -> Result<ParsedOperato
 }
 
 /// Rejects an unknown operator name, even if it has no arguments.
-pub(super) fn refuse_unknown(name: &str) -> Result<()> {
+pub(super) fn reject_unknown(name: &str) -> Result<()> {
     parser(name).map(|_| ())
 }
 

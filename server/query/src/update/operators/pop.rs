@@ -1,7 +1,8 @@
 //! The `$pop` update operator, which removes the first or last element of an array.
 
 use crate::update::operator::{
-    Argument, Blocked, OperatorChange, OperatorPlace, ParsedOperator, UpdateOperator, one, whole,
+    Argument, Blocked, OperatorChange, OperatorContext, ParsedOperator, UpdateOperator,
+    exact_integer, one,
 };
 use crate::update::tree::{Tree, TreeValue};
 use quire_bson::Number;
@@ -26,19 +27,23 @@ pub(super) fn parse(argument: &Argument<'_>) -> Result<ParsedOperator> {
     if number == Number::Int32(-1) {
         return one(argument, Pop::First);
     }
-    Err(CommandError::failed_to_parse(match whole(argument.value()) {
+    Err(CommandError::failed_to_parse(match exact_integer(argument.value()) {
         Some(n) => format!("$pop expects 1 or -1, found: {n}"),
         None => format!("Expected an integer: {}", argument.quoted()),
     }))
 }
 
 impl UpdateOperator for Pop {
-    fn change(&self, current: &mut Tree<'_>, place: &OperatorPlace<'_>) -> Result<OperatorChange> {
+    fn change(
+        &self,
+        current: &mut Tree<'_>,
+        context: &OperatorContext<'_>,
+    ) -> Result<OperatorChange> {
         let found = current.type_name();
         let Some(items) = current.items_mut() else {
             return Err(CommandError::type_mismatch(format!(
                 "Path '{}' contains an element of non-array type '{found}'",
-                place.path
+                context.path
             )));
         };
         if items.is_empty() {
@@ -51,7 +56,7 @@ impl UpdateOperator for Pop {
         Ok(OperatorChange::Changed)
     }
 
-    fn create(&self, _place: &OperatorPlace<'_>) -> Result<Option<TreeValue>> {
+    fn create(&self, _context: &OperatorContext<'_>) -> Result<Option<TreeValue>> {
         Ok(None)
     }
 

@@ -4,7 +4,7 @@ use crate::filter::{Filter, ValueFilter};
 use crate::limits::interruption::checkpoint;
 use crate::limits::merge_sort::sorted;
 use crate::update::operator::{
-    Argument, Blocked, OperatorChange, OperatorPlace, ParsedOperator, UpdateOperator, one,
+    Argument, Blocked, OperatorChange, OperatorContext, ParsedOperator, UpdateOperator, one,
 };
 use crate::update::tree::{Tree, TreeValue};
 use quire_bson::{DocBuilder, RawDoc, RawValue};
@@ -83,7 +83,7 @@ fn is_condition_on_value(spec: RawDoc<'_>) -> bool {
 }
 
 impl Pull {
-    fn takes(&self, element: RawValue<'_>) -> Result<bool> {
+    fn removes(&self, element: RawValue<'_>) -> Result<bool> {
         checkpoint()?;
         match self {
             Pull::Documents(filter) => match element {
@@ -99,13 +99,17 @@ impl Pull {
 }
 
 impl UpdateOperator for Pull {
-    fn change(&self, current: &mut Tree<'_>, _place: &OperatorPlace<'_>) -> Result<OperatorChange> {
+    fn change(
+        &self,
+        current: &mut Tree<'_>,
+        _context: &OperatorContext<'_>,
+    ) -> Result<OperatorChange> {
         let Some(items) = current.items_mut() else {
             return Err(CommandError::bad_value("Cannot apply $pull to a non-array value"));
         };
         let before = items.len();
         let mut failed = None;
-        items.retain(|item| match item.with_value(|value| self.takes(value)) {
+        items.retain(|item| match item.with_value(|value| self.removes(value)) {
             Ok(taken) => !taken,
             Err(error) => {
                 failed = Some(error);
@@ -119,7 +123,7 @@ impl UpdateOperator for Pull {
         }
     }
 
-    fn create(&self, _place: &OperatorPlace<'_>) -> Result<Option<TreeValue>> {
+    fn create(&self, _context: &OperatorContext<'_>) -> Result<Option<TreeValue>> {
         Ok(None)
     }
 

@@ -2,7 +2,7 @@
 //! applied in that order.
 
 use crate::update::operator::{
-    Argument, OperatorChange, OperatorPlace, ParsedOperator, UpdateOperator, one, whole,
+    Argument, OperatorChange, OperatorContext, ParsedOperator, UpdateOperator, exact_integer, one,
 };
 use crate::update::tree::{Tree, TreeValue};
 use quire_bson::{RawDoc, RawValue};
@@ -61,7 +61,7 @@ fn with_modifiers(spec: RawDoc<'_>, order: &ValueOrder) -> Result<Push> {
 }
 
 fn whole_number(name: &str, value: RawValue<'_>) -> Result<i64> {
-    whole(value).ok_or_else(|| {
+    exact_integer(value).ok_or_else(|| {
         let found = value.type_name();
         CommandError::bad_value(if name == "$slice" {
             format!("The value for $slice must be an integer value but was given type: {found}")
@@ -117,19 +117,23 @@ fn size(count: i64) -> usize {
 }
 
 impl UpdateOperator for Push {
-    fn change(&self, current: &mut Tree<'_>, place: &OperatorPlace<'_>) -> Result<OperatorChange> {
+    fn change(
+        &self,
+        current: &mut Tree<'_>,
+        context: &OperatorContext<'_>,
+    ) -> Result<OperatorChange> {
         let found = current.type_name();
         let Some(items) = current.items_mut() else {
             return Err(CommandError::bad_value(format!(
                 "The field '{}' must be an array but is of type {found} in document {}",
-                place.name(),
-                place.document_id()
+                context.name(),
+                context.document_id()
             )));
         };
         self.put(items)
     }
 
-    fn create(&self, _place: &OperatorPlace<'_>) -> Result<Option<TreeValue>> {
+    fn create(&self, _context: &OperatorContext<'_>) -> Result<Option<TreeValue>> {
         let mut items = Vec::new();
         self.put(&mut items)?;
         let values: Vec<_> = items.iter().map(|item| item.with_value(TreeValue::of)).collect();

@@ -6,7 +6,7 @@
 
 use crate::document::field_path::array_index;
 use crate::update::operator::{
-    Argument, Blocked, OperatorChange, OperatorPlace, ParsedOperator, UpdateOperator, replace,
+    Argument, Blocked, OperatorChange, OperatorContext, ParsedOperator, UpdateOperator, replace,
 };
 use crate::update::tree::{Tree, TreeValue};
 use quire_bson::{RawDoc, RawValue};
@@ -14,18 +14,18 @@ use quire_errors::{Code, CommandError, Result};
 use std::sync::Arc;
 
 #[derive(Debug)]
-struct MoveHere {
+struct RenameTarget {
     source: String,
 }
 
 #[derive(Debug)]
-struct MovedAway;
+struct RenameSource;
 
 pub(super) fn parse(argument: &Argument<'_>) -> Result<ParsedOperator> {
-    let refuse = |message: String| Err(CommandError::bad_value(message));
+    let reject = |message: String| Err(CommandError::bad_value(message));
     let source = argument.path;
     let RawValue::String(target) = argument.value() else {
-        return refuse(format!(
+        return reject(format!(
             "The 'to' field for $rename must be a string: {}",
             argument.quoted()
         ));
@@ -37,27 +37,27 @@ pub(super) fn parse(argument: &Argument<'_>) -> Result<ParsedOperator> {
         ));
     }
     if is_dynamic(source) {
-        return refuse(format!("The source field for $rename may not be dynamic: {source}"));
+        return reject(format!("The source field for $rename may not be dynamic: {source}"));
     }
     if is_dynamic(target) {
-        return refuse(format!("The destination field for $rename may not be dynamic: {target}"));
+        return reject(format!("The destination field for $rename may not be dynamic: {target}"));
     }
     if source == target {
-        return refuse(format!(
+        return reject(format!(
             "The source and target field for $rename must differ: {}",
             argument.quoted()
         ));
     }
     if is_below(source, target) || is_below(target, source) {
-        return refuse(format!(
+        return reject(format!(
             "The source and target field for $rename must not be on the same path: {}",
             argument.quoted()
         ));
     }
-    let here = MoveHere { source: source.to_owned() };
+    let here = RenameTarget { source: source.to_owned() };
     Ok(vec![
         (target.to_owned(), Arc::new(here) as Arc<dyn UpdateOperator>),
-        (source.to_owned(), Arc::new(MovedAway) as Arc<dyn UpdateOperator>),
+        (source.to_owned(), Arc::new(RenameSource) as Arc<dyn UpdateOperator>),
     ])
 }
 
@@ -106,21 +106,21 @@ fn in_array(which: &str, path: &str, array: &str, document: RawDoc<'_>) -> Comma
     ))
 }
 
-impl MoveHere {
-    fn value(&self, place: &OperatorPlace<'_>) -> Option<TreeValue> {
-        match follow(place.document, &self.source).0 {
+impl RenameTarget {
+    fn value(&self, context: &OperatorContext<'_>) -> Option<TreeValue> {
+        match follow(context.document, &self.source).0 {
             Found::Value(value) => Some(TreeValue::of(value)),
             Found::Nothing | Found::Blocked(..) => None,
         }
     }
 }
 
-impl UpdateOperator for MoveHere {
-    fn runs(&self, place: &OperatorPlace<'_>) -> Result<bool> {
-        match follow(place.document, &self.source) {
+impl UpdateOperator for RenameTarget {
+    fn applies(&self, context: &OperatorContext<'_>) -> Result<bool> {
+        match follow(context.document, &self.source) {
             (Found::Nothing, _) => return Ok(false),
             (Found::Value(_), Some(array)) => {
-                return Err(in_array("source", &self.source, array, place.document));
+                return Err(in_array("source", &self.source, array, context.document));
             }
             (Found::Blocked(name, value, next), _) => {
                 return Err(CommandError::new(
@@ -134,40 +134,44 @@ impl UpdateOperator for MoveHere {
             }
             (Found::Value(_), None) => {}
         }
-        if !place.insert && (place.path == "_id" || place.path.starts_with("_id.")) {
+        if !context.insert && (context.path == "_id" || context.path.starts_with("_id.")) {
             return Err(CommandError::new(
                 Code::ImmutableField,
                 format!(
                     "Performing an update on the path '{}' would modify the immutable field '_id'",
-                    place.path
+                    context.path
                 ),
             ));
         }
-        match follow(place.document, place.path).1 {
-            Some(array) => Err(in_array("destination", place.path, array, place.document)),
+        match follow(context.document, context.path).1 {
+            Some(array) => Err(in_array("destination", context.path, array, context.document)),
             None => Ok(true),
         }
     }
 
-    fn change(&self, current: &mut Tree<'_>, place: &OperatorPlace<'_>) -> Result<OperatorChange> {
-        Ok(self.value(place).map_or(OperatorChange::None, |value| replace(current, &value)))
+    fn change(
+        &self,
+        current: &mut Tree<'_>,
+        context: &OperatorContext<'_>,
+    ) -> Result<OperatorChange> {
+        Ok(self.value(context).map_or(OperatorChange::None, |value| replace(current, &value)))
     }
 
-    fn create(&self, place: &OperatorPlace<'_>) -> Result<Option<TreeValue>> {
-        Ok(self.value(place))
+    fn create(&self, context: &OperatorContext<'_>) -> Result<Option<TreeValue>> {
+        Ok(self.value(context))
     }
 }
 
-impl UpdateOperator for MovedAway {
+impl UpdateOperator for RenameSource {
     fn change(
         &self,
         _current: &mut Tree<'_>,
-        _place: &OperatorPlace<'_>,
+        _context: &OperatorContext<'_>,
     ) -> Result<OperatorChange> {
         Ok(OperatorChange::Removed)
     }
 
-    fn create(&self, _place: &OperatorPlace<'_>) -> Result<Option<TreeValue>> {
+    fn create(&self, _context: &OperatorContext<'_>) -> Result<Option<TreeValue>> {
         Ok(None)
     }
 

@@ -1,7 +1,8 @@
 //! The `$set`, `$setOnInsert` and `$unset` update operators.
 
 use crate::update::operator::{
-    Argument, Blocked, OperatorChange, OperatorPlace, ParsedOperator, UpdateOperator, one, replace,
+    Argument, Blocked, OperatorChange, OperatorContext, ParsedOperator, UpdateOperator, one,
+    replace,
 };
 use crate::update::tree::{Tree, TreeValue};
 use quire_errors::Result;
@@ -23,15 +24,19 @@ pub(super) fn parse_set_on_insert(argument: &Argument<'_>) -> Result<ParsedOpera
 }
 
 impl UpdateOperator for Set {
-    fn runs(&self, place: &OperatorPlace<'_>) -> Result<bool> {
-        Ok(place.insert || !self.only_on_insert)
+    fn applies(&self, context: &OperatorContext<'_>) -> Result<bool> {
+        Ok(context.insert || !self.only_on_insert)
     }
 
-    fn change(&self, current: &mut Tree<'_>, _place: &OperatorPlace<'_>) -> Result<OperatorChange> {
+    fn change(
+        &self,
+        current: &mut Tree<'_>,
+        _context: &OperatorContext<'_>,
+    ) -> Result<OperatorChange> {
         Ok(replace(current, &self.value))
     }
 
-    fn create(&self, _place: &OperatorPlace<'_>) -> Result<Option<TreeValue>> {
+    fn create(&self, _context: &OperatorContext<'_>) -> Result<Option<TreeValue>> {
         Ok(Some(self.value.clone()))
     }
 }
@@ -47,12 +52,12 @@ impl UpdateOperator for Unset {
     fn change(
         &self,
         _current: &mut Tree<'_>,
-        _place: &OperatorPlace<'_>,
+        _context: &OperatorContext<'_>,
     ) -> Result<OperatorChange> {
         Ok(OperatorChange::Removed)
     }
 
-    fn create(&self, _place: &OperatorPlace<'_>) -> Result<Option<TreeValue>> {
+    fn create(&self, _context: &OperatorContext<'_>) -> Result<Option<TreeValue>> {
         Ok(None)
     }
 

@@ -63,9 +63,9 @@ fn malformed_updates_are_rejected() {
 fn replacement_cannot_be_multi() {
     let options = UpdateOptions { multi: true, ..UpdateOptions::default() };
     let doc = DocBuf::from(&doc! { "a": 1 });
-    let refused = Update::parse(RawValue::Document(doc.as_raw()), &constants(), options);
+    let rejected = Update::parse(RawValue::Document(doc.as_raw()), &constants(), options);
     assert_eq!(
-        refused.unwrap_err().message(),
+        rejected.unwrap_err().message(),
         "multi update is not supported for replacement-style update"
     );
 }
@@ -121,7 +121,7 @@ fn replacement_fills_empty_timestamps() {
 
 #[test]
 fn operators_cannot_change_id() {
-    let refused = |path: &str| {
+    let rejected = |path: &str| {
         error(
             66,
             &format!(
@@ -131,18 +131,18 @@ fn operators_cannot_change_id() {
     };
     let before = doc! { "_id": 1, "a": 2 };
     for (change, expected) in [
-        (doc! { "$set": { "_id": 2 } }, refused("_id")),
-        (doc! { "$inc": { "_id": 1 } }, refused("_id")),
-        (doc! { "$unset": { "_id": 1 } }, refused("_id")),
-        (doc! { "$rename": { "a": "_id" } }, refused("_id")),
-        (doc! { "$rename": { "_id": "b" } }, refused("_id")),
+        (doc! { "$set": { "_id": 2 } }, rejected("_id")),
+        (doc! { "$inc": { "_id": 1 } }, rejected("_id")),
+        (doc! { "$unset": { "_id": 1 } }, rejected("_id")),
+        (doc! { "$rename": { "a": "_id" } }, rejected("_id")),
+        (doc! { "$rename": { "_id": "b" } }, rejected("_id")),
         (doc! { "$set": { "_id": 1, "a": 3 } }, Ok(doc! { "_id": 1, "a": 3 })),
     ] {
         assert_eq!(update(before.clone(), change.clone()), expected, "{change}");
     }
     assert_eq!(
         update(doc! { "_id": { "x": 1 } }, doc! { "$set": { "_id.x": 2 } }),
-        refused("_id.x")
+        rejected("_id.x")
     );
 }
 

@@ -48,12 +48,12 @@ fn no_op_pipeline_is_detected() {
 
 #[test]
 fn stages_cannot_change_id() {
-    let refused = error(
+    let rejected = error(
         66,
         "After applying the update, the (immutable) field '_id' was found to have been altered to \
          _id: 2",
     );
-    assert_eq!(run(doc! { "_id": 1 }, &[doc! { "$set": { "_id": 2 } }]), refused);
+    assert_eq!(run(doc! { "_id": 1 }, &[doc! { "$set": { "_id": 2 } }]), rejected);
 }
 
 #[test]

@@ -14,7 +14,7 @@ fn initiate<'a>(is_self: &'a (dyn Fn(&HostPort) -> bool + Sync)) -> Initiate<'a>
     }
 }
 
-fn refusal(doc: &Document, own: &'static str) -> String {
+fn rejection(doc: &Document, own: &'static str) -> String {
     let is_self = named(own);
     let error = initiate(&is_self).check(DocBuf::from(doc).as_raw()).unwrap_err();
     assert_eq!(error.code().number(), 93);
@@ -40,7 +40,7 @@ fn default_config_lists_self_then_seeds() {
 fn duplicate_seed_is_rejected() {
     let host = |name: &str| HostPort::parse(name).unwrap();
     let doc = default_document("rs0", &host("a:1"), &[host("b:2"), host("b:2")], &|_| false);
-    assert!(refusal(&doc, "a").contains("same host field"));
+    assert!(rejection(&doc, "a").contains("same host field"));
 }
 
 #[test]
@@ -100,7 +100,7 @@ fn invalid_initial_configs_are_rejected() {
         (with_members(&[]), "h0", "Replica set configuration contains 0 members"),
     ];
     for (doc, own, message) in table {
-        let text = refusal(&doc, own);
+        let text = rejection(&doc, own);
         assert!(text.starts_with(message), "{text}");
     }
 }

@@ -4,7 +4,7 @@ use super::{parsed, with_members};
 use crate::config::{NewlyAdded, ReplicaSetConfig};
 use quire_bson::{Bson, DocBuf, Document, ObjectId, doc};
 
-fn refusal(doc: &Document) -> (i32, String) {
+fn rejection(doc: &Document) -> (i32, String) {
     let error = ReplicaSetConfig::parse(DocBuf::from(doc).as_raw()).expect_err(&doc.to_string());
     (error.code().number(), error.message().to_owned())
 }
@@ -96,8 +96,8 @@ fn all_fields_round_trip() {
 fn newly_added_is_stored_but_hidden() {
     let config = parsed(with_members(&[doc! {}, doc! { "newlyAdded": true }]));
     assert!(config.members[1].newly_added && !config.members[1].is_voter());
-    let shown = config.to_document(NewlyAdded::Hidden);
-    assert!(!shown.to_string().contains("newlyAdded"));
+    let formatted = config.to_document(NewlyAdded::Hidden);
+    assert!(!formatted.to_string().contains("newlyAdded"));
     assert_eq!(parsed(config.to_document(NewlyAdded::Shown)), config);
 }
 
@@ -128,7 +128,7 @@ fn conflicting_member_options_are_rejected() {
     ];
     for (settings, message) in table {
         let doc = with_members(&[doc! {}, settings]);
-        assert_eq!(refusal(&doc), (2, message.to_owned()));
+        assert_eq!(rejection(&doc), (2, message.to_owned()));
     }
 }
 
@@ -163,13 +163,13 @@ fn member_field_ranges_and_types_are_checked() {
         ),
     ];
     for (settings, code, message) in table {
-        let (was, text) = refusal(&with_members(&[settings]));
+        let (was, text) = rejection(&with_members(&[settings]));
         assert_eq!(was, code, "{text}");
         assert!(text.starts_with(message), "{text}");
     }
     let hostless = doc! { "_id": "rs0", "members": [{ "_id": 0 }] };
     let message = "BSON field 'MemberConfig.host' is missing but a required field";
-    assert_eq!(refusal(&hostless), (40414, message.to_owned()));
+    assert_eq!(rejection(&hostless), (40414, message.to_owned()));
 }
 
 #[test]
@@ -196,7 +196,7 @@ fn missing_or_unknown_config_fields_are_rejected() {
         ),
     ];
     for (doc, code, message) in table {
-        let (was, text) = refusal(&doc);
+        let (was, text) = rejection(&doc);
         assert!(was == code && text.contains(message), "{was} {text}");
     }
 }
@@ -229,7 +229,7 @@ fn invalid_settings_are_rejected() {
     for (settings, code, message) in table {
         let mut doc = with_members(&[doc! {}]);
         doc.insert("settings", settings);
-        let (was, text) = refusal(&doc);
+        let (was, text) = rejection(&doc);
         assert!(was == code && text.contains(message), "{was} {text}");
     }
 }

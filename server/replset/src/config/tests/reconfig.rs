@@ -37,7 +37,7 @@ fn change(
     reconfig.check(DocBuf::from(next).as_raw())
 }
 
-fn refusal(old: &[Document], next: &Document) -> (i32, String) {
+fn rejection(old: &[Document], next: &Document) -> (i32, String) {
     let error = change(&current(old), next, Force::Safe).unwrap_err();
     (error.code().number(), error.message().to_owned())
 }
@@ -89,10 +89,10 @@ fn only_one_vote_changes_per_reconfig() {
     }
     let mut swapped = vec![doc! {}; 3];
     swapped[2] = doc! { "_id": 9, "host": "h9:1" };
-    let refused =
+    let rejected =
         [vec![doc! {}; 5], vec![doc! {}; 1], swapped, vec![doc! {}, no_vote(), no_vote()]];
-    for members in refused {
-        let (code, text) = refusal(&three, &next(&members));
+    for members in rejected {
+        let (code, text) = rejection(&three, &next(&members));
         assert_eq!(code, 103);
         assert_eq!(
             text,
@@ -151,16 +151,16 @@ fn incompatible_changes_are_rejected() {
         (next(&[doc! {}, doc! { "host": "h0:1" }]), "Found two member configurations with same"),
     ];
     for (doc, message) in table {
-        let (code, text) = refusal(&two, &doc);
+        let (code, text) = rejection(&two, &doc);
         assert!(code == 103 && text.starts_with(message), "{code} {text}");
     }
 }
 
 #[test]
 fn parse_errors_use_invalid_config_code() {
-    let (code, text) = refusal(&[doc! {}], &doc! { "_id": "rs0", "version": 6, "foo": 1 });
+    let (code, text) = rejection(&[doc! {}], &doc! { "_id": "rs0", "version": 6, "foo": 1 });
     assert!(code == 93 && text.contains("is missing"), "{text}");
-    let (code, text) = refusal(&[doc! {}], &next(&[doc! {}, doc! { "newlyAdded": true }]));
+    let (code, text) = rejection(&[doc! {}], &next(&[doc! {}, doc! { "newlyAdded": true }]));
     assert_eq!(code, 93);
     assert_eq!(text, "Cannot provide newlyAdded field to member config during reconfig.");
 }
@@ -197,7 +197,7 @@ fn implicit_default_write_concern_cannot_change() {
 fn electable_secondary_cannot_complete_psa_set() {
     let old = [doc! {}, doc! { "arbiterOnly": true }];
     let arbiter = doc! { "arbiterOnly": true };
-    let (code, text) = refusal(&old, &next(&[doc! {}, arbiter.clone(), doc! {}]));
+    let (code, text) = rejection(&old, &next(&[doc! {}, arbiter.clone(), doc! {}]));
     assert!(code == 103 && text.contains("PSA topology"), "{text}");
     let passive = doc! { "priority": 0 };
     change(&current(&old), &next(&[doc! {}, arbiter, passive]), Force::Safe).unwrap();

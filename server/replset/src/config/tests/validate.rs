@@ -4,7 +4,7 @@ use super::{parsed, with_members};
 use crate::config::validate;
 use quire_bson::{Document, doc};
 
-fn refusal(doc: Document) -> (i32, String) {
+fn rejection(doc: Document) -> (i32, String) {
     let error = validate(&parsed(doc), false).unwrap_err();
     (error.code().number(), error.message().to_owned())
 }
@@ -72,7 +72,7 @@ fn invalid_member_lists_are_rejected() {
         ),
     ];
     for (members, message) in table {
-        let (code, text) = refusal(with_members(&members));
+        let (code, text) = rejection(with_members(&members));
         assert!(code == 2 && text.starts_with(message), "{code} {text}");
     }
 }
@@ -81,20 +81,20 @@ fn invalid_member_lists_are_rejected() {
 fn newly_added_counts_towards_voter_limit() {
     let mut all = members(7, &doc! {});
     all.push(doc! { "newlyAdded": true });
-    assert!(refusal(with_members(&all)).1.contains("contains 8 voting members"));
+    assert!(rejection(with_members(&all)).1.contains("contains 8 voting members"));
 }
 
 #[test]
 fn name_protocol_and_mode_tags_are_validated() {
     let mut doc = with_members(&[doc! {}]);
     doc.insert("_id", "");
-    assert!(refusal(doc).1.contains("non-empty _id field"));
+    assert!(rejection(doc).1.contains("non-empty _id field"));
     let mut doc = with_members(&[doc! {}]);
     doc.insert("protocolVersion", 0);
-    assert!(refusal(doc).1.contains("protocolVersion field value must be 1"));
+    assert!(rejection(doc).1.contains("protocolVersion field value must be 1"));
     let mut doc = with_members(&[doc! { "tags": { "dc": "east" } }]);
     doc.insert("settings", doc! { "getLastErrorModes": { "m": { "rack": 1 } } });
-    assert_eq!(refusal(doc).0, 4);
+    assert_eq!(rejection(doc).0, 4);
 }
 
 #[test]

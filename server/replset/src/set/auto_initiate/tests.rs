@@ -1,4 +1,4 @@
-use super::super::{Founding, PeerIdentity, ReplicaSetHost};
+use super::super::{MemberStartup, PeerIdentity, ReplicaSetHost};
 use super::*;
 use crate::RaftId;
 use parking_lot::Mutex;
@@ -15,28 +15,28 @@ type Answer = std::result::Result<PeerIdentity, String>;
 type Answers = Vec<(&'static str, Answer)>;
 
 /// A fake network with scripted probe results per round. The last round repeats.
-struct Town {
+struct FakeNetwork {
     own: ObjectId,
     rounds: Vec<Answers>,
-    asked: Mutex<Vec<String>>,
+    probed: Mutex<Vec<String>>,
     round: Mutex<usize>,
 }
 
-impl ReplicaSetHost for Town {
+impl ReplicaSetHost for FakeNetwork {
     fn probe(&self, host: &HostPort, _: Duration) -> BoxedFuture<'static, Answer> {
         let host = host.to_string();
         let round = (*self.round.lock()).min(self.rounds.len() - 1);
         let known = self.rounds[round].iter().find(|(known, _)| *known == host);
         let answer = known.map_or(Err("refused".to_owned()), |(_, answer)| answer.clone());
-        self.asked.lock().push(host);
+        self.probed.lock().push(host);
         Box::pin(async { answer })
     }
 
     fn set_members(&self, _: Option<&HostPort>, _: Vec<(RaftId, HostPort)>) {}
 
-    fn tell(&self, _: RaftId, _: Vec<u8>) {}
+    fn send_gossip(&self, _: RaftId, _: Vec<u8>) {}
 
-    fn trouble_with(&self, _: RaftId) -> Option<String> {
+    fn connection_error(&self, _: RaftId) -> Option<String> {
         None
     }
 
@@ -60,17 +60,17 @@ fn new(node: RaftId, process: ObjectId) -> PeerIdentity {
     PeerIdentity { node, set_name, process, configuration: None, is_empty: true }
 }
 
-fn member(own: ObjectId, rounds: Vec<Answers>) -> (ReplicaSet, Arc<Town>) {
-    let town = Town { own, rounds, asked: Mutex::default(), round: Mutex::default() };
-    let town = Arc::new(town);
-    let founding = Founding {
+fn member(own: ObjectId, rounds: Vec<Answers>) -> (ReplicaSet, Arc<FakeNetwork>) {
+    let network = FakeNetwork { own, rounds, probed: Mutex::default(), round: Mutex::default() };
+    let network = Arc::new(network);
+    let founding = MemberStartup {
         name: "rs0".to_owned(),
         seeds: Vec::new(),
         address: HostPort::new("elsewhere", 1),
         node: 1,
-        process: town.own,
+        process: network.own,
     };
-    (ReplicaSet::new(founding, town.clone()), town)
+    (ReplicaSet::new(founding, network.clone()), network)
 }
 
 fn hosts() -> Vec<HostPort> {
@@ -79,7 +79,7 @@ fn hosts() -> Vec<HostPort> {
 
 fn run(set: &ReplicaSet) {
     let hosts = hosts();
-    let mut attempt = pin!(set.initiate_unasked(&hosts));
+    let mut attempt = pin!(set.auto_initiate(&hosts));
     // The fake network never blocks, so one poll completes the future.
     let done = attempt.as_mut().poll(&mut Context::from_waker(Waker::noop()));
     assert_eq!(done, Poll::Ready(()));
@@ -89,19 +89,19 @@ fn run(set: &ReplicaSet) {
 fn only_first_host_initiates() {
     let (own, first) = (ObjectId::new(), ObjectId::new());
     let answers = vec![("a:27017", Ok(new(2, first))), ("b:27017", Ok(new(1, own)))];
-    let (set, town) = member(own, vec![answers]);
+    let (set, network) = member(own, vec![answers]);
     run(&set);
-    assert_eq!(*town.asked.lock(), ["a:27017"]);
+    assert_eq!(*network.probed.lock(), ["a:27017"]);
 }
 
 #[test]
 fn first_host_is_probed_until_reachable() {
     let (own, first) = (ObjectId::new(), ObjectId::new());
     let silent = Vec::new();
-    let (set, town) =
+    let (set, network) =
         member(own, vec![silent.clone(), silent, vec![("a:27017", Ok(new(2, first)))]]);
     run(&set);
-    assert_eq!(*town.asked.lock(), ["a:27017"; 3]);
+    assert_eq!(*network.probed.lock(), ["a:27017"; 3]);
 }
 
 #[test]
@@ -131,15 +131,15 @@ fn initiation_requires_all_hosts_empty_and_reachable() {
         let (set, _) = member(own, vec![answers.clone()]);
         let document = DocBuf::from(&default_document("rs0", &hosts()[0], &hosts(), &|_| false));
         let mut once = pin!(set.initiate(Some(document.as_raw())));
-        let refused = once.as_mut().poll(&mut Context::from_waker(Waker::noop()));
-        let Poll::Ready(Err(error)) = refused else { panic!("{case}: {refused:?}") };
+        let result = once.as_mut().poll(&mut Context::from_waker(Waker::noop()));
+        let Poll::Ready(Err(error)) = result else { panic!("{case}: {result:?}") };
         assert_eq!(error.code(), code, "{case}: {error}");
 
         // The first host keeps retrying for as long as it has no configuration.
         let moved = vec![("a:27017", Ok(new(2, other)))];
-        let (set, town) = member(own, vec![answers.clone(), answers, moved]);
+        let (set, network) = member(own, vec![answers.clone(), answers, moved]);
         run(&set);
-        let asked = town.asked.lock().iter().filter(|host| *host == "c:27017").count();
-        assert_eq!(asked, 2, "{case}");
+        let probed = network.probed.lock().iter().filter(|host| *host == "c:27017").count();
+        assert_eq!(probed, 2, "{case}");
     }
 }

@@ -1,6 +1,6 @@
 //! Applies row inserts, updates and deletes, and maintains their index entries.
 
-use super::entries::stored_keys;
+use super::index_entries::stored_keys;
 use super::{Step, mismatch};
 use crate::catalog::{Collection, IndexState};
 use crate::effect::PriorRow;
@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 #[derive(Default)]
 pub(super) struct WrittenRows {
     /// The batch position of each key's latest write.
-    places: BTreeMap<Vec<u8>, usize>,
+    positions: BTreeMap<Vec<u8>, usize>,
     /// The number of batch operations indexed so far.
     seen: usize,
 }
@@ -36,16 +36,16 @@ pub(super) struct Patch<'e> {
 impl WrittenRows {
     /// Returns the batch's latest write to `key`. The batch must be append-only.
     fn last<'b>(&mut self, batch: &'b Batch, key: &[u8]) -> Option<BatchOperation<'b>> {
-        for place in self.seen..batch.len() {
+        for position in self.seen..batch.len() {
             if let Some((changed, BatchOperation::Put { key, .. } | BatchOperation::Delete { key })) =
-                batch.get(place)
+                batch.get(position)
                 && changed == space(KeySpace::Rows)
             {
-                self.places.insert(key.to_vec(), place);
+                self.positions.insert(key.to_vec(), position);
             }
         }
         self.seen = batch.len();
-        let (_, last) = batch.get(*self.places.get(key)?)?;
+        let (_, last) = batch.get(*self.positions.get(key)?)?;
         Some(last)
     }
 }
@@ -63,10 +63,10 @@ impl Step<'_> {
         let mut generator = KeyGenerator::new(row.doc, row_key.len());
         for index in collection.indexes.iter().filter(|index| index.is_maintained()) {
             let keys = self.new_keys(index, &mut generator, partial)?;
-            let reference = collection.reference(row.arrival, &row_key);
+            let reference = collection.reference(row.inserted_at, &row_key);
             self.put_entries(index.id, &keys, reference, |_| true);
         }
-        self.note_arrival(&collection, row.arrival, &row_key);
+        self.put_insertion_entry(&collection, row.inserted_at, &row_key);
         self.put_row(id, &row_key, row);
         Ok(())
     }
@@ -81,16 +81,17 @@ impl Step<'_> {
         before: Option<PriorRow>,
     ) -> Result<(), EngineError> {
         let collection = self.collection_with_rows(id)?;
-        if let Some(PriorRow { bytes, arrival }) = before.filter(|_| !has_entries(&collection)) {
-            self.uncount(id, bytes)?;
+        if let Some(PriorRow { bytes, inserted_at }) = before.filter(|_| !has_entries(&collection))
+        {
+            self.subtract_count(id, bytes)?;
             self.count(id, |counts| counts.add(new.doc.as_bytes().len()));
-            self.put_row(id, row_key, Row { arrival, ..new });
+            self.put_row(id, row_key, Row { inserted_at, ..new });
             return Ok(());
         }
-        let present = self.present(id, row_key)?;
-        let old = required_row(&collection, row_key, present.as_deref())?;
-        let row = Row { arrival: old.arrival, ..new };
-        self.exchange(&collection, row_key, (old, row), partial)?;
+        let current_row = self.current_row(id, row_key)?;
+        let old = required_row(&collection, row_key, current_row.as_deref())?;
+        let row = Row { inserted_at: old.inserted_at, ..new };
+        self.reindex_row(&collection, row_key, (old, row), partial)?;
         self.put_row(id, row_key, row);
         Ok(())
     }
@@ -104,8 +105,8 @@ impl Step<'_> {
         partial: &[IndexId],
     ) -> Result<(), EngineError> {
         let collection = self.collection_with_rows(id)?;
-        let present = self.present(id, row_key)?;
-        let old = required_row(&collection, row_key, present.as_deref())?;
+        let current_row = self.current_row(id, row_key)?;
+        let old = required_row(&collection, row_key, current_row.as_deref())?;
         if old.revision != patch.seen {
             let why = format!("has revision {:?}, expected {:?}", old.revision, patch.seen);
             return Err(row_mismatch(&collection, row_key, &why));
@@ -114,25 +115,25 @@ impl Step<'_> {
         let doc = doc.filter(|doc| doc.as_bytes().len() == patch.bytes).ok_or_else(|| {
             row_mismatch(&collection, row_key, "differs from the one that the leader updated")
         })?;
-        let row = Row { revision: patch.revision, arrival: old.arrival, doc: doc.as_raw() };
-        self.exchange(&collection, row_key, (old, row), partial)?;
+        let row = Row { revision: patch.revision, inserted_at: old.inserted_at, doc: doc.as_raw() };
+        self.reindex_row(&collection, row_key, (old, row), partial)?;
         self.put_row(id, row_key, row);
         Ok(())
     }
 
     /// Updates the counts and index entries for a row whose document is replaced.
-    fn exchange(
+    fn reindex_row(
         &mut self,
         collection: &Collection,
         row_key: &[u8],
         (old, row): (Row<'_>, Row<'_>),
         partial: &[IndexId],
     ) -> Result<(), EngineError> {
-        self.uncount(collection.id, old.doc.as_bytes().len())?;
+        self.subtract_count(collection.id, old.doc.as_bytes().len())?;
         self.count(collection.id, |counts| counts.add(row.doc.as_bytes().len()));
         let mut before = KeyGenerator::new(old.doc, row_key.len());
         let mut after = KeyGenerator::new(row.doc, row_key.len());
-        let reference = collection.reference(row.arrival, row_key);
+        let reference = collection.reference(row.inserted_at, row_key);
         for index in collection.indexes.iter().filter(|index| index.is_maintained()) {
             let old_keys = stored_keys(index, &mut before);
             let new_keys = self.new_keys(index, &mut after, partial)?;
@@ -143,8 +144,8 @@ impl Step<'_> {
             // partial.
             let complete = index.state == IndexState::Ready && index.spec.partial_filter.is_none();
             // Equal keys can come from different BSON types, and the entry stores the types.
-            let holds = complete && old_keys.types() == new_keys.types();
-            let is_changed = |key: &[u8]| !(holds && old_keys.contains(key));
+            let can_reuse = complete && old_keys.types() == new_keys.types();
+            let is_changed = |key: &[u8]| !(can_reuse && old_keys.contains(key));
             self.put_entries(index.id, &new_keys, reference, is_changed);
         }
         Ok(())
@@ -157,23 +158,24 @@ impl Step<'_> {
         before: Option<PriorRow>,
     ) -> Result<(), EngineError> {
         let collection = self.collection_with_rows(id)?;
-        if let Some(PriorRow { bytes, arrival }) = before.filter(|_| !has_entries(&collection)) {
-            self.uncount(id, bytes)?;
-            self.forget_arrival(&collection, arrival, row_key);
+        if let Some(PriorRow { bytes, inserted_at }) = before.filter(|_| !has_entries(&collection))
+        {
+            self.subtract_count(id, bytes)?;
+            self.delete_insertion_entry(&collection, inserted_at, row_key);
             self.delete_row(id, row_key);
             return Ok(());
         }
-        let present = self.present(id, row_key)?;
-        let old = required_row(&collection, row_key, present.as_deref())?;
-        self.uncount(id, old.doc.as_bytes().len())?;
-        let reference = collection.reference(old.arrival, row_key);
+        let current_row = self.current_row(id, row_key)?;
+        let old = required_row(&collection, row_key, current_row.as_deref())?;
+        self.subtract_count(id, old.doc.as_bytes().len())?;
+        let reference = collection.reference(old.inserted_at, row_key);
         let mut generator = KeyGenerator::new(old.doc, row_key.len());
         for index in collection.indexes.iter().filter(|index| index.is_maintained()) {
             for key in stored_keys(index, &mut generator).iter() {
                 self.delete_entry(index.id, key, reference);
             }
         }
-        self.forget_arrival(&collection, old.arrival, row_key);
+        self.delete_insertion_entry(&collection, old.inserted_at, row_key);
         self.delete_row(id, row_key);
         Ok(())
     }
@@ -195,22 +197,22 @@ impl Step<'_> {
     }
 
     /// Returns the current encoded row, including writes made in this step.
-    pub(super) fn present(
+    pub(super) fn current_row(
         &mut self,
         id: CollectionId,
         row_key: &[u8],
     ) -> Result<Option<Vec<u8>>, EngineError> {
         self.key(Key::Row { collection: id.0, row_key });
-        let present = match self.rows.last(&self.batch, &self.key) {
+        let current_row = match self.rows.last(&self.batch, &self.key) {
             Some(BatchOperation::Put { value, .. }) => Some(value.to_vec()),
             Some(_) => None,
             None => self.below.get(space(KeySpace::Rows), &self.key)?,
         };
-        match present {
-            Some(bytes) if Row::decode(&bytes).is_none() => {
-                Err(EngineError::Corruption(format!("corrupt row in collection {id}: key {row_key:02x?}")))
-            }
-            present => Ok(present),
+        match current_row {
+            Some(bytes) if Row::decode(&bytes).is_none() => Err(EngineError::Corruption(format!(
+                "corrupt row in collection {id}: key {row_key:02x?}"
+            ))),
+            current_row => Ok(current_row),
         }
     }
 }

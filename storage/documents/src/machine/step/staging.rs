@@ -10,7 +10,7 @@ use quire_log::Entry;
 
 impl Step<'_> {
     /// Applies an entry, or stages it if it is a transaction part. Updates `staged` accordingly.
-    pub(in crate::machine) fn carry_out(
+    pub(in crate::machine) fn apply_entry(
         &mut self,
         entry: &Entry,
         content: &Effects,
@@ -22,8 +22,9 @@ impl Step<'_> {
             return Ok(());
         }
         let parts = content.published_parts();
-        let whole = waiting
-            .filter(|waiting| parts.is_some_and(|parts| waiting.are_before(entry.index, parts)));
+        let whole = waiting.filter(|waiting| {
+            parts.is_some_and(|parts| waiting.directly_precede(entry.index, parts))
+        });
         if let Some(whole) = whole {
             self.publish(whole)?;
         }
@@ -55,13 +56,15 @@ impl Step<'_> {
     /// Applies the staged parts in order. They must already be in the engine.
     fn publish(&mut self, whole: StagedEntries) -> Result<(), EngineError> {
         for key in whole.keys() {
-            let damaged = |why: String| {
-                EngineError::Corruption(format!("corrupt staged transaction part {key:02x?}: {why}"))
+            let corrupt = |why: String| {
+                EngineError::Corruption(format!(
+                    "corrupt staged transaction part {key:02x?}: {why}"
+                ))
             };
             let payload = self.below.get(space(KeySpace::Meta), &key)?;
-            let payload = payload.ok_or_else(|| damaged("not found".to_owned()))?;
+            let payload = payload.ok_or_else(|| corrupt("not found".to_owned()))?;
             let content =
-                Effects::decode(&payload.into()).map_err(|why| damaged(why.to_string()))?;
+                Effects::decode(&payload.into()).map_err(|why| corrupt(why.to_string()))?;
             content.effects.iter().try_for_each(|effect| self.apply(effect))?;
         }
         Ok(())

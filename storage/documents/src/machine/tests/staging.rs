@@ -3,8 +3,8 @@
 
 use super::super::BATCH_BYTES_MAX;
 use super::{
-    COLLECTION, Done, applied, create, create_index, delete, dump, entry, insert, is_sound, memory,
-    ready, replace, rows,
+    COLLECTION, Done, applied, assert_valid, create, create_index, delete, dump, entry, insert,
+    memory, ready, replace, rows,
 };
 use crate::{CollectionId, Documents, Effect, Layout, SessionKey, Statements, TransactionPart};
 use parking_lot::Mutex;
@@ -23,7 +23,7 @@ const SESSION: SessionKey = SessionKey { id: [1; 16], user: [2; 32] };
 fn part(index: u64, effects_before: u64, mut effects: Vec<Effect>) -> Entry {
     effects.push(Effect::StagePart(TransactionPart {
         session: SESSION,
-        number: 1,
+        txn_number: 1,
         commit: Timestamp(10_000),
         effects_before,
         operations_before: effects_before,
@@ -33,8 +33,8 @@ fn part(index: u64, effects_before: u64, mut effects: Vec<Effect>) -> Entry {
 }
 
 fn commit(index: u64, parts: u32) -> Entry {
-    let (revision, statements) = (Timestamp(index * 100), Statements::of_commit());
-    let record = Effect::RecordStatements { session: SESSION, number: 1, revision, statements };
+    let (revision, statements) = (Timestamp(index * 100), Statements::commit_marker());
+    let record = Effect::RecordStatements { session: SESSION, txn_number: 1, revision, statements };
     entry(index, vec![Effect::PublishParts { parts }, record])
 }
 
@@ -66,7 +66,7 @@ fn transaction() -> [Entry; 3] {
     ]
 }
 
-fn after_it() -> [Document; 3] {
+fn rows_after_commit() -> [Document; 3] {
     [doc! { "_id": 2, "a": 3 }, doc! { "_id": 3, "a": 2 }, doc! { "_id": 4, "a": 3 }]
 }
 
@@ -82,7 +82,7 @@ fn is_recorded(documents: &Documents) -> bool {
 type Store = (Arc<MemoryEngine>, Documents);
 
 /// An event, such as a restart, that a member goes through between two entries.
-type Passage = fn(Store) -> Store;
+type MemberEvent = fn(Store) -> Store;
 
 fn restarted((engine, documents): Store) -> Store {
     drop(documents);
@@ -106,25 +106,25 @@ fn copied((_, from): Store) -> Store {
 
 #[test]
 fn staged_parts_survive_restarts_and_snapshots() {
-    let passages: [Passage; 3] = [|same| same, restarted, copied];
+    let events: [MemberEvent; 3] = [|same| same, restarted, copied];
     let mut hashes = Vec::new();
-    for passage in passages {
+    for event in events {
         let mut store = store();
         let before = rows(&store.1.view());
         for (waits, entry) in (1..).zip(transaction()) {
             assert_eq!(rows(&store.1.view()), before);
             assert!(!is_recorded(&store.1));
-            is_sound(&store.1);
+            assert_valid(&store.1);
             let index = entry.index;
             store.1.apply(&[entry]).unwrap();
-            store = passage(store);
+            store = event(store);
             assert_eq!(store.1.applied().index, index);
             assert_eq!(waiting(&store.0), if waits < 3 { waits } else { 0 });
         }
         let (_, documents) = store;
-        assert_eq!(rows(&documents.view()), after_it());
+        assert_eq!(rows(&documents.view()), rows_after_commit());
         assert!(is_recorded(&documents));
-        is_sound(&documents);
+        assert_valid(&documents);
         hashes.push(documents.state_hash().unwrap());
     }
     let (_, at_once) = store();
@@ -146,7 +146,7 @@ fn unrelated_entry_aborts_staged_transaction() {
         super::assert_corrupt(&documents, commit(8, 2));
         assert_eq!(rows(&documents.view()).len(), 2 + more);
         assert!(!is_recorded(&documents));
-        is_sound(&documents);
+        assert_valid(&documents);
     }
 }
 
@@ -178,7 +178,7 @@ fn retried_commit_applies_once() {
         );
         documents.apply(&[commit(4, 2)]).unwrap();
         assert_eq!(documents.view().counts(COLLECTION).unwrap().documents, 2);
-        is_sound(&documents);
+        assert_valid(&documents);
     }
 }
 
@@ -197,13 +197,13 @@ fn commit_weight_includes_staged_parts() {
 
 /// An engine that reads the store during a write, after the batch has taken effect but before the
 /// call returns.
-struct ReadMeanwhile {
+struct ReadDuringWrite {
     inner: MemoryEngine,
     reader: Mutex<Option<Arc<Documents>>>,
     seen: Mutex<Vec<(usize, usize)>>,
 }
 
-impl Read for ReadMeanwhile {
+impl Read for ReadDuringWrite {
     fn get_with(
         &self,
         space: Space,
@@ -233,7 +233,7 @@ impl Read for ReadMeanwhile {
     }
 }
 
-impl Engine for ReadMeanwhile {
+impl Engine for ReadDuringWrite {
     fn snapshot(&self) -> Arc<dyn Read> {
         self.inner.snapshot()
     }
@@ -275,7 +275,7 @@ impl Engine for ReadMeanwhile {
 
 #[test]
 fn reader_sees_old_state_during_large_batch() {
-    let engine = Arc::new(ReadMeanwhile {
+    let engine = Arc::new(ReadDuringWrite {
         inner: MemoryEngine::new(KeySpace::ALL.len()),
         reader: Mutex::default(),
         seen: Mutex::default(),

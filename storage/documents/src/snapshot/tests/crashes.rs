@@ -15,8 +15,8 @@ enum Stage {
 
 /// The hashes of the old and the new state.
 struct States {
-    old: Fingerprint,
-    new: Fingerprint,
+    old: StateHash,
+    new: StateHash,
     applied: AppliedPosition,
 }
 
@@ -33,12 +33,12 @@ impl States {
                 assert!(names(&found).is_empty());
                 Stage::Begun
             }
-            Completeness::Arrived => {
+            Completeness::Installed => {
                 assert_eq!((hash(&found), found.applied()), (self.new, self.applied));
                 Stage::Finished
             }
-            Completeness::Whole if hash(&found) == self.old => Stage::Old,
-            Completeness::Whole => {
+            Completeness::Complete if hash(&found) == self.old => Stage::Old,
+            Completeness::Complete => {
                 assert_eq!((hash(&found), found.applied()), (self.new, self.applied));
                 Stage::InUse
             }
@@ -58,7 +58,7 @@ struct Receiver<'a> {
 }
 
 impl Receiver<'_> {
-    fn crash_anyhow(&mut self) {
+    fn check_all_crashes(&mut self) {
         for kept in 0..=self.memory.unsynced_batches() {
             self.found.push(self.states.check(self.memory.after_crash(kept), self.stage));
         }
@@ -70,7 +70,7 @@ impl Receiver<'_> {
             if answer.is_ok() {
                 self.stage = reached;
             }
-            self.crash_anyhow();
+            self.check_all_crashes();
             if answer.is_ok() {
                 return;
             }
@@ -112,7 +112,7 @@ fn installation_is_crash_safe_at_every_call() {
                 let made = faults.calls(call) - before;
                 faults.heal();
                 assert_eq!(hash(documents), states.new, "{call:?} {effect:?} {nth}");
-                assert_eq!(documents.completeness(), Completeness::Whole);
+                assert_eq!(documents.completeness(), Completeness::Complete);
                 if made < nth {
                     break;
                 }
@@ -132,7 +132,7 @@ fn failed_start_keeps_old_state() {
     faults.fail(EngineFault::once(EngineCall::Write, 1, EngineError::NoSpace("planned".into())));
     let error = documents.begin_install().unwrap_err();
     assert_eq!(error.kind, quire_log::FatalKind::NoSpace);
-    assert_eq!((documents.completeness(), hash(&documents)), (Completeness::Whole, before));
+    assert_eq!((documents.completeness(), hash(&documents)), (Completeness::Complete, before));
     let next = effects(documents.applied().index.0 + 1, vec![]);
     documents.apply(&[next]).unwrap();
 }
@@ -148,7 +148,8 @@ fn unknown_write_outcome_marks_store_partial() {
     });
     // Four reads find the ends of the key spaces; the fifth reloads the state after the failed
     // write.
-    faults.fail(EngineFault { lasting: true, ..EngineFault::once(EngineCall::Read, 5, error()) });
+    faults
+        .fail(EngineFault { persistent: true, ..EngineFault::once(EngineCall::Read, 5, error()) });
     assert!(documents.begin_install().is_err());
     assert_eq!(documents.completeness(), Completeness::Partial);
     assert_eq!(documents.applied(), AppliedPosition::default());
@@ -174,14 +175,17 @@ fn interrupted_installation_restarts_from_scratch() {
         }
         let target = open(&engine);
         assert_eq!(target.completeness(), Completeness::Partial);
-        assert!(target.finish_install().is_err(), "installation progress must not survive a restart");
+        assert!(
+            target.finish_install().is_err(),
+            "installation progress must not survive a restart"
+        );
         assert!(chunks.get(taken).is_none_or(|next| target.install_chunk(next).is_err()));
         receive(&target, &chunks).unwrap();
         let target = open(&Arc::new(engine.after_crash(0)));
-        assert_eq!(target.completeness(), Completeness::Arrived);
+        assert_eq!(target.completeness(), Completeness::Installed);
         assert_eq!((target.applied(), hash(&target)), (source.applied(), hash(&source)));
         target.log_restarted().unwrap();
-        assert_eq!(target.completeness(), Completeness::Whole);
+        assert_eq!(target.completeness(), Completeness::Complete);
     }
 }
 

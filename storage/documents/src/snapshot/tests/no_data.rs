@@ -16,21 +16,24 @@ fn next_of(documents: &Documents) -> Entry {
 fn skipping_effects_permanently_marks_no_data() {
     let (engine, documents) = state("c", 5);
     let start = entry(documents.applied().index.0 + 1, EntryKind::TermStart, Vec::new());
-    documents.pass(&[start]).unwrap();
+    documents.skip_entries(&[start]).unwrap();
     assert!(!documents.has_no_data(), "no effect has been skipped yet");
     let before = rows(&documents.view());
     let next = next_of(&documents);
-    documents.pass(std::slice::from_ref(&next)).unwrap();
+    documents.skip_entries(std::slice::from_ref(&next)).unwrap();
     assert!(documents.has_no_data());
     assert_eq!(documents.applied().index, next.index);
     assert_eq!(rows(&documents.view()), before);
-    assert!(documents.apply(&[next_of(&documents)]).is_err(), "applying must fail after skipped effects");
+    assert!(
+        documents.apply(&[next_of(&documents)]).is_err(),
+        "applying must fail after skipped effects"
+    );
     documents.flush().unwrap();
 
     let reopened = open(&Arc::new(engine.after_crash(0)));
     assert!(reopened.has_no_data(), "the marker must be as durable as the position");
     assert!(reopened.apply(&[next_of(&reopened)]).is_err());
-    reopened.pass(&[next_of(&reopened)]).unwrap();
+    reopened.skip_entries(&[next_of(&reopened)]).unwrap();
 }
 
 #[test]
@@ -43,7 +46,7 @@ fn position_snapshot_has_configuration_but_no_data() {
     assert_eq!(target.configuration(), Some(b"members of c".to_vec()));
     assert_eq!(names(&target), [""; 0]);
     assert!(target.has_no_data());
-    target.pass(&[next_of(&target)]).unwrap();
+    target.skip_entries(&[next_of(&target)]).unwrap();
     target.flush().unwrap();
     assert!(open(&Arc::new(engine.after_crash(0))).has_no_data());
 }
@@ -52,8 +55,8 @@ fn position_snapshot_has_configuration_but_no_data() {
 fn snapshot_transfers_no_data_marker() {
     let (_, source) = state("c", 20);
     let (_, target) = state("old", 5);
-    target.pass(&[next_of(&target)]).unwrap();
-    let copy_of_holes = chunks(&target, SMALL);
+    target.skip_entries(&[next_of(&target)]).unwrap();
+    let no_data_chunks = chunks(&target, SMALL);
     receive(&target, &chunks(&source, SMALL)).unwrap();
     target.log_restarted().unwrap();
     assert!(!target.has_no_data());
@@ -61,7 +64,7 @@ fn snapshot_transfers_no_data_marker() {
     target.apply(&[next_of(&target)]).unwrap();
 
     let (_, misled) = state("other", 5);
-    receive(&misled, &copy_of_holes).unwrap();
+    receive(&misled, &no_data_chunks).unwrap();
     misled.log_restarted().unwrap();
     assert!(misled.has_no_data(), "the no-data marker must be copied");
 }

@@ -42,8 +42,8 @@ impl MemorySegments {
             FileDamage::BitFlipped(seed) => {
                 let mut random = seed;
                 let written = self.written();
-                let among = next(&mut random) % written.len().max(1) as u64;
-                let file = usize::try_from(among).ok().and_then(|among| written.get(among));
+                let choice = next(&mut random) % written.len().max(1) as u64;
+                let file = usize::try_from(choice).ok().and_then(|choice| written.get(choice));
                 let Some(&(number, end)) = file else { return };
                 let bit = next(&mut random) % (end.max(1) as u64 * 8);
                 let (byte, bit) = (usize::try_from(bit / 8).unwrap_or_default(), bit % 8);
@@ -69,15 +69,15 @@ impl MemorySegments {
     #[must_use]
     pub fn copy(&self) -> MemorySegments {
         let copy = MemorySegments::default();
-        copy.come_back(self);
-        copy.apart.take_over(self.apart.said());
+        copy.restore_from(self);
+        copy.ack_file.set_versions(self.ack_file.versions());
         copy.is_copy.store(true, Ordering::Relaxed);
         copy
     }
 
     /// Replaces the segment files with those of `older`, leaving the acknowledgement file
     /// unchanged.
-    pub fn come_back(&self, older: &MemorySegments) {
+    pub fn restore_from(&self, older: &MemorySegments) {
         let names = older.names.lock();
         let copied = names.files.iter().map(|(number, file)| {
             let content = Mutex::new(file.content.lock().clone());

@@ -26,7 +26,7 @@ fn voted() -> HardState {
 
 /// Asserts that the log reports its gap, retains term, vote and node id, and closes the gap once
 /// the entries are restored.
-fn is_aware_of_it(files: &Arc<MemorySegments>, what: &str) {
+fn assert_gap_detected(files: &Arc<MemorySegments>, what: &str) {
     for start in 0..2 {
         let log = open(files).unwrap();
         let promised = HardState { commit: log.hard_state().commit, ..voted() };
@@ -57,7 +57,7 @@ fn lost_tail_is_reported_as_gap() {
     for damage in kinds {
         let files = filled();
         files.damage(damage);
-        is_aware_of_it(&files, &format!("{damage:?}"));
+        assert_gap_detected(&files, &format!("{damage:?}"));
     }
 }
 
@@ -73,8 +73,8 @@ fn restored_old_copy_is_reported_as_gap() {
     }
     log.append(&[], Some(voted())).unwrap();
     drop(log);
-    files.come_back(&older);
-    is_aware_of_it(&files, "an older copy");
+    files.restore_from(&older);
+    assert_gap_detected(&files, "an older copy");
 }
 
 #[test]
@@ -90,9 +90,9 @@ fn entry_of_later_term_closes_gap() {
 
 #[test]
 fn missing_ack_file_gives_unknown_gap() {
-    let (files, apart) = (filled(), MemorySegments::default());
-    apart.come_back(&files);
-    let log = open(&Arc::new(apart)).unwrap();
+    let (files, without_ack_file) = (filled(), MemorySegments::default());
+    without_ack_file.restore_from(&files);
+    let log = open(&Arc::new(without_ack_file)).unwrap();
     assert_eq!(log.gap(), Some(Gap::UNKNOWN));
     log.append(&[entry(LAST + 1, 99, 10)], None).unwrap();
     assert_eq!(log.gap(), Some(Gap::UNKNOWN), "no entry may close an unknown gap");
@@ -104,7 +104,7 @@ fn missing_ack_file_gives_unknown_gap() {
 fn log_of_other_node_is_corruption() {
     let (files, other) = (filled(), Arc::new(MemorySegments::default()));
     open(&other).unwrap().set_identity(NODE + 1).unwrap();
-    files.come_back(&other);
+    files.restore_from(&other);
     assert!(open(&files).is_err());
 }
 
@@ -127,9 +127,9 @@ fn corrupt_member_log_is_quarantined() {
     let newest = files.contents().pop().unwrap().0;
     files.change(newest, 520, |byte| *byte ^= 1);
     assert!(matches!(open(&files), Err(LogError::Corruption(_))));
-    let (log, damage) = SegmentLog::open_among_others(&shared, super::SMALL).unwrap();
+    let (log, damage) = SegmentLog::open_or_quarantine(&shared, super::SMALL).unwrap();
     assert!(damage.is_some());
     assert_eq!(log.last_index(), LogIndex::ZERO);
     drop(log);
-    is_aware_of_it(&files, "after quarantine");
+    assert_gap_detected(&files, "after quarantine");
 }

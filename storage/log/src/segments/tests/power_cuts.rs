@@ -6,7 +6,7 @@ use crate::{LogIndex, LogStore, SegmentLog};
 use std::sync::Arc;
 
 /// Number of restarts per run.
-const LIVES: usize = 40;
+const RESTARTS: usize = 40;
 
 struct Run {
     random: u64,
@@ -21,17 +21,17 @@ impl Run {
         next(&mut self.random) % bound
     }
 
-    fn told(&self) -> LogModel {
+    fn acknowledged(&self) -> LogModel {
         self.possible.last().cloned().unwrap_or_else(LogModel::empty)
     }
 
     /// Performs a random append. Returns `false` if it failed, in which case it may or may not be
     /// on disk.
     fn append(&mut self, log: &SegmentLog) -> bool {
-        let told = self.told();
+        let acknowledged = self.acknowledged();
         let back = self.below(3);
-        let committed = told.hard_state.commit.max(told.compacted.0);
-        let first = (told.last().0 + 1).saturating_sub(back).max(committed.0 + 1);
+        let committed = acknowledged.hard_state.commit.max(acknowledged.compacted.0);
+        let first = (acknowledged.last().0 + 1).saturating_sub(back).max(committed.0 + 1);
         let sizes = [10, 200, 700, 2_500, 6_000];
         let count = self.below(3);
         let mut entries = Vec::new();
@@ -39,33 +39,33 @@ impl Run {
             let size = sizes[self.below(sizes.len() as u64) as usize];
             entries.push(entry(index, self.term, size));
         }
-        let last = entries.last().map_or(told.last(), |entry| entry.index);
+        let last = entries.last().map_or(acknowledged.last(), |entry| entry.index);
         let commit = self.below(last.0 + 1).max(committed.0);
         let state = hard_state(self.term, commit);
-        let mut wanted = told.clone();
+        let mut wanted = acknowledged.clone();
         wanted.append(&entries, Some(state));
         let done = log.append(&entries, Some(state)).is_ok();
-        self.possible = if done { vec![wanted] } else { vec![wanted, told] };
+        self.possible = if done { vec![wanted] } else { vec![wanted, acknowledged] };
         done
     }
 
     /// Reopens the log after a failed change. Returns `false` if that fails too, leaving the state
     /// uncertain.
     fn reopen(&mut self, log: &SegmentLog, keep_through: LogIndex) -> bool {
-        let mut told = self.told();
-        told.entries.retain(|entry| entry.index <= keep_through);
-        told.hard_state.commit = told.hard_state.commit.min(told.last());
+        let mut acknowledged = self.acknowledged();
+        acknowledged.entries.retain(|entry| entry.index <= keep_through);
+        acknowledged.hard_state.commit = acknowledged.hard_state.commit.min(acknowledged.last());
         if log.reopen(keep_through).is_err() {
-            self.possible.push(told);
+            self.possible.push(acknowledged);
             return false;
         }
-        self.possible = vec![told];
+        self.possible = vec![acknowledged];
         true
     }
 
     /// Purges a random prefix. Returns `false` if the log is left unusable.
     fn compact(&mut self, log: &SegmentLog) -> bool {
-        let mut model = self.told();
+        let mut model = self.acknowledged();
         let wanted = LogIndex(self.below(model.hard_state.commit.0 + 1));
         // The log purges only up to a position whose term is known without I/O.
         let through = log.state.read().known_up_to(wanted).0;
@@ -83,14 +83,14 @@ impl Run {
 
     /// Recovers the log, checks that its state is a permitted one, and runs random operations until
     /// the next crash.
-    fn live(&mut self, life: usize) {
+    fn run_once(&mut self, restart: usize) {
         let log = open(&self.files).unwrap();
         let found = LogModel::of(&log);
         let agrees = self.possible.contains(&found);
         let indexes = |model: &LogModel| (model.compacted.0, model.last(), model.hard_state);
         assert!(
             agrees,
-            "life {life}: {:?} is none of {:?}",
+            "life {restart}: {:?} is none of {:?}",
             indexes(&found),
             self.possible.iter().map(indexes).collect::<Vec<_>>()
         );
@@ -106,10 +106,10 @@ impl Run {
                 break;
             }
             if !self.append(&log) {
-                let told = self.told();
+                let acknowledged = self.acknowledged();
                 let calls = if self.below(2) == 0 { u64::MAX } else { self.below(2) };
                 self.files.fail_after(calls);
-                if !self.reopen(&log, told.last()) {
+                if !self.reopen(&log, acknowledged.last()) {
                     break;
                 }
             }
@@ -129,8 +129,8 @@ fn random_crashes_neither_lose_nor_resurrect_entries() {
     for seed in 0..40 {
         let files = Arc::new(MemorySegments::default());
         let mut run = Run { random: seed, files, possible: vec![LogModel::empty()], term: 0 };
-        for life in 0..LIVES {
-            run.live(life);
+        for restart in 0..RESTARTS {
+            run.run_once(restart);
         }
     }
 }

@@ -4,7 +4,7 @@
 
 use super::{ListsWorkload, values_in};
 use crate::workload::transaction::{commit, unless_transient};
-use crate::workload::{ClientKnowledge, DATABASE, Worker, Workload};
+use crate::workload::{ClientWriteStatus, DATABASE, Worker, Workload};
 use mongodb::bson::{Document, doc};
 use mongodb::error::Result;
 use mongodb::options::{ReadPreference, SelectionCriteria};
@@ -13,20 +13,20 @@ use quire_check::ListAction;
 use std::time::Duration;
 
 /// Number of lists in use at a time.
-const AT_ONCE: usize = 4;
+const ACTIVE_LISTS: usize = 4;
 
 /// Maximum number of statements in a transaction.
 const STEPS_MAX: usize = 4;
 
 /// Maximum pause between statements, which lets transactions interleave.
-const THINKING: Duration = Duration::from_millis(12);
+const THINK_TIME_MAX: Duration = Duration::from_millis(12);
 
 /// The percentage of transactions that are aborted instead of committed.
-const GIVEN_UP: usize = 10;
+const ABORT_PERCENT: usize = 10;
 
 pub(super) enum ListPlan {
     Alone(ListStep),
-    Transaction { steps: Vec<ListStep>, is_given_up: bool },
+    Transaction { steps: Vec<ListStep>, aborts: bool },
 }
 
 /// One statement of a plan.
@@ -36,7 +36,7 @@ pub(super) struct ListStep {
     key: i64,
     /// The value to append, if the statement writes.
     value: i64,
-    thinking: Duration,
+    think_time: Duration,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -60,7 +60,7 @@ const IN_TRANSACTION: &[StepKind] =
 /// The actions that a plan performed, and its outcome.
 pub(super) struct ListAttempt {
     pub(super) actions: Vec<ListAction>,
-    pub(super) told: ClientKnowledge,
+    pub(super) status: ClientWriteStatus,
 }
 
 impl ListPlan {
@@ -70,7 +70,7 @@ impl ListPlan {
         }
         let count = 1 + worker.random.below(STEPS_MAX);
         let steps = (0..count).map(|_| ListStep::any(worker, IN_TRANSACTION)).collect();
-        ListPlan::Transaction { steps, is_given_up: worker.random.chance(GIVEN_UP) }
+        ListPlan::Transaction { steps, aborts: worker.random.chance(ABORT_PERCENT) }
     }
 
     /// Returns a plan with a single append, and the appended value.
@@ -79,26 +79,26 @@ impl ListPlan {
         (ListPlan::Alone(step), step.value)
     }
 
-    pub(super) async fn carry_out(
+    pub(super) async fn execute(
         &self,
         worker: &mut Worker,
         session: &mut ClientSession,
     ) -> ListAttempt {
         // Until a write or commit is sent, nothing can take effect.
-        let mut attempt = ListAttempt { actions: Vec::new(), told: ClientKnowledge::Refused };
+        let mut attempt = ListAttempt { actions: Vec::new(), status: ClientWriteStatus::Rejected };
         match self {
             ListPlan::Alone(step) => {
-                let running = step.carry_out(session, &mut attempt.actions);
-                attempt.told = worker.outcome(step.name(), running).await.told();
+                let running = step.execute(session, &mut attempt.actions);
+                attempt.status = worker.outcome(step.name(), running).await.status();
             }
-            ListPlan::Transaction { steps, is_given_up } => {
-                let running = transact(session, steps, *is_given_up, &mut attempt);
+            ListPlan::Transaction { steps, aborts } => {
+                let running = transact(session, steps, *aborts, &mut attempt);
                 let running = async { unless_transient(running.await) };
                 let went_well =
                     worker.outcome("try a transaction", running).await.answer().flatten().is_some();
-                if attempt.told == ClientKnowledge::Acknowledged {
+                if attempt.status == ClientWriteStatus::Acknowledged {
                     worker.saw("transaction");
-                } else if went_well && *is_given_up {
+                } else if went_well && *aborts {
                     worker.saw("abort");
                 }
             }
@@ -110,32 +110,32 @@ impl ListPlan {
 async fn transact(
     session: &mut ClientSession,
     steps: &[ListStep],
-    is_given_up: bool,
+    aborts: bool,
     attempt: &mut ListAttempt,
 ) -> Result<()> {
     session.start_transaction().await?;
     for step in steps {
-        step.carry_out(session, &mut attempt.actions).await?;
-        tokio::time::sleep(step.thinking).await;
+        step.execute(session, &mut attempt.actions).await?;
+        tokio::time::sleep(step.think_time).await;
     }
-    if is_given_up {
+    if aborts {
         return session.abort_transaction().await;
     }
     // From here on the commit may take effect, even without a reply.
-    attempt.told = ClientKnowledge::Nothing;
-    attempt.told = commit(session).await?;
+    attempt.status = ClientWriteStatus::Unknown;
+    attempt.status = commit(session).await?;
     Ok(())
 }
 
 impl ListStep {
     fn any(worker: &mut Worker, kinds: &[StepKind]) -> ListStep {
-        let lists = i64::try_from(worker.shared.turn()).unwrap_or_default();
-        let list = i64::try_from(worker.random.below(AT_ONCE)).unwrap_or_default();
+        let lists = i64::try_from(worker.shared.period()).unwrap_or_default();
+        let list = i64::try_from(worker.random.below(ACTIVE_LISTS)).unwrap_or_default();
         ListStep {
             kind: worker.random.pick(kinds).copied().unwrap_or(StepKind::Append),
             key: lists * 10 + list,
             value: worker.shared.new_value(),
-            thinking: worker.random.between(Duration::ZERO, THINKING),
+            think_time: worker.random.between(Duration::ZERO, THINK_TIME_MAX),
         }
     }
 
@@ -148,23 +148,19 @@ impl ListStep {
         }
     }
 
-    async fn carry_out(
-        &self,
-        session: &mut ClientSession,
-        done: &mut Vec<ListAction>,
-    ) -> Result<()> {
+    async fn execute(&self, session: &mut ClientSession, done: &mut Vec<ListAction>) -> Result<()> {
         let ListStep { kind, key, value, .. } = *self;
         let lists: Collection<Document> =
             session.client().database(DATABASE).collection(ListsWorkload::NAME);
         let list = doc! { "_id": key };
         let append = doc! { "$push": { "values": value }, "$set": { "last": value } };
-        let (place, appended) = (done.len(), ListAction::Append { key, value });
+        let (position, appended) = (done.len(), ListAction::Append { key, value });
         let found = match kind {
             StepKind::Read => lists.find_one(list).session(session).await?,
             StepKind::ReadAnywhere => {
-                let anybody = ReadPreference::Nearest { options: None };
-                let anybody = SelectionCriteria::ReadPreference(anybody);
-                lists.find_one(list).selection_criteria(anybody).session(session).await?
+                let nearest = ReadPreference::Nearest { options: None };
+                let nearest = SelectionCriteria::ReadPreference(nearest);
+                lists.find_one(list).selection_criteria(nearest).session(session).await?
             }
             StepKind::Append => {
                 done.push(appended);
@@ -188,7 +184,7 @@ impl ListStep {
         };
         // The read observed the state before the write, so record it first.
         let found = found.as_ref().map(values_in).unwrap_or_default();
-        done.insert(place, ListAction::Read { key, found });
+        done.insert(position, ListAction::Read { key, found });
         Ok(())
     }
 }

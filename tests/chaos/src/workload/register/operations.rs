@@ -1,7 +1,7 @@
 //! The register operations, each with the action that its reply proves and the action that may have
 //! occurred without a reply.
 
-use super::super::{Worker, unless_refused};
+use super::super::{Worker, unless_rejected};
 use mongodb::Collection;
 use mongodb::bson::{Document, doc};
 use mongodb::error::Result;
@@ -15,14 +15,14 @@ const DUPLICATE_KEY: i32 = 11000;
 
 /// The collection that holds registers, and the field that identifies them.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct RegisterPlace {
+pub(super) struct RegisterLocation {
     pub(super) collection: &'static str,
     pub(super) key: &'static str,
 }
 
 type Running = Pin<Box<dyn Future<Output = Result<RegisterAction>> + Send>>;
 
-pub(super) struct Asked {
+pub(super) struct RegisterRequest {
     pub(super) name: &'static str,
     /// The action that may have occurred if there is no reply. `None` for a read.
     pub(super) unanswered: Option<RegisterAction>,
@@ -36,17 +36,17 @@ struct Target {
     value: i64,
 }
 
-impl Asked {
+impl RegisterRequest {
     /// Returns a random operation. Compare-and-swap is chosen only if there is an expected value.
     pub(super) fn any(
         worker: &mut Worker,
-        place: RegisterPlace,
+        location: RegisterLocation,
         register: &str,
         expected: Option<i64>,
-    ) -> Asked {
+    ) -> RegisterRequest {
         let target = Target {
-            collection: worker.collection(place.collection),
-            filter: doc! { place.key: register },
+            collection: worker.collection(location.collection),
+            filter: doc! { location.key: register },
             value: worker.shared.new_value(),
         };
         match (worker.random.below(20), expected) {
@@ -69,17 +69,17 @@ impl Target {
         document
     }
 
-    fn read(self) -> Asked {
+    fn read(self) -> RegisterRequest {
         let running = async move {
             let finding = self.collection.find_one(self.filter);
             let finding = finding.read_concern(ReadConcern::linearizable());
             let found = finding.max_time(Duration::from_secs(4)).await?;
             Ok(RegisterAction::Read(found.as_ref().and_then(value_in)))
         };
-        Asked { name: "read", unanswered: None, running: Box::pin(running) }
+        RegisterRequest { name: "read", unanswered: None, running: Box::pin(running) }
     }
 
-    fn update(self) -> Asked {
+    fn update(self) -> RegisterRequest {
         let action = RegisterAction::Write(self.value);
         let unanswered = Some(action.clone());
         let running = async move {
@@ -87,10 +87,10 @@ impl Target {
             self.collection.update_one(self.filter, update).upsert(true).await?;
             Ok(action)
         };
-        Asked { name: "update", unanswered, running: Box::pin(running) }
+        RegisterRequest { name: "update", unanswered, running: Box::pin(running) }
     }
 
-    fn replace(self) -> Asked {
+    fn replace(self) -> RegisterRequest {
         let action = RegisterAction::Write(self.value);
         let unanswered = Some(action.clone());
         let running = async move {
@@ -98,10 +98,10 @@ impl Target {
             self.collection.replace_one(self.filter, document).upsert(true).await?;
             Ok(action)
         };
-        Asked { name: "replace", unanswered, running: Box::pin(running) }
+        RegisterRequest { name: "replace", unanswered, running: Box::pin(running) }
     }
 
-    fn swap(mut self, from: i64) -> Asked {
+    fn swap(mut self, from: i64) -> RegisterRequest {
         let to = self.value;
         self.filter.insert("value", from);
         let running = async move {
@@ -110,21 +110,21 @@ impl Target {
             Ok(RegisterAction::Swap { from, to, swapped: Some(result.matched_count == 1) })
         };
         let unanswered = Some(RegisterAction::Swap { from, to, swapped: None });
-        Asked { name: "swap", unanswered, running: Box::pin(running) }
+        RegisterRequest { name: "swap", unanswered, running: Box::pin(running) }
     }
 
-    fn insert(self) -> Asked {
+    fn insert(self) -> RegisterRequest {
         let value = self.value;
         let running = async move {
             let inserting = self.collection.insert_one(self.document()).await;
-            let inserted = unless_refused(inserting, DUPLICATE_KEY)?.is_some();
+            let inserted = unless_rejected(inserting, DUPLICATE_KEY)?.is_some();
             Ok(RegisterAction::Insert { value, inserted: Some(inserted) })
         };
         let unanswered = Some(RegisterAction::Insert { value, inserted: None });
-        Asked { name: "insert", unanswered, running: Box::pin(running) }
+        RegisterRequest { name: "insert", unanswered, running: Box::pin(running) }
     }
 
-    fn find_and_update(self) -> Asked {
+    fn find_and_update(self) -> RegisterRequest {
         let to = Some(self.value);
         let running = async move {
             let update = doc! { "$set": { "value": self.value } };
@@ -133,26 +133,26 @@ impl Target {
             Ok(RegisterAction::Exchange { to, found: Some(found) })
         };
         let unanswered = Some(RegisterAction::Exchange { to, found: None });
-        Asked { name: "find and update", unanswered, running: Box::pin(running) }
+        RegisterRequest { name: "find and update", unanswered, running: Box::pin(running) }
     }
 
-    fn find_and_delete(self) -> Asked {
+    fn find_and_delete(self) -> RegisterRequest {
         let running = async move {
             let found = self.collection.find_one_and_delete(self.filter).await?;
             let found = Some(found.as_ref().and_then(value_in));
             Ok(RegisterAction::Exchange { to: None, found })
         };
         let unanswered = Some(RegisterAction::Exchange { to: None, found: None });
-        Asked { name: "find and delete", unanswered, running: Box::pin(running) }
+        RegisterRequest { name: "find and delete", unanswered, running: Box::pin(running) }
     }
 
-    fn delete(self) -> Asked {
+    fn delete(self) -> RegisterRequest {
         let running = async move {
             let result = self.collection.delete_one(self.filter).await?;
             Ok(RegisterAction::Remove { removed: Some(result.deleted_count == 1) })
         };
         let unanswered = Some(RegisterAction::Remove { removed: None });
-        Asked { name: "delete", unanswered, running: Box::pin(running) }
+        RegisterRequest { name: "delete", unanswered, running: Box::pin(running) }
     }
 }
 

@@ -2,9 +2,9 @@
 
 use super::{Lists, append, at, see, transaction, with_outcome};
 use crate::AnomalyKind::{
-    AbortedRead, AbortedWrite, CircularFlow, DirtyWrite, DoubledWrite, ForeignValue, FracturedRead,
-    HalfCommit, IntermediateRead, LongFork, LostUpdate, LostWrite, ReadSkew, StaleRead,
-    StaleSnapshot, UnknownVersion, UnrepeatableRead, UnseenOwnWrite, WrongStream,
+    AbortedRead, AbortedWrite, CircularFlow, DirtyWrite, DuplicateWrite, ForeignValue,
+    FracturedRead, IntermediateRead, LongFork, LostUpdate, LostWrite, PartialCommit, ReadSkew,
+    StaleRead, StaleSnapshot, UnknownVersion, UnrepeatableRead, UnseenOwnWrite, WrongStream,
 };
 use crate::CommitOutcome::{Aborted, Unknown};
 use crate::Recency::{Any, Newest, Session};
@@ -15,7 +15,12 @@ fn lists([one, other]: [&[i64]; 2]) -> Lists {
 }
 
 /// Asserts which anomalies a history has, given the final lists of keys 1 and 2.
-fn story(what: &str, history: &[ObservedTransaction], end: [&[i64]; 2], wanted: &[AnomalyKind]) {
+fn assert_anomalies(
+    what: &str,
+    history: &[ObservedTransaction],
+    end: [&[i64]; 2],
+    wanted: &[AnomalyKind],
+) {
     let found = anomalies(history, &lists(end), &[]);
     let kinds: Vec<AnomalyKind> = found.iter().map(|anomaly| anomaly.kind).collect();
     assert_eq!(kinds, wanted, "{what}: {found:?}");
@@ -23,8 +28,8 @@ fn story(what: &str, history: &[ObservedTransaction], end: [&[i64]; 2], wanted: 
 
 #[test]
 fn valid_histories_pass() {
-    story("nothing happened", &[], [&[], &[]], &[]);
-    story(
+    assert_anomalies("nothing happened", &[], [&[], &[]], &[]);
+    assert_anomalies(
         "serial transactions see earlier and own writes",
         &[
             transaction(&[see(1, &[]), append(1, 10), see(1, &[10]), append(1, 11)]),
@@ -33,7 +38,7 @@ fn valid_histories_pass() {
         [&[10, 11, 12], &[]],
         &[],
     );
-    story(
+    assert_anomalies(
         "write skew: each writes what the other has only read",
         &[
             transaction(&[see(1, &[]), see(2, &[]), append(1, 10)]),
@@ -42,7 +47,7 @@ fn valid_histories_pass() {
         [&[10], &[20]],
         &[],
     );
-    story(
+    assert_anomalies(
         "one of two unknown commits took effect",
         &[
             with_outcome(Unknown, &[append(1, 10), append(2, 20)]),
@@ -52,7 +57,7 @@ fn valid_histories_pass() {
         [&[11], &[21]],
         &[],
     );
-    story(
+    assert_anomalies(
         "an aborted transaction read a valid state and wrote nothing",
         &[
             transaction(&[append(1, 10), append(2, 20)]),
@@ -71,13 +76,13 @@ fn stale_reads_pass_when_allowed() {
         // The read begins exactly when the write is acknowledged.
         (at(0, Any, &[append(1, 10)]), at(1, Newest, &[see(1, &[])])),
     ] {
-        story("an old state", &[written, read], [&[10], &[]], &[]);
+        assert_anomalies("an old state", &[written, read], [&[10], &[]], &[]);
     }
 }
 
 #[test]
 fn cycles_are_found_and_classified() {
-    story(
+    assert_anomalies(
         "transactions overwrote each other",
         &[
             transaction(&[append(1, 10), append(2, 20)]),
@@ -86,13 +91,13 @@ fn cycles_are_found_and_classified() {
         [&[10, 11], &[21, 20]],
         &[DirtyWrite],
     );
-    story(
+    assert_anomalies(
         "an intermediate version was read",
         &[transaction(&[append(1, 10), append(1, 11)]), transaction(&[see(1, &[10])])],
         [&[10, 11], &[]],
         &[IntermediateRead],
     );
-    story(
+    assert_anomalies(
         "each saw the other's write",
         &[
             transaction(&[append(1, 10), see(2, &[20])]),
@@ -101,25 +106,25 @@ fn cycles_are_found_and_classified() {
         [&[10], &[20]],
         &[CircularFlow],
     );
-    story(
+    assert_anomalies(
         "a transaction read its own future write",
         &[transaction(&[see(1, &[10]), append(1, 10)])],
         [&[10], &[]],
         &[CircularFlow],
     );
-    story(
+    assert_anomalies(
         "both read the same version and wrote",
         &[transaction(&[see(1, &[]), append(1, 10)]), transaction(&[see(1, &[]), append(1, 11)])],
         [&[10, 11], &[]],
         &[LostUpdate],
     );
-    story(
+    assert_anomalies(
         "one write of a transaction was seen, the other was not",
         &[transaction(&[append(1, 10), append(2, 20)]), transaction(&[see(1, &[10]), see(2, &[])])],
         [&[10], &[20]],
         &[FracturedRead],
     );
-    story(
+    assert_anomalies(
         "a write was seen without the write it depends on",
         &[
             transaction(&[append(1, 10)]),
@@ -129,7 +134,7 @@ fn cycles_are_found_and_classified() {
         [&[10], &[20]],
         &[ReadSkew],
     );
-    story(
+    assert_anomalies(
         "two readers saw two writes in different orders",
         &[
             transaction(&[append(1, 10)]),
@@ -144,13 +149,13 @@ fn cycles_are_found_and_classified() {
 
 #[test]
 fn recency_violations_are_detected() {
-    story(
+    assert_anomalies(
         "a session does not see its own write",
         &[at(0, Session(1), &[append(1, 10)]), at(2, Session(1), &[see(1, &[])])],
         [&[10], &[]],
         &[StaleRead],
     );
-    story(
+    assert_anomalies(
         "a session goes back in time",
         &[
             transaction(&[append(1, 10)]),
@@ -160,13 +165,13 @@ fn recency_violations_are_detected() {
         [&[10], &[]],
         &[StaleRead],
     );
-    story(
+    assert_anomalies(
         "a read of the newest state misses an acknowledged write",
         &[at(0, Any, &[append(1, 10)]), at(2, Newest, &[see(1, &[])])],
         [&[10], &[]],
         &[StaleSnapshot],
     );
-    story(
+    assert_anomalies(
         "a writer's snapshot misses an acknowledged write",
         &[
             at(0, Any, &[append(1, 10)]),
@@ -176,7 +181,7 @@ fn recency_violations_are_detected() {
         [&[10], &[20, 21]],
         &[StaleSnapshot],
     );
-    story(
+    assert_anomalies(
         "a write is ordered before an earlier acknowledged write",
         &[at(0, Any, &[append(1, 10)]), at(2, Any, &[append(1, 11)])],
         [&[11, 10], &[]],
@@ -187,14 +192,19 @@ fn recency_violations_are_detected() {
 #[test]
 fn final_list_anomalies_are_detected() {
     let written = [transaction(&[append(1, 10)])];
-    story("a write is lost", &written, [&[], &[]], &[LostWrite]);
-    story("a write was applied twice", &written, [&[10, 10], &[]], &[DoubledWrite]);
-    story("a value was never written", &written, [&[10, 11], &[]], &[ForeignValue]);
-    story("a value is in the wrong list", &written, [&[], &[10]], &[ForeignValue, LostWrite]);
+    assert_anomalies("a write is lost", &written, [&[], &[]], &[LostWrite]);
+    assert_anomalies("a write was applied twice", &written, [&[10, 10], &[]], &[DuplicateWrite]);
+    assert_anomalies("a value was never written", &written, [&[10, 11], &[]], &[ForeignValue]);
+    assert_anomalies(
+        "a value is in the wrong list",
+        &written,
+        [&[], &[10]],
+        &[ForeignValue, LostWrite],
+    );
     let aborted = [with_outcome(Aborted, &[append(1, 10)])];
-    story("an aborted write took effect", &aborted, [&[10], &[]], &[AbortedWrite]);
+    assert_anomalies("an aborted write took effect", &aborted, [&[10], &[]], &[AbortedWrite]);
     let in_both = [with_outcome(Unknown, &[append(1, 10), append(2, 20)])];
-    story("part of a transaction took effect", &in_both, [&[10], &[]], &[HalfCommit]);
+    assert_anomalies("part of a transaction took effect", &in_both, [&[10], &[]], &[PartialCommit]);
 }
 
 #[test]
@@ -210,21 +220,21 @@ fn invalid_reads_are_detected() {
     for outcome in [Aborted, Unknown] {
         let gone = with_outcome(outcome, &[append(1, 10)]);
         let history = [gone, transaction(&[see(1, &[10])])];
-        story("an uncommitted write was read", &history, [&[], &[]], &[AbortedRead]);
+        assert_anomalies("an uncommitted write was read", &history, [&[], &[]], &[AbortedRead]);
     }
-    story(
+    assert_anomalies(
         "a transaction misses its own write",
         &[transaction(&[append(1, 10), see(1, &[])])],
         [&[10], &[]],
         &[UnseenOwnWrite],
     );
-    story(
+    assert_anomalies(
         "a transaction sees a concurrent write",
         &[transaction(&[append(1, 10)]), transaction(&[see(1, &[]), see(1, &[10])])],
         [&[10], &[]],
         &[UnrepeatableRead],
     );
-    story(
+    assert_anomalies(
         "the version never existed",
         &[transaction(&[append(1, 10), append(1, 11)]), transaction(&[see(1, &[11])])],
         [&[10, 11], &[]],
@@ -234,14 +244,14 @@ fn invalid_reads_are_detected() {
 
 /// Returns the anomalies of a stream with these values, in a history of three dependent
 /// transactions and one that never committed.
-fn wrong_with(told: &[i64]) -> Vec<String> {
+fn stream_anomalies(reported: &[i64]) -> Vec<String> {
     let history = [
         transaction(&[append(1, 10), append(2, 20)]),
         transaction(&[see(2, &[20]), append(1, 11)]),
         transaction(&[see(1, &[10, 11]), append(2, 21)]),
         with_outcome(Unknown, &[append(2, 22)]),
     ];
-    let stream = ObservedStream { name: "the stream", told: told.to_vec() };
+    let stream = ObservedStream { name: "the stream", reported: reported.to_vec() };
     let found = anomalies(&history, &lists([&[10, 11], &[20, 21]]), &[stream]);
     assert!(found.iter().all(|anomaly| anomaly.kind == WrongStream), "{found:?}");
     found.into_iter().map(|anomaly| anomaly.what).collect()
@@ -249,22 +259,25 @@ fn wrong_with(told: &[i64]) -> Vec<String> {
 
 #[test]
 fn stream_must_report_commits_once_in_order() {
-    assert_eq!(wrong_with(&[10, 20, 11, 21]), [""; 0]);
-    for (told, wanted) in [
+    assert_eq!(stream_anomalies(&[10, 20, 11, 21]), [""; 0]);
+    for (reported, wanted) in [
         (&[10, 20, 11][..], "the stream missed 21 of T2"),
         (&[], "the stream missed 10 of T0"),
-        (&[10, 20, 11, 11, 21], "the stream reported 11, for the second time, after 3 other values"),
         (
-            &[10, 11, 20, 21],
-            "the stream reported 10, without the rest of its transaction, after 0",
+            &[10, 20, 11, 11, 21],
+            "the stream reported 11, for the second time, after 3 other values",
         ),
-        (&[10, 20, 21, 22], "the stream reported 22, which was never committed, after 3 other values"),
+        (&[10, 11, 20, 21], "the stream reported 10, without the rest of its transaction, after 0"),
+        (
+            &[10, 20, 21, 22],
+            "the stream reported 22, which was never committed, after 3 other values",
+        ),
         (&[10, 20, 9], "the stream reported 9, which no transaction wrote, after 2 other values"),
         (&[11], "the stream reported 11, skipping an earlier value, after 0 other values"),
         (&[10, 20, 21, 11], "a change stream reported T2 before T1"),
     ] {
-        let found = wrong_with(told);
-        assert!(found.len() == 1 && found[0].contains(wanted), "{told:?}: {found:?}");
+        let found = stream_anomalies(reported);
+        assert!(found.len() == 1 && found[0].contains(wanted), "{reported:?}: {found:?}");
     }
 }
 
@@ -277,16 +290,18 @@ fn anomaly_report_lists_transactions_by_start() {
         transaction(&[see(7, &long), append(7, 12)]),
         at(0, Any, &writes),
     ];
-    for (place, transaction) in history.iter_mut().enumerate().take(2) {
-        (transaction.client, transaction.begun) = (4, 30 - place as u64);
+    for (index, transaction) in history.iter_mut().enumerate().take(2) {
+        (transaction.client, transaction.begun) = (4, 30 - index as u64);
     }
     let end = Lists::from([(7, (0..10).chain([11, 12]).collect())]);
     let found = anomalies(&history, &end, &[]);
-    let stories: Vec<String> =
-        found.iter().map(|anomaly| anomaly.story(&history, |time| format!("{time} s"))).collect();
+    let reports: Vec<String> = found
+        .iter()
+        .map(|anomaly| anomaly.describe(&history, |time| format!("{time} s")))
+        .collect();
     let wanted = "\
 lost update (G-single): T0 wrote to 7 before T1; T1 did not see what T0 wrote to 7
   T1 client 4 29 s .. 100 s committed: see [2 others, 2 3 4 5 6 7 8 9] in 7, append 12 to 7
   T0 client 4 30 s .. 100 s committed: see [2 others, 2 3 4 5 6 7 8 9] in 7, append 11 to 7";
-    assert_eq!(stories, [wanted]);
+    assert_eq!(reports, [wanted]);
 }

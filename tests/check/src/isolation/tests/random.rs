@@ -24,9 +24,9 @@ fn any_tiny_plan() -> impl Strategy<Value = TinyPlan> {
 fn tiny_history(plans: &[TinyPlan]) -> (Vec<ObservedTransaction>, Lists) {
     let value = |writer: usize, step: usize| i64::try_from(writer * 10 + step).expect("few");
     let mut end = Lists::new();
-    for (key, place) in (0..KEYS).zip(0..) {
+    for (key, index) in (0..KEYS).zip(0..) {
         let mut order: Vec<usize> = (0..plans.len()).collect();
-        order.sort_by_key(|writer| plans[*writer].1[place]);
+        order.sort_by_key(|writer| plans[*writer].1[index]);
         let list = order.into_iter().flat_map(|writer| {
             let steps = plans[writer].0.iter().enumerate();
             let own = steps.filter(move |(_, (of, seen))| *of == key && seen.is_none());
@@ -93,17 +93,17 @@ impl Store {
         if self.transactions.iter().all(|(_, has_committed)| *has_committed) {
             return self.lists == *end;
         }
-        self.transactions.iter().enumerate().any(|(place, known)| {
+        self.transactions.iter().enumerate().any(|(index, known)| {
             let mut next = self.clone();
             let is_possible = match known {
                 (_, true) => false,
                 (None, _) => {
-                    next.transactions[place].0 = Some(self.lists.clone());
-                    self.explains(&history[place])
+                    next.transactions[index].0 = Some(self.lists.clone());
+                    self.explains(&history[index])
                 }
                 (Some(snapshot), _) => {
-                    next.transactions[place].1 = true;
-                    next.commit(&history[place], snapshot)
+                    next.transactions[index].1 = true;
+                    next.commit(&history[index], snapshot)
                 }
             };
             is_possible && next.leads_to(history, end)
@@ -128,30 +128,31 @@ proptest! {
 
 /// A transaction's actions; its delays until start, snapshot, commit and reply; and whether the
 /// reply arrives.
-type TruePlan = (Vec<(i64, bool)>, (u64, u64, u64, u64), bool);
+type SimulatedPlan = (Vec<(i64, bool)>, (u64, u64, u64, u64), bool);
 
 /// Maximum number of appends by one transaction to one list.
 const OWN_MAX: usize = 4;
 
-fn any_true_plan() -> impl Strategy<Value = TruePlan> {
+fn any_simulated_plan() -> impl Strategy<Value = SimulatedPlan> {
     let action = (0..KEYS, prop::bool::weighted(0.3));
     let waits = (0..9u64, 0..9u64, 0..9u64, 0..9u64);
     (prop::collection::vec(action, 1..=OWN_MAX), waits, prop::bool::weighted(0.9))
 }
 
 /// A simulated event: its time, its transaction, and whether it is the commit.
-type TrueMoment = (u64, usize, bool);
+type SimulatedEvent = (u64, usize, bool);
 
 /// Simulates concurrent client sessions on the reference store.
-fn true_run(clients: &[Vec<TruePlan>]) -> (Vec<ObservedTransaction>, Lists, ObservedStream) {
-    let (mut history, mut plans, mut moments) = (Vec::new(), Vec::new(), Vec::<TrueMoment>::new());
+fn simulate(clients: &[Vec<SimulatedPlan>]) -> (Vec<ObservedTransaction>, Lists, ObservedStream) {
+    let (mut history, mut plans, mut events) =
+        (Vec::new(), Vec::new(), Vec::<SimulatedEvent>::new());
     for (client, own) in (0..).zip(clients) {
         let mut now = 0_u64;
         for (actions, (pause, until_snapshot, until_commit, until_answer), _) in own {
             let begun = now + pause;
             let snapshot = begun + until_snapshot;
             let commit = snapshot + until_commit;
-            moments.extend([(snapshot, history.len(), false), (commit, history.len(), true)]);
+            events.extend([(snapshot, history.len(), false), (commit, history.len(), true)]);
             now = commit + until_answer;
             let recency = Recency::Session(client);
             history.push(ObservedTransaction {
@@ -169,15 +170,15 @@ fn true_run(clients: &[Vec<TruePlan>]) -> (Vec<ObservedTransaction>, Lists, Obse
         clients.iter().flatten().map(|(_, _, answered)| *answered).collect();
     let transactions = vec![(None, false); history.len()];
     let mut store = Store { lists: Lists::new(), transactions };
-    let mut stream = ObservedStream { name: "the stream", told: Vec::new() };
+    let mut stream = ObservedStream { name: "the stream", reported: Vec::new() };
     let mut next_value = 0;
-    moments.sort_unstable();
-    for (_, place, is_commit) in moments {
-        let transaction = &mut history[place];
+    events.sort_unstable();
+    for (_, index, is_commit) in events {
+        let transaction = &mut history[index];
         if !is_commit {
             let mut lists = store.lists.clone();
-            store.transactions[place].0 = Some(lists.clone());
-            for (key, writes) in plans[place] {
+            store.transactions[index].0 = Some(lists.clone());
+            for (key, writes) in plans[index] {
                 let list = lists.entry(*key).or_default();
                 transaction.actions.push(if *writes {
                     next_value += 1;
@@ -189,12 +190,12 @@ fn true_run(clients: &[Vec<TruePlan>]) -> (Vec<ObservedTransaction>, Lists, Obse
             }
             continue;
         }
-        let snapshot = store.transactions[place].0.take().unwrap_or_default();
+        let snapshot = store.transactions[index].0.take().unwrap_or_default();
         let has_committed = store.commit(transaction, &snapshot);
         if has_committed {
-            stream.told.extend(transaction.appended().map(|(_, value)| value));
+            stream.reported.extend(transaction.appended().map(|(_, value)| value));
         }
-        transaction.outcome = match (is_answered[place], has_committed) {
+        transaction.outcome = match (is_answered[index], has_committed) {
             (false, _) => CommitOutcome::Unknown,
             (true, true) => CommitOutcome::Committed,
             (true, false) => CommitOutcome::Aborted,
@@ -208,19 +209,19 @@ proptest! {
 
     #[test]
     fn correct_store_history_passes(
-        clients in prop::collection::vec(prop::collection::vec(any_true_plan(), 20..60), 1..6),
+        clients in prop::collection::vec(prop::collection::vec(any_simulated_plan(), 20..60), 1..6),
     ) {
-        let (history, end, stream) = true_run(&clients);
+        let (history, end, stream) = simulate(&clients);
         let found = anomalies(&history, &end, &[stream]);
         prop_assert!(found.is_empty(), "{:?}", found);
     }
 
     #[test]
     fn corrupted_read_is_detected(
-        clients in prop::collection::vec(prop::collection::vec(any_true_plan(), 20..60), 1..6),
+        clients in prop::collection::vec(prop::collection::vec(any_simulated_plan(), 20..60), 1..6),
         which in any::<prop::sample::Index>(),
     ) {
-        let (mut history, end, stream) = true_run(&clients);
+        let (mut history, end, stream) = simulate(&clients);
         let mut reads: Vec<&mut Vec<i64>> = history
             .iter_mut()
             .flat_map(|transaction| &mut transaction.actions)

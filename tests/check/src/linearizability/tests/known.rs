@@ -8,7 +8,7 @@ use crate::{
 type History = Vec<ObservedOperation<RegisterAction>>;
 
 fn op(called: u64, returned: u64, action: RegisterAction) -> ObservedOperation<RegisterAction> {
-    ObservedOperation::answered(0, called, returned, action)
+    ObservedOperation::completed(0, called, returned, action)
 }
 
 fn lost(called: u64, action: RegisterAction) -> ObservedOperation<RegisterAction> {
@@ -131,7 +131,11 @@ fn violations_report_offending_operation() {
     let bad: &[(&str, History, usize)] = &[
         ("a stale read", vec![op(0, 1, Write(1)), op(2, 3, Write(2)), op(4, 5, Read(Some(1)))], 2),
         ("a lost write", vec![op(0, 1, Write(1)), op(2, 3, Read(None))], 1),
-        ("a read of a value that was never written", vec![op(0, 1, Write(1)), op(2, 3, Read(Some(7)))], 1),
+        (
+            "a read of a value that was never written",
+            vec![op(0, 1, Write(1)), op(2, 3, Read(Some(7)))],
+            1,
+        ),
         ("a read of a future write", vec![op(0, 1, Read(Some(1))), op(2, 3, Write(1))], 0),
         (
             "a write applied twice",
@@ -179,7 +183,11 @@ fn violations_report_offending_operation() {
             vec![op(0, 1, Write(1)), op(2, 3, swap(1, 2, false))],
             1,
         ),
-        ("a swap succeeds on a mismatched value", vec![op(0, 1, Write(1)), op(2, 3, swap(5, 6, true))], 1),
+        (
+            "a swap succeeds on a mismatched value",
+            vec![op(0, 1, Write(1)), op(2, 3, swap(5, 6, true))],
+            1,
+        ),
         (
             "a failed swap changed the value",
             vec![op(0, 1, Write(5)), op(2, 3, swap(1, 2, false)), op(4, 5, Read(Some(2)))],
@@ -255,7 +263,7 @@ fn search_over_limit_is_undecided() {
     let writes = (0..20).map(|value| op(0, 100, Write(value)));
     let history: History = writes.chain([op(200, 201, Read(Some(77)))]).collect();
     assert_eq!(
-        check(&Register, &history, SearchLimits { situations: 100 }),
+        check(&Register, &history, SearchLimits { configurations: 100 }),
         SearchVerdict::Undecided
     );
 }

@@ -7,7 +7,7 @@ use crate::{
 use proptest::prelude::*;
 
 /// Brute-force oracle: tries every order and every subset of the operations with unknown outcome.
-fn explained_by_trying_everything(history: &[ObservedOperation<RegisterAction>]) -> bool {
+fn is_linearizable_brute_force(history: &[ObservedOperation<RegisterAction>]) -> bool {
     fn from(
         history: &[ObservedOperation<RegisterAction>],
         done: &mut Vec<bool>,
@@ -73,14 +73,14 @@ fn any_operation() -> impl Strategy<Value = ObservedOperation<RegisterAction>> {
             }
             // A read without a response carries no information, so reads always complete.
             (true, action @ Write(_)) => ObservedOperation::unknown(0, called, action),
-            (_, action) => ObservedOperation::answered(0, called, called + length, action),
+            (_, action) => ObservedOperation::completed(0, called, called + length, action),
         },
     )
 }
 
 /// The kind of operation that a client requests.
 #[derive(Clone, Debug)]
-enum Asked {
+enum RequestKind {
     Read,
     Write,
     Swap,
@@ -88,39 +88,38 @@ enum Asked {
 
 /// A planned operation: its kind, the delays until call, effect and response, and whether the
 /// outcome is unknown.
-type Plan = (Asked, u64, u64, u64, bool);
+type Plan = (RequestKind, u64, u64, u64, bool);
 
 fn any_plan() -> impl Strategy<Value = Plan> {
-    let asked =
-        prop_oneof![3 => Just(Asked::Read), 2 => Just(Asked::Write), 2 => Just(Asked::Swap)];
-    (asked, 0..4u64, 0..6u64, 0..6u64, prop::bool::weighted(0.04))
+    let kind = prop_oneof![3 => Just(RequestKind::Read), 2 => Just(RequestKind::Write), 2 => Just(RequestKind::Swap)];
+    (kind, 0..4u64, 0..6u64, 0..6u64, prop::bool::weighted(0.04))
 }
 
 /// Builds a valid history by running the clients' plans against a correct register.
-fn true_history(clients: &[Vec<Plan>]) -> Vec<ObservedOperation<RegisterAction>> {
+fn valid_history(clients: &[Vec<Plan>]) -> Vec<ObservedOperation<RegisterAction>> {
     let mut effects = Vec::new();
     for (client, plans) in clients.iter().enumerate() {
         let mut now = 0;
-        for (asked, before, until, after, unknown) in plans {
+        for (kind, before, until, after, unknown) in plans {
             let called = now + before;
             let effective = called + until;
             now = effective + after + 1;
-            effects.push((effective, client, called, now - 1, asked, *unknown));
+            effects.push((effective, client, called, now - 1, kind, *unknown));
         }
     }
     effects.sort_by_key(|(effective, client, ..)| (*effective, *client));
     let (mut state, mut next_value) = (None, 0);
     let mut history = Vec::new();
-    for (_, client, called, returned, asked, unknown) in effects {
+    for (_, client, called, returned, kind, unknown) in effects {
         let client = u32::try_from(client).expect("few clients");
         next_value += 1;
-        let action = match asked {
-            Asked::Read => Read(state),
-            Asked::Write => {
+        let action = match kind {
+            RequestKind::Read => Read(state),
+            RequestKind::Write => {
                 state = Some(next_value);
                 Write(next_value)
             }
-            Asked::Swap => {
+            RequestKind::Swap => {
                 // Alternate between a recent and a stale expected value.
                 let from = next_value - 1 - next_value % 2;
                 let swapped = state == Some(from);
@@ -132,7 +131,7 @@ fn true_history(clients: &[Vec<Plan>]) -> Vec<ObservedOperation<RegisterAction>>
         };
         history.push(match (unknown, &action) {
             (true, Write(_) | Swap { .. }) => ObservedOperation::unknown(client, called, action),
-            _ => ObservedOperation::answered(client, called, returned, action),
+            _ => ObservedOperation::completed(client, called, returned, action),
         });
     }
     history
@@ -145,7 +144,7 @@ proptest! {
     fn search_agrees_with_brute_force(
         history in prop::collection::vec(any_operation(), 0..7),
     ) {
-        let wanted = explained_by_trying_everything(&history);
+        let wanted = is_linearizable_brute_force(&history);
         let found = check(&Register, &history, SearchLimits::default());
         prop_assert_eq!(found == SearchVerdict::Linearizable, wanted, "{:?}", found);
         prop_assert_ne!(found, SearchVerdict::Undecided);
@@ -159,7 +158,7 @@ proptest! {
     fn correct_register_history_is_linearizable(
         clients in prop::collection::vec(prop::collection::vec(any_plan(), 60..120), 1..7),
     ) {
-        let history = true_history(&clients);
+        let history = valid_history(&clients);
         prop_assert_eq!(check(&Register, &history, SearchLimits::default()), SearchVerdict::Linearizable);
     }
 
@@ -168,7 +167,7 @@ proptest! {
         clients in prop::collection::vec(prop::collection::vec(any_plan(), 40..80), 1..7),
         which in any::<prop::sample::Index>(),
     ) {
-        let mut history = true_history(&clients);
+        let mut history = valid_history(&clients);
         let reads: Vec<usize> = (0..history.len())
             .filter(|position| matches!(history[*position].action, Read(_)))
             .collect();

@@ -9,7 +9,7 @@ use quire_bson::{Bson, Document, doc};
 pub const OTHER_COLLECTIONS: &[&str] = &["f", "g", "none"];
 
 /// Output paths for join results, chosen so that later stages read them.
-const PLACES: &[&str] = &["c", "a", "b", "a.b", "x.y"];
+const OUTPUT_PATHS: &[&str] = &["c", "a", "b", "a.b", "x.y"];
 
 /// Picks a non-empty field path.
 fn path(choices: &mut Choices<'_>) -> &'static str {
@@ -17,7 +17,8 @@ fn path(choices: &mut Choices<'_>) -> &'static str {
 }
 
 pub(super) fn lookup(stages: StageChoices<'_>, choices: &mut Choices<'_>) -> Document {
-    let mut lookup = doc! { "from": choices.pick(OTHER_COLLECTIONS), "as": choices.pick(PLACES) };
+    let mut lookup =
+        doc! { "from": choices.pick(OTHER_COLLECTIONS), "as": choices.pick(OUTPUT_PATHS) };
     let form = choices.below(4);
     if form != 3 {
         lookup.insert("localField", path(choices));
@@ -25,7 +26,7 @@ pub(super) fn lookup(stages: StageChoices<'_>, choices: &mut Choices<'_>) -> Doc
     }
     if form >= 2 {
         lookup.insert("let", doc! { "x": computed(choices) });
-        let mut inner = stages.below().list(choices);
+        let mut inner = stages.nested().list(choices);
         if let (Bson::Array(inner), true) = (&mut inner, choices.one_in(2)) {
             let equal = doc! { "$eq": [format!("${}", path(choices)), "$$x"] };
             inner.insert(0, doc! { "$match": { "$expr": equal } }.into());
@@ -41,13 +42,13 @@ pub(super) fn graph_lookup(choices: &mut Choices<'_>) -> Document {
         "startWith": computed(choices),
         "connectFromField": path(choices),
         "connectToField": path(choices),
-        "as": choices.pick(PLACES),
+        "as": choices.pick(OUTPUT_PATHS),
     };
     if choices.one_in(3) {
         lookup.insert("maxDepth", choices.below(3) as i32);
     }
     if choices.one_in(3) {
-        lookup.insert("depthField", choices.pick(PLACES));
+        lookup.insert("depthField", choices.pick(OUTPUT_PATHS));
     }
     if choices.one_in(3) {
         lookup.insert("restrictSearchWithMatch", filter(choices, 1));
@@ -63,11 +64,11 @@ pub(super) fn union_with(stages: StageChoices<'_>, choices: &mut Choices<'_>) ->
             let documents = vec![doc! { "_id": 9, "a": computed(choices) }];
             doc! { "pipeline": [{ "$documents": documents }] }.into()
         }
-        _ => doc! { "coll": from, "pipeline": stages.below().list(choices) }.into(),
+        _ => doc! { "coll": from, "pipeline": stages.nested().list(choices) }.into(),
     }
 }
 
 pub(super) fn facet(stages: StageChoices<'_>, choices: &mut Choices<'_>) -> Document {
     let pipelines = ["a", "b", "c"].into_iter().take(1 + choices.below(3));
-    pipelines.map(|name| (name.to_owned(), stages.below().list(choices))).collect()
+    pipelines.map(|name| (name.to_owned(), stages.nested().list(choices))).collect()
 }

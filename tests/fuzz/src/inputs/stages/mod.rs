@@ -30,7 +30,7 @@ struct StageChoices<'n> {
 
 impl StageChoices<'_> {
     /// Returns the choices for a subpipeline.
-    fn below(self) -> Self {
+    fn nested(self) -> Self {
         StageChoices { depth: self.depth.saturating_sub(1), ..self }
     }
 
@@ -72,7 +72,7 @@ pub fn sort(choices: &mut Choices<'_>) -> Document {
 fn operand(stage: &str, choices: &mut Choices<'_>) -> Bson {
     match stage {
         "$match" if choices.one_in(4) => filter(choices, 2).into(),
-        "$match" => question(choices).into(),
+        "$match" => selective_filter(choices).into(),
         "$addFields" | "$set" => fields(choices, false).into(),
         "$project" => fields(choices, true).into(),
         "$unset" => choices.pick(PATHS).into(),
@@ -103,7 +103,7 @@ fn operand(stage: &str, choices: &mut Choices<'_>) -> Bson {
 
 /// Generates a filter that matches some but not all documents, including those produced by earlier
 /// stages.
-fn question(choices: &mut Choices<'_>) -> Document {
+fn selective_filter(choices: &mut Choices<'_>) -> Document {
     const FIELDS: &[&str] = &["a", "b", "c", "_id", "a.b", "_id.a", "c.a", "c._id", "x", "x.y.a"];
     let conditions = (0..1 + choices.below(3)).map(|_| {
         let number = choices.below(4) as i32 - 1;

@@ -12,7 +12,7 @@ static FUNCTIONS: LazyLock<Vec<&str>> =
 const UNITS: &[&str] = &["millisecond", "day", "week", "month"];
 
 /// Generates a sort, usually on a single field as most window functions require.
-fn one_field(choices: &mut Choices<'_>) -> Document {
+fn sort_by(choices: &mut Choices<'_>) -> Document {
     match choices.one_in(4) {
         true => sort(choices),
         false => doc! { choices.pick(&["a", "b", "_id", "a.b"]): 1 },
@@ -25,7 +25,7 @@ pub(super) fn windows(choices: &mut Choices<'_>) -> Document {
         stage.insert("partitionBy", computed(choices));
     }
     if !choices.one_in(8) {
-        stage.insert("sortBy", one_field(choices));
+        stage.insert("sortBy", sort_by(choices));
     }
     let output = ["x", "a", "y.z"].into_iter().take(1 + choices.below(3));
     let output: Document =
@@ -48,7 +48,7 @@ fn window_function(choices: &mut Choices<'_>) -> Document {
     let mut function = doc! { name: operand };
     if choices.one_in(2) {
         let kind = choices.pick(&["documents", "range"]);
-        let mut window = doc! { kind: [edge(choices), edge(choices)] };
+        let mut window = doc! { kind: [window_bound(choices), window_bound(choices)] };
         if choices.one_in(8) {
             window.insert("unit", choices.pick(UNITS));
         }
@@ -57,7 +57,7 @@ fn window_function(choices: &mut Choices<'_>) -> Document {
     function
 }
 
-fn edge(choices: &mut Choices<'_>) -> Bson {
+fn window_bound(choices: &mut Choices<'_>) -> Bson {
     match choices.below(4) {
         0 => "unbounded".into(),
         1 => "current".into(),
@@ -66,7 +66,7 @@ fn edge(choices: &mut Choices<'_>) -> Bson {
 }
 
 pub(super) fn fill(choices: &mut Choices<'_>) -> Document {
-    let mut stage = doc! { "sortBy": one_field(choices) };
+    let mut stage = doc! { "sortBy": sort_by(choices) };
     match choices.below(3) {
         0 => {}
         1 => drop(stage.insert("partitionByFields", vec![choices.pick(&["b", "a.b"])])),

@@ -1,15 +1,15 @@
 //! Tests of change streams from the client's perspective. A single-node replica set uses the same
 //! log as a larger one.
 
-mod catching_up;
-mod endings;
+mod catch_up;
 mod images;
+mod invalidation;
 mod large_transactions;
 mod transactions;
 
 use quire_bson::{Bson, DateTime, Document, Timestamp, doc};
 use quire_execution::wait::{Signal, race};
-use quire_replset::set::Advertised;
+use quire_replset::set::AdvertisedAddress;
 use quire_rig::{Rig, block_on};
 
 /// An open change stream, read the way a driver reads it.
@@ -52,7 +52,7 @@ impl<'a> Watcher<'a> {
         }
     }
 
-    fn ask(&self, size: i32, millis: i32) -> Document {
+    fn get_more(&self, size: i32, millis: i32) -> Document {
         doc! {
             "getMore": self.id, "collection": &self.collection, "batchSize": size,
             "maxTimeMS": millis,
@@ -62,7 +62,7 @@ impl<'a> Watcher<'a> {
     /// Fetches the next batch.
     #[track_caller]
     fn next(&mut self, size: i32) -> Vec<Document> {
-        let reply = self.rig.ok(self.database, self.ask(size, 1));
+        let reply = self.rig.ok(self.database, self.get_more(size, 1));
         let cursor = reply.get_document("cursor").unwrap();
         self.id = cursor.get_i64("id").unwrap();
         self.token = cursor.get_document("postBatchResumeToken").unwrap().clone();
@@ -125,7 +125,7 @@ fn plain(events: &[Document]) -> Vec<Document> {
 fn standalone_rejects_change_streams() {
     for on in [Bson::from("c"), 1.into()] {
         let watch = doc! {"aggregate": on, "pipeline": [{"$changeStream": {}}], "cursor": {}};
-        let refused = Rig::new().refused("db", watch);
+        let refused = Rig::new().rejected("db", watch);
         let says = "The $changeStream stage is only supported on replica sets";
         assert_eq!(refused, (40573, says.to_owned()));
     }
@@ -133,7 +133,7 @@ fn standalone_rejects_change_streams() {
 
 #[test]
 fn changes_are_reported_once_in_order() {
-    for rig in [Rig::primary(), Rig::lone(Advertised::Nowhere)] {
+    for rig in [Rig::primary(), Rig::single_node(AdvertisedAddress::Nowhere)] {
         insert(&rig, "c", [0]);
         let mut watcher = Watcher::open(&rig, "c", doc! {});
         assert!(watcher.first.is_empty(), "earlier changes are not reported");
@@ -146,7 +146,7 @@ fn changes_are_reported_once_in_order() {
         update(&rig, 1, stages.map(Bson::from).to_vec());
         update(&rig, 1, doc! {"x": 1});
         delete(&rig, 1);
-        let told = watcher.all();
+        let received = watcher.all();
         let key = doc! {"_id": 1};
         let expected = [
             doc! {
@@ -175,12 +175,15 @@ fn changes_are_reported_once_in_order() {
             },
             doc! {"operationType": "delete", "documentKey": &key},
         ];
-        assert_eq!(plain(&told), expected);
-        assert_eq!(told[0].get_document("ns").unwrap(), &doc! {"db": "db", "coll": "c"});
+        assert_eq!(plain(&received), expected);
+        assert_eq!(received[0].get_document("ns").unwrap(), &doc! {"db": "db", "coll": "c"});
         let token = |event: &Document| {
             event.get_document("_id").unwrap().get_str("_data").unwrap().to_owned()
         };
-        assert!(told.windows(2).all(|pair| token(&pair[0]) < token(&pair[1])), "resume tokens are ordered");
+        assert!(
+            received.windows(2).all(|pair| token(&pair[0]) < token(&pair[1])),
+            "resume tokens are ordered"
+        );
         assert!(watcher.all().is_empty());
     }
 }
@@ -194,12 +197,12 @@ fn stream_resumes_from_any_token() {
     insert(&rig, "other", [7]);
     let all = watcher.all();
     assert_eq!(all.len(), 6);
-    let places = [start, watcher.token.clone()].into_iter();
-    let places = places.chain(all.iter().map(|event| event.get_document("_id").unwrap().clone()));
-    for (token, behind) in places.zip([0, 6, 1, 2, 3, 4, 5, 6]) {
+    let tokens = [start, watcher.token.clone()].into_iter();
+    let tokens = tokens.chain(all.iter().map(|event| event.get_document("_id").unwrap().clone()));
+    for (token, skipped) in tokens.zip([0, 6, 1, 2, 3, 4, 5, 6]) {
         for option in ["resumeAfter", "startAfter"] {
             let mut resumed = Watcher::open(&rig, "c", doc! {option: &token});
-            assert_eq!(resumed.all(), all[behind..], "{option} {token}");
+            assert_eq!(resumed.all(), all[skipped..], "{option} {token}");
         }
     }
     let third = all[2].get_timestamp("clusterTime").unwrap();
@@ -213,13 +216,20 @@ fn batch_has_post_batch_resume_token() {
     let mut watcher = Watcher::open(&rig, "c", doc! {});
     insert(&rig, "c", 1..=3);
     let two = watcher.next(2);
-    assert_eq!(&watcher.token, two[1].get_document("_id").unwrap(), "a partial batch resumes after its last event");
+    assert_eq!(
+        &watcher.token,
+        two[1].get_document("_id").unwrap(),
+        "a partial batch resumes after its last event"
+    );
     assert_eq!(watcher.next(2).len(), 1);
     let before = watcher.token.clone();
     insert(&rig, "other", [1]);
     assert!(watcher.next(2).is_empty());
     let data = |token: &Document| token.get_str("_data").unwrap().to_owned();
-    assert!(data(&watcher.token) > data(&before), "the token of an idle stream advances with the log");
+    assert!(
+        data(&watcher.token) > data(&before),
+        "the token of an idle stream advances with the log"
+    );
 }
 
 #[test]
@@ -250,7 +260,7 @@ fn later_stages_apply_to_events() {
         Watcher::through(&rig, ("db", "c".into()), doc! {}, &[doc! {"$project": {"_id": 0}}]);
     assert!(blind.next(1).is_empty());
     insert(&rig, "c", [4]);
-    let reply = rig.run("db", blind.ask(1, 1));
+    let reply = rig.run("db", blind.get_more(1, 1));
     assert_eq!(reply.get_i32("code").unwrap(), 280);
     let labels = reply.get_array("errorLabels").unwrap();
     assert_eq!(labels, &[Bson::from("NonResumableChangeStreamError")]);
@@ -286,8 +296,9 @@ fn update_lookup_returns_current_document() {
     update(&rig, 1, doc! {"$set": {"a": 2}});
     update(&rig, 2, doc! {"$set": {"a": 1}});
     delete(&rig, 2);
-    let told = watcher.all();
-    let documents: Vec<_> = told.iter().map(|event| event.get("fullDocument").cloned()).collect();
+    let received = watcher.all();
+    let documents: Vec<_> =
+        received.iter().map(|event| event.get("fullDocument").cloned()).collect();
     let now = Some(Bson::from(doc! {"_id": 1, "a": 2}));
     assert_eq!(documents, [now.clone(), now, Some(Bson::Null), None]);
 }
@@ -303,9 +314,11 @@ fn database_and_cluster_wide_streams() {
     rig.ok("config", doc! {"insert": "c", "documents": [{"_id": 1}]});
     rig.ok("db", doc! {"drop": "c"});
     assert_eq!(database.names(), ["insert", "drop"]);
-    let told = deployment.all();
-    let from: Vec<&str> =
-        told.iter().map(|event| event.get_document("ns").unwrap().get_str("db").unwrap()).collect();
+    let received = deployment.all();
+    let from: Vec<&str> = received
+        .iter()
+        .map(|event| event.get_document("ns").unwrap().get_str("db").unwrap())
+        .collect();
     assert_eq!(from, ["db", "elsewhere", "db"]);
 }
 
@@ -319,15 +332,15 @@ fn expanded_events_report_ddl() {
     rig.ok("db", doc! {"collMod": "c", "index": {"name": "a_1", "hidden": true}});
     rig.ok("db", doc! {"dropIndexes": "c", "index": "a_1"});
     insert(&rig, "c", [1]);
-    let told = watcher.all();
-    let names: Vec<String> = told.iter().map(name).collect();
+    let received = watcher.all();
+    let names: Vec<String> = received.iter().map(name).collect();
     assert_eq!(names, ["create", "createIndexes", "modify", "dropIndexes", "insert"]);
-    let described = |n: usize| told[n].get_document("operationDescription").unwrap();
+    let described = |n: usize| received[n].get_document("operationDescription").unwrap();
     let id_index = doc! {"v": 2, "key": {"_id": 1}, "name": "_id_"};
     assert_eq!(described(0), &doc! {"capped": true, "size": 4096, "idIndex": id_index});
     assert_eq!(described(1), &doc! {"indexes": [{"v": 2, "key": {"a": 1}, "name": "a_1"}]});
     assert_eq!(described(2), &doc! {"index": {"name": "a_1", "hidden": true}});
-    assert!(told.iter().all(|event| event.get("collectionUUID").is_some()));
+    assert!(received.iter().all(|event| event.get("collectionUUID").is_some()));
     assert_eq!(others.names(), ["insert"]);
 }
 
@@ -344,14 +357,14 @@ fn modify_event_has_previous_state() {
     rig.ok("db", doc! {"collMod": "c", "index": {"name": "a_1", "hidden": true}});
     rig.ok("db", doc! {"collMod": "c", "index": {"name": "a_1", "expireAfterSeconds": 200}});
     rig.ok("db", doc! {"collMod": "v", "viewOn": "d", "pipeline": []});
-    let told = watcher.all();
-    assert_eq!(told.iter().map(name).collect::<Vec<_>>(), ["modify"; 4]);
-    let uuid = told[0].get("collectionUUID").unwrap();
+    let received = watcher.all();
+    assert_eq!(received.iter().map(name).collect::<Vec<_>>(), ["modify"; 4]);
+    let uuid = received[0].get("collectionUUID").unwrap();
     let first =
         doc! {"uuid": uuid.clone(), "validationLevel": "strict", "validationAction": "error"};
     let later = doc! {"uuid": uuid.clone(), "validationAction": "error", "validationLevel": "off"};
     let before: Vec<Option<&Bson>> =
-        told.iter().map(|event| event.get("stateBeforeChange")).collect();
+        received.iter().map(|event| event.get("stateBeforeChange")).collect();
     let expected = [
         doc! {"collectionOptions": first},
         doc! {"collectionOptions": &later, "indexOptions": {"hidden": false}},
@@ -361,14 +374,18 @@ fn modify_event_has_previous_state() {
     let [first, second, third] = &expected;
     assert_eq!(before, [Some(first), Some(second), Some(third), None], "views have no such state");
     let described: Vec<&Document> =
-        told.iter().map(|event| event.get_document("operationDescription").unwrap()).collect();
+        received.iter().map(|event| event.get_document("operationDescription").unwrap()).collect();
     let changed = [
         doc! {"validationLevel": "off"},
         doc! {"index": {"name": "a_1", "hidden": true}},
         doc! {"index": {"name": "a_1", "expireAfterSeconds": 200_i64}},
         doc! {"viewOn": "d", "pipeline": []},
     ];
-    assert_eq!(described, changed.iter().collect::<Vec<_>>(), "only the changed options are reported");
+    assert_eq!(
+        described,
+        changed.iter().collect::<Vec<_>>(),
+        "only the changed options are reported"
+    );
     assert!(others.all().is_empty());
 }
 
@@ -381,12 +398,12 @@ fn combined_coll_mod_is_one_event() {
     let hidden = doc! {"name": "a_1", "hidden": true};
     rig.ok("db", doc! {"collMod": "c", "index": &hidden, "validationLevel": "moderate"});
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1}]});
-    let told = watcher.all();
-    assert_eq!(told.iter().map(name).collect::<Vec<_>>(), ["modify", "insert"]);
-    let described = told[0].get_document("operationDescription").unwrap();
+    let received = watcher.all();
+    assert_eq!(received.iter().map(name).collect::<Vec<_>>(), ["modify", "insert"]);
+    let described = received[0].get_document("operationDescription").unwrap();
     assert_eq!(described.get_document("index").unwrap(), &hidden);
     assert_eq!(described.get_str("validationLevel").unwrap(), "moderate");
-    let before = told[0].get_document("stateBeforeChange").unwrap();
+    let before = received[0].get_document("stateBeforeChange").unwrap();
     assert_eq!(before.get_document("indexOptions").unwrap(), &doc! {"hidden": false});
 }
 
@@ -399,21 +416,21 @@ fn create_events_report_ns_type() {
         let kind = |event: &Document| event.get_str("nsType").ok().map(str::to_owned);
         watcher.all().iter().map(kind).collect()
     };
-    let told = kinds(&Rig::primary());
-    assert_eq!(told, [Some("collection".to_owned()), Some("view".to_owned())]);
+    let received = kinds(&Rig::primary());
+    assert_eq!(received, [Some("collection".to_owned()), Some("view".to_owned())]);
 }
 
 #[test]
 fn waiting_stream_wakes_on_change() {
     let rig = Rig::primary();
-    assert_eq!(heard_at_once(&rig), 1);
+    assert_eq!(events_after_wakeup(&rig), 1);
     // Repeat with the task that reads the log and wakes the affected streams.
     let follow = || rig.server.changes().follow(rig.server.groups().replicated(), &*rig.host);
     block_on(race(follow(), std::future::ready(())));
     let stop = Signal::default();
     let heard = std::thread::scope(|scope| {
         scope.spawn(|| block_on(race(follow(), stop.changed_since(0))));
-        let heard = heard_at_once(&rig);
+        let heard = events_after_wakeup(&rig);
         stop.notify();
         heard
     });
@@ -428,31 +445,31 @@ fn every_stream_receives_every_change() {
     let clients: Vec<Rig> = (0..STREAMS).map(|_| rig.connect()).collect();
     let follow = || rig.server.changes().follow(rig.server.groups().replicated(), &*rig.host);
     let stop = Signal::default();
-    let told: Vec<_> = std::thread::scope(|scope| {
+    let received: Vec<_> = std::thread::scope(|scope| {
         scope.spawn(|| block_on(race(follow(), stop.changed_since(0))));
         let streams = clients.iter().map(|client| Watcher::open(client, "c", doc! {}));
         // Open all streams before the first change.
         let streams: Vec<Watcher<'_>> = streams.collect();
-        let told = streams.into_iter().map(|mut stream| {
+        let received = streams.into_iter().map(|mut stream| {
             scope.spawn(move || {
-                let mut told = Vec::new();
-                while told.len() < CHANGES as usize {
-                    let reply = stream.rig.ok("db", stream.ask(10, 60_000));
+                let mut received = Vec::new();
+                while received.len() < CHANGES as usize {
+                    let reply = stream.rig.ok("db", stream.get_more(10, 60_000));
                     let cursor = reply.get_document("cursor").unwrap();
-                    told.extend(events(cursor.get_array("nextBatch").unwrap()));
+                    received.extend(events(cursor.get_array("nextBatch").unwrap()));
                     stream.id = cursor.get_i64("id").unwrap();
                 }
-                told.iter().map(key).collect::<Vec<i32>>()
+                received.iter().map(key).collect::<Vec<i32>>()
             })
         });
-        let told: Vec<_> = told.collect();
+        let received: Vec<_> = received.collect();
         (0..CHANGES).for_each(|id| insert(&rig, "c", [id]));
-        let told = told.into_iter().map(|thread| thread.join()).collect();
+        let received = received.into_iter().map(|thread| thread.join()).collect();
         stop.notify();
-        told
+        received
     });
-    for told in told {
-        assert_eq!(told.unwrap(), (0..CHANGES).collect::<Vec<_>>());
+    for received in received {
+        assert_eq!(received.unwrap(), (0..CHANGES).collect::<Vec<_>>());
     }
 }
 
@@ -462,7 +479,7 @@ fn key(event: &Document) -> i32 {
 }
 
 /// Returns the number of events that a blocked `getMore` receives after a concurrent insert.
-fn heard_at_once(rig: &Rig) -> usize {
+fn events_after_wakeup(rig: &Rig) -> usize {
     let watcher = Watcher::open(rig, "c", doc! {});
     let other = rig.connect();
     let reply = std::thread::scope(|scope| {
@@ -473,7 +490,7 @@ fn heard_at_once(rig: &Rig) -> usize {
             other.ok("db", doc! {"insert": "elsewhere", "documents": [{}]});
             other.ok("db", doc! {"insert": "c", "documents": [{}]});
         });
-        rig.ok("db", watcher.ask(10, 60_000))
+        rig.ok("db", watcher.get_more(10, 60_000))
     });
     let cursor = reply.get_document("cursor").unwrap();
     cursor.get_array("nextBatch").unwrap().len()
@@ -499,14 +516,14 @@ fn stream_survives_step_down() {
 
 #[test]
 fn transient_error_is_labelled_resumable() {
-    let rig = Rig::primary().for_tests();
+    let rig = Rig::primary().with_test_commands();
     let watcher = Watcher::open(&rig, "c", doc! {});
     let point = doc! {
         "configureFailPoint": "failGetMoreAfterCursorCheckout", "mode": {"times": 1},
         "data": {"errorCode": 6, "closeConnection": false},
     };
     rig.ok("admin", point);
-    let reply = rig.run("db", watcher.ask(1, 1));
+    let reply = rig.run("db", watcher.get_more(1, 1));
     let labels = reply.get_array("errorLabels").unwrap();
     assert_eq!(labels, &[Bson::from("ResumableChangeStreamError")]);
 }
@@ -553,7 +570,7 @@ fn invalid_stream_targets_are_rejected() {
         ("db", "c".into(), vec![doc! {"$changeStream": {"nonesuch": 1}}], 40415),
     ] {
         let command = doc! {"aggregate": on, "pipeline": pipeline, "cursor": {}};
-        assert_eq!(rig.refused(database, command.clone()).0, code, "{command}");
+        assert_eq!(rig.rejected(database, command.clone()).0, code, "{command}");
     }
     let read = |level: &str| {
         let concern = doc! {"level": level};
@@ -580,7 +597,7 @@ fn foreign_resume_token_is_rejected() {
     let command = doc! {
         "aggregate": "c", "pipeline": [{"$changeStream": {"resumeAfter": foreign}}], "cursor": {},
     };
-    assert_eq!(other.refused("db", command).0, 280);
+    assert_eq!(other.rejected("db", command).0, 280);
 }
 
 #[test]
@@ -603,8 +620,8 @@ fn add_to_set_reports_index_and_raw_diff() {
     let mut watcher = Watcher::open(&rig, "c", doc! {});
     let mut raw = Watcher::open(&rig, "c", doc! {"showRawUpdateDescription": true});
     update(&rig, 1, doc! {"$addToSet": {"a": 6}});
-    let told = watcher.all()[0].get_document("updateDescription").unwrap().clone();
-    assert_eq!(told.get_document("updatedFields").unwrap(), &doc! {"a.1": 6});
+    let received = watcher.all()[0].get_document("updateDescription").unwrap().clone();
+    assert_eq!(received.get_document("updatedFields").unwrap(), &doc! {"a.1": 6});
     let expected = doc! {
         "operationType": "update", "documentKey": {"_id": 1},
         "rawUpdateDescription": {"$v": 2, "diff": {"sa": {"a": true, "u1": 6}}},
@@ -626,7 +643,7 @@ fn create_event_id_index_has_collation() {
     let rig = Rig::primary();
     let mut watcher = Watcher::open(&rig, 1, doc! {"showExpandedEvents": true});
     rig.ok("db", doc! {"create": "c", "collation": {"locale": "fr"}});
-    let told = watcher.all()[0].get_document("operationDescription").unwrap().clone();
-    let of_index = told.get_document("idIndex").unwrap().get_document("collation").unwrap();
-    assert_eq!(of_index, told.get_document("collation").unwrap());
+    let received = watcher.all()[0].get_document("operationDescription").unwrap().clone();
+    let of_index = received.get_document("idIndex").unwrap().get_document("collation").unwrap();
+    assert_eq!(of_index, received.get_document("collation").unwrap());
 }

@@ -3,10 +3,10 @@
 //! Each document is written by a separate statement. As in MongoDB, earlier writes persist if a
 //! later one fails.
 
-use super::on::{On, with_id_first};
+use super::match_fields::{MatchFields, with_id_first};
 use super::spec::{MergeSpec, WhenMatched, WhenNotMatched};
-use super::{PipelineDocuments, Sink, SinkContext, refuse_view};
-use crate::crud::write_demands::update_actions;
+use super::{PipelineDocuments, Sink, SinkContext, reject_view};
+use crate::crud::write_privileges::update_actions;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_documents::Collection;
 use quire_errors::{Code, CommandError, Result};
@@ -31,10 +31,13 @@ struct Merge {
     stages: Option<Update>,
 }
 
-pub(super) fn parse(asked: &SinkContext<'_>, options: RawValue<'_>) -> Result<Box<dyn Sink>> {
-    let spec = MergeSpec::parse(asked, options)?;
+pub(super) fn parse(
+    sink_context: &SinkContext<'_>,
+    options: RawValue<'_>,
+) -> Result<Box<dyn Sink>> {
+    let spec = MergeSpec::parse(sink_context, options)?;
     let names = spec.variables.iter().map(|(name, _)| name.clone()).collect();
-    let stages = spec.stages().map(|stages| parse_stages(stages, names, asked.constants));
+    let stages = spec.stages().map(|stages| parse_stages(stages, names, sink_context.constants));
     Ok(Box::new(Merge { stages: stages.transpose()?, spec }))
 }
 
@@ -48,8 +51,8 @@ fn parse_stages(
     Update::parse(stages, &Arc::new(constants), UpdateOptions::default())
 }
 
-fn refuse_target(collection: &Collection) -> Result<()> {
-    refuse_view(collection)?;
+fn check_target(collection: &Collection) -> Result<()> {
+    reject_view(collection)?;
     match collection.time_series() {
         None => Ok(()),
         Some(_) => Err(CommandError::new(
@@ -62,10 +65,10 @@ fn refuse_target(collection: &Collection) -> Result<()> {
 impl Sink for Merge {
     fn fill<'a>(
         &'a self,
-        asked: &'a SinkContext<'a>,
+        sink_context: &'a SinkContext<'a>,
         documents: PipelineDocuments<'a>,
     ) -> BoxedFuture<'a, Result<()>> {
-        Box::pin(self.write_all(asked, documents))
+        Box::pin(self.write_all(sink_context, documents))
     }
 }
 
@@ -81,17 +84,17 @@ impl Merge {
 
     async fn write_all(
         &self,
-        asked: &SinkContext<'_>,
+        sink_context: &SinkContext<'_>,
         mut documents: PipelineDocuments<'_>,
     ) -> Result<()> {
         let target = &self.spec.target;
-        let (constants, bypass) = (asked.constants, asked.bypass_validation);
-        let writer = asked.context.writer(target, self.actions(), constants, bypass)?;
+        let (constants, bypass) = (sink_context.constants, sink_context.bypass_validation);
+        let writer = sink_context.context.writer(target, self.actions(), constants, bypass)?;
         let sequencer = writer.sequencer;
-        let deadline = asked.context.concerns.deadline();
+        let deadline = sink_context.context.concerns.deadline();
         let catalog = sequencer.documents().catalog();
-        catalog.find(target).map_or(Ok(()), |there| refuse_target(there))?;
-        let on = &self.spec.on.over(&catalog, target, asked.constants)?;
+        catalog.find(target).map_or(Ok(()), |existing| check_target(existing))?;
+        let on = &self.spec.on.resolve(&catalog, target, sink_context.constants)?;
         let backlog = CommitBacklog::default();
         // Matching on fields other than `_id` reads the applied state between documents.
         let writer =
@@ -103,16 +106,21 @@ impl Merge {
                     return Ok(());
                 }
                 let written = self.write(&writer, on, batch).await;
-                written.map_err(|error| asked.context.redact_error(target, error))?;
-                backlog.settle_within(sequencer, deadline).await?;
+                written.map_err(|error| sink_context.context.redact_error(target, error))?;
+                backlog.drain_within(sequencer, deadline).await?;
             }
         };
         let written = written.await;
-        backlog.settle_within(sequencer, deadline).await?;
+        backlog.drain_within(sequencer, deadline).await?;
         written
     }
 
-    async fn write(&self, writer: &WriteContext<'_>, on: &On, batch: Vec<DocBuf>) -> Result<()> {
+    async fn write(
+        &self,
+        writer: &WriteContext<'_>,
+        on: &MatchFields,
+        batch: Vec<DocBuf>,
+    ) -> Result<()> {
         if self.spec.when_matched == WhenMatched::Fail {
             let batch: Vec<RawDoc<'_>> = batch.iter().map(DocBuf::as_raw).collect();
             return insert(writer, &batch).await;
@@ -121,7 +129,7 @@ impl Merge {
         let mut outcome = Ok(());
         for doc in batch {
             writer.watch.check()?;
-            match self.write_one(writer, on, doc).await.map_err(explained) {
+            match self.write_one(writer, on, doc).await.map_err(with_merge_context) {
                 Err(error) if ends_command(&error) => return Err(error),
                 // As in an unordered write, a failure does not stop later documents.
                 written => outcome = outcome.and(written),
@@ -134,7 +142,12 @@ impl Merge {
         outcome
     }
 
-    async fn write_one(&self, writer: &WriteContext<'_>, on: &On, doc: DocBuf) -> Result<()> {
+    async fn write_one(
+        &self,
+        writer: &WriteContext<'_>,
+        on: &MatchFields,
+        doc: DocBuf,
+    ) -> Result<()> {
         let when_not_matched = &self.spec.when_not_matched;
         let doc = match on.has_id() {
             true => with_id_first(&doc, || writer.identities.object_id()),
@@ -150,13 +163,13 @@ impl Merge {
             }
             match when_not_matched {
                 WhenNotMatched::Discard => return Ok(()),
-                WhenNotMatched::Fail => return Err(MergeSpec::no_counterpart()),
+                WhenNotMatched::Fail => return Err(MergeSpec::no_match_error()),
                 WhenNotMatched::Insert => {}
             }
             attempts += 1;
             match insert(writer, &[doc.as_raw()]).await {
                 // A matching document was inserted concurrently.
-                Err(error) if attempts < ATTEMPTS_MAX && is_taken(&self.spec, &error) => {
+                Err(error) if attempts < ATTEMPTS_MAX && is_duplicate_match(&self.spec, &error) => {
                     writer.sequencer.caught_up().await;
                 }
                 done => return done,
@@ -177,7 +190,7 @@ impl Merge {
         let constants = writer.constants;
         let update = match when_matched {
             WhenMatched::Replace | WhenMatched::Fail => {
-                refuse_operators(doc)?;
+                reject_operators(doc)?;
                 Update::parse(RawValue::Document(doc), constants, options)?
             }
             WhenMatched::Merge => operator("$set", doc, constants)?,
@@ -214,8 +227,8 @@ impl Merge {
     }
 }
 
-fn is_taken(spec: &MergeSpec, error: &CommandError) -> bool {
-    error.code() == Code::DuplicateKey && spec.on.is_taken(error)
+fn is_duplicate_match(spec: &MergeSpec, error: &CommandError) -> bool {
+    error.code() == Code::DuplicateKey && spec.on.is_duplicate_match(error)
 }
 
 fn operator(name: &str, doc: RawDoc<'_>, constants: &Arc<Constants>) -> Result<Update> {
@@ -227,7 +240,7 @@ fn operator(name: &str, doc: RawDoc<'_>, constants: &Arc<Constants>) -> Result<U
 
 /// Rejects a replacement whose first field starts with `$`, which would be parsed as an update
 /// operator.
-fn refuse_operators(doc: RawDoc<'_>) -> Result<()> {
+fn reject_operators(doc: RawDoc<'_>) -> Result<()> {
     match doc.nth(0).filter(|first| first.key_bytes().starts_with(b"$")) {
         None => Ok(()),
         Some(first) => Err(CommandError::new(
@@ -244,13 +257,13 @@ fn refuse_operators(doc: RawDoc<'_>) -> Result<()> {
 
 /// Inserts documents unordered and returns the first error.
 async fn insert(writer: &WriteContext<'_>, documents: &[RawDoc<'_>]) -> Result<()> {
-    let options = InsertOptions { ordered: false, keep_empty_timestamps: false, refuse: None };
+    let options = InsertOptions { ordered: false, keep_empty_timestamps: false, validate: None };
     let inserted = writes::insert(writer, documents, options).await?;
     inserted.errors.into_iter().next().map_or(Ok(()), |(_, error)| Err(error))
 }
 
 /// Adds `$merge`-specific context to an `ImmutableField` error.
-fn explained(error: CommandError) -> CommandError {
+fn with_merge_context(error: CommandError) -> CommandError {
     if error.code() != Code::ImmutableField {
         return error;
     }

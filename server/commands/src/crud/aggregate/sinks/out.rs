@@ -1,6 +1,6 @@
 //! The `$out` stage: replaces a collection with the pipeline's output.
 
-use super::{PipelineDocuments, Sink, SinkContext, refuse_special, refuse_view, target};
+use super::{PipelineDocuments, Sink, SinkContext, reject_special_namespace, reject_view, target};
 use crate::catalog::describe_series;
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_documents::{Collection, Layout, Namespace, TimeSeries};
@@ -17,7 +17,10 @@ struct Out {
     series: Option<DocBuf>,
 }
 
-pub(super) fn parse(asked: &SinkContext<'_>, options: RawValue<'_>) -> Result<Box<dyn Sink>> {
+pub(super) fn parse(
+    sink_context: &SinkContext<'_>,
+    options: RawValue<'_>,
+) -> Result<Box<dyn Sink>> {
     let (names, series) = match options {
         RawValue::String(collection) => ((None, collection), None),
         RawValue::Document(options) => read(options)?,
@@ -31,8 +34,8 @@ pub(super) fn parse(asked: &SinkContext<'_>, options: RawValue<'_>) -> Result<Bo
             ));
         }
     };
-    let target = target(STAGE, asked.context, names)?;
-    refuse_special(STAGE, &target, (17385, 31321))?;
+    let target = target(STAGE, sink_context.context, names)?;
+    reject_special_namespace(STAGE, &target, (17385, 31321))?;
     Ok(Box::new(Out { target, series }))
 }
 
@@ -51,31 +54,31 @@ fn read(options: RawDoc<'_>) -> Result<Target<'_>> {
 impl Sink for Out {
     fn fill<'a>(
         &'a self,
-        asked: &'a SinkContext<'a>,
+        sink_context: &'a SinkContext<'a>,
         documents: PipelineDocuments<'a>,
     ) -> BoxedFuture<'a, Result<()>> {
-        Box::pin(self.replace(asked, documents))
+        Box::pin(self.replace(sink_context, documents))
     }
 }
 
 impl Out {
     async fn replace(
         &self,
-        asked: &SinkContext<'_>,
+        sink_context: &SinkContext<'_>,
         mut documents: PipelineDocuments<'_>,
     ) -> Result<()> {
-        let server = asked.context.server.as_ref();
+        let server = sink_context.context.server.as_ref();
         let actions = [PrivilegeAction::Insert, PrivilegeAction::Remove];
-        let (constants, bypass) = (asked.constants, asked.bypass_validation);
-        let writer = asked.context.writer(&self.target, &actions, constants, bypass)?;
+        let (constants, bypass) = (sink_context.constants, sink_context.bypass_validation);
+        let writer = sink_context.context.writer(&self.target, &actions, constants, bypass)?;
         let sequencer = writer.sequencer;
         let temporaries = server.temporaries();
         let replacement =
-            Replacement::begin(sequencer, server, temporaries, &self.target, |there| {
-                self.shape(there)
+            Replacement::begin(sequencer, server, temporaries, &self.target, |existing| {
+                self.shape(existing)
             })
             .await?;
-        Watch::wrote(asked.context.operation.as_ref());
+        Watch::wrote(sink_context.context.operation.as_ref());
         let filled = async {
             loop {
                 let batch = documents.next_batch().await?;
@@ -96,19 +99,22 @@ impl Out {
 
     /// Returns the options and indexes for the replacement collection, or an error if the existing
     /// one cannot be replaced.
-    fn shape(&self, there: Option<&Collection>) -> Result<CollectionShape> {
+    fn shape(&self, existing: Option<&Collection>) -> Result<CollectionShape> {
         let Some(series) = &self.series else {
-            there.map_or(Ok(()), check)?;
-            return Ok(CollectionShape::like(there));
+            existing.map_or(Ok(()), check)?;
+            return Ok(CollectionShape::like(existing));
         };
-        if let Some(there) = there {
-            let own = there.option("timeseries").and_then(RawValue::as_document);
+        if let Some(existing) = existing {
+            let own = existing.option("timeseries").and_then(RawValue::as_document);
             return match own.is_some_and(|own| own.as_bytes() == series.as_bytes()) {
-                true => Ok(CollectionShape::like(Some(there))),
+                true => Ok(CollectionShape::like(Some(existing))),
                 false => Err(CommandError::location(
                     7_268_700,
-                    format!("{} already exists and is not a time-series collection with the specified \
-                         options", self.target),
+                    format!(
+                        "{} already exists and is not a time-series collection with the specified \
+                         options",
+                        self.target
+                    ),
                 )),
             };
         }
@@ -122,7 +128,7 @@ impl Out {
 }
 
 fn check(collection: &Collection) -> Result<()> {
-    refuse_view(collection)?;
+    reject_view(collection)?;
     if collection.capped().is_some() {
         return Err(CommandError::location(
             17152,

@@ -1,7 +1,7 @@
 //! Parsing of `$merge` options.
 
-use super::on::On;
-use super::{SinkContext, refuse_special, target};
+use super::match_fields::MatchFields;
+use super::{SinkContext, reject_special_namespace, target};
 use quire_bson::{DocBuf, FieldReader, RawDoc, RawValue, fields};
 use quire_documents::Namespace;
 use quire_errors::{Code, CommandError, Result};
@@ -33,7 +33,7 @@ pub(super) enum WhenNotMatched {
 
 pub(super) struct MergeSpec {
     pub(super) target: Namespace,
-    pub(super) on: On,
+    pub(super) on: MatchFields,
     pub(super) when_matched: WhenMatched,
     pub(super) when_not_matched: WhenNotMatched,
     /// The `let` variables of the `whenMatched` pipeline, evaluated for each document.
@@ -41,15 +41,18 @@ pub(super) struct MergeSpec {
 }
 
 impl MergeSpec {
-    pub(super) fn parse(asked: &SinkContext<'_>, options: RawValue<'_>) -> Result<MergeSpec> {
+    pub(super) fn parse(
+        sink_context: &SinkContext<'_>,
+        options: RawValue<'_>,
+    ) -> Result<MergeSpec> {
         match options {
             RawValue::String(collection) => {
-                let target = target_of(asked, (None, collection))?;
+                let target = target_of(sink_context, (None, collection))?;
                 let (when_matched, when_not_matched) = modes(None, None)?;
-                let (on, variables) = (On::the_id(), Vec::new());
+                let (on, variables) = (MatchFields::id_only(), Vec::new());
                 Ok(MergeSpec { target, on, when_matched, when_not_matched, variables })
             }
-            RawValue::Document(options) => MergeSpec::read(asked, options),
+            RawValue::Document(options) => MergeSpec::read(sink_context, options),
             other => Err(CommandError::location(
                 51182,
                 format!(
@@ -60,10 +63,10 @@ impl MergeSpec {
         }
     }
 
-    fn read(asked: &SinkContext<'_>, options: RawDoc<'_>) -> Result<MergeSpec> {
+    fn read(sink_context: &SinkContext<'_>, options: RawDoc<'_>) -> Result<MergeSpec> {
         let mut arguments = FieldReader::arguments(STAGE, options)?;
-        let target = into(asked, arguments.take("into").unwrap_or(RawValue::Undefined))?;
-        let on = arguments.take("on").map_or(Ok(On::the_id()), On::parse)?;
+        let target = into(sink_context, arguments.take("into").unwrap_or(RawValue::Undefined))?;
+        let on = arguments.take("on").map_or(Ok(MatchFields::id_only()), MatchFields::parse)?;
         let variables = arguments.optional_doc("let")?;
         let matched = arguments.take("whenMatched");
         let (when_matched, when_not_matched) = modes(matched, arguments.take("whenNotMatched"))?;
@@ -77,14 +80,14 @@ impl MergeSpec {
             ));
         }
         let variables = match is_pipeline {
-            true => read_variables(asked, variables.unwrap_or(RawDoc::EMPTY))?,
+            true => read_variables(sink_context, variables.unwrap_or(RawDoc::EMPTY))?,
             false => Vec::new(),
         };
         Ok(MergeSpec { target, on, when_matched, when_not_matched, variables })
     }
 }
 
-fn into(asked: &SinkContext<'_>, into: RawValue<'_>) -> Result<Namespace> {
+fn into(sink_context: &SinkContext<'_>, into: RawValue<'_>) -> Result<Namespace> {
     let names = match into {
         RawValue::String("") => {
             return Err(CommandError::location(
@@ -118,12 +121,12 @@ fn into(asked: &SinkContext<'_>, into: RawValue<'_>) -> Result<Namespace> {
             ));
         }
     };
-    target_of(asked, names)
+    target_of(sink_context, names)
 }
 
-fn target_of(asked: &SinkContext<'_>, names: (Option<&str>, &str)) -> Result<Namespace> {
-    let target = target(STAGE, asked.context, names)?;
-    refuse_special(STAGE, &target, (31319, 31320))?;
+fn target_of(sink_context: &SinkContext<'_>, names: (Option<&str>, &str)) -> Result<Namespace> {
+    let target = target(STAGE, sink_context.context, names)?;
+    reject_special_namespace(STAGE, &target, (31319, 31320))?;
     Ok(target)
 }
 
@@ -138,7 +141,7 @@ fn modes(
         Some(RawValue::String("keepExisting")) => WhenMatched::KeepExisting,
         Some(RawValue::String("merge")) => WhenMatched::Merge,
         Some(RawValue::String("fail")) => WhenMatched::Fail,
-        Some(RawValue::String(other)) => return Err(no_mode("whenMatched", other)),
+        Some(RawValue::String(other)) => return Err(invalid_mode("whenMatched", other)),
         Some(stages @ RawValue::Array(_)) => {
             WhenMatched::Pipeline(DocBuf::of_value(&stages.to_bson()))
         }
@@ -156,7 +159,7 @@ fn modes(
         None | Some(RawValue::Null | RawValue::String("insert")) => WhenNotMatched::Insert,
         Some(RawValue::String("discard")) => WhenNotMatched::Discard,
         Some(RawValue::String("fail")) => WhenNotMatched::Fail,
-        Some(RawValue::String(other)) => return Err(no_mode("whenNotMatched", other)),
+        Some(RawValue::String(other)) => return Err(invalid_mode("whenNotMatched", other)),
         Some(other) => {
             return Err(fields::wrong_type("$merge.whenNotMatched", other, "string"));
         }
@@ -176,14 +179,17 @@ fn modes(
     Ok((when_matched, when_not_matched))
 }
 
-fn no_mode(field: &str, value: &str) -> CommandError {
+fn invalid_mode(field: &str, value: &str) -> CommandError {
     CommandError::bad_value(format!(
         "Enumeration value '{value}' for field '{field}' is not a valid value."
     ))
 }
 
 /// Parses the `let` variables and adds `new` if it is missing.
-fn read_variables(asked: &SinkContext<'_>, given: RawDoc<'_>) -> Result<Vec<(String, Expression)>> {
+fn read_variables(
+    sink_context: &SinkContext<'_>,
+    given: RawDoc<'_>,
+) -> Result<Vec<(String, Expression)>> {
     let whole = RawValue::String("$$ROOT");
     let mut variables = Vec::new();
     for element in given {
@@ -195,10 +201,10 @@ fn read_variables(asked: &SinkContext<'_>, given: RawDoc<'_>) -> Result<Vec<(Str
                 "'let' may not define a value for the reserved 'new' variable other than '$$ROOT'",
             ));
         }
-        variables.push((name.to_owned(), Expression::parse(value, asked.constants)?));
+        variables.push((name.to_owned(), Expression::parse(value, sink_context.constants)?));
     }
     if !variables.iter().any(|(name, _)| name == NEW) {
-        variables.push((NEW.to_owned(), Expression::parse(whole, asked.constants)?));
+        variables.push((NEW.to_owned(), Expression::parse(whole, sink_context.constants)?));
     }
     Ok(variables)
 }
@@ -213,7 +219,7 @@ impl MergeSpec {
     }
 
     /// Returns the error for `whenNotMatched: "fail"`.
-    pub(super) fn no_counterpart() -> CommandError {
+    pub(super) fn no_match_error() -> CommandError {
         CommandError::new(
             Code::MergeStageNoMatchingDocument,
             "$merge could not find a matching document in the target collection for at least one \

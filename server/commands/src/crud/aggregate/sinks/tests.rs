@@ -60,7 +60,7 @@ fn out_preserves_options_and_indexes() {
     assert_eq!(listed[0].get_document("options").unwrap(), &doc! {"validator": validator});
     let found = rig.ok("db", doc! {"find": "o", "filter": {"a": 20}, "hint": "by_a"});
     assert_eq!(first_batch(&found), [doc! {"_id": 2, "a": 20}]);
-    assert_eq!(rig.refused("db", doc! {"insert": "o", "documents": [{"a": 20}]}).0, 11000);
+    assert_eq!(rig.rejected("db", doc! {"insert": "o", "documents": [{"a": 20}]}).0, 11000);
 }
 
 #[test]
@@ -71,7 +71,7 @@ fn failed_out_leaves_target_unchanged() {
     rig.ok("db", doc! {"createIndexes": "o", "indexes": [index]});
     insert(&rig, "o", [doc! {"_id": 9, "a": 9}]);
     let whole = aggregate("c", &[doc! {"$set": {"b": "$_id"}}, doc! {"$out": "o"}]);
-    let (code, message) = rig.refused("db", whole.clone());
+    let (code, message) = rig.rejected("db", whole.clone());
     assert_eq!(code, 121);
     assert!(message.starts_with("PlanExecutor error during aggregation :: caused by :: "));
     let same = aggregate("c", &[doc! {"$set": {"a": 1, "b": 1}}, doc! {"$out": "o"}]);
@@ -141,7 +141,7 @@ fn invalid_out_targets_are_rejected() {
         (series, 7_268_700),
     ];
     for (options, code) in table {
-        let refused = rig.refused("db", aggregate("c", &[doc! {"$out": options.clone()}]));
+        let refused = rig.rejected("db", aggregate("c", &[doc! {"$out": options.clone()}]));
         assert_eq!(refused.0, code, "{options}: {}", refused.1);
     }
     assert!(!names(&rig).iter().any(|name| name.starts_with("tmp")));
@@ -149,7 +149,7 @@ fn invalid_out_targets_are_rejected() {
 
 #[test]
 fn merge_honours_when_matched() {
-    let there = || [doc! {"_id": 1, "b": 1}, doc! {"_id": 9, "b": 9}];
+    let existing = || [doc! {"_id": 1, "b": 1}, doc! {"_id": 9, "b": 9}];
     let kept = doc! {"_id": 9, "b": 9};
     let (two, three) = (doc! {"_id": 2, "a": 20}, doc! {"_id": 3, "a": 30});
     let stages = bson!([{"$set": {"sum": {"$add": ["$b", "$$new.a"]}}}]);
@@ -161,7 +161,7 @@ fn merge_honours_when_matched() {
     ];
     for (when_matched, first) in table {
         let rig = rig();
-        insert(&rig, "m", there());
+        insert(&rig, "m", existing());
         let merge = doc! {"$merge": {"into": "m", "whenMatched": when_matched.clone()}};
         let reply = rig.ok("db", aggregate("c", &[merge]));
         assert!(first_batch(&reply).is_empty());
@@ -181,7 +181,7 @@ fn merge_honours_when_not_matched() {
         };
         rig.ok("db", aggregate("c", &[merge("discard")]));
         assert_eq!(rig.stored("db", "m").len(), 1);
-        assert_eq!(rig.refused("db", aggregate("c", &[merge("fail")])).0, 13113);
+        assert_eq!(rig.rejected("db", aggregate("c", &[merge("fail")])).0, 13113);
         assert_eq!(rig.stored("db", "m").len(), 1);
         rig.ok("db", aggregate("c", &[merge("insert")]));
         assert_eq!(rig.stored("db", "m").len(), 3);
@@ -210,11 +210,15 @@ fn merge_on_fields_require_unique_index() {
     let stages = |on| [doc! {"$project": {"_id": 0, "k": {"x": "$a"}, "n": "$_id"}}, merge(on)];
     insert(&rig, "m", [doc! {"_id": "old", "k": {"x": 20}}]);
     let by_k = || aggregate("c", &stages(bson!("k.x")));
-    assert_eq!(rig.refused("db", by_k()).0, 51183);
+    assert_eq!(rig.rejected("db", by_k()).0, 51183);
     let partial = doc! {"key": {"k.x": 1}, "name": "p", "unique": true,
     "partialFilterExpression": {"n": {"$gt": 0}}};
     rig.ok("db", doc! {"createIndexes": "m", "indexes": [partial]});
-    assert_eq!(rig.refused("db", by_k()).0, 51183, "a partial index does not guarantee uniqueness");
+    assert_eq!(
+        rig.rejected("db", by_k()).0,
+        51183,
+        "a partial index does not guarantee uniqueness"
+    );
     rig.ok("db", doc! {"dropIndexes": "m", "index": "p"});
     let unique = doc! {"key": {"k.x": 1}, "name": "k", "unique": true};
     rig.ok("db", doc! {"createIndexes": "m", "indexes": [unique]});
@@ -224,7 +228,7 @@ fn merge_on_fields_require_unique_index() {
     let expected = (1..=3).map(|n| doc! {"k": {"x": n * 10}, "n": n});
     assert_eq!(first_batch(&found), expected.collect::<Vec<_>>());
     assert!(rig.stored("db", "m").iter().any(|doc| doc.get_str("_id").ok() == Some("old")));
-    assert_eq!(rig.refused("db", aggregate("c", &stages(bson!(["_id", "k.x"])))).0, 51183);
+    assert_eq!(rig.rejected("db", aggregate("c", &stages(bson!(["_id", "k.x"])))).0, 51183);
 }
 
 #[test]
@@ -240,13 +244,13 @@ fn sparse_index_requires_on_field() {
     ] {
         rig.ok("db", doc! {"delete": "s", "deletes": [{"q": {}, "limit": 0}]});
         insert(&rig, "s", [document.clone()]);
-        let refused = rig.refused("db", aggregate("s", std::slice::from_ref(&merge)));
+        let refused = rig.rejected("db", aggregate("s", std::slice::from_ref(&merge)));
         assert_eq!(refused.0, code, "{document}: {}", refused.1);
     }
     insert(&rig, "m", [doc! {"_id": 5, "k": 1}]);
     rig.ok("db", doc! {"delete": "s", "deletes": [{"q": {}, "limit": 0}]});
     insert(&rig, "s", [doc! {"_id": 6, "k": 1}]);
-    let (code, message) = rig.refused("db", aggregate("s", &[merge]));
+    let (code, message) = rig.rejected("db", aggregate("s", &[merge]));
     assert_eq!(code, 66);
     assert!(message.contains("$merge failed to update the matching document"), "{message}");
 }
@@ -271,7 +275,7 @@ fn merge_continues_after_failed_document() {
     insert(&rig, "m", [doc! {"_id": 0, "u": 1}]);
     insert(&rig, "s", [doc! {"_id": 1, "u": 1}, doc! {"_id": 2, "u": 2}]);
     let merge = doc! {"$merge": {"into": "m"}};
-    assert_eq!(rig.refused("db", aggregate("s", &[merge])).0, 11000);
+    assert_eq!(rig.rejected("db", aggregate("s", &[merge])).0, 11000);
     assert_eq!(rig.stored("db", "m"), [doc! {"_id": 0, "u": 1}, doc! {"_id": 2, "u": 2}]);
 }
 
@@ -301,7 +305,7 @@ fn missing_let_value_leaves_variable_undefined() {
     let stored = [doc! {"_id": 1, "from": 1}, doc! {"_id": 2, "from": 2}];
     assert_eq!(rig.stored("db", "m"), stored, "an unused undefined variable is not an error");
     let set = bson!([{"$set": {"from": "$$x"}}]);
-    let (code, message) = rig.refused("db", merge(set.clone()));
+    let (code, message) = rig.rejected("db", merge(set.clone()));
     assert_eq!(code, 17276);
     assert!(message.ends_with("Use of undefined variable: x"), "{message}");
     let mut command = merge(set);
@@ -355,7 +359,7 @@ fn invalid_merge_options_are_rejected() {
         (bson!({"into": "m", "whenMatched": [{"$match": {}}]}), 72),
     ];
     for (options, code) in table {
-        let refused = rig.refused("db", aggregate("c", &[doc! {"$merge": options.clone()}]));
+        let refused = rig.rejected("db", aggregate("c", &[doc! {"$merge": options.clone()}]));
         assert_eq!(refused.0, code, "{options}: {}", refused.1);
     }
 }
@@ -369,23 +373,23 @@ fn merge_rejects_dollar_prefixed_replacement() {
         bson!({"$setField": {"field": {"$literal": "$unset"}, "input": {}, "value": {"k": 1}}});
     let made = doc! {"$replaceWith": {"$mergeObjects": [evil, {"k": "$_id"}]}};
     let merge = doc! {"$merge": {"into": "m", "on": "k", "whenMatched": "replace"}};
-    assert_eq!(rig.refused("db", aggregate("c", &[made, merge])).0, 52);
+    assert_eq!(rig.rejected("db", aggregate("c", &[made, merge])).0, 52);
 }
 
 #[test]
 fn sink_must_be_last_and_outside_views() {
     let rig = rig();
     for stage in [doc! {"$out": "o"}, doc! {"$merge": "o"}] {
-        let refused = rig.refused("db", aggregate("c", &[stage.clone(), doc! {"$limit": 1}]));
+        let refused = rig.rejected("db", aggregate("c", &[stage.clone(), doc! {"$limit": 1}]));
         assert_eq!(refused.0, 40601);
         let view = doc! {"create": "w", "viewOn": "c", "pipeline": [stage.clone()]};
-        assert_eq!(rig.refused("db", view).0, 167);
+        assert_eq!(rig.rejected("db", view).0, 167);
         let update = doc! {"update": "c", "updates": [{"q": {}, "u": [stage]}]};
-        assert_eq!(rig.refused("db", update).0, 72);
+        assert_eq!(rig.rejected("db", update).0, 72);
     }
     let mut over_database = aggregate("c", &[doc! {"$out": "o"}]);
     over_database.insert("aggregate", 1);
-    assert_eq!(rig.refused("db", over_database).0, 73);
+    assert_eq!(rig.rejected("db", over_database).0, 73);
 }
 
 #[test]
@@ -401,7 +405,7 @@ fn explain_does_not_write() {
         doc! {"explain": explained, "verbosity": verbosity}
     };
     rig.ok("db", explain("queryPlanner"));
-    assert_eq!(rig.refused("db", explain("executionStats")).0, 51029);
+    assert_eq!(rig.rejected("db", explain("executionStats")).0, 51029);
     assert_eq!(names(&rig), ["c"]);
 }
 
@@ -416,12 +420,12 @@ fn sinks_honour_read_and_write_concern() {
         assert_eq!(reply.get_document("writeConcernError").unwrap().get_i32("code").unwrap(), 100);
         command.insert("explain", true);
         command.remove("cursor");
-        assert_eq!(rig.refused("db", command.clone()).0, 9, "explain rejects a write concern");
+        assert_eq!(rig.rejected("db", command.clone()).0, 9, "explain rejects a write concern");
         command.remove("explain");
         command.remove("writeConcern");
         command.insert("cursor", doc! {});
         command.insert("readConcern", doc! {"level": "linearizable"});
-        assert_eq!(rig.refused("db", command.clone()).0, 72);
+        assert_eq!(rig.rejected("db", command.clone()).0, 72);
         command.insert("readConcern", doc! {"level": "majority"});
         rig.ok("db", command);
     }
@@ -431,9 +435,9 @@ fn sinks_honour_read_and_write_concern() {
 fn sink_fails_on_secondary_without_primary() {
     let rig = Rig::secondary();
     let mut command = aggregate("c", &[doc! {"$out": "o"}]);
-    assert_eq!(rig.refused("db", command.clone()).0, 13435);
+    assert_eq!(rig.rejected("db", command.clone()).0, 13435);
     command.insert("$readPreference", doc! {"mode": "secondary"});
-    assert_eq!(rig.refused("db", command).0, 10107);
+    assert_eq!(rig.rejected("db", command).0, 10107);
 }
 
 #[test]
@@ -443,7 +447,7 @@ fn secondary_forwards_unprivileged_source() {
     let command = doc! {
         "aggregate": 1, "cursor": {}, "pipeline": pipeline, "$readPreference": read_preference,
     };
-    assert_eq!(Rig::secondary().refused("db", command).0, 10107, "there is no primary");
+    assert_eq!(Rig::secondary().rejected("db", command).0, 10107, "there is no primary");
 }
 
 #[test]
@@ -456,14 +460,14 @@ fn sinks_are_not_retryable_writes() {
     });
     command.insert("lsid", doc! {"id": id});
     command.insert("txnNumber", 1_i64);
-    assert_eq!(rig.refused("db", command).0, 50768);
+    assert_eq!(rig.rejected("db", command).0, 50768);
 }
 
 /// Starts replacing a collection, as `$out` does.
 fn begin<'a>(rig: &'a Rig, target: &str) -> Replacement<'a> {
     let server = rig.server.as_ref();
     let target = Namespace::new("db", target).unwrap();
-    let like = |there: Option<&Collection>| Ok(CollectionShape::like(there));
+    let like = |existing: Option<&Collection>| Ok(CollectionShape::like(existing));
     let begun = Replacement::begin(
         &server.groups().replicated().sequencer,
         server,
@@ -479,20 +483,20 @@ fn writer(rig: &Rig) -> WriteContext<'_> {
     static NOWHERE: LazyLock<Namespace> =
         LazyLock::new(|| Namespace::new("db", "nowhere").unwrap());
     static CONSTANTS: LazyLock<Arc<Constants>> = LazyLock::new(Arc::default);
-    static ENDLESS: CommitDeadline = CommitDeadline::endless();
+    static ENDLESS: CommitDeadline = CommitDeadline::unlimited();
     WriteContext {
         sequencer: &rig.server.groups().replicated().sequencer,
         transaction: None,
         watch: &Unwatched,
         identities: rig.server.as_ref(),
         namespace: &NOWHERE,
-        only: None,
+        required_uuid: None,
         constants: &CONSTANTS,
         bypass_validation: false,
         deadline: &ENDLESS,
         backlog: None,
         more_follows: false,
-        numbering: None,
+        retryable: None,
     }
 }
 
@@ -516,7 +520,10 @@ fn orphaned_temporary_collection_is_dropped() {
     assert!(block_on(rig.server.drop_orphans()));
     let left = names(&rig);
     assert!(left.iter().any(|name| name == filled.namespace().collection()), "{left:?}");
-    assert!(left.iter().any(|name| name == "tmp.agg_out.mine"), "a client-created collection must survive: {left:?}");
+    assert!(
+        left.iter().any(|name| name == "tmp.agg_out.mine"),
+        "a client-created collection must survive: {left:?}"
+    );
     assert!(!left.contains(&orphan), "{left:?}");
     drop(filled);
     assert!(block_on(rig.server.drop_orphans()));
@@ -525,7 +532,7 @@ fn orphaned_temporary_collection_is_dropped() {
 
 #[test]
 fn local_database_is_maintained_in_any_state() {
-    let rig = Rig::with_own_group();
+    let rig = Rig::with_local_group();
     let documents: Vec<Document> = (0..20).map(|n| doc! {"_id": n}).collect();
     rig.ok("local", doc! {"create": "k", "capped": true, "size": 1 << 20});
     rig.ok("local", doc! {"insert": "k", "documents": documents});
@@ -535,7 +542,7 @@ fn local_database_is_maintained_in_any_state() {
 
     let (server, target) = (rig.server.as_ref(), Namespace::new("local", "o").unwrap());
     let sequencer = &server.groups().of("local").sequencer;
-    let like = |there: Option<&Collection>| Ok(CollectionShape::like(there));
+    let like = |existing: Option<&Collection>| Ok(CollectionShape::like(existing));
     let begun = Replacement::begin(sequencer, server, server.temporaries(), &target, like);
     drop(block_on(begun).unwrap());
     let left = || sequencer.documents().catalog().collections().count();

@@ -33,7 +33,7 @@ fn append(index: u64, payload: usize) -> Message {
 }
 
 fn chunk(sequence: u64, bytes: usize) -> Message {
-    Message::CopyChunk { token: 1, sequence, last: false, chunk: vec![0; bytes] }
+    Message::SnapshotChunk { token: 1, sequence, last: false, chunk: vec![0; bytes] }
 }
 
 fn take(outbox: &Outbox) -> Vec<Message> {
@@ -50,8 +50,8 @@ fn snapshot_chunks_go_last_and_singly() {
     outbox.put(gossip(1));
     outbox.put(append(1, 5));
     outbox.put(chunk(1, 10));
-    outbox.put(Message::CopyFetch { token: 1, sequence: 9 });
-    let fetch = Message::CopyFetch { token: 1, sequence: 9 };
+    outbox.put(Message::SnapshotFetch { token: 1, sequence: 9 });
+    let fetch = Message::SnapshotFetch { token: 1, sequence: 9 };
     assert_eq!(take(&outbox), [gossip(1), append(1, 5), fetch]);
     assert_eq!(take(&outbox), [chunk(0, 10)]);
     outbox.put(gossip(2));
@@ -114,10 +114,12 @@ fn each_class_is_bounded_in_count_and_bytes() {
         outbox.put(chunk(index, 1 << 20));
     }
     let waiting = outbox.waiting.lock();
-    assert!(waiting.urgent.bytes <= BYTES_MAX && waiting.copies.bytes <= COPY_BYTES_MAX);
+    assert!(
+        waiting.urgent.bytes <= BYTES_MAX && waiting.snapshot_chunks.bytes <= SNAPSHOT_BYTES_MAX
+    );
     let kept: Vec<&Message> = waiting.urgent.messages.iter().collect();
     assert!(kept.iter().zip(0..).all(|(kept, index)| **kept == append(index, 1 << 20)), "no gap");
-    assert_eq!(waiting.copies.messages.back(), Some(&chunk(79, 1 << 20)));
+    assert_eq!(waiting.snapshot_chunks.messages.back(), Some(&chunk(79, 1 << 20)));
 }
 
 #[test]
@@ -125,7 +127,11 @@ fn oversized_message_is_sent_alone() {
     let outbox = Outbox::new();
     outbox.put(append(1, 10));
     outbox.put(append(2, BYTES_MAX + 1));
-    assert_eq!(take(&outbox), [append(1, 10)], "the oversized append is dropped while the queue is not empty");
+    assert_eq!(
+        take(&outbox),
+        [append(1, 10)],
+        "the oversized append is dropped while the queue is not empty"
+    );
     outbox.put(append(2, BYTES_MAX + 1));
     assert_eq!(take(&outbox), [append(2, BYTES_MAX + 1)]);
     assert_eq!(outbox.waiting.lock().urgent.bytes, 0);
@@ -149,7 +155,11 @@ fn in_flight_entries_are_not_resent() {
     outbox.sent();
     for _ in 0..2 {
         outbox.put(small.clone());
-        assert_eq!(take(&outbox), std::slice::from_ref(&small), "small entries can be resent immediately");
+        assert_eq!(
+            take(&outbox),
+            std::slice::from_ref(&small),
+            "small entries can be resent immediately"
+        );
         outbox.sent();
     }
 }

@@ -1,6 +1,6 @@
 //! Tests of peer links with the `quirePeerTraffic` fail point enabled.
 
-use super::harness::{HarnessNode, PATIENCE, Setup, a_while, eventually};
+use super::harness::{HarnessNode, Setup, TEST_TIMEOUT, eventually, short_pause};
 use quire_bson::{DocBuf, Document, RawDoc, doc};
 use quire_failpoints::{FailPointMode, FailPoints};
 use std::sync::Arc;
@@ -10,12 +10,12 @@ async fn pair() -> (HarnessNode, HarnessNode, Arc<FailPoints>) {
     let points = Arc::new(FailPoints::default());
     let a = Setup { points: Some(points.clone()), ..Setup::of(1) }.start().await;
     let b = HarnessNode::start(2).await;
-    a.knows(&b);
-    b.knows(&a);
-    a.reaches(&b).await;
-    b.reaches(&a).await;
+    a.set_peer(&b);
+    b.set_peer(&a);
+    a.wait_until_reaches(&b).await;
+    b.wait_until_reaches(&a).await;
     // Let the surplus messages from `reaches` drain.
-    a_while().await;
+    short_pause().await;
     (a, b, points)
 }
 
@@ -34,13 +34,14 @@ fn off(points: &FailPoints) {
 async fn drop_affects_one_direction_and_keeps_link() {
     let (a, b, points) = pair().await;
     set(&points, FailPointMode::Times(1), &doc! { "action": "drop", "direction": "out" });
-    b.says(&a, "other way");
-    eventually("the other way", || a.words_from(b.id).contains(&"other way".to_owned())).await;
-    a.says(&b, "lost");
-    a_while().await;
-    a.says(&b, "kept");
-    eventually("the later message arrives", || b.words_from(a.id).contains(&"kept".to_owned())).await;
-    assert!(!b.words_from(a.id).contains(&"lost".to_owned()));
+    b.send_gossip(&a, "other way");
+    eventually("the other way", || a.gossip_from(b.id).contains(&"other way".to_owned())).await;
+    a.send_gossip(&b, "lost");
+    short_pause().await;
+    a.send_gossip(&b, "kept");
+    eventually("the later message arrives", || b.gossip_from(a.id).contains(&"kept".to_owned()))
+        .await;
+    assert!(!b.gossip_from(a.id).contains(&"lost".to_owned()));
     assert!(a.links.failure(b.id).is_none());
 }
 
@@ -52,10 +53,13 @@ async fn delayed_messages_stay_in_order() {
         set(&points, FailPointMode::AlwaysOn, &data);
         let (from, to) = if direction == "in" { (&b, &a) } else { (&a, &b) };
         for word in ["one", "two", "three"] {
-            from.says(to, word);
+            from.send_gossip(to, word);
         }
-        eventually("all messages arrive", || to.words_from(from.id).ends_with(&["three".to_owned()])).await;
-        let heard = to.words_from(from.id);
+        eventually("all messages arrive", || {
+            to.gossip_from(from.id).ends_with(&["three".to_owned()])
+        })
+        .await;
+        let heard = to.gossip_from(from.id);
         let last: Vec<&str> = heard.iter().rev().take(3).map(String::as_str).collect();
         assert_eq!(last, ["three", "two", "one"], "{direction}");
     }
@@ -65,19 +69,19 @@ async fn delayed_messages_stay_in_order() {
 async fn cut_breaks_links_without_reporting_death() {
     let (a, b, points) = pair().await;
     set(&points, FailPointMode::AlwaysOn, &doc! { "action": "cut", "peers": [&b.host] });
-    a.says(&b, "never");
-    b.says(&a, "never");
+    a.send_gossip(&b, "never");
+    b.send_gossip(&a, "never");
     eventually("no link out", || a.links.failure(b.id).is_some()).await;
     eventually("no link in", || b.links.failure(a.id).is_some()).await;
     assert!(
-        a.links.probe(&b.host, PATIENCE).await.is_err()
-            && b.links.probe(&a.host, PATIENCE).await.is_err()
+        a.links.probe(&b.host, TEST_TIMEOUT).await.is_err()
+            && b.links.probe(&a.host, TEST_TIMEOUT).await.is_err()
     );
     off(&points);
-    a.reaches(&b).await;
-    b.reaches(&a).await;
+    a.wait_until_reaches(&b).await;
+    b.wait_until_reaches(&a).await;
     for node in [&a, &b] {
-        assert!(node.heard.deaths.lock().is_empty());
+        assert!(node.received.deaths.lock().is_empty());
     }
-    assert!(!b.words_from(a.id).contains(&"never".to_owned()));
+    assert!(!b.gossip_from(a.id).contains(&"never".to_owned()));
 }

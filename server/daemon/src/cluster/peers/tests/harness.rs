@@ -19,24 +19,24 @@ use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
 /// Timeout for test conditions; far longer than any of them needs.
-pub(super) const PATIENCE: Duration = Duration::from_secs(10);
+pub(super) const TEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The messages and peer deaths reported to a stub member.
 #[derive(Default)]
-pub(super) struct HeardMessages {
+pub(super) struct ReceivedMessages {
     pub(super) messages: Mutex<Vec<(u64, Message)>>,
     pub(super) deaths: Mutex<Vec<(u64, Instant)>>,
     pub(super) status: Mutex<PeerStatus>,
 }
 
-impl LocalMember for HeardMessages {
+impl LocalMember for ReceivedMessages {
     fn receive(&self, from: u64, message: Message) {
         self.messages.lock().push((from, message));
     }
 
-    fn attend(&self) {}
+    fn process_received(&self) {}
 
-    fn attend_soon(&self) {}
+    fn schedule_processing(&self) {}
 
     fn peer_is_dead(&self, node: u64) {
         self.deaths.lock().push((node, Instant::now()));
@@ -49,7 +49,7 @@ impl LocalMember for HeardMessages {
 
 pub(super) struct HarnessNode {
     pub(super) links: Arc<PeerLinks>,
-    pub(super) heard: Arc<HeardMessages>,
+    pub(super) received: Arc<ReceivedMessages>,
     pub(super) host: String,
     pub(super) id: u64,
     dying: Arc<Notify>,
@@ -70,11 +70,11 @@ pub(super) struct Setup {
 }
 
 /// Returns timeouts that are shorter than in production.
-pub(super) fn quick() -> Timing {
+pub(super) fn short_timing() -> Timing {
     Timing {
         connect_max: Duration::from_millis(500),
         answer_max: Duration::from_millis(1000),
-        welcome_max: Duration::from_millis(3000),
+        incoming_handshake_max: Duration::from_millis(3000),
         backoff_min: Duration::from_millis(5),
         backoff_max: Duration::from_millis(40),
         idle_max: Duration::from_millis(100),
@@ -86,7 +86,7 @@ pub(super) fn quick() -> Timing {
 
 impl Setup {
     pub(super) fn of(id: u64) -> Setup {
-        let (timing, points, tls) = (quick(), None, None);
+        let (timing, points, tls) = (short_timing(), None, None);
         let keys_are_optional = false;
         Setup { id, set_name: "rs", keys: &[], keys_are_optional, timing, port: 0, points, tls }
     }
@@ -108,11 +108,11 @@ impl Setup {
         let links =
             PeerLinks::with_timing(identity, host.clone(), runtime, self.points, self.timing);
         let links = Arc::new(links);
-        let heard = Arc::new(HeardMessages::default());
-        links.attach(heard.clone());
+        let received = Arc::new(ReceivedMessages::default());
+        links.attach(received.clone());
         let dying = Arc::new(Notify::new());
         let accepting = tokio::spawn(accept(listener, links.clone(), tls, dying.clone()));
-        HarnessNode { links, heard, host, id: self.id, dying, accepting }
+        HarnessNode { links, received, host, id: self.id, dying, accepting }
     }
 }
 
@@ -143,20 +143,20 @@ async fn serve(stream: TcpStream, links: Arc<PeerLinks>, tls: Option<Arc<TlsCont
     let socket = SharedSocket::from(stream);
     let (mut stream, first) = match &tls {
         None => (MaybeTlsStream::Plain(socket), FirstBytes::default()),
-        Some(tls) => match tls.greet(socket, caller).await {
+        Some(tls) => match tls.accept(socket, caller).await {
             Ok(greeted) => (greeted.stream, greeted.first),
             Err(_) => return,
         },
     };
     let mut frames = FrameBuffer::new();
-    frames.room().extend_from_slice(first.bytes());
+    frames.read_buffer().extend_from_slice(first.bytes());
     let message = loop {
         match frames.next_message(MESSAGE_BYTES_MAX) {
             Ok(Some(message)) => break message,
             Ok(None) => {}
             Err(_) => return,
         }
-        match stream.read_buf(frames.room()).await {
+        match stream.read_buf(frames.read_buffer()).await {
             Ok(0) | Err(_) => return,
             Ok(_) => {}
         }
@@ -172,12 +172,12 @@ impl HarnessNode {
         Setup::of(id).start().await
     }
 
-    pub(super) fn knows(&self, other: &HarnessNode) {
+    pub(super) fn set_peer(&self, other: &HarnessNode) {
         self.links.set_peers(vec![(other.id, other.host.clone())]);
     }
 
-    pub(super) fn says(&self, to: &HarnessNode, word: &str) {
-        self.links.send(to.id, Message::Gossip(word.as_bytes().to_vec()));
+    pub(super) fn send_gossip(&self, to: &HarnessNode, text: &str) {
+        self.links.send(to.id, Message::Gossip(text.as_bytes().to_vec()));
     }
 
     pub(super) fn port(&self) -> u16 {
@@ -185,10 +185,10 @@ impl HarnessNode {
     }
 
     /// Returns the gossip messages received from `node`, in order.
-    pub(super) fn words_from(&self, node: u64) -> Vec<String> {
-        let messages = self.heard.messages.lock();
+    pub(super) fn gossip_from(&self, node: u64) -> Vec<String> {
+        let messages = self.received.messages.lock();
         let words = messages.iter().filter_map(|(from, message)| match message {
-            Message::Gossip(word) if *from == node => Some(String::from_utf8_lossy(word).into()),
+            Message::Gossip(text) if *from == node => Some(String::from_utf8_lossy(text).into()),
             _ => None,
         });
         words.collect()
@@ -196,11 +196,11 @@ impl HarnessNode {
 
     /// Sends messages until one arrives. The first few may be lost while the link is being
     /// established.
-    pub(super) async fn reaches(&self, other: &HarnessNode) {
-        let before = other.words_from(self.id).len();
+    pub(super) async fn wait_until_reaches(&self, other: &HarnessNode) {
+        let before = other.gossip_from(self.id).len();
         eventually("a message arrives", || {
-            self.says(other, "hello");
-            other.words_from(self.id).len() > before
+            self.send_gossip(other, "hello");
+            other.gossip_from(self.id).len() > before
         })
         .await;
     }
@@ -217,12 +217,12 @@ impl HarnessNode {
 pub(super) async fn eventually(what: &str, mut holds: impl FnMut() -> bool) {
     let since = Instant::now();
     while !holds() {
-        assert!(since.elapsed() < PATIENCE, "timed out waiting until {what}");
+        assert!(since.elapsed() < TEST_TIMEOUT, "timed out waiting until {what}");
         tokio::time::sleep(Duration::from_millis(2)).await;
     }
 }
 
 /// Sleeps long enough that an event which must not happen would have happened.
-pub(super) async fn a_while() {
+pub(super) async fn short_pause() {
     tokio::time::sleep(Duration::from_millis(250)).await;
 }

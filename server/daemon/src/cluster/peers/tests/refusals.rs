@@ -1,8 +1,8 @@
 //! Tests for rejected handshakes and invalid frames on peer links.
 
-use super::harness::{HarnessNode, PATIENCE, Setup, a_while, eventually, quick};
+use super::harness::{HarnessNode, Setup, TEST_TIMEOUT, eventually, short_pause, short_timing};
 use crate::cluster::peers::dial::DialError;
-use crate::cluster::peers::handshake::{self, HandshakeCall};
+use crate::cluster::peers::handshake::{self, HandshakeParams};
 use crate::cluster::peers::hello::{Opening, Purpose, proof_command};
 use crate::cluster::peers::{Identity, Keys, frames};
 use quire_bson::{DocBuf, Document, ObjectId};
@@ -32,7 +32,8 @@ async fn answer(stream: &mut TcpStream, frames: &mut FrameBuffer) -> Option<Docu
             let reply = ClientReply::decode(message, DecodeLimits::default()).expect("a reply");
             return Some(reply.body().to_document());
         }
-        let read = timeout(PATIENCE, stream.read_buf(frames.room())).await.expect("in time");
+        let read =
+            timeout(TEST_TIMEOUT, stream.read_buf(frames.read_buffer())).await.expect("in time");
         if !read.is_ok_and(|read| read > 0) {
             return None;
         }
@@ -46,7 +47,7 @@ async fn ask(stream: &mut TcpStream, command: &DocBuf) -> Option<Document> {
 
 async fn is_closed(stream: &mut TcpStream) -> bool {
     let mut rest = Vec::new();
-    timeout(PATIENCE, stream.read_to_end(&mut rest)).await.is_ok()
+    timeout(TEST_TIMEOUT, stream.read_to_end(&mut rest)).await.is_ok()
 }
 
 /// Opens a link to `to` as node 7 and completes the handshake.
@@ -55,8 +56,10 @@ pub(super) async fn link(to: &HarnessNode) -> TcpStream {
     let (set_name, process) = ("rs".to_owned(), ObjectId::new());
     let identity = Identity { node: 7, set_name, process, keys: Keys::new(&[]), tls: None };
     let us = (&identity, "127.0.0.1:1".to_owned());
-    let call = HandshakeCall::new(Purpose::Link, Some(to.id)).expect("key generation failed");
-    handshake::introduce(&mut stream, us, call, &quick()).await.expect("the handshake succeeds");
+    let call = HandshakeParams::new(Purpose::Link, Some(to.id)).expect("key generation failed");
+    handshake::initiate(&mut stream, us, call, &short_timing())
+        .await
+        .expect("the handshake succeeds");
     stream
 }
 
@@ -84,7 +87,7 @@ async fn invalid_opening_gets_error_and_close() {
         assert!(answer.get_str("errmsg").is_ok_and(|text| text.contains(words)), "{answer}");
         assert!(is_closed(&mut stream).await, "{words}");
     }
-    assert!(node.links.shared.registry.arrival(7).is_none());
+    assert!(node.links.shared.registry.incoming_link(7).is_none());
 }
 
 #[tokio::test]
@@ -94,14 +97,17 @@ async fn missing_or_wrong_proof_fails_authentication() {
         let mut stream = TcpStream::connect(&node.host).await.expect("connected");
         let challenge = ask(&mut stream, &opening(7).command()).await.expect("a challenge");
         assert_eq!(challenge.get_bool("keyed").ok(), Some(true));
-        assert!(!challenge.contains_key("proof"), "the acceptor must not send a proof before the opener does");
+        assert!(
+            !challenge.contains_key("proof"),
+            "the acceptor must not send a proof before the opener does"
+        );
         let refusal = ask(&mut stream, &proof_command(proof)).await.expect("an answer");
         assert_eq!(refusal.get_i32("code").ok(), Some(18));
         assert_eq!(refusal.get_str("codeName").ok(), Some("AuthenticationFailed"));
         assert!(!refusal.contains_key("setName"));
         assert!(is_closed(&mut stream).await);
     }
-    assert!(node.links.shared.registry.arrival(7).is_none());
+    assert!(node.links.shared.registry.incoming_link(7).is_none());
 }
 
 #[tokio::test]
@@ -116,16 +122,16 @@ async fn mismatched_key_or_set_name_blocks_messages() {
     .enumerate()
     {
         let (node, other) = (keyed(&["secret"]).start().await, strange.start().await);
-        node.knows(&other);
-        other.knows(&node);
+        node.set_peer(&other);
+        other.set_peer(&node);
         for _ in 0..10 {
-            node.says(&other, "hello");
-            other.says(&node, "hello");
+            node.send_gossip(&other, "hello");
+            other.send_gossip(&node, "hello");
             tokio::time::sleep(std::time::Duration::from_millis(20)).await;
         }
-        let heard = (node.heard.messages.lock().len(), other.heard.messages.lock().len());
+        let heard = (node.received.messages.lock().len(), other.received.messages.lock().len());
         assert_eq!(heard, (0, 0), "case {number}");
-        assert!(node.heard.deaths.lock().is_empty() && other.heard.deaths.lock().is_empty());
+        assert!(node.received.deaths.lock().is_empty() && other.received.deaths.lock().is_empty());
     }
 }
 
@@ -137,14 +143,14 @@ async fn wrong_node_at_address_receives_nothing() {
         a.links.shared.registry.get(3).expect("known").outbox.put(Message::Gossip(vec![1]));
         tokio::time::sleep(std::time::Duration::from_millis(10)).await;
     }
-    assert!(b.heard.messages.lock().is_empty());
+    assert!(b.received.messages.lock().is_empty());
 }
 
 #[tokio::test]
 async fn handshake_fails_before_attach() {
     let (a, b) = (HarnessNode::start(1).await, HarnessNode::start(2).await);
     *b.links.shared.member.write() = None;
-    let failure = a.links.probe(&b.host, PATIENCE).await.expect_err("not ready");
+    let failure = a.links.probe(&b.host, TEST_TIMEOUT).await.expect_err("not ready");
     assert!(matches!(failure, DialError::Rejected { code: 94, .. }), "{failure:?}");
 }
 
@@ -160,10 +166,15 @@ async fn invalid_frame_closes_only_its_link() {
         let mut stream = link(&node).await;
         stream.write_all(&[&good, bad, &good].concat()).await.expect("sent");
         assert!(is_closed(&mut stream).await, "case {number}");
-        eventually("the good frame", || node.words_from(7).len() == number + 1).await;
+        eventually("the good frame", || node.gossip_from(7).len() == number + 1).await;
     }
-    assert!(node.heard.deaths.lock().is_empty());
-    HarnessNode::start(1).await.links.probe(&node.host, PATIENCE).await.expect("the member still answers probes");
+    assert!(node.received.deaths.lock().is_empty());
+    HarnessNode::start(1)
+        .await
+        .links
+        .probe(&node.host, TEST_TIMEOUT)
+        .await
+        .expect("the member still answers probes");
 }
 
 #[tokio::test]
@@ -178,7 +189,7 @@ async fn frames_pipelined_after_proof_are_delivered() {
     request.write(&mut out);
     frames::append(&mut out, &Message::Gossip(b"early".to_vec()).encode());
     stream.write_all(&out).await.expect("sent");
-    eventually("the message arrives", || node.words_from(7) == ["early"]).await;
+    eventually("the message arrives", || node.gossip_from(7) == ["early"]).await;
 }
 
 #[tokio::test]
@@ -197,6 +208,6 @@ async fn stalled_handshake_times_out() {
     stream.write_all(&(1_i32 << 20).to_le_bytes()).await.expect("sent");
     stream.write_all(&[0; 12]).await.expect("sent");
     assert!(is_closed(&mut stream).await);
-    a_while().await;
-    assert!(node.links.shared.registry.arrival(7).is_none());
+    short_pause().await;
+    assert!(node.links.shared.registry.incoming_link(7).is_none());
 }

@@ -186,7 +186,7 @@ fn power_of_two(exponent: i32, like: Number) -> Number {
 
 /// Rejects values that cannot be rounded: non-numbers, NaN and negative numbers.
 pub(super) fn check(value: &Evaluated<'_>) -> Result<()> {
-    let refuse = |number, message: &str| {
+    let reject = |number, message: &str| {
         Err(CommandError::location(
             number,
             format!("$bucketAuto can specify a 'granularity' with {message}"),
@@ -196,15 +196,15 @@ pub(super) fn check(value: &Evaluated<'_>) -> Result<()> {
         None => {
             let name = match value {
                 Evaluated::Missing => "missing",
-                value => value.look(|value| value.type_name()),
+                value => value.with_raw(|value| value.type_name()),
             };
-            refuse(40258, &format!("numeric boundaries only, but found a value with type: {name}"))
+            reject(40258, &format!("numeric boundaries only, but found a value with type: {name}"))
         }
         Some(number) if number.is_nan() => {
-            refuse(40259, "numeric boundaries only, but found a NaN")
+            reject(40259, "numeric boundaries only, but found a NaN")
         }
         Some(number) if number.compare(ZERO).is_lt() => {
-            refuse(40260, "non-negative numbers only, but found a negative number")
+            reject(40260, "non-negative numbers only, but found a negative number")
         }
         Some(_) => Ok(()),
     }

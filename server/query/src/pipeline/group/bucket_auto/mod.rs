@@ -11,18 +11,18 @@ mod parse;
 pub(in crate::pipeline) use parse::parse_bucket_auto;
 
 use super::accumulators::Accumulation;
-use super::show_fields;
-use super::state::{AccumulatorState, Growth, Kept};
+use super::state::{AccumulatorSlot, AccumulatorState, Growth};
+use super::write_accumulated_fields;
 use crate::context::workspace::Workspace;
 use crate::document::field_set::FieldSet;
 use crate::document::row::{Flow, PipelineRow};
 use crate::expression::value_key::append_evaluated_key;
 use crate::expression::{Env, Expression, Variables};
-use crate::pipeline::flow::{EVERYTHING, Output, Stage, StageStep};
+use crate::pipeline::flow::{ALL_ROWS, Output, Stage, StageStep};
 use crate::pipeline::foreign::ForeignCollections;
-use crate::pipeline::memory::{Full, StageMemory};
+use crate::pipeline::memory::{MemoryLimitHit, StageMemory};
 use crate::pipeline::sorter::Sorter;
-use crate::pipeline::stage::{Definition, Rows};
+use crate::pipeline::stage::{RowMapping, StageDefinition};
 use granularity::Granularity;
 use quire_bson::{Bson, DocBuf, Number, RawDoc, RawValue, ScratchBuffer};
 use quire_collation::ValueOrder;
@@ -43,7 +43,7 @@ struct Spec {
 #[derive(Debug)]
 struct BucketAuto(Arc<Spec>);
 
-impl Definition for BucketAuto {
+impl StageDefinition for BucketAuto {
     fn start(&self, variables: &Variables) -> Box<dyn Stage> {
         let workspace = &self.0.workspace;
         Box::new(Running {
@@ -53,19 +53,19 @@ impl Definition for BucketAuto {
             documents: 0,
             key: Vec::new(),
             meta: ScratchBuffer::default(),
-            filling: Filling {
-                share: 0,
-                begun: 0,
+            filler: BucketFiller {
+                target_size: 0,
+                started: 0,
                 bucket: None,
                 end: None,
                 memory: StageMemory::new(workspace),
-                shown: ScratchBuffer::default(),
+                scratch: ScratchBuffer::default(),
             },
         })
     }
 
-    fn rows(&self) -> Rows {
-        Rows::OfSeveral
+    fn rows(&self) -> RowMapping {
+        RowMapping::Blocking
     }
 
     fn reads(&self) -> FieldSet {
@@ -74,7 +74,7 @@ impl Definition for BucketAuto {
         reads
     }
 
-    fn only_looks_up(&self) -> bool {
+    fn ignores_field_order(&self) -> bool {
         true
     }
 }
@@ -88,7 +88,7 @@ struct Running {
     key: Vec<u8>,
     /// Scratch buffer for the current document's metadata, extended with its `groupBy` value.
     meta: ScratchBuffer,
-    filling: Filling,
+    filler: BucketFiller,
 }
 
 /// The metadata field that holds the `groupBy` value. The empty name is unreachable from `$meta`.
@@ -102,7 +102,7 @@ fn value_in(meta: RawDoc<'_>) -> RawValue<'_> {
 }
 
 impl Stage for Running {
-    fn take<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
+    fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let value = self.spec.by.look_up(Env::new(row, &self.variables))?;
         if self.spec.granularity.is_some() {
             granularity::check(&value)?;
@@ -111,7 +111,7 @@ impl Stage for Running {
         append_evaluated_key(&mut self.key, &value, &self.spec.order);
         let meta = self.meta.make(|meta| {
             row.meta.iter().for_each(|known| _ = meta.append_element(known));
-            value.look(|value| _ = meta.append(VALUE, value));
+            value.with_raw(|value| _ = meta.append(VALUE, value));
         });
         self.documents = self.documents.saturating_add(1);
         self.sorter
@@ -120,40 +120,41 @@ impl Stage for Running {
     }
 
     fn finish(&mut self, output: &mut dyn Output, _: &mut dyn ForeignCollections) -> Result<Flow> {
-        let (spec, variables, filling) = (&self.spec, &self.variables, &mut self.filling);
-        filling.share = (self.documents as f64 / f64::from(spec.buckets)).round().max(1.0) as u64;
-        let mut fill = |row: PipelineRow<'_>| filling.take(spec, variables, row, output);
+        let (spec, variables, filler) = (&self.spec, &self.variables, &mut self.filler);
+        filler.target_size =
+            (self.documents as f64 / f64::from(spec.buckets)).round().max(1.0) as u64;
+        let mut fill = |row: PipelineRow<'_>| filler.take(spec, variables, row, output);
         let flow = self.sorter.finish(&mut fill)?;
         if flow != Flow::More {
             return Ok(flow);
         }
-        match self.filling.bucket.take() {
-            Some(last) => self.filling.give(&self.spec, last, None, output),
+        match self.filler.bucket.take() {
+            Some(last) => self.filler.emit_bucket(&self.spec, last, None, output),
             None => Ok(Flow::More),
         }
     }
 
-    fn rest(&mut self) -> usize {
-        self.sorter.rest().saturating_add(self.filling.memory.used())
+    fn on_idle(&mut self) -> usize {
+        self.sorter.on_idle().saturating_add(self.filler.memory.used())
     }
 
-    fn needs(&self, _: u64) -> u64 {
-        EVERYTHING
+    fn input_needed(&self, _: u64) -> u64 {
+        ALL_ROWS
     }
 }
 
 /// Fills buckets one at a time from the sorted input.
-struct Filling {
+struct BucketFiller {
     /// Target number of documents per bucket.
-    share: u64,
+    target_size: u64,
     /// Number of buckets started so far.
-    begun: u32,
+    started: u32,
     bucket: Option<Bucket>,
     /// The previous bucket's upper boundary, which with a `granularity` is the next bucket's lower
     /// boundary.
     end: Option<Bson>,
     memory: StageMemory,
-    shown: ScratchBuffer,
+    scratch: ScratchBuffer,
 }
 
 struct Bucket {
@@ -163,10 +164,10 @@ struct Bucket {
     documents: u64,
     /// The rounded upper boundary, set once the bucket reaches its target size.
     end: Option<Number>,
-    states: Vec<Kept>,
+    states: Vec<AccumulatorSlot>,
 }
 
-impl Filling {
+impl BucketFiller {
     /// Adds the next document in sort order, first emitting the current bucket if the document
     /// starts a new one.
     fn take(
@@ -177,20 +178,21 @@ impl Filling {
         output: &mut dyn Output,
     ) -> Result<Flow> {
         let value = value_in(row.meta);
-        let is_last = self.begun >= spec.buckets;
-        let is_over = |bucket: &mut Bucket| !is_last && bucket.ends_before(value, self.share, spec);
+        let is_last = self.started >= spec.buckets;
+        let is_over =
+            |bucket: &mut Bucket| !is_last && bucket.ends_before(value, self.target_size, spec);
         let flow = match self.bucket.take_if(is_over) {
-            Some(bucket) => self.give(spec, bucket, Some(value), output)?,
+            Some(bucket) => self.emit_bucket(spec, bucket, Some(value), output)?,
             None => Flow::More,
         };
         let bucket = match &mut self.bucket {
             Some(bucket) => bucket,
             none => {
-                self.begun = self.begun.saturating_add(1);
+                self.started = self.started.saturating_add(1);
                 let bounds =
                     self.memory.take(row.meta.as_bytes().len().saturating_mul(VALUE_COPIES));
-                bounds.map_err(|full| refusal(&self.memory, spec, full))?;
-                none.insert(Bucket::begin(spec, variables, value, self.end.take())?)
+                bounds.map_err(|full| memory_error(&self.memory, spec, full))?;
+                none.insert(Bucket::start_bucket(spec, variables, value, self.end.take())?)
             }
         };
         bucket.add(spec, variables, row, &mut self.memory)?;
@@ -198,7 +200,7 @@ impl Filling {
     }
 
     /// Emits a completed bucket. `next` is the first value after it.
-    fn give(
+    fn emit_bucket(
         &mut self,
         spec: &Spec,
         bucket: Bucket,
@@ -216,20 +218,20 @@ impl Filling {
                 next.unwrap_or(end).to_bson()
             }
         };
-        let shown = self.shown.try_make(|shown| {
-            shown.append_with("_id", |id| {
+        let scratch = self.scratch.try_make(|scratch| {
+            scratch.append_with("_id", |id| {
                 id.append_bson("min", &bucket.min).append_bson("max", &max);
             });
-            show_fields(&spec.fields, &mut bucket.states.into_iter(), shown)
+            write_accumulated_fields(&spec.fields, &mut bucket.states.into_iter(), scratch)
         })?;
         self.end = spec.granularity.map(|_| max);
-        self.memory.give_back(self.memory.used());
-        output.take(shown.into())
+        self.memory.release(self.memory.used());
+        output.push(scratch.into())
     }
 }
 
 impl Bucket {
-    fn begin(
+    fn start_bucket(
         spec: &Spec,
         variables: &Variables,
         first: RawValue<'_>,
@@ -246,9 +248,9 @@ impl Bucket {
     }
 
     /// Returns whether `next` belongs in a new bucket.
-    fn ends_before(&mut self, next: RawValue<'_>, share: u64, spec: &Spec) -> bool {
+    fn ends_before(&mut self, next: RawValue<'_>, target_size: u64, spec: &Spec) -> bool {
         let last = value_in(self.last.as_raw());
-        if self.documents < share || spec.order.compare(next, last).is_eq() {
+        if self.documents < target_size || spec.order.compare(next, last).is_eq() {
             return false;
         }
         let Some(granularity) = spec.granularity else { return true };
@@ -268,7 +270,7 @@ impl Bucket {
         let env = Env::new(row, variables);
         for (state, (_, accumulation)) in self.states.iter_mut().zip(&spec.fields) {
             let Growth(bytes) = state.add(row.doc, accumulation.argument.look_up(env)?)?;
-            memory.take(bytes).map_err(|full| refusal(memory, spec, full))?;
+            memory.take(bytes).map_err(|full| memory_error(memory, spec, full))?;
         }
         Ok(())
     }
@@ -279,8 +281,8 @@ fn number(value: RawValue<'_>) -> Number {
     Number::from_raw(value).unwrap_or(Number::Int32(0))
 }
 
-fn refusal(memory: &StageMemory, spec: &Spec, full: Full) -> CommandError {
-    memory.refusal(full, "$bucketAuto", &spec.workspace.disk, || {
+fn memory_error(memory: &StageMemory, spec: &Spec, full: MemoryLimitHit) -> CommandError {
+    memory.limit_error(full, "$bucketAuto", &spec.workspace.disk, || {
         "Exceeded memory limit for $bucketAuto, but didn't allow external sort. Pass \
          allowDiskUse:true to opt in."
             .to_owned()

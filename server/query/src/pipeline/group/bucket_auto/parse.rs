@@ -17,7 +17,7 @@ pub(in crate::pipeline) fn parse_bucket_auto(
     constants: &Arc<Constants>,
 ) -> Result<Vec<StageSpec>> {
     let RawValue::Document(options) = spec else {
-        return refuse(
+        return reject(
             40240,
             format!(
                 "The argument to $bucketAuto must be an object, but found type: {}",
@@ -34,23 +34,23 @@ pub(in crate::pipeline) fn parse_bucket_auto(
             "output" => output = Some(read_output(value)?),
             "granularity" => granularity = Some(read_granularity(value)?),
             unknown => {
-                return refuse(40245, format!("Unrecognized option to $bucketAuto: {unknown}"));
+                return reject(40245, format!("Unrecognized option to $bucketAuto: {unknown}"));
             }
         }
     }
     let (Some(by), Some(buckets)) = (by, buckets) else {
-        return refuse(40246, "$bucketAuto requires 'groupBy' and 'buckets' to be specified");
+        return reject(40246, "$bucketAuto requires 'groupBy' and 'buckets' to be specified");
     };
     let fields = output_fields(output.filter(|output| !output.is_empty()), constants)?;
-    if fields.iter().any(|(_, field)| field.asks_for_group()) {
-        return refuse(4_544_714, "Can't refer to the group key in $bucketAuto");
+    if fields.iter().any(|(_, field)| field.depends_on_group_key()) {
+        return reject(4_544_714, "Can't refer to the group key in $bucketAuto");
     }
     let (order, workspace) = (constants.order.clone(), constants.workspace.clone());
     let buckets = Spec { by, buckets, granularity, fields, order, workspace };
     Ok(vec![StageSpec::new(name, spec, StageKind::other(BucketAuto(Arc::new(buckets))))])
 }
 
-fn refuse<T>(number: i32, message: impl Into<String>) -> Result<T> {
+fn reject<T>(number: i32, message: impl Into<String>) -> Result<T> {
     Err(CommandError::location(number, message))
 }
 
@@ -58,7 +58,7 @@ fn read_by(by: RawValue<'_>, constants: &Arc<Constants>) -> Result<Expression> {
     if is_path_or_operator(by) {
         return Expression::parse_in_pipeline(by, constants);
     }
-    refuse(
+    reject(
         40239,
         format!(
             "The $bucketAuto 'groupBy' field must be defined as a $-prefixed path or an expression \
@@ -70,7 +70,7 @@ fn read_by(by: RawValue<'_>, constants: &Arc<Constants>) -> Result<Expression> {
 
 fn read_buckets(buckets: RawValue<'_>) -> Result<u32> {
     let Some(number) = Number::from_raw(buckets) else {
-        return refuse(
+        return reject(
             40241,
             format!(
                 "The $bucketAuto 'buckets' field must be a numeric value, but found type: {}",
@@ -79,7 +79,7 @@ fn read_buckets(buckets: RawValue<'_>) -> Result<u32> {
         );
     };
     let Some(whole) = number.to_exact_i32() else {
-        return refuse(
+        return reject(
             40242,
             format!(
                 "The $bucketAuto 'buckets' field must be representable as a 32-bit integer, but found \
@@ -90,7 +90,7 @@ fn read_buckets(buckets: RawValue<'_>) -> Result<u32> {
     };
     match u32::try_from(whole) {
         Ok(buckets @ 1..) => Ok(buckets),
-        _ => refuse(
+        _ => reject(
             40243,
             format!("The $bucketAuto 'buckets' field must be greater than 0, but found: {whole}"),
         ),
@@ -100,7 +100,7 @@ fn read_buckets(buckets: RawValue<'_>) -> Result<u32> {
 fn read_output(output: RawValue<'_>) -> Result<RawDoc<'_>> {
     match output {
         RawValue::Document(fields) => Ok(fields),
-        _ => refuse(
+        _ => reject(
             40244,
             format!(
                 "The $bucketAuto 'output' field must be an object, but found type: {}",
@@ -113,7 +113,7 @@ fn read_output(output: RawValue<'_>) -> Result<RawDoc<'_>> {
 fn read_granularity(name: RawValue<'_>) -> Result<Granularity> {
     match name {
         RawValue::String(name) => Granularity::named(name),
-        _ => refuse(
+        _ => reject(
             40261,
             format!(
                 "The $bucketAuto 'granularity' field must be a string, but found type: {}",

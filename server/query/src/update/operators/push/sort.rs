@@ -35,8 +35,8 @@ impl ItemSort {
 
     /// Sorts stably. Returns whether the order changed.
     pub(super) fn apply(&self, items: &mut Vec<Tree<'_>>) -> Result<bool> {
-        let places: Vec<usize> = (0..items.len()).collect();
-        let order = sorted(places, |a, b| match (items.get(*a), items.get(*b)) {
+        let indexes: Vec<usize> = (0..items.len()).collect();
+        let order = sorted(indexes, |a, b| match (items.get(*a), items.get(*b)) {
             (Some(a), Some(b)) => self.compare(a, b),
             _ => Ordering::Equal,
         })?;
@@ -75,8 +75,8 @@ impl By {
                  embedded fields",
             ));
         }
-        let refusal = || CommandError::bad_value("The $sort element value must be either 1 or -1");
-        direction(value).map(By::Whole).ok_or_else(refusal)
+        let invalid = || CommandError::bad_value("The $sort element value must be either 1 or -1");
+        direction(value).map(By::Whole).ok_or_else(invalid)
     }
 }
 

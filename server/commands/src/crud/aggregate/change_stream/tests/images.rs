@@ -7,7 +7,7 @@ use std::time::Duration;
 
 const IMAGES: &str = "changeStreamPreAndPostImages";
 
-fn keeping() -> Rig {
+fn server_with_images() -> Rig {
     let rig = Rig::primary();
     rig.ok("db", doc! {"create": "c", IMAGES: {"enabled": true}});
     rig
@@ -22,22 +22,22 @@ fn capped(keeps_images: bool) -> Rig {
 }
 
 /// Returns the pre-image and post-image of each event.
-fn documents(told: &[Document]) -> Vec<[Option<Bson>; 2]> {
+fn documents(received: &[Document]) -> Vec<[Option<Bson>; 2]> {
     let field = |event: &Document, name: &str| event.get(name).cloned();
     let both = |event| [field(event, "fullDocumentBeforeChange"), field(event, "fullDocument")];
-    told.iter().map(both).collect()
+    received.iter().map(both).collect()
 }
 
-fn wanting(wish: &str) -> Document {
-    doc! {"fullDocument": wish, "fullDocumentBeforeChange": wish}
+fn image_options(mode: &str) -> Document {
+    doc! {"fullDocument": mode, "fullDocumentBeforeChange": mode}
 }
 
 #[test]
 fn images_reflect_time_of_change() {
-    let rig = keeping();
+    let rig = server_with_images();
     let mut plain = Watcher::open(&rig, "c", doc! {});
-    for wish in ["whenAvailable", "required"] {
-        let mut watcher = Watcher::open(&rig, "c", wanting(wish));
+    for mode in ["whenAvailable", "required"] {
+        let mut watcher = Watcher::open(&rig, "c", image_options(mode));
         insert(&rig, "c", [1]);
         update(&rig, 1, doc! {"$set": {"a": 1}});
         update(&rig, 1, doc! {"$inc": {"a": 1}});
@@ -51,16 +51,16 @@ fn images_reflect_time_of_change() {
             [state(doc! {"_id": 1, "a": 2}), state(doc! {"_id": 1, "b": 1})],
             [state(doc! {"_id": 1, "b": 1}), None],
         ];
-        assert_eq!(documents(&watcher.all()), expected, "{wish}");
+        assert_eq!(documents(&watcher.all()), expected, "{mode}");
     }
-    let told = plain.all();
-    assert!(told.iter().all(|event| event.get("fullDocumentBeforeChange").is_none()));
+    let received = plain.all();
+    assert!(received.iter().all(|event| event.get("fullDocumentBeforeChange").is_none()));
 }
 
 #[test]
 fn capped_eviction_has_pre_image() {
     let rig = capped(true);
-    let mut watcher = Watcher::open(&rig, "c", wanting("required"));
+    let mut watcher = Watcher::open(&rig, "c", image_options("required"));
     insert(&rig, "c", [1, 2]);
     insert(&rig, "c", [3]);
     let state = |id: i32| Some(Bson::from(doc! {"_id": id}));
@@ -83,10 +83,10 @@ fn delete_does_not_trigger_capped_eviction() {
 
 #[test]
 fn missing_image_is_null_or_error() {
-    let rig = keeping();
+    let rig = server_with_images();
     insert(&rig, "c", [1]);
     rig.ok("db", doc! {"collMod": "c", IMAGES: {"enabled": false}});
-    let mut lenient = Watcher::open(&rig, "c", wanting("whenAvailable"));
+    let mut lenient = Watcher::open(&rig, "c", image_options("whenAvailable"));
     let mut strict = Vec::new();
     for option in ["fullDocument", "fullDocumentBeforeChange"] {
         strict.push(Watcher::open(&rig, "c", doc! {option: "required"}));
@@ -94,7 +94,7 @@ fn missing_image_is_null_or_error() {
     update(&rig, 1, doc! {"$set": {"a": "x".repeat(1000)}});
     assert_eq!(documents(&lenient.all()), [[Some(Bson::Null), Some(Bson::Null)]]);
     for watcher in &strict {
-        let reply = rig.run("db", watcher.ask(1, 1));
+        let reply = rig.run("db", watcher.get_more(1, 1));
         assert_eq!(reply.get_i32("code").unwrap(), 47, "{reply}");
         let message = reply.get_str("errmsg").unwrap();
         assert!(message.contains("\"update\"") && !message.contains("xxx"), "{message}");
@@ -103,15 +103,15 @@ fn missing_image_is_null_or_error() {
 
 #[test]
 fn images_expire() {
-    let rig = keeping();
+    let rig = server_with_images();
     insert(&rig, "c", [1]);
     let start = Watcher::open(&rig, "c", doc! {}).token;
     update(&rig, 1, doc! {"$set": {"a": 1}});
     let before = || {
-        let mut options = wanting("whenAvailable");
+        let mut options = image_options("whenAvailable");
         options.insert("resumeAfter", &start);
-        let told = Watcher::open(&rig, "c", options).all();
-        documents(&told)[0][0].clone().unwrap()
+        let received = Watcher::open(&rig, "c", options).all();
+        documents(&received)[0][0].clone().unwrap()
     };
     let expiry = doc! {"preAndPostImages": {"expireAfterSeconds": 60}};
     rig.ok("admin", doc! {"setClusterParameter": {"changeStreamOptions": expiry}});
@@ -123,7 +123,7 @@ fn images_expire() {
 
 #[test]
 fn image_option_is_listed_and_rejected_for_views() {
-    let rig = keeping();
+    let rig = server_with_images();
     let options = || {
         let reply = rig.ok("db", doc! {"listCollections": 1, "filter": {"name": "c"}});
         let batch = reply.get_document("cursor").unwrap().get_array("firstBatch").unwrap();
@@ -135,21 +135,21 @@ fn image_option_is_listed_and_rejected_for_views() {
     rig.ok("db", doc! {"collMod": "c", IMAGES: {"enabled": true}});
     assert_eq!(options(), doc! {IMAGES: {"enabled": true}});
     let view = doc! {"create": "v", "viewOn": "c", "pipeline": [], IMAGES: {"enabled": true}};
-    assert_eq!(rig.refused("db", view).0, 72);
+    assert_eq!(rig.rejected("db", view).0, 72);
     rig.ok("db", doc! {"create": "v", "viewOn": "c", "pipeline": []});
     let change = doc! {"collMod": "v", IMAGES: {"enabled": true}};
-    assert_eq!(rig.refused("db", change).0, 72);
+    assert_eq!(rig.rejected("db", change).0, 72);
 }
 
 #[test]
 fn large_event_is_split_on_request() {
-    let rig = keeping();
+    let rig = server_with_images();
     let text = "x".repeat(9 << 20);
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1, "text": &text}]});
     let split = [doc! {"$changeStreamSplitLargeEvent": {}}];
     let open = |options| Watcher::through(&rig, ("db", "c".into()), options, &split);
-    let mut watcher = open(wanting("required"));
-    let whole = Watcher::open(&rig, "c", wanting("required"));
+    let mut watcher = open(image_options("required"));
+    let whole = Watcher::open(&rig, "c", image_options("required"));
     update(&rig, 1, doc! {"$set": {"a": 1}});
     let parts = watcher.all();
     let number = |part: &Document| part.get_document("splitEvent").unwrap().clone();
@@ -157,9 +157,13 @@ fn large_event_is_split_on_request() {
         parts.iter().map(number).collect::<Vec<_>>(),
         [doc! {"fragment": 1, "of": 2}, doc! {"fragment": 2, "of": 2},]
     );
-    let mut options = wanting("required");
+    let mut options = image_options("required");
     options.insert("resumeAfter", parts[0].get("_id").unwrap());
-    assert_eq!(open(options).all(), parts[1..], "resuming after the first fragment returns the second");
-    let reply = rig.run("db", whole.ask(1, 1));
+    assert_eq!(
+        open(options).all(),
+        parts[1..],
+        "resuming after the first fragment returns the second"
+    );
+    let reply = rig.run("db", whole.get_more(1, 1));
     assert_eq!(reply.get_i32("code").unwrap(), 10334, "{reply}");
 }

@@ -37,15 +37,15 @@ fn watch<'a>(rig: &'a Rig, collection: &str, options: Document) -> Watcher<'a> {
 }
 
 /// Reads up to `events` events, giving up after a bounded number of batches.
-fn told(mut watcher: Watcher<'_>, events: usize) -> Vec<Document> {
-    let mut told = std::mem::take(&mut watcher.first);
+fn read_events(mut watcher: Watcher<'_>, events: usize) -> Vec<Document> {
+    let mut read_events = std::mem::take(&mut watcher.first);
     for _ in 0..500 {
-        if told.len() >= events {
+        if read_events.len() >= events {
             break;
         }
-        told.extend(watcher.next(5));
+        read_events.extend(watcher.next(5));
     }
-    told
+    read_events
 }
 
 fn ids(events: &[Document]) -> Vec<i32> {
@@ -62,7 +62,7 @@ fn large_transaction_shares_timestamp_and_is_resumable() {
     let early = watch(&rig, "c", doc! {});
     commit_large(&rig);
     insert(&rig, "c", [100]);
-    let all = told(early, 19);
+    let all = read_events(early, 19);
     assert_eq!(ids(&all), (0..DOCUMENTS).chain([100]).collect::<Vec<_>>());
     let time = |event: &Document| event.get_timestamp("clusterTime").unwrap();
     let token = |event: &Document| event.get_document("_id").unwrap().clone();
@@ -71,13 +71,16 @@ fn large_transaction_shares_timestamp_and_is_resumable() {
     assert!(within.iter().all(|event| time(event) == time(&within[0])));
     assert!(within.iter().all(|event| event.get_i64("txnNumber").unwrap() == 1));
     assert!(time(behind) > time(&within[0]) && behind.get("txnNumber").is_none());
-    assert!(all.windows(2).all(|pair| text(&pair[0]) < text(&pair[1])), "resume tokens are ordered");
+    assert!(
+        all.windows(2).all(|pair| text(&pair[0]) < text(&pair[1])),
+        "resume tokens are ordered"
+    );
     for place in [0, 1, 9, 17] {
         let again = watch(&rig, "c", doc! {"resumeAfter": token(&all[place])});
         let rest = &all[place + 1..];
-        assert_eq!(told(again, rest.len()), rest, "after event {place}");
+        assert_eq!(read_events(again, rest.len()), rest, "after event {place}");
     }
     let from = doc! {"startAtOperationTime": time(&within[0])};
-    assert_eq!(ids(&told(watch(&rig, "other", from.clone()), 1)), [0]);
-    assert_eq!(told(watch(&rig, "c", from), all.len()), all);
+    assert_eq!(ids(&read_events(watch(&rig, "other", from.clone()), 1)), [0]);
+    assert_eq!(read_events(watch(&rig, "c", from), all.len()), all);
 }

@@ -32,8 +32,8 @@ fn removal(id: i32) -> Document {
     doc! {"delete": "c", "deletes": [{"q": {"_id": id}, "limit": 1}]}
 }
 
-fn names(told: &[Document]) -> Vec<String> {
-    told.iter().map(name).collect()
+fn names(received: &[Document]) -> Vec<String> {
+    received.iter().map(name).collect()
 }
 
 #[test]
@@ -49,9 +49,9 @@ fn events_share_timestamp_and_are_resumable() {
     ];
     commit(&rig, 5, &statements);
     insert(&rig, "c", [4]);
-    let told = watcher.all();
-    assert_eq!(names(&told), ["insert", "insert", "update", "insert", "delete", "insert"]);
-    let (within, behind) = told.split_at(5);
+    let received = watcher.all();
+    assert_eq!(names(&received), ["insert", "insert", "update", "insert", "delete", "insert"]);
+    let (within, behind) = received.split_at(5);
     for field in ["clusterTime", "wallTime", "txnNumber", "lsid"] {
         let first = within[0].get(field);
         assert!(first.is_some() && within.iter().all(|event| event.get(field) == first), "{field}");
@@ -93,11 +93,11 @@ fn each_change_has_own_pre_image() {
         [state(doc! {"_id": 0}), None],
         [state(doc! {"_id": 1, "a": 2}), None],
     ];
-    let told = watcher.all();
+    let received = watcher.all();
     let images = |event: &Document| {
         ["fullDocumentBeforeChange", "fullDocument"].map(|field| event.get(field).cloned())
     };
-    assert_eq!(told.iter().map(images).collect::<Vec<_>>(), expected);
+    assert_eq!(received.iter().map(images).collect::<Vec<_>>(), expected);
 }
 
 #[test]
@@ -108,7 +108,7 @@ fn events_before_missing_pre_image_are_returned() {
     let added = doc! {"insert": "c", "documents": [{"_id": 2}]};
     commit(&rig, 1, &[added, change(doc! {"$set": {"a": 1}})]);
     assert_eq!(names(&watcher.next(1)), ["insert"]);
-    assert_eq!(rig.run("db", watcher.ask(1, 1)).get_i32("code").unwrap(), 47);
+    assert_eq!(rig.run("db", watcher.get_more(1, 1)).get_i32("code").unwrap(), 47);
 }
 
 #[test]
@@ -121,12 +121,15 @@ fn ddl_in_transaction_is_reported() {
         doc! {"insert": "new", "documents": [{"_id": 1}]},
     ];
     commit(&rig, 1, &statements);
-    let told = watcher.all();
-    assert_eq!(names(&told), ["create", "createIndexes", "insert"]);
+    let received = watcher.all();
+    assert_eq!(names(&received), ["create", "createIndexes", "insert"]);
     for field in ["clusterTime", "txnNumber", "lsid", "collectionUUID"] {
-        let first = told[0].get(field);
-        assert!(first.is_some() && told.iter().all(|event| event.get(field) == first), "{field}");
+        let first = received[0].get(field);
+        assert!(
+            first.is_some() && received.iter().all(|event| event.get(field) == first),
+            "{field}"
+        );
     }
     let index = doc! {"indexes": [{"v": 2, "key": {"a": 1}, "name": "a_1"}]};
-    assert_eq!(told[1].get_document("operationDescription").unwrap(), &index);
+    assert_eq!(received[1].get_document("operationDescription").unwrap(), &index);
 }

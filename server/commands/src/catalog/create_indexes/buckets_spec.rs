@@ -1,0 +1,42 @@
+//! Indexes on `system.buckets.…`: `mongorestore` creates them for the index builds in mongod's oplog.
+
+use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
+use quire_documents::TimeSeries;
+use quire_errors::{Code, CommandError, Result};
+
+/// Converts an index specification on the buckets collection to the equivalent one on the time
+/// series.
+pub(super) fn to_time_series_spec(series: TimeSeries<'_>, spec: RawDoc<'_>) -> Result<DocBuf> {
+    let mut b = DocBuilder::new();
+    // mongod stores `originalSpec` for every index on measurement fields.
+    let original = spec.get("originalSpec").and_then(RawValue::as_document);
+    for option in original.unwrap_or(spec) {
+        match (option.key(), option.value()) {
+            ("key", RawValue::Document(key)) if original.is_none() => {
+                b.append_doc("key", to_time_series_key(series, key)?.as_raw());
+            }
+            _ => _ = b.append_element(option),
+        }
+    }
+    Ok(b.finish())
+}
+
+fn to_time_series_key(series: TimeSeries<'_>, key: RawDoc<'_>) -> Result<DocBuf> {
+    let mut b = DocBuilder::new();
+    for field in key {
+        let path = field.key();
+        let in_meta =
+            path.strip_prefix("meta").filter(|rest| rest.is_empty() || rest.starts_with('.'));
+        if let Some((meta_field, rest)) = series.meta_field.zip(in_meta) {
+            b.append(&format!("{meta_field}{rest}"), field.value());
+        } else if let Some(name) = path.strip_prefix("control.min.") {
+            b.append(name, field.value());
+        } else if !path.starts_with("control.max.") {
+            let message = format!(
+                "an index on '{path}' of buckets is not supported; create it on the time series"
+            );
+            return Err(CommandError::new(Code::CannotCreateIndex, message));
+        }
+    }
+    Ok(b.finish())
+}

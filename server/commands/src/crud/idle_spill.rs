@@ -1,0 +1,59 @@
+//! Spilling of idle cursors.
+//!
+//! When a cursor goes idle under memory pressure, the remaining output of its sort or group is
+//! written to a file. The client later receives the same documents in the same order, and the
+//! cursor holds no memory meanwhile.
+
+#[cfg(test)]
+mod tests;
+
+use super::foreign::RequestForeignPlanner;
+use quire_context::Context;
+use quire_errors::Result;
+use quire_execution::wait::yield_now;
+use quire_execution::{Query, QueryStep, TimeSlice, Watch};
+use quire_query::pipeline::{Flow, Stopped};
+use quire_query::spill::DocumentSpill;
+use quire_query::{DiskUse, PipelineRow};
+
+/// A query that holds no more than this is not spilled.
+const HELD_BYTES_MAX: usize = 4 << 10;
+
+/// Maximum ratio of spilled bytes to held bytes, since stages after a sort can expand their input.
+const GROWTH_MAX: u64 = 4;
+
+/// Prepares a query to wait for `getMore`, spilling its remaining output if memory is short.
+pub async fn spill_if_needed(context: &Context<'_>, query: &mut Query) -> Result<()> {
+    let held = query.release_memory();
+    let workspace = context.server.workspace();
+    let DiskUse::Allowed(store) = &workspace.disk else { return Ok(()) };
+    if held <= HELD_BYTES_MAX || !workspace.memory.is_tight() || !query.has_read_all() {
+        return Ok(());
+    }
+    // If the spill file cannot be created, the query stays in memory, subject to the memory limit.
+    let Ok(mut spill) = DocumentSpill::new(store.as_ref()) else { return Ok(()) };
+    let bytes_max = (held as u64).saturating_mul(GROWTH_MAX);
+    let outcome = loop {
+        match turn(context, query, &mut spill) {
+            Ok(Stopped::Full | Stopped::Yield) if spill.bytes() < bytes_max => yield_now().await,
+            outcome => break outcome,
+        }
+    };
+    context.operation.check()?;
+    query.resume_with_spilled(spill.finish()?, outcome);
+    query.release_memory();
+    Ok(())
+}
+
+fn turn(context: &Context<'_>, query: &mut Query, spill: &mut DocumentSpill) -> Result<Stopped> {
+    let watch: &dyn Watch = context.operation.as_ref();
+    let view = context.view()?;
+    query.resume(&view)?;
+    let mut slice = TimeSlice::begin();
+    let mut put = |row: PipelineRow<'_>| {
+        spill.put(row.doc)?;
+        Ok(if slice.is_over() { Flow::Full } else { Flow::More })
+    };
+    let turn = QueryStep { view: &view, watch, planner: &RequestForeignPlanner(context) };
+    query.run(turn, &mut TimeSlice::begin(), u64::MAX, &mut put)
+}

@@ -1,0 +1,128 @@
+//! Unpacks an inserted time series bucket into measurements.
+
+use super::column::decompress;
+use quire_bson::{DocBuf, DocBuilder, RawDoc, RawElement, RawValue};
+use quire_documents::TimeSeries;
+use quire_errors::{Code, CommandError, Result};
+use quire_query::update::check_id;
+
+/// Maximum unpacked size of a bucket. Compression, and repeating the field names and metadata in
+/// each measurement, can expand a bucket enormously.
+const BYTES_MAX: usize = 64 << 20;
+
+/// Overhead charged per measurement.
+const MEASUREMENT_BYTES: usize = 128;
+
+/// The binary subtype of compressed BSON columns.
+const COLUMN: u8 = 7;
+
+/// The remaining memory budget for unpacking one bucket.
+pub(super) struct UnpackBudget(usize);
+
+impl Default for UnpackBudget {
+    fn default() -> UnpackBudget {
+        UnpackBudget(BYTES_MAX)
+    }
+}
+
+impl UnpackBudget {
+    pub(super) fn spend(&mut self, bytes: usize) -> Result<()> {
+        self.0 = self.0.checked_sub(bytes).ok_or_else(|| {
+            let most = BYTES_MAX >> 20;
+            let message = format!("time series bucket exceeds {most} MB when unpacked");
+            CommandError::new(Code::BSONObjectTooLarge, message)
+        })?;
+        Ok(())
+    }
+
+    /// Charges for one field of a measurement.
+    fn spend_for(&mut self, name: &str, value: RawElement<'_>) -> Result<()> {
+        self.spend(name.len().saturating_add(value.value_bytes().len()))
+    }
+}
+
+/// Unpacks a bucket into measurements with `_id` first. A measurement without an `_id` gets the
+/// bucket's.
+pub fn unpack_bucket(bucket: RawDoc<'_>, series: TimeSeries<'_>) -> Result<Vec<DocBuf>> {
+    let part = |name: &str| bucket.get(name).and_then(RawValue::as_document);
+    let version = part("control").and_then(|control| control.get("version"));
+    // Version 1 is uncompressed; versions 2 and 3 are compressed, and version 3 is unsorted.
+    if !matches!(version, Some(RawValue::Int32(1..=3))) {
+        return Err(CommandError::new(
+            Code::CommandNotSupported,
+            "unsupported time series bucket: control.version must be 1, 2 or 3",
+        ));
+    }
+    let mut budget = UnpackBudget::default();
+    let mut columns = Vec::new();
+    for column in part("data").unwrap_or(RawDoc::EMPTY) {
+        let values = match column.value() {
+            RawValue::Binary { subtype: COLUMN, bytes } => decompress(bytes, &mut budget)?,
+            RawValue::Document(values) => values.into(),
+            _ => {
+                return Err(CommandError::bad_value(
+                    "each data field of a time series bucket must be a document or a compressed column",
+                ));
+            }
+        };
+        columns.push((column.key(), values));
+    }
+    let meta = series.meta_field.zip(bucket.find("meta"));
+    let times = columns.iter().find(|(name, _)| *name == series.time_field);
+    let mut measurements: Vec<(usize, RawElement<'_>, Option<RawElement<'_>>, DocBuilder)> =
+        Vec::new();
+    for time in times.map_or(RawDoc::EMPTY, |(_, times)| times.as_raw()) {
+        budget.spend(MEASUREMENT_BYTES)?;
+        budget.spend_for(series.time_field, time)?;
+        measurements.push((position(time)?, time, None, DocBuilder::new()));
+    }
+    measurements.sort_by_key(|(position, ..)| *position);
+    for (name, values) in columns.iter().filter(|(name, _)| *name != series.time_field) {
+        for value in values.as_raw() {
+            let position = position(value)?;
+            let found = measurements.binary_search_by_key(&position, |(position, ..)| *position);
+            if let Some((_, _, id, fields)) = found.ok().and_then(|at| measurements.get_mut(at)) {
+                budget.spend_for(name, value)?;
+                match *name {
+                    "_id" => *id = Some(value),
+                    _ => _ = fields.append(name, value.value()),
+                }
+            }
+        }
+    }
+    let bucket_id = bucket
+        .find("_id")
+        .ok_or_else(|| CommandError::bad_value("time series bucket has no _id"))?;
+    let mut complete = Vec::with_capacity(measurements.len());
+    for (_, time, id, fields) in measurements {
+        let mut measurement = DocBuilder::new();
+        let id = id.unwrap_or(bucket_id);
+        budget.spend_for("_id", id)?;
+        check_id(id.value())?;
+        if !matches!(time.value(), RawValue::DateTime(_)) {
+            return Err(CommandError::bad_value(
+                "the time field of a time series measurement must be a date",
+            ));
+        }
+        if series.time_field != "_id" {
+            measurement.append("_id", id.value());
+        }
+        measurement.append(series.time_field, time.value());
+        if let Some((name, meta)) = meta {
+            budget.spend_for(name, meta)?;
+            measurement.append(name, meta.value());
+        }
+        fields.finish().as_raw().iter().for_each(|field| _ = measurement.append_element(field));
+        complete.push(measurement.finish());
+    }
+    Ok(complete)
+}
+
+fn position(value: RawElement<'_>) -> Result<usize> {
+    value.key().parse().map_err(|_| {
+        CommandError::bad_value(format!(
+            "invalid measurement index '{}' in time series bucket",
+            value.key()
+        ))
+    })
+}

@@ -1,0 +1,73 @@
+//! Rejects `$`-prefixed field names in inserts, replacements and updates when emulating a version
+//! before 5.0.
+
+use super::{Behaviour, EmulatedVersion};
+use quire_bson::{RawDoc, RawValue};
+use quire_errors::{Code, CommandError, Result};
+
+/// Update operators that store their values unchanged.
+const SETTERS: &[&str] = &["$set", "$setOnInsert"];
+
+/// DBRef field names, which are always allowed.
+const DBREF_FIELDS: &[&str] = &["$ref", "$id", "$db"];
+
+/// Returns the check for inserted documents, or `None` if the emulated version allows `$`-prefixed
+/// names.
+pub fn insert_check(version: EmulatedVersion) -> Option<fn(RawDoc<'_>) -> Result<()>> {
+    (!version.has(Behaviour::DollarNames)).then_some(check_insert)
+}
+
+/// Checks only top-level names, as old versions did on insert.
+fn check_insert(document: RawDoc<'_>) -> Result<()> {
+    match document.iter().find(|element| element.key().starts_with('$')) {
+        None => Ok(()),
+        Some(element) => Err(CommandError::bad_value(format!(
+            "Document can't have $ prefixed field names: {}",
+            element.key()
+        ))),
+    }
+}
+
+/// Rejects an update that would store `$`-prefixed field names.
+pub fn check_update(version: EmulatedVersion, update: RawValue<'_>) -> Result<()> {
+    let RawValue::Document(update) = update else { return Ok(()) };
+    if version.has(Behaviour::DollarNames) {
+        return Ok(());
+    }
+    let is_replacement = update.nth(0).is_none_or(|first| !first.key().starts_with('$'));
+    if is_replacement {
+        return check_document(update, "");
+    }
+    let setters = update.iter().filter(|operator| SETTERS.contains(&operator.key()));
+    for fields in setters.filter_map(|operator| operator.value().as_document()) {
+        for field in fields {
+            check_value(field.value(), field.key())?;
+        }
+    }
+    Ok(())
+}
+
+/// Checks field names recursively. BSON validation bounds the depth.
+fn check_document(document: RawDoc<'_>, prefix: &str) -> Result<()> {
+    for element in document {
+        let name = element.key();
+        let path = if prefix.is_empty() { name.to_owned() } else { format!("{prefix}.{name}") };
+        if name.starts_with('$') && !DBREF_FIELDS.contains(&name) {
+            return Err(CommandError::new(
+                Code::DollarPrefixedFieldName,
+                format!(
+                    "The dollar ($) prefixed field '{name}' in '{path}' is not valid for storage."
+                ),
+            ));
+        }
+        check_value(element.value(), &path)?;
+    }
+    Ok(())
+}
+
+fn check_value(value: RawValue<'_>, path: &str) -> Result<()> {
+    match value {
+        RawValue::Document(inner) | RawValue::Array(inner) => check_document(inner, path),
+        _ => Ok(()),
+    }
+}

@@ -1,0 +1,78 @@
+//! Tests for membership changes and quorums.
+
+use crate::fixture::{RaftTestCluster, members};
+use quire_consensus::{ELECTION_TICKS, LostCause, Role};
+use quire_log::{LogStore as _, Timestamp};
+
+#[test]
+fn member_added_by_joint_config_can_lead() {
+    let mut set = RaftTestCluster::new(3);
+    set.change(1, &members(&[1, 2, 3], &[1], &[]));
+    set.change(1, &members(&[1, 2, 3], &[], &[]));
+    set.node(2).member.campaign();
+    set.run();
+    assert_eq!(set.node(2).member.view().role, Role::Leader);
+}
+
+#[test]
+fn removed_voter_does_not_count_towards_quorum() {
+    let mut set = RaftTestCluster::new(4);
+    set.change(1, &members(&[1, 2, 3], &[1], &[]));
+    set.change(1, &members(&[1, 2, 3], &[], &[]));
+    set.change(1, &members(&[1, 2, 4], &[1, 2, 3], &[]));
+    set.change(1, &members(&[1, 2, 4], &[], &[]));
+    // Only the leader and the removed voter are connected, which must not be a quorum.
+    set.drops = Box::new(|from, to, _| [from, to].iter().any(|node| [2, 4].contains(node)));
+    assert_eq!(set.write(1).outcome(), None, "one of three voters is not a majority");
+    set.drops = Box::new(|from, to, _| [from, to].iter().any(|node| [2, 3].contains(node)));
+    set.tick(2);
+    assert!(
+        set.write(1).outcome().is_some_and(|outcome| outcome.is_ok()),
+        "two of three voters are a majority"
+    );
+}
+
+#[test]
+fn removed_leader_steps_down() {
+    let mut set = RaftTestCluster::new(3);
+    set.change(1, &members(&[1, 2, 3], &[1], &[]));
+    set.change(1, &members(&[1, 2, 3], &[], &[]));
+    set.change(1, &members(&[2, 3], &[], &[]));
+    assert_ne!(set.node(1).member.view().role, Role::Leader);
+    assert!(set.within(3, |set| set.leader().is_some()));
+    let leader = set.leader().unwrap();
+    assert!(set.write(leader).outcome().is_some_and(|outcome| outcome.is_ok()));
+}
+
+#[test]
+fn sole_voter_elects_itself_immediately() {
+    let mut set = RaftTestCluster::new(1);
+    set.change(1, &members(&[1], &[], &[]));
+    set.node(1).restart();
+    set.run();
+    set.tick(2);
+    assert_eq!(set.leader(), Some(1), "the only voter must be elected within two ticks");
+}
+
+#[test]
+fn invalid_membership_change_is_rejected() {
+    let mut set = RaftTestCluster::new(3);
+    for next in [members(&[1, 2, 3], &[], &[]), members(&[], &[], &[]), members(&[1], &[2], &[])] {
+        let result = set.node(1).member.propose_membership(Timestamp(9_000), &next);
+        assert_eq!(result.err().map(|lost| lost.cause), Some(LostCause::Overloaded), "{next:?}");
+    }
+    set.tick(ELECTION_TICKS);
+    assert_eq!(set.node(1).member.view().role, Role::Leader);
+}
+
+#[test]
+fn membership_change_persists_commit_index() {
+    let mut set = RaftTestCluster::new(3);
+    set.change(1, &members(&[1, 2, 3], &[1], &[]));
+    set.change(1, &members(&[1, 2, 3], &[], &[]));
+    for node in 1..=3 {
+        let node = set.node(node);
+        // No later append could have persisted the commit index.
+        assert_eq!(node.log.hard_state().commit, node.member.committed());
+    }
+}

@@ -1,0 +1,153 @@
+//! Tests for the term guard and for forged log positions.
+
+use crate::fixture::{RaftTestCluster, members};
+use quire_consensus::{Consensus, ConsensusKind, Message};
+use quire_log::{Entry, EntryKind, HardState, LogIndex, LogStore, Term, Timestamp};
+
+fn three() -> RaftTestCluster {
+    let mut set = RaftTestCluster::new(3);
+    set.change(1, &members(&[1, 2, 3], &[1], &[]));
+    set.change(1, &members(&[1, 2, 3], &[], &[]));
+    set.write(1);
+    set.tick(1);
+    set
+}
+
+const KINDS: [ConsensusKind; 10] = [
+    ConsensusKind::Append,
+    ConsensusKind::AppendResponse,
+    ConsensusKind::Vote,
+    ConsensusKind::VoteResponse,
+    ConsensusKind::PreVote,
+    ConsensusKind::PreVoteResponse,
+    ConsensusKind::Heartbeat,
+    ConsensusKind::HeartbeatResponse,
+    ConsensusKind::SnapshotOffer,
+    ConsensusKind::TimeoutNow,
+];
+
+#[test]
+fn forged_terms_cannot_block_elections() {
+    let numbers = [u64::MAX, 1 << 63, 1 << 40, 1 << 24, (1 << 24) - 1];
+    for kind in KINDS {
+        for number in numbers {
+            let mut set = three();
+            let before = set.node(2).member.term();
+            let forged = Consensus {
+                kind,
+                from: 3,
+                to: 2,
+                term: Term(number),
+                index: LogIndex(number),
+                log_term: Term(number),
+                commit: LogIndex(number),
+                commit_term: Term(number),
+                reject: kind != ConsensusKind::VoteResponse,
+                reject_hint: LogIndex(number),
+                context: match kind {
+                    ConsensusKind::Vote => b"CampaignTransfer".to_vec(),
+                    _ => Vec::new(),
+                },
+                entries: Vec::new(),
+            };
+            let in_term = Consensus { term: before, ..forged.clone() };
+            for message in [forged, in_term] {
+                set.node(2).member.receive(3, Message::Consensus(message));
+                set.run();
+                set.tick(1);
+            }
+            set.drops = Box::new(|from, to, _| [from, to].contains(&1));
+            let led =
+                set.within(9, |set| [2, 3].iter().any(|id| set.nodes[id].member.view().writable));
+            assert!(led, "{kind:?} {number}");
+            let after = set.node(2).member.term();
+            assert!(after.0 < before.0 + 100, "{kind:?} {number}: {after}");
+        }
+    }
+}
+
+#[test]
+fn restart_and_force_recover_from_impossible_term() {
+    let mut set = three();
+    for id in 1..=3 {
+        let node = set.node(id);
+        let poisoned = HardState { term: Term(u64::MAX), ..node.log.hard_state() };
+        node.log.append(&[], Some(poisoned)).unwrap();
+        node.restart();
+    }
+    set.node(2).member.force().unwrap();
+    assert!(set.within(2, |set| set.nodes[&2].member.view().writable));
+    for id in [1, 3] {
+        set.node(id).restart();
+    }
+    assert!(set.node(1).member.term() < Term(1 << 24));
+    assert!(set.write(2).outcome().is_some_and(|outcome| outcome.is_ok()));
+}
+
+/// The `raft` crate reports term zero for indexes past the end of the log.
+#[test]
+fn append_with_zero_log_term_is_rejected() {
+    let append_after_term_zero = |index: u64, term: Term, of_entry: Term| Consensus {
+        kind: ConsensusKind::Append,
+        from: 1,
+        to: 2,
+        term,
+        index: LogIndex(index),
+        log_term: Term(0),
+        commit: LogIndex(index + 1),
+        commit_term: Term(0),
+        reject: false,
+        reject_hint: LogIndex::ZERO,
+        context: Vec::new(),
+        entries: vec![Entry {
+            index: LogIndex(index + 1),
+            term: of_entry,
+            timestamp: Timestamp(1),
+            kind: EntryKind::TermStart,
+            payload: Vec::new().into(),
+        }],
+    };
+    let mut set = three();
+    let (term, last) = (set.node(2).member.term(), set.node(2).member.last());
+    for forged in [
+        append_after_term_zero(1 << 40, term, term),
+        append_after_term_zero(last.0 + 1, term, term),
+        append_after_term_zero(last.0 + 1, term, Term(0)),
+        append_after_term_zero(0, term, Term(0)),
+    ] {
+        set.node(2).member.receive(1, Message::Consensus(forged));
+        set.run();
+    }
+    assert_eq!(set.node(2).member.last(), last);
+    assert!(set.write(1).outcome().is_some_and(|outcome| outcome.is_ok()));
+}
+
+/// Logs also match on uncommitted entries, so a match must not be taken as a commit.
+#[test]
+fn forged_heartbeat_cannot_commit_entries() {
+    let mut set = three();
+    let (committed, last) = (set.node(2).member.committed(), set.node(2).member.last());
+    // Drop all acknowledgements to the leader.
+    set.drops = Box::new(|_, to, _| to == 1);
+    assert!(set.write(1).outcome().is_none());
+    assert_eq!(set.node(2).member.last(), last.next());
+    let forged = Consensus {
+        kind: ConsensusKind::Heartbeat,
+        from: 1,
+        to: 2,
+        term: set.node(2).member.term(),
+        index: LogIndex::ZERO,
+        log_term: Term(0),
+        commit: LogIndex(u64::MAX),
+        commit_term: Term(0),
+        reject: false,
+        reject_hint: LogIndex::ZERO,
+        context: Vec::new(),
+        entries: Vec::new(),
+    };
+    set.node(2).member.receive(1, Message::Consensus(forged));
+    set.run();
+    assert_eq!(set.node(2).member.committed(), committed);
+    set.drops = Box::new(|_, _, _| false);
+    assert!(set.within(2, |set| set.is_in_sync(2, 1) && set.applied(1) == last.0 + 1));
+}

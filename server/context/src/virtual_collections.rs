@@ -1,0 +1,123 @@
+//! Virtual collections, such as `local.oplog.rs`, whose documents are generated on demand instead
+//! of stored.
+//!
+//! They are read-only, and work with every command that can read a view.
+
+pub mod buckets;
+mod data_version;
+mod oplog;
+mod replica_set_config;
+mod transactions;
+pub mod views;
+
+use crate::context::Context;
+use quire_bson::{DocBuf, RawDoc};
+use quire_documents::Namespace;
+use quire_execution::{DocumentGenerator, DocumentSource, GeneratedDocuments};
+use quire_oplog::oplog_view;
+use std::fmt;
+
+/// The registration of a virtual collection.
+struct Entry {
+    /// `None` if the collection exists in every database.
+    database: Option<&'static str>,
+    collection: &'static str,
+    /// Opens the collection, or returns `None` if the name should be treated as an ordinary
+    /// collection.
+    open: fn(&Context<'_>, &Namespace) -> Option<VirtualCollection>,
+}
+
+const ALL: &[Entry] = &[
+    Entry {
+        database: Some(data_version::DATABASE),
+        collection: data_version::NAME,
+        open: data_version::open,
+    },
+    Entry { database: Some(oplog_view::DATABASE), collection: oplog_view::NAME, open: oplog::open },
+    Entry { database: Some("local"), collection: "system.replset", open: replica_set_config::open },
+    Entry { database: Some("config"), collection: "transactions", open: transactions::open },
+    Entry { database: None, collection: views::NAME, open: views::open },
+];
+
+/// How a virtual collection behaves for readers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Shape {
+    /// Unordered documents, as in a view.
+    Set,
+    /// Like a capped collection: ordered, with support for tailable cursors.
+    Log,
+}
+
+/// Parameters of a scan over a virtual collection.
+#[derive(Clone, Copy, Debug)]
+pub struct VirtualScan<'a> {
+    /// The query filter, as a hint. The scan may also return non-matching documents.
+    pub filter: RawDoc<'a>,
+    /// Whether to scan in reverse natural order.
+    pub backwards: bool,
+}
+
+type Begin = dyn Fn(&VirtualScan<'_>) -> Box<dyn DocumentGenerator> + Send + Sync;
+
+/// A virtual collection, which can be scanned any number of times.
+pub struct VirtualCollection {
+    shape: Shape,
+    begin: Box<Begin>,
+}
+
+impl VirtualCollection {
+    fn new<M: DocumentGenerator + 'static>(
+        shape: Shape,
+        begin: impl Fn(&VirtualScan<'_>) -> M + Send + Sync + 'static,
+    ) -> VirtualCollection {
+        VirtualCollection { shape, begin: Box::new(move |scan| Box::new(begin(scan))) }
+    }
+
+    /// Creates an unordered virtual collection that calls `maker` for each scan.
+    fn from_makers<M: DocumentGenerator + 'static>(
+        maker: impl Fn() -> M + Send + Sync + 'static,
+    ) -> VirtualCollection {
+        VirtualCollection::new(Shape::Set, move |_| maker())
+    }
+
+    pub fn shape(&self) -> Shape {
+        self.shape
+    }
+
+    /// Starts a scan for one query.
+    pub fn source(&self, scan: &VirtualScan<'_>) -> DocumentSource {
+        DocumentSource::Generated(GeneratedDocuments::by((self.begin)(scan)))
+    }
+}
+
+impl fmt::Debug for VirtualCollection {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("Computed")
+    }
+}
+
+/// Returns the virtual collection with this namespace, if any.
+pub(crate) fn find(context: &Context<'_>, requested: &Namespace) -> Option<VirtualCollection> {
+    let named = |entry: &&Entry| {
+        entry.collection == requested.collection()
+            && entry.database.is_none_or(|database| database == requested.database())
+    };
+    let known = ALL.iter().find(named).and_then(|entry| (entry.open)(context, requested));
+    known.or_else(|| buckets::open(context, requested))
+}
+
+/// Whether a name is that of a virtual collection.
+pub fn exists(context: &Context<'_>, requested: &Namespace) -> bool {
+    find(context, requested).is_some()
+}
+
+/// Returns the `listCollections` entries of the virtual collections in the current database.
+pub fn listed(context: &Context<'_>, name_only: bool) -> impl Iterator<Item = DocBuf> {
+    [
+        data_version::listed(context, name_only),
+        oplog::listed(context, name_only),
+        views::listed(context, name_only),
+    ]
+    .into_iter()
+    .flatten()
+}

@@ -1,0 +1,68 @@
+//! `system.buckets.*`: the measurements of a time series collection, shown as one bucket each.
+
+use super::VirtualCollection;
+use crate::context::Context;
+use quire_bson::DocBuf;
+use quire_compat::buckets::SingleBucket;
+use quire_documents::{Collection, Direction, Namespace, Range, ReadView};
+use quire_errors::Result;
+use quire_execution::{BUCKETS, DocumentGenerator, local_failure};
+use quire_request::namespaces::namespace;
+use std::ops::{Bound, ControlFlow};
+use std::sync::Arc;
+
+/// Maximum number of measurements read per batch.
+const ROWS_MAX: usize = 1024;
+const ROWS_BYTES_MAX: usize = 1 << 20;
+
+pub(super) fn open(context: &Context<'_>, requested: &Namespace) -> Option<VirtualCollection> {
+    let name = requested.collection().strip_prefix(BUCKETS)?;
+    let catalog = context.catalog().ok()?;
+    let collection = catalog.find_by_name(requested.database(), name)?.clone();
+    collection.time_series()?;
+    Some(VirtualCollection::from_makers(move || BucketMaker {
+        collection: collection.clone(),
+        after: None,
+        ended: false,
+    }))
+}
+
+/// Returns the time series collection behind a `system.buckets.*` namespace, if any.
+pub fn series_of(context: &Context<'_>, requested: &Namespace) -> Result<Option<Arc<Collection>>> {
+    let Some(name) = requested.collection().strip_prefix(BUCKETS) else { return Ok(None) };
+    let named = namespace(requested.database(), name)?;
+    let found = context.catalog()?.find(&named).cloned();
+    Ok(found.filter(|found| found.time_series().is_some()))
+}
+
+/// Scans a time series and produces one bucket per measurement.
+struct BucketMaker {
+    collection: Arc<Collection>,
+    after: Option<Vec<u8>>,
+    ended: bool,
+}
+
+impl DocumentGenerator for BucketMaker {
+    fn next_batch(&mut self, view: &ReadView) -> Result<Vec<DocBuf>> {
+        let Some(series) = self.collection.time_series().filter(|_| !self.ended) else {
+            return Ok(Vec::new());
+        };
+        let lower = self.after.take().map_or(Bound::Unbounded, Bound::Excluded);
+        let range = Range { lower, ..Range::ALL };
+        let (mut buckets, mut bytes, mut last) = (Vec::new(), 0_usize, None);
+        view.scan_rows(self.collection.id, &range, Direction::Forward, &mut |row_key, row| {
+            bytes += row.doc.as_bytes().len();
+            buckets
+                .push(SingleBucket::new(series, row_key, row.doc).map(|bucket| bucket.document()));
+            if buckets.len() < ROWS_MAX && bytes < ROWS_BYTES_MAX {
+                return ControlFlow::Continue(());
+            }
+            last = Some(row_key.to_vec());
+            ControlFlow::Break(())
+        })
+        .map_err(local_failure)?;
+        self.ended = last.is_none();
+        self.after = last;
+        buckets.into_iter().collect()
+    }
+}

@@ -1,0 +1,76 @@
+//! Storage for a replica set member's unreplicated `local` database. It lives in a subdirectory of
+//! the data directory and is created on the first write.
+
+use crate::cluster::standalone;
+use crate::process::exit::FatalError;
+use crate::process::wall_clock::WallClock;
+use crate::storage::stores::Stores;
+use quire_config::Storage;
+use quire_config::exit::UNCAUGHT;
+use quire_consensus::{Retention, StartMode};
+use quire_errors::{Code, CommandError};
+use quire_groups::{LOCAL, LocalGroup};
+use std::path::Path;
+use std::sync::{Arc, OnceLock};
+
+/// A small cache: `local` holds little data, and one machine may run many members.
+const CACHE_BYTES: u64 = 8 << 20;
+
+/// Minimal retention, since no other member reads this log.
+const LOG: Retention = Retention::Size { bytes: 1 << 20, seconds: 0 };
+
+/// Returns the local group. Without `--replSet` returns `None`, unless the data directory has one
+/// from an earlier run as a member.
+pub(crate) fn of_member(
+    storage: &Storage,
+    is_member: bool,
+) -> Result<Option<LocalGroup>, FatalError> {
+    let storage = storage_within(storage);
+    let exists = exists(&storage);
+    if !is_member && !exists {
+        return Ok(None);
+    }
+    let held = OnceLock::new();
+    let open = move || {
+        let stores = open_stores(&storage).map_err(|error| {
+            let message = format!("Failed to open the 'local' database: {}", error.message);
+            CommandError::new(Code::OperationFailed, message)
+        })?;
+        // Hold the directory lock for the server's lifetime.
+        let _ = held.set(stores.directory);
+        Ok(stores.group)
+    };
+    // Opening blocks, and it runs on runtime workers that other connections need.
+    let own = LocalGroup::new(open, |open| {
+        tokio::task::block_in_place(open);
+    });
+    if exists {
+        own.get_or_open(&|| Ok(()))
+            .map_err(|error| FatalError::new(UNCAUGHT, error.to_string()))?;
+    }
+    Ok(Some(own))
+}
+
+/// Returns the storage settings for the `local` database's subdirectory.
+pub(crate) fn storage_within(storage: &Storage) -> Storage {
+    Storage {
+        db_path: storage.db_path.join(LOCAL),
+        cache_bytes: Some(CACHE_BYTES),
+        discard_log_from: None,
+        ..storage.clone()
+    }
+}
+
+pub(crate) fn exists(storage: &Storage) -> bool {
+    storage.on_disk().is_some_and(Path::is_dir)
+}
+
+fn open_stores(storage: &Storage) -> Result<Stores, FatalError> {
+    if let Some(path) = storage.on_disk() {
+        std::fs::create_dir_all(path)
+            .map_err(|error| FatalError::new(UNCAUGHT, format!("{}: {error}", path.display())))?;
+    }
+    Stores::open(storage, StartMode::Standalone, Arc::new(WallClock), None, |log, machine| {
+        standalone::open(log, machine, LOG)
+    })
+}

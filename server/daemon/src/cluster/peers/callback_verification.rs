@@ -1,0 +1,174 @@
+//! Callback verification of peers when the replica set has no key file, or is transitioning to one.
+//!
+//! Without authentication, any client can claim to be a member, but only the real member answers a
+//! callback to its configured address. A node outside the configuration is called back only at the
+//! address it connected from, so it cannot make this process connect to arbitrary hosts. Such a
+//! node may only send messages that change no state.
+
+use super::dial::{self, DialError, HostResolver, MemberStream};
+use super::handshake::{self, HandshakeParams};
+use super::hello::{Opening, PeerAttestation, PeerHello, Purpose};
+use super::links::LinksShared;
+use super::proof::Nonce;
+use parking_lot::Mutex;
+use quire_consensus::{ConsensusKind, Message};
+use std::net::IpAddr;
+use std::sync::Arc;
+use tokio::time::timeout;
+
+/// The trust level of an incoming link, which decides the messages accepted on it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum PeerTrust {
+    Member,
+    /// A node outside the configuration, such as a removed member that has yet to learn of its
+    /// removal.
+    NonMember,
+}
+
+impl PeerTrust {
+    /// Returns whether the message is accepted. A non-member may only send messages whose sole
+    /// effect is a reply.
+    pub(super) fn allows(self, message: &Message) -> bool {
+        match message {
+            _ if self == PeerTrust::Member => true,
+            Message::Consensus(message) => message.kind == ConsensusKind::PreVote,
+            Message::PositionRequest { .. } | Message::Gossip(_) => true,
+            _ => false,
+        }
+    }
+}
+
+/// The nonces of the links that this process has opened or is opening.
+#[derive(Clone, Default)]
+pub(super) struct LinkNonces(Arc<Mutex<Vec<Nonce>>>);
+
+/// A guard that keeps a link's nonce registered, so that callbacks can confirm the link.
+pub(super) struct LinkNonceGuard {
+    openings: LinkNonces,
+    pub(super) nonce: Nonce,
+}
+
+impl LinkNonces {
+    pub(super) fn register(&self, nonce: Nonce) -> LinkNonceGuard {
+        self.0.lock().push(nonce);
+        LinkNonceGuard { openings: self.clone(), nonce }
+    }
+
+    fn contains(&self, nonce: &Nonce) -> bool {
+        self.0.lock().contains(nonce)
+    }
+}
+
+impl Drop for LinkNonceGuard {
+    fn drop(&mut self) {
+        self.openings.0.lock().retain(|nonce| *nonce != self.nonce);
+    }
+}
+
+impl LinksShared {
+    /// Answers a verification probe: whether this process opened the link, and whether the node is
+    /// in its configuration.
+    pub(super) fn attest(&self, opening: &Opening) -> PeerAttestation {
+        PeerAttestation {
+            opened_link: self.openings.contains(&opening.nonce),
+            in_configuration: opening.about.is_some_and(|node| self.registry.is_configured(node)),
+        }
+    }
+
+    /// Verifies the identity of a link's opener, and returns `None` for an impostor. No callback is
+    /// needed if key file or X.509 authentication is enforced, or if this member has no
+    /// configuration yet. `caller` is the link's source address.
+    pub(super) async fn verify_opener(
+        &self,
+        opening: &Opening,
+        caller: Option<IpAddr>,
+    ) -> Option<PeerTrust> {
+        let is_set_up = self.member().is_some_and(|member| member.is_in_configuration());
+        let has_proven = self.identity.keys.are_required() || self.identity.requires_certificates();
+        if has_proven || !is_set_up {
+            return Some(PeerTrust::Member);
+        }
+        let named =
+            self.registry.get(opening.node).filter(|_| self.registry.is_configured(opening.node));
+        let stream = match &named {
+            Some(peer) => self.connect_peer(&mut HostResolver::of(&peer.host), &self.timing).await,
+            None => self.call_back(opening, caller).await,
+        };
+        let call = (opening.node, opening.nonce, None);
+        let called = self.probe_over(stream.ok()?, call).await.ok()?;
+        if !called.attestation.opened_link {
+            return None;
+        }
+        if named.is_some() || self.is_confirmed_by_peer(opening).await {
+            return Some(PeerTrust::Member);
+        }
+        Some(PeerTrust::NonMember)
+    }
+
+    pub(super) fn log_impostor(&self, opening: &Opening, remote: &str) {
+        if self.notices.is_due("impostor", opening.node) {
+            tracing::warn!(
+                target: "ACCESS",
+                id = 7_100_068,
+                remote,
+                host = opening.host,
+                "Rejected a link: the member it claims to be from did not confirm it, or does not \
+                 answer at its configured address"
+            );
+        }
+    }
+
+    /// Connects to the opener's announced address if it matches the source address. Members may
+    /// connect through NAT, so a different address is allowed if another member confirms the node.
+    async fn call_back(
+        &self,
+        opening: &Opening,
+        caller: Option<IpAddr>,
+    ) -> Result<MemberStream, DialError> {
+        let mut name = HostResolver::of(&opening.host);
+        let mut reached = dial::connect_back(&mut name, caller, &self.timing).await;
+        if matches!(reached, Err(DialError::Unverified(_)))
+            && self.is_confirmed_by_peer(opening).await
+        {
+            reached = dial::connect(&mut name, &self.timing).await;
+        }
+        let tls = self.identity.tls.as_deref();
+        dial::encrypt(tls, name.host(), reached?, &self.timing).await
+    }
+
+    /// Returns whether a known peer has the node in its configuration. The node may have joined
+    /// while this member was down.
+    async fn is_confirmed_by_peer(&self, opening: &Opening) -> bool {
+        let confirmation = async {
+            for peer in self.registry.all() {
+                let about = Some(opening.node);
+                let answer = self.probe_host(&peer.host, (peer.node, opening.nonce, about)).await;
+                let is_named = answer.is_ok_and(|answer| answer.attestation.in_configuration);
+                if self.registry.is_configured(peer.node) && is_named {
+                    return true;
+                }
+            }
+            false
+        };
+        timeout(self.timing.answer_max, confirmation).await.unwrap_or(false)
+    }
+
+    async fn probe_host(
+        &self,
+        host: &str,
+        call: (u64, Nonce, Option<u64>),
+    ) -> Result<PeerHello, DialError> {
+        let stream = self.connect_peer(&mut HostResolver::of(host), &self.timing).await?;
+        self.probe_over(stream, call).await
+    }
+
+    async fn probe_over(
+        &self,
+        mut stream: MemberStream,
+        (node, nonce, about): (u64, Nonce, Option<u64>),
+    ) -> Result<PeerHello, DialError> {
+        let us = (&self.identity, self.host());
+        let call = HandshakeParams { purpose: Purpose::Probe, expected: Some(node), nonce, about };
+        handshake::initiate(&mut stream, us, call, &self.timing).await
+    }
+}

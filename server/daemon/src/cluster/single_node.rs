@@ -1,0 +1,154 @@
+//! Sets up the single-node replica set of a server started without `--replSet`.
+//!
+//! Chooses the set name and the address to advertise, and provides a replica set host with no
+//! peers.
+
+use crate::process::wall_clock::WallClock;
+use crate::process::{machine, random};
+use crate::storage::stores::Stores;
+use quire_compat::server_info::ServerInfo;
+use quire_config::SingleNodeMode;
+use quire_context::Server;
+use quire_execution::Clock;
+use quire_execution::wait::BoxedFuture;
+use quire_replset::set::{AdvertisedAddress, MemberStartup, PeerIdentity, ReplicaSetHost};
+use quire_replset::{BoundConfig, HostPort, RaftId, ReplicaSet};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The Raft id of the only member.
+const NODE: RaftId = 1;
+
+/// How long startup waits for a new log's first timestamp before accepting clients anyway.
+const STARTUP_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Creates the single-node replica set. Returns `None` for a standalone or read-only server.
+/// `loopback` is the server's address if it listens only on loopback.
+///
+/// Remote clients may reach the server by a host name, a mapped port, or an address that changes on
+/// restart. None of these is known here, so an address is advertised to them only if the operator
+/// configures it. The same applies to tunnels, which cannot be distinguished from local clients.
+pub(crate) fn set(
+    setting: &SingleNodeMode,
+    facts: &ServerInfo,
+    stores: &Stores,
+    loopback: Option<SocketAddr>,
+) -> Option<Arc<ReplicaSet>> {
+    let own = match loopback {
+        Some(address) => HostPort::new(address.ip().to_string(), address.port()),
+        None => HostPort::new(facts.host.clone(), facts.port),
+    };
+    let (advertised, address, name) = match setting {
+        _ if facts.read_only => return None,
+        SingleNodeMode::Standalone => return None,
+        SingleNodeMode::Advertised { set, address } => {
+            let address = HostPort::new(address.host.clone(), address.port);
+            (AdvertisedAddress::AsConfigured, address, set.clone())
+        }
+        SingleNodeMode::Auto if loopback.is_some() => (AdvertisedAddress::AsReached, own, None),
+        SingleNodeMode::Auto | SingleNodeMode::Unadvertised => {
+            (AdvertisedAddress::Nowhere, own, None)
+        }
+    };
+    let replica = stores.group.replica().clone();
+    let name = name.or_else(|| former_name(&replica.view().membership.detail));
+    let name = name.unwrap_or_else(|| default_name(advertised, &address, &facts.host));
+    tell(advertised, &address, &name);
+    let founding =
+        MemberStartup { name, seeds: Vec::new(), address, node: NODE, process: facts.process };
+    let sequencer = stores.group.sequencer.clone();
+    let set = ReplicaSet::single_node(founding, advertised, Arc::new(NoPeers), replica, sequencer);
+    Some(Arc::new(set))
+}
+
+/// Returns the default replica set name.
+///
+/// The name must be stable, because drivers permanently drop a set whose name changes, and a
+/// recreated container has a new host name. But servers that advertise 127.0.0.1 need a name unique
+/// to their machine, or a client connected through a tunnel could be redirected to a different
+/// server and write there.
+fn default_name(advertised: AdvertisedAddress, address: &HostPort, host: &str) -> String {
+    match advertised {
+        AdvertisedAddress::AsConfigured if address.is_localhost() => {
+            machine::boot_id().map_or_else(|| host.to_owned(), |boot| format!("quire-{boot}"))
+        }
+        AdvertisedAddress::AsConfigured => address.host().to_owned(),
+        AdvertisedAddress::AsReached | AdvertisedAddress::Nowhere => host.to_owned(),
+    }
+}
+
+/// Returns the name of the replica set that the data belonged to, if any, since clients may still
+/// specify it.
+fn former_name(configuration: &[u8]) -> Option<String> {
+    BoundConfig::decode(configuration).ok().map(|bound| bound.config.name)
+}
+
+fn tell(advertised: AdvertisedAddress, address: &HostPort, name: &str) {
+    let shown = match advertised {
+        AdvertisedAddress::AsReached => {
+            "a single-node replica set at the address the client connected to; see --advertise \
+             for tunnels and proxies"
+        }
+        AdvertisedAddress::AsConfigured => "a single-node replica set at this address",
+        AdvertisedAddress::Nowhere => "a standalone; see --advertise",
+    };
+    tracing::info!(
+        target: "REPL",
+        id = 7_200_090,
+        ctx = "initandlisten",
+        set = name,
+        address = %address,
+        shown,
+        "Transactions, retryable writes and change streams are available without --replSet"
+    );
+}
+
+/// Initialises the cluster time of a single-node replica set before clients are accepted.
+pub(crate) async fn initialise_cluster_time(server: &Server) {
+    let Some(set) = server.replica_set().filter(|set| set.is_standalone()) else { return };
+    let begun = tokio::time::timeout(STARTUP_TIMEOUT, set.init_operation_time()).await;
+    if !matches!(begun, Ok(Ok(()))) {
+        tracing::warn!(
+            target: "REPL",
+            id = 7_200_091,
+            ctx = "initandlisten",
+            "The log is empty and not yet writable; the first write will initialise the cluster \
+             time"
+        );
+    }
+}
+
+/// A [`ReplicaSetHost`] for a set with no other members.
+struct NoPeers;
+
+impl ReplicaSetHost for NoPeers {
+    fn probe(
+        &self,
+        host: &HostPort,
+        _: Duration,
+    ) -> BoxedFuture<'static, Result<PeerIdentity, String>> {
+        let why = format!("cannot contact {host}: this server was started without --replSet");
+        Box::pin(async move { Err(why) })
+    }
+
+    fn set_members(&self, _: Option<&HostPort>, _: Vec<(RaftId, HostPort)>) {}
+
+    fn send_gossip(&self, _: RaftId, _: Vec<u8>) {}
+
+    fn connection_error(&self, _: RaftId) -> Option<String> {
+        None
+    }
+
+    fn sleep(&self, duration: Duration) -> BoxedFuture<'static, ()> {
+        Box::pin(tokio::time::sleep(duration))
+    }
+
+    fn now_millis(&self) -> i64 {
+        WallClock.now_millis()
+    }
+
+    fn random(&self) -> u64 {
+        random::bits()
+    }
+}

@@ -1,0 +1,143 @@
+//! Command execution: waits for the read concern, joins the transaction, runs the handler and waits
+//! for the write concern.
+//!
+//! Every step can be ended by `maxTimeMS` or an interruption.
+
+use quire_context::{Context, Handler};
+use quire_errors::{Code, CommandError, Result};
+use quire_execution::wait::{Either, race};
+use quire_execution::writes::ends_command;
+use quire_request::compute_pool::{ComputeFuture, compute};
+use quire_request::reply::{Reply, with_write_concern_error};
+use quire_transactions::checkouts::TransactionStatement;
+use quire_transactions::concerns::{self, WriteActivity};
+use quire_transactions::error_labels::TransactionRole;
+use quire_transactions::transactions;
+use std::pin::pin;
+
+/// Executes a command, including the waits for its read and write concern.
+pub(super) async fn execute(run: Handler, context: &Context<'_>) -> Result<Reply> {
+    if context.concerns.needs_wait(context.server.groups()) {
+        return execute_with_concerns(run, context).await;
+    }
+    run_command(run, context).await
+}
+
+async fn run_command(run: Handler, context: &Context<'_>) -> Result<Reply> {
+    let role = TransactionRole::of(context.operation.command, context.generic);
+    if role == TransactionRole::InTransaction {
+        // Boxed to keep the common future small.
+        return Box::pin(run_in_transaction(run, context)).await;
+    }
+    work(run, context).await
+}
+
+/// Executes a statement in a transaction. A failure or cancellation aborts the transaction.
+async fn run_in_transaction(run: Handler, context: &Context<'_>) -> Result<Reply> {
+    let statement = with_deadline(transactions::join(&context.session()), context).await?;
+    let worked = run_statement(&statement, run, context).await;
+    let reply = worked.map_err(transactions::abort_error)?;
+    statement.end();
+    Ok(reply)
+}
+
+async fn run_statement(
+    statement: &TransactionStatement<'_>,
+    run: Handler,
+    context: &Context<'_>,
+) -> Result<Reply> {
+    let remaining = statement.time_left(context.server.now_millis());
+    let context = context.within(statement);
+    // Create the timer lazily: most statements never wait.
+    let time_is_up = async { context.server.host().sleep(remaining).await };
+    match race(work(run, &context), time_is_up).await {
+        Either::First(outcome) => outcome,
+        Either::Second(()) => Err(transactions::lifetime_exceeded()),
+    }
+}
+
+/// Runs the command's handler, moving it to the compute pool if it runs long.
+async fn work(run: Handler, context: &Context<'_>) -> Result<Reply> {
+    let supervisor = context.operation.clone();
+    match run {
+        Handler::Sync(run) => compute(supervisor, || run(context)),
+        Handler::Async(run) => {
+            let pool = context.server.compute_pool().as_ref();
+            with_deadline(ComputeFuture::new(run(context), supervisor, pool), context).await
+        }
+    }
+}
+
+/// Executes a command between the waits for its read concern and its write concern.
+async fn execute_with_concerns(run: Handler, context: &Context<'_>) -> Result<Reply> {
+    if context.concerns.needs_wait_before() {
+        with_deadline(Box::pin(concerns::wait_for_read_concern(&context.session())), context)
+            .await?;
+    }
+    let outcome = run_command(run, context).await;
+    let is_over = match &outcome {
+        Ok(reply) => reply.is_from_primary,
+        // A member that is not primary cannot wait for a write concern.
+        Err(error) => ends_command(error) || !context.server.groups().accepts_writes(),
+    };
+    if is_over {
+        return outcome;
+    }
+    // The write stands, so any failure of the wait is reported as `writeConcernError` alongside the
+    // result or error.
+    let remaining = match outcome.is_err() && !context.operation.wrote() {
+        true => WriteActivity::Nothing,
+        false => WriteActivity::Writes,
+    };
+    context.server.operations().mark_executed(context.operation);
+    if context.injected.is_some_and(|injected| injected.write_concern_error().is_some()) {
+        // A fail point injects a `writeConcernError` regardless of the real outcome.
+        return outcome;
+    }
+    let waited = with_deadline(
+        Box::pin(concerns::wait_for_write_concern(&context.session(), remaining)),
+        context,
+    )
+    .await;
+    let Err(unmet) = waited else { return outcome };
+    let version = context.server.facts().emulated_version;
+    match outcome {
+        Ok(mut reply) => {
+            reply.write_concern_error = Some(unmet);
+            Ok(reply)
+        }
+        Err(error) => Err(with_write_concern_error(error, version, &unmet)),
+    }
+}
+
+/// Runs `work` until it finishes, exceeds `maxTimeMS` or is interrupted.
+async fn with_deadline<T>(
+    work: impl Future<Output = Result<T>>,
+    context: &Context<'_>,
+) -> Result<T> {
+    // Pin first, so that the future is not copied into each wrapper.
+    let work = pin!(work);
+    let work = pin!(interruptible(work, context));
+    let Some(limit) = context.operation.time_left() else { return work.await };
+    let timer = context.server.host().sleep(limit);
+    match race(work, timer).await {
+        Either::First(outcome) => outcome,
+        Either::Second(()) => {
+            Err(CommandError::new(Code::MaxTimeMSExpired, "operation exceeded time limit"))
+        }
+    }
+}
+
+/// Runs `work` until it finishes or the operation is interrupted.
+async fn interruptible<T>(
+    work: impl Future<Output = Result<T>>,
+    context: &Context<'_>,
+) -> Result<T> {
+    match race(work, context.operation.stopped()).await {
+        Either::First(outcome) => outcome,
+        Either::Second(()) => {
+            context.operation.check()?;
+            Err(CommandError::new(Code::Interrupted, "operation was interrupted"))
+        }
+    }
+}

@@ -1,0 +1,49 @@
+//! Background trimming of capped collections.
+//!
+//! Each write evicts about as much as it adds, which is not enough after the cap is lowered. The
+//! excess is deleted here through the log, in bounded batches, so that writers wait for at most one
+//! batch.
+
+use crate::wait::yield_now;
+use crate::{BatchRejection, ChangeVerdict, Sequencer, Watch};
+use quire_documents::CollectionId;
+use quire_errors::Result;
+
+/// Trims all capped collections to their limits. Returns the number of documents deleted.
+pub async fn trim_capped(sequencer: &Sequencer, watch: &dyn Watch) -> Result<u64> {
+    let mut deleted = 0_u64;
+    for collection in sequencer.documents().catalog().collections() {
+        while let Some(step) = trim(sequencer, collection.id).await? {
+            deleted = deleted.saturating_add(step);
+            watch.check()?;
+            yield_now().await;
+        }
+    }
+    Ok(deleted)
+}
+
+/// Deletes one batch. Returns `None` if the collection is within its limits.
+async fn trim(sequencer: &Sequencer, id: CollectionId) -> Result<Option<u64>> {
+    let catalog = sequencer.documents().catalog();
+    let Some(collection) = catalog.collection(id) else { return Ok(None) };
+    let (surplus, through) = sequencer.surplus_of(collection)?;
+    if surplus.is_empty() {
+        return Ok(None);
+    }
+    let verdicts = match sequencer.sequence(collection, surplus, false) {
+        Ok(sequenced) => sequenced.committed(sequencer).await?.unwrap_or_default(),
+        Err(BatchRejection::CatalogChanged | BatchRejection::Locked { .. }) => Vec::new(),
+        Err(BatchRejection::CatalogBusy { generation }) => {
+            sequencer.applied_signal().changed_since(generation).await;
+            Vec::new()
+        }
+        Err(BatchRejection::Error(error)) => return Err(error),
+    };
+    let accepted =
+        verdicts.iter().filter(|verdict| matches!(verdict, ChangeVerdict::Accepted)).count();
+    // A concurrently modified row was not deleted, so advance only if all deletions succeeded.
+    if let Some(through) = through.filter(|_| accepted > 0 && accepted == verdicts.len()) {
+        sequencer.note_evicted(id, &through);
+    }
+    Ok(Some(accepted as u64))
+}

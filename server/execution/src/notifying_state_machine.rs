@@ -1,0 +1,132 @@
+//! Wraps the state machine to notify waiters and retain read snapshots on each apply.
+
+use crate::SnapshotHistory;
+use crate::wait::Signal;
+use quire_documents::Documents;
+use quire_log::{
+    AppliedPosition, Completeness, Entry, Fatal, LogIndex, SnapshotExport, StateMachine,
+};
+use std::sync::Arc;
+
+/// The document state machine, extended to signal waiters whenever entries are applied or proposals
+/// are lost.
+pub struct NotifyingStateMachine {
+    documents: Arc<Documents>,
+    history: Arc<SnapshotHistory>,
+    applied: Arc<Signal>,
+}
+
+impl NotifyingStateMachine {
+    pub fn new(documents: Arc<Documents>, applied: Arc<Signal>) -> NotifyingStateMachine {
+        let history = Arc::new(SnapshotHistory::new(documents.clone()));
+        NotifyingStateMachine { documents, history, applied }
+    }
+
+    pub fn history(&self) -> &Arc<SnapshotHistory> {
+        &self.history
+    }
+
+    /// Applies entries in steps, splitting wherever a read snapshot must be retained. Skips already
+    /// applied entries, since a failed batch is retried in full.
+    fn apply_by_steps(&self, entries: &[Entry]) -> Result<(), Fatal> {
+        let mut rest = entries;
+        loop {
+            let applied = self.documents.applied().index;
+            let known = rest.iter().take_while(|entry| entry.index <= applied).count();
+            rest = rest.get(known..).unwrap_or_default();
+            if rest.is_empty() {
+                return Ok(());
+            }
+            let step = self.history.next_step(rest).map_err(|error| {
+                Fatal::retryable(format!(
+                    "failed to retain a read snapshot before applying: {error}"
+                ))
+            })?;
+            let (step, remaining) = rest.split_at(step.clamp(1, rest.len()));
+            self.documents.apply(step)?;
+            rest = remaining;
+        }
+    }
+}
+
+impl StateMachine for NotifyingStateMachine {
+    fn applied(&self) -> AppliedPosition {
+        self.documents.applied()
+    }
+
+    fn durable(&self) -> Result<LogIndex, Fatal> {
+        self.documents.durable()
+    }
+
+    fn apply(&self, entries: &[Entry]) -> Result<(), Fatal> {
+        self.apply_by_steps(entries)?;
+        self.applied.notify();
+        Ok(())
+    }
+
+    fn weight(&self, entries: &[Entry]) -> usize {
+        self.documents.weight(entries)
+    }
+
+    fn staged_bytes(&self) -> usize {
+        self.documents.staged_bytes()
+    }
+
+    fn skip_entries(&self, entries: &[Entry]) -> Result<(), Fatal> {
+        // An arbiter has no data to read, and nothing else would expire snapshots pinned by peers.
+        self.history.clear();
+        self.documents.skip_entries(entries)?;
+        self.applied.notify();
+        Ok(())
+    }
+
+    fn has_no_data(&self) -> bool {
+        self.documents.has_no_data()
+    }
+
+    fn notify_proposals_lost(&self) {
+        self.applied.notify();
+    }
+
+    fn flush(&self) -> Result<(), Fatal> {
+        self.documents.flush()
+    }
+
+    fn completeness(&self) -> Completeness {
+        self.documents.completeness()
+    }
+
+    fn configuration(&self) -> Option<Vec<u8>> {
+        self.documents.configuration()
+    }
+
+    fn export(&self) -> Result<Box<dyn SnapshotExport>, Fatal> {
+        self.documents.export()
+    }
+
+    fn export_position(&self) -> Result<Box<dyn SnapshotExport>, Fatal> {
+        self.documents.export_position()
+    }
+
+    fn begin_install(&self) -> Result<(), Fatal> {
+        self.history.clear();
+        self.documents.begin_install()
+    }
+
+    fn install_chunk(&self, chunk: &[u8]) -> Result<(), Fatal> {
+        self.documents.install_chunk(chunk)
+    }
+
+    fn finish_install(&self) -> Result<AppliedPosition, Fatal> {
+        let applied = self.documents.finish_install()?;
+        // Read snapshots from before the install do not belong to the new state's history.
+        self.history.clear();
+        // The installed snapshot may contain entries that waiters are waiting for.
+        self.applied.notify();
+        Ok(applied)
+    }
+
+    fn log_restarted(&self) -> Result<(), Fatal> {
+        self.documents.log_restarted()
+    }
+}

@@ -1,0 +1,129 @@
+//! Cardinality estimates and trial runs for the query planner.
+//!
+//! Always reads the current state, even if the query reads an older snapshot; the plan is valid for
+//! both.
+
+use super::{PlanCacheEntry, UsableIndexes, access};
+use crate::collection_cache::plans_of;
+use crate::scan::scan_index_ranges;
+use crate::{EntryUse, Hit, Scan, ScanAccess, TimeSlice, Watch, local_failure};
+use quire_bson::RawDoc;
+use quire_documents::{Collection, Direction, Documents, Index, Range};
+use quire_errors::Result;
+use quire_query::filter::Filter;
+use quire_query::interruption::checkpoint;
+use quire_query::pipeline::{Flow, Stopped};
+use quire_query::plan::{IndexStatistics, KeyChecks, PlanTrial, QueryPlan};
+use std::cell::OnceCell;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+/// Maximum number of time slices for a plan's trial run.
+const TRIAL_SLICES_MAX: usize = 8;
+
+/// Provides the planner with key counts from a collection's indexes and rows.
+#[derive(Debug)]
+pub(super) struct StoredStatistics<'a> {
+    pub(super) documents: &'a Documents,
+    pub(super) collection: &'a Collection,
+    pub(super) indexes: &'a UsableIndexes,
+    /// The filter of the query being planned.
+    pub(super) filter: &'a Filter,
+    pub(super) sort: &'a [(String, i32)],
+    /// The query shape's plan cache entry and its typical work. Set only if there are several
+    /// candidate plans.
+    pub(super) cache_entry: OnceCell<(Arc<PlanCacheEntry>, Option<u64>)>,
+}
+
+impl StoredStatistics<'_> {
+    /// Returns the index at a planner position. `None` means the rows themselves, which form the
+    /// `_id` index.
+    fn index(&self, index: Option<usize>) -> Option<&Index> {
+        match index {
+            Some(position) => self.indexes.get(position).map(|index| &**index),
+            None => self.collection.indexes.iter().find(|it| it.is_on_id()).map(|index| &**index),
+        }
+    }
+
+    /// Evaluates the filter, treating an evaluation error as no match, since the real query may
+    /// never reach that document.
+    fn matches(&self, doc: RawDoc<'_>) -> Result<bool> {
+        match self.filter.matches(doc) {
+            // Propagate the error only if the operation was interrupted.
+            Err(_) => checkpoint().map(|()| false),
+            matches => matches,
+        }
+    }
+}
+
+/// Checks a trial run for interruption without adding to the query's execution statistics.
+struct TrialWatch;
+
+impl Watch for TrialWatch {
+    fn check(&self) -> Result<()> {
+        checkpoint()
+    }
+
+    fn examined(&self, _: u64, _: u64) {}
+}
+
+impl IndexStatistics for StoredStatistics<'_> {
+    fn count(&self, index: Option<usize>, ranges: &[Range], limit: u64) -> Result<u64> {
+        let Some(index) = self.index(index) else { return self.documents() };
+        // Seeking to a range costs as much as reading a key, even if the range is empty.
+        let mut count = ranges.len() as u64;
+        if count < limit {
+            let view = self.documents.live();
+            scan_index_ranges(&view, (index, ranges, Direction::Forward), &mut |_| {
+                count += 1;
+                if count < limit { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
+            })?;
+        }
+        Ok(count.min(limit))
+    }
+
+    fn estimate(&self, index: Option<usize>, ranges: &[Range]) -> Result<u64> {
+        let documents = self.documents()?;
+        let part = self.index(index).map_or(1.0, |index| self.documents.fraction_in(index, ranges));
+        Ok((documents as f64 * part) as u64)
+    }
+
+    fn documents(&self) -> Result<u64> {
+        let counts = self.documents.live().counts(self.collection.id);
+        Ok(counts.map_err(local_failure)?.documents)
+    }
+
+    fn usual_work(&self) -> Option<u64> {
+        let cache_entry = self.cache_entry.get_or_init(|| {
+            let entry = plans_of(self.collection).query(self.filter, self.sort);
+            let usual = entry.work.begin();
+            (entry, usual)
+        });
+        cache_entry.1
+    }
+
+    fn try_plan(&self, plan: &QueryPlan, wanted: u64, limit: u64) -> Result<PlanTrial> {
+        let mut access = access(&plan.access, self.indexes);
+        if let ScanAccess::Index { checks, key_filter, entry_use, .. } = &mut access {
+            // Fetch a document for every key, so that the document count equals the key count.
+            (*checks, *key_filter, *entry_use) = (KeyChecks::default(), None, EntryUse::Documents);
+        }
+        let everything = Arc::new(Filter::everything());
+        let mut scan = Scan::new(self.collection, access, everything, &Arc::default());
+        let mut trial = PlanTrial::default();
+        let mut visit = |hit: Hit<'_>| {
+            trial.examined += 1;
+            trial.matching += u64::from(self.matches(hit.row.doc)?);
+            let continues = trial.examined < limit && trial.matching < wanted;
+            Ok(if continues { Flow::More } else { Flow::Full })
+        };
+        let view = self.documents.live();
+        for _ in 0..TRIAL_SLICES_MAX {
+            let slice = &mut TimeSlice::begin();
+            if scan.run(&view, &TrialWatch, slice, wanted, &mut visit)? != Stopped::Yield {
+                break;
+            }
+        }
+        Ok(trial)
+    }
+}

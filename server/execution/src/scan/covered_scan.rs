@@ -1,0 +1,195 @@
+//! Documents that are made of what the entries of an index tell of them.
+//!
+//! Owns the step from an entry to the part of its document that somebody looks at. An entry that does not tell
+//! it, such as one of a decimal, leads to its document.
+
+use super::step::ScanContext;
+use super::{Hit, VisitHit};
+use quire_bson::{DocBuilder, RawDoc, ScratchBuffer};
+use quire_documents::{Direction, Index, IndexEntry, Range, Row};
+use quire_errors::Result;
+use quire_keys::{MISSING_TYPE, decode_value, skip_value};
+use quire_log::Timestamp;
+use quire_query::expression::{Env, Variables};
+use quire_query::filter::Filter;
+use quire_query::pipeline::Stopped;
+use quire_query::plan::{CoveredFields, KeyFilter};
+use std::ops::ControlFlow;
+
+/// After this many single-row fetches, a covered scan falls back to batched fetching.
+const SINGLE_FETCHES_MAX: u32 = 16;
+
+/// Builds partial documents from index entries, reusing its buffers.
+pub(super) struct CoveredDocuments<'i> {
+    index: &'i Index,
+    covered: CoveredFields,
+    buffer: ScratchBuffer,
+    /// The covered values of the current entry.
+    values: Vec<CoveredValue>,
+    /// Scratch buffer for decoding one value.
+    bytes: Vec<u8>,
+    /// Number of entries that could not cover the query.
+    uncovered: u32,
+}
+
+/// A value in an index entry that belongs in the output document.
+#[derive(Clone, Copy)]
+struct CoveredValue {
+    /// The field's position in the index.
+    field: usize,
+    /// The value's byte range within the entry's encoded fields.
+    start: usize,
+    end: usize,
+    value_type: u8,
+}
+
+impl<'i> CoveredDocuments<'i> {
+    pub(super) fn new(index: &'i Index, covered: CoveredFields) -> CoveredDocuments<'i> {
+        let (buffer, values, bytes) = (ScratchBuffer::default(), Vec::new(), Vec::new());
+        CoveredDocuments { index, covered, buffer, values, bytes, uncovered: 0 }
+    }
+
+    /// Builds the document for an entry, or returns `None` if the entry cannot supply all covered
+    /// fields.
+    fn of(&mut self, entry: &IndexEntry<'_>) -> Option<RawDoc<'_>> {
+        let (index, covered) = (self.index, self.covered);
+        let (id_type, types) = entry.types.split_last()?;
+        if types.len() != index.spec.fields.len() {
+            return None;
+        }
+        let CoveredDocuments { buffer, values, bytes, .. } = self;
+        values.clear();
+        let mut start = 0;
+        for (field, value_type) in types.iter().enumerate() {
+            let end = start + skip_value(entry.fields.get(start..)?)?;
+            if covered.has(field) {
+                values.push(CoveredValue { field, start, end, value_type: *value_type });
+            }
+            start = end;
+        }
+        let buffer = buffer.try_make(|doc| {
+            if covered.has_id() {
+                doc.append("_id", decode_value(entry.row_key, *id_type, bytes).ok_or(())?);
+            }
+            append(doc, (index, entry), values, 0, bytes).ok_or(())
+        });
+        buffer.ok()
+    }
+}
+
+/// Evaluates a filter on index entries, to avoid fetching rows that cannot match.
+pub(super) struct EntryFilter<'w> {
+    documents: CoveredDocuments<'w>,
+    filter: &'w Filter,
+    variables: &'w Variables,
+}
+
+impl<'w> EntryFilter<'w> {
+    pub(super) fn new(
+        index: &'w Index,
+        key_filter: &'w KeyFilter,
+        variables: &'w Variables,
+    ) -> EntryFilter<'w> {
+        let documents = CoveredDocuments::new(index, key_filter.covered_fields);
+        EntryFilter { documents, filter: &key_filter.filter, variables }
+    }
+
+    /// Returns false only if the entry proves that its document does not match. Errors are deferred
+    /// to evaluation on the full document.
+    pub(super) fn may_match(&mut self, entry: &IndexEntry<'_>) -> bool {
+        let Some(doc) = self.documents.of(entry) else { return true };
+        self.filter.matches_in(&Env::new(doc, self.variables)).unwrap_or(true)
+    }
+}
+
+/// Appends values to the subdocument identified by the first `before` bytes of their paths.
+fn append(
+    doc: &mut DocBuilder,
+    (index, entry): (&Index, &IndexEntry<'_>),
+    values: &[CoveredValue],
+    before: usize,
+    bytes: &mut Vec<u8>,
+) -> Option<()> {
+    let path =
+        |covered: &CoveredValue| index.spec.fields.get(covered.field).map_or("", |it| &*it.path);
+    let mut rest = values;
+    while let Some((first, others)) = rest.split_first() {
+        let whole = path(first);
+        let name = whole.get(before..)?;
+        let Some((name, _)) = name.split_once('.') else {
+            if first.value_type != MISSING_TYPE {
+                let encoded = entry.fields.get(first.start..first.end)?;
+                doc.append(name, decode_value(encoded, first.value_type, bytes)?);
+            } else if before > 0 {
+                // The entry does not record whether a missing field's parent is a document.
+                return None;
+            }
+            rest = others;
+            continue;
+        };
+        let inside = before + name.len() + 1;
+        let is_inside =
+            |&covered: &&CoveredValue| path(covered).get(..inside) == whole.get(..inside);
+        let (within, others) = rest.split_at_checked(rest.iter().take_while(is_inside).count())?;
+        let mut appended = None;
+        doc.append_with(name, |doc| appended = append(doc, (index, entry), within, inside, bytes));
+        appended?;
+        rest = others;
+    }
+    Some(())
+}
+
+impl ScanContext<'_> {
+    /// Runs a covered scan, visiting a partial document for each matching entry.
+    pub(super) fn covered(
+        &mut self,
+        index: &Index,
+        ranges: &[Range],
+        direction: Direction,
+        covered: CoveredFields,
+        visit: &mut VisitHit<'_>,
+    ) -> Result<Option<Stopped>> {
+        let mut documents = CoveredDocuments::new(index, covered);
+        let mut examined = 0_u64;
+        let mut outcome = Ok(None);
+        let walked = self.each_entry(index, ranges, direction, &mut |walk, entry, passes| {
+            examined += 1;
+            outcome = match passes {
+                true => walk.visit_covered(&entry, &mut documents, false, visit),
+                false => Ok(walk.slice.is_over().then_some(Stopped::Yield)),
+            };
+            if matches!(outcome, Ok(None)) && documents.uncovered < SINGLE_FETCHES_MAX {
+                return ControlFlow::Continue(());
+            }
+            walk.set_position(entry.key);
+            ControlFlow::Break(())
+        });
+        self.watch.examined(examined, 0);
+        walked?;
+        if matches!(outcome, Ok(None)) && documents.uncovered >= SINGLE_FETCHES_MAX {
+            let rest = self.remaining_ranges(ranges, direction);
+            return self.entries(index, &rest, direction, visit);
+        }
+        outcome
+    }
+
+    /// Visits the document built from an entry, or fetches the row if necessary. `is_match` skips
+    /// the filter.
+    pub(super) fn visit_covered(
+        &mut self,
+        entry: &IndexEntry<'_>,
+        documents: &mut CoveredDocuments<'_>,
+        is_match: bool,
+        visit: &mut VisitHit<'_>,
+    ) -> Result<Option<Stopped>> {
+        let Some(doc) = documents.of(entry) else {
+            documents.uncovered += 1;
+            let (count, stopped) = self.look_up(&[entry.row_key], visit);
+            self.watch.examined(0, count as u64);
+            return stopped;
+        };
+        let row = Row { revision: Timestamp::ZERO, inserted_at: Timestamp::ZERO, doc };
+        let shows = is_match || self.matches(doc)?;
+        self.emit_if(shows, Hit { row_key: entry.row_key, row }, visit)
+    }
+}

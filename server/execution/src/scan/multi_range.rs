@@ -1,0 +1,60 @@
+//! Batched scans of several index ranges.
+//!
+//! The engine reuses one iterator across the ranges, and their rows are fetched together.
+
+use super::VisitHit;
+use super::count_distinct::EntryUse;
+use super::ranges::from_position;
+use super::step::ScanContext;
+use quire_documents::{Direction, Index, Range};
+use quire_errors::Result;
+use quire_query::pipeline::Stopped;
+use std::borrow::Cow;
+use std::ops::Bound;
+
+/// Maximum number of ranges per batch. The remaining ranges are copied each time the scan resumes.
+const RANGES_AT_ONCE: usize = 32;
+
+impl ScanContext<'_> {
+    /// Scans a batch of index ranges, starting at range `at`. Returns why it stopped, or advances
+    /// `at` to the last range completed.
+    pub(super) fn index_ranges(
+        &mut self,
+        (index, ranges, direction): (&Index, &[Range], Direction),
+        entry_use: EntryUse,
+        at: &mut usize,
+        visit: &mut VisitHit<'_>,
+    ) -> Result<Option<Stopped>> {
+        // Entries of a multikey index cannot cover a query.
+        let entry_use = if self.seen.is_none() { entry_use } else { EntryUse::Documents };
+        let limit = if matches!(entry_use, EntryUse::Distinct { .. }) { 1 } else { RANGES_AT_ONCE };
+        let left = ranges.get(*at..).unwrap_or_default();
+        let batch = left.get(..limit).unwrap_or(left);
+        let rest = self.remaining_ranges(batch, direction);
+        let stopped = match entry_use {
+            EntryUse::Documents => self.entries(index, &rest, direction, visit)?,
+            EntryUse::Count => self.count_keys(index, &rest, direction, visit)?,
+            EntryUse::Fields(covered) => self.covered(index, &rest, direction, covered, visit)?,
+            EntryUse::Distinct { fields, covered } => match rest.first() {
+                Some(range) => self.distinct(index, range, direction, (fields, covered), visit)?,
+                None => None,
+            },
+        };
+        if stopped.is_none() {
+            *at += batch.len().saturating_sub(1);
+        }
+        Ok(stopped)
+    }
+
+    /// Returns the parts of `ranges` after the scan's current position.
+    pub(super) fn remaining_ranges<'r>(
+        &self,
+        ranges: &'r [Range],
+        direction: Direction,
+    ) -> Cow<'r, [Range]> {
+        match self.after.clone() {
+            Some(after) => Cow::Owned(from_position(ranges, &Bound::Excluded(after), direction)),
+            None => Cow::Borrowed(ranges),
+        }
+    }
+}

@@ -1,0 +1,103 @@
+//! Waiting for proposed writes to be applied.
+//!
+//! A batch's verdicts depend on pending writes that may still be lost, so they are reported only
+//! once those writes have committed.
+
+use super::{Sequencer, lost};
+use crate::concurrency::{ChangeVerdict, ProposedPosition};
+use quire_consensus::{Submitted, Ticket};
+use quire_errors::Result;
+use quire_log::{StateMachine, Timestamp};
+
+/// A validated batch whose accepted changes have been proposed to the log.
+pub struct Sequenced {
+    pub verdicts: Vec<ChangeVerdict>,
+    pub(super) status: ProposalStatus,
+    /// Log position of the pending writes that the verdicts depend on.
+    pub(super) depends_on: ProposedPosition,
+    /// True if the batch's log entry is slow to apply.
+    pub(crate) is_expensive: bool,
+}
+
+/// The state of a batch's proposal.
+pub(super) enum ProposalStatus {
+    /// No change was accepted, so nothing was proposed.
+    NotProposed,
+    Submitted(Submitted),
+    Awaited(Ticket),
+}
+
+impl Sequenced {
+    /// Waits until the accepted changes are committed and readable. Returns `None` if nothing was
+    /// accepted and the conflicting pending writes were lost; the caller must then replan.
+    pub async fn committed(mut self, sequencer: &Sequencer) -> Result<Option<Vec<ChangeVerdict>>> {
+        Ok(self.wait_committed(sequencer).await?.then_some(self.verdicts))
+    }
+
+    /// Like [`Sequenced::committed`], but returns false instead of `None`. Cancel-safe: the caller
+    /// may wait again later.
+    pub(crate) async fn wait_committed(&mut self, sequencer: &Sequencer) -> Result<bool> {
+        self.status = match std::mem::replace(&mut self.status, ProposalStatus::NotProposed) {
+            ProposalStatus::Submitted(submitted) => ProposalStatus::Awaited(submitted.commit()),
+            status => status,
+        };
+        match &mut self.status {
+            ProposalStatus::Awaited(ticket) => ticket.await.map(|_| true).map_err(lost),
+            ProposalStatus::NotProposed | ProposalStatus::Submitted(_) => {
+                Ok(sequencer.reach(self.depends_on).await)
+            }
+        }
+    }
+}
+
+impl Sequencer {
+    /// Waits until all currently pending writes are applied or lost.
+    pub async fn caught_up(&self) {
+        self.wait_for_long_hold().await;
+        self.reach(self.proposed_position()).await;
+    }
+
+    /// Waits until the write at `revision` is readable. Returns false if it may have been lost,
+    /// which invalidates any result derived from it.
+    #[must_use = "a result that depends on a lost write must not be returned"]
+    pub async fn reached(&self, revision: Timestamp) -> bool {
+        self.wait_for_long_hold().await;
+        let proposed_position = self.lock().control.position_of(revision);
+        match proposed_position {
+            Some(proposed_position) => self.reach(proposed_position).await,
+            None => false,
+        }
+    }
+
+    /// Returns the position of the last proposed entry.
+    pub fn proposed_position(&self) -> ProposedPosition {
+        self.lock().control.last_proposed()
+    }
+
+    /// Waits until all entries up to the given position are applied or lost.
+    pub async fn passed(&self, proposed_position: ProposedPosition) {
+        self.reach(proposed_position).await;
+    }
+
+    /// Returns true if all entries up to the given position are applied or lost.
+    pub fn has_passed(&self, proposed_position: ProposedPosition) -> bool {
+        let applied = self.documents.applied().timestamp;
+        applied >= proposed_position.revision || self.replica.epoch() != proposed_position.epoch
+    }
+
+    async fn reach(&self, ProposedPosition { revision, epoch }: ProposedPosition) -> bool {
+        loop {
+            // Read the generation first, so that any later change ends the wait.
+            let generation = self.applied.generation();
+            // The applied timestamp can also pass a lost write, but only in a later epoch.
+            let applied = self.documents.applied().timestamp;
+            if self.replica.epoch() != epoch {
+                return false;
+            }
+            if applied >= revision {
+                return true;
+            }
+            self.applied.changed_since(generation).await;
+        }
+    }
+}

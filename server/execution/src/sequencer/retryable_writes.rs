@@ -1,0 +1,50 @@
+//! Session records for retryable writes.
+//!
+//! A statement is recorded in the same log entry that executes it. Records are read only on the
+//! writable primary, where they include every committed statement. The epoch detects whether that
+//! changed before the batch is sequenced.
+
+use super::Sequencer;
+use crate::concurrency::{BatchRejection, StatementRecord};
+use quire_consensus::{LostCause, ProposalLost};
+use quire_documents::{SessionHeader, SessionKey};
+use quire_errors::Result;
+
+/// The retryable write information that accompanies a batch.
+pub struct RetryableWriteRecord<'a> {
+    pub record: StatementRecord,
+    /// `None` if the batch is part of the same commit as the previous one.
+    pub gate: Option<&'a dyn CommitGate>,
+}
+
+/// Hook called just before retryable writes are proposed. Must not block.
+pub trait CommitGate: Send + Sync {
+    /// Fails if the writes must not be proposed.
+    fn pass(&self) -> Result<()>;
+}
+
+/// A session's record, as read on the primary.
+#[derive(Debug)]
+pub struct SessionStatus {
+    /// The epoch in which the record was read.
+    pub epoch: u64,
+    pub header: Option<SessionHeader>,
+}
+
+impl Sequencer {
+    /// Reads a session's record; fails unless this member is writable. The caller must ensure that
+    /// the session has no concurrent or unresolved writes.
+    pub fn session_status(&self, session: &SessionKey) -> Result<SessionStatus> {
+        // Read the epoch first: it changes whenever this member becomes leader, and a writable
+        // leader has applied all earlier commits.
+        let epoch = self.replica.epoch();
+        if !self.replica.is_writable() {
+            let rejected = ProposalLost {
+                cause: self.replica.rejection_cause().unwrap_or(LostCause::NotLeader),
+            };
+            return Err(BatchRejection::from_lost(rejected).into_error());
+        }
+        let header = self.documents.session_header(session);
+        Ok(SessionStatus { epoch, header: header.map_err(crate::local_failure)? })
+    }
+}

@@ -1,0 +1,102 @@
+//! Write blocking: the fsync lock, per-collection holds and disk-full handling.
+//!
+//! The fsync lock blocks all writes during a file backup. A collection hold blocks its writers
+//! while it is rebuilt. A full disk rejects writes.
+
+use super::{Sequencer, State};
+use crate::concurrency::{BatchRejection, WriteBatch};
+use quire_documents::CollectionId;
+
+/// Which writes the remaining disk space allows.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum DiskSpaceLevel {
+    /// No writes, not even deletes.
+    None,
+    /// Only writes that free space.
+    ForDeletions,
+    #[default]
+    Plenty,
+}
+
+/// Blocks all document writes to a collection until dropped.
+pub struct CollectionHold<'a> {
+    sequencer: &'a Sequencer,
+    collection: CollectionId,
+}
+
+impl State {
+    pub(super) fn check_not_fsync_locked(&self) -> Result<(), BatchRejection> {
+        if self.fsync_locks > 0 { Err(self.busy()) } else { Ok(()) }
+    }
+
+    pub(super) fn check_not_held(&self, batch: &WriteBatch<'_, '_>) -> Result<(), BatchRejection> {
+        let is_held = !self.held.is_empty()
+            && batch.writes.iter().any(|one| self.held.contains(&one.collection().id));
+        if is_held { Err(self.busy()) } else { Ok(()) }
+    }
+
+    /// Returns a `CatalogBusy` rejection. The generation is read under the lock that a release also
+    /// takes, so no wakeup is lost.
+    pub(super) fn busy(&self) -> BatchRejection {
+        BatchRejection::CatalogBusy { generation: self.control.progress().generation }
+    }
+}
+
+impl Sequencer {
+    /// Sets which writes the disk has space for. Returns the previous setting.
+    pub fn set_disk_space(&self, level: DiskSpaceLevel) -> DiskSpaceLevel {
+        std::mem::replace(&mut *self.disk_space.lock(), level)
+    }
+
+    pub fn disk_space(&self) -> DiskSpaceLevel {
+        *self.disk_space.lock()
+    }
+
+    /// Acquires the fsync lock (reentrant), blocking all later writes. Returns the new lock count.
+    pub fn fsync_lock(&self) -> u32 {
+        let mut state = self.state.lock();
+        state.fsync_locks = state.fsync_locks.saturating_add(1);
+        state.fsync_locks
+    }
+
+    /// Releases the fsync lock once. Returns the remaining count, or `None` if it was not held.
+    pub fn fsync_unlock(&self) -> Option<u32> {
+        let left = {
+            let mut state = self.state.lock();
+            state.fsync_locks = state.fsync_locks.checked_sub(1)?;
+            state.fsync_locks
+        };
+        if left == 0 {
+            self.applied.notify();
+        }
+        Some(left)
+    }
+
+    /// Returns the fsync lock count.
+    pub fn fsync_lock_count(&self) -> u32 {
+        self.state.lock().fsync_locks
+    }
+
+    /// Blocks a collection's writers, then waits for its open transactions to end and its pending
+    /// writes to be applied.
+    pub async fn hold_collection(&self, collection: CollectionId) -> CollectionHold<'_> {
+        self.state.lock().held.push(collection);
+        let hold = CollectionHold { sequencer: self, collection };
+        self.drain_transactions(collection).await;
+        self.caught_up().await;
+        hold
+    }
+}
+
+impl Drop for CollectionHold<'_> {
+    fn drop(&mut self) {
+        {
+            let held = &mut self.sequencer.state.lock().held;
+            // Remove only one occurrence: other callers may hold the same collection.
+            if let Some(own) = held.iter().position(|id| *id == self.collection) {
+                held.swap_remove(own);
+            }
+        }
+        self.sequencer.applied.notify();
+    }
+}

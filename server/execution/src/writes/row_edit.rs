@@ -1,0 +1,428 @@
+//! The optimistic retry loop shared by updates and deletes.
+//!
+//! An edit is evaluated against the row as found. If the sequencer reports a conflicting write, the
+//! row is read again, including pending writes, and the edit is re-evaluated.
+
+use super::selection::{Search, Selection};
+use super::submit::{SubmitOutcome, put};
+use super::{CommitBacklog, FoundAndModified, WriteContext};
+use crate::concurrency::{ENTRY_BYTES_TARGET, Lookup};
+use crate::scan::{self, find_again};
+use crate::wait::yield_now;
+use crate::{ChangeVerdict, CurrentRow, DocumentRules, EXPRESS, RowChange, TimeSlice, rules_of};
+use quire_bson::DocBuf;
+use quire_bson::difference::ReplacedPaths;
+use quire_documents::Collection;
+use quire_errors::Result;
+use quire_log::Timestamp;
+use quire_query::interruption::checkpoint;
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+/// Maximum number of rows per chunk of a multi-document write, which also bounds its log entries.
+const CHUNK_ROWS_MAX: usize = 256;
+const CHUNK_BYTES_MAX: usize = 1 << 20;
+
+/// The result of evaluating a statement against a row.
+pub(super) enum Edit {
+    /// The row does not match, or no longer matches.
+    Unmatched,
+    /// The row matches but needs no change.
+    Unchanged,
+    Write {
+        doc: DocBuf,
+        kind: WriteKind,
+    },
+    Delete,
+}
+
+/// Whether a write is logged as a replacement or as a partial update.
+pub(super) enum WriteKind {
+    Replaced,
+    /// A partial update. `whole` lists the values that update operators set in full.
+    Updated {
+        whole: Option<ReplacedPaths>,
+    },
+}
+
+/// Computes the edit that a statement makes to a row.
+pub(super) trait Editor: Send + Sync {
+    /// Rejects a statement that is not allowed on the collection, regardless of its documents.
+    fn check(&self, _: &Collection) -> Result<()> {
+        Ok(())
+    }
+
+    /// Evaluates the statement against a row. `matched` is true if this row version is already
+    /// known to match.
+    fn edit(
+        &self,
+        collection: &Collection,
+        rules: &DocumentRules,
+        row: &CurrentRow,
+        matched: bool,
+    ) -> Result<Edit>;
+}
+
+/// The outcome of editing one row.
+#[derive(Debug)]
+pub(super) struct Edited {
+    pub(super) before: Arc<DocBuf>,
+    /// The new document, or `None` if the row was deleted.
+    pub(super) after: Option<Arc<DocBuf>>,
+    pub(super) modified: bool,
+}
+
+/// The numbers of rows matched and modified.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Tally {
+    pub(super) matched: u64,
+    pub(super) modified: u64,
+}
+
+/// The result of an attempt to edit one row.
+enum Attempt {
+    Done(Edited),
+    /// The row is missing or does not match. The result depends on the write at this timestamp.
+    Unmatched(Timestamp),
+    Replan,
+}
+
+/// Rejects a statement that is not allowed on the collection, even if no row matches.
+fn check(writer: &WriteContext<'_>, editor: &dyn Editor, collection: &Collection) -> Result<()> {
+    if writer.transaction.is_some() {
+        crate::open_transaction::reject_capped(collection)?;
+    }
+    editor.check(collection)
+}
+
+/// Edits the first matching row. Returns `None` if no row matches.
+pub(super) async fn edit_one(
+    writer: &WriteContext<'_>,
+    selection: &Selection,
+    editor: &dyn Editor,
+) -> Result<Option<Edited>> {
+    loop {
+        let Some(collection) = writer.collection()? else { return Ok(None) };
+        check(writer, editor, &collection)?;
+        let attempt = match selection.only_row(&collection) {
+            Some(row_key) => edit_by_key(writer, &collection, row_key, editor).await?,
+            // Boxed to keep the future small for writes by `_id`.
+            None => Box::pin(edit_first(writer, selection, editor)).await?,
+        };
+        match attempt {
+            Attempt::Done(edited) => return Ok(Some(edited)),
+            Attempt::Unmatched(depends_on) if writer.wait_committed(depends_on).await => {
+                return Ok(None);
+            }
+            Attempt::Unmatched(_) | Attempt::Replan => writer.watch.check()?,
+        }
+    }
+}
+
+async fn edit_by_key(
+    writer: &WriteContext<'_>,
+    collection: &Collection,
+    row_key: &[u8],
+    editor: &dyn Editor,
+) -> Result<Attempt> {
+    // Check for interruption, since a command may contain thousands of statements.
+    checkpoint()?;
+    writer.sequencer.wait_for_long_hold().await;
+    writer.watch.planned(EXPRESS.into());
+    collection.id_index().iter().for_each(|index| writer.watch.uses(index));
+    let found = writer.look_up(collection, row_key)?;
+    let examined = u64::from(found.row.is_some());
+    writer.watch.examined(examined, examined);
+    attempt(writer, collection, row_key.to_vec(), found, false, editor).await
+}
+
+async fn edit_first(
+    writer: &WriteContext<'_>,
+    selection: &Selection,
+    editor: &dyn Editor,
+) -> Result<Attempt> {
+    let Some((mut search, collection)) = Search::begin(writer, selection, true).await? else {
+        return Ok(Attempt::Unmatched(Timestamp::ZERO));
+    };
+    let collection = collection.as_ref();
+    if search.is_sorted() {
+        let mut newest = Timestamp::ZERO;
+        while let Some(found) = search.next(writer.watch).await? {
+            match attempt_found(writer, collection, found, editor).await? {
+                // Wait for the conflicting writes only if no row matches at all.
+                Attempt::Unmatched(depends_on) => newest = newest.max(depends_on),
+                settled => return Ok(settled),
+            }
+        }
+        return Ok(Attempt::Unmatched(newest));
+    }
+    let Some(first) = search.first_by(&selection.sort, writer.watch).await? else {
+        return Ok(Attempt::Unmatched(Timestamp::ZERO));
+    };
+    drop(search);
+    match attempt_found(writer, collection, first, editor).await? {
+        Attempt::Unmatched(_) => {
+            // Another row now sorts first. Wait so that the next search sees the conflicting write.
+            writer.sequencer.caught_up().await;
+            Ok(Attempt::Replan)
+        }
+        settled => Ok(settled),
+    }
+}
+
+async fn attempt_found(
+    writer: &WriteContext<'_>,
+    collection: &Collection,
+    found: scan::OwnedHit,
+    editor: &dyn Editor,
+) -> Result<Attempt> {
+    let row = CurrentRow::found(found.revision, found.arrival, Arc::new(found.doc));
+    let applied = Lookup { row: Some(row), depends_on: Timestamp::ZERO };
+    attempt(writer, collection, found.row_key, applied, true, editor).await
+}
+
+/// Edits one row, retrying until there is no write conflict.
+async fn attempt(
+    writer: &WriteContext<'_>,
+    collection: &Collection,
+    row_key: Vec<u8>,
+    mut found: Lookup,
+    mut matched: bool,
+    editor: &dyn Editor,
+) -> Result<Attempt> {
+    let rules = rules_of(collection)?;
+    loop {
+        let depends_on = found.depends_on;
+        let Some(row) = found.row else { return Ok(Attempt::Unmatched(depends_on)) };
+        let edit = editor.edit(collection, &rules, &row, matched)?;
+        let (change, after) = match edit {
+            Edit::Unmatched => return Ok(Attempt::Unmatched(depends_on)),
+            Edit::Unchanged => {
+                if !writer.wait_committed(depends_on).await {
+                    return Ok(Attempt::Replan);
+                }
+                let after = Some(row.doc.clone());
+                return Ok(Attempt::Done(Edited { before: row.doc, after, modified: false }));
+            }
+            Edit::Write { doc, kind } => {
+                let doc = Arc::new(doc);
+                let row = (row_key.clone(), row.clone());
+                (write(&rules, row, doc.clone(), kind)?, Some(doc))
+            }
+            Edit::Delete => {
+                (RowChange::Delete { row_key: row_key.clone(), seen: row.clone() }, None)
+            }
+        };
+        let recording = match &writer.retryable {
+            Some(numbering) => Some(numbering.change(&FoundAndModified {
+                before: Some(row.doc.clone()),
+                after: after.clone(),
+                modified: true,
+                upserted: None,
+            })?),
+            None => None,
+        };
+        let put = put(writer, collection, vec![change], true, recording).await?;
+        let SubmitOutcome::Done(verdicts) = put else { return Ok(Attempt::Replan) };
+        match verdicts.into_iter().next() {
+            Some(ChangeVerdict::Accepted) => {
+                return Ok(Attempt::Done(Edited { before: row.doc, after, modified: true }));
+            }
+            Some(ChangeVerdict::Duplicate(error) | ChangeVerdict::Unindexable(error)) => {
+                return Err(error);
+            }
+            Some(ChangeVerdict::Stale | ChangeVerdict::Skipped | ChangeVerdict::Deferred)
+            | None => {}
+        }
+        writer.watch.check()?;
+        (found, matched) = (writer.look_up(collection, &row_key)?, false);
+    }
+}
+
+fn write(
+    rules: &DocumentRules,
+    (row_key, seen): (Vec<u8>, CurrentRow),
+    doc: Arc<DocBuf>,
+    kind: WriteKind,
+) -> Result<RowChange> {
+    let partial = rules.partial_of(doc.as_raw())?;
+    Ok(match kind {
+        WriteKind::Updated { whole } => RowChange::Update { row_key, seen, doc, partial, whole },
+        WriteKind::Replaced => RowChange::Replace { row_key, seen, doc, partial },
+    })
+}
+
+/// Edits all matching rows, in chunks.
+pub(super) async fn edit_all(
+    writer: &WriteContext<'_>,
+    selection: &Selection,
+    editor: &dyn Editor,
+) -> Result<Tally> {
+    let Some(collection) = writer.collection()? else { return Ok(Tally::default()) };
+    if selection.only_row(&collection).is_some() {
+        let edited = edit_one(writer, selection, editor).await?;
+        let modified = edited.as_ref().is_some_and(|edited| edited.modified);
+        let matched = u64::from(edited.is_some());
+        return Ok(Tally { matched, modified: u64::from(modified) });
+    }
+    check(writer, editor, &collection)?;
+    let own = CommitBacklog::default();
+    let backlog = writer.backlog.unwrap_or(&own);
+    let Some((search, collection)) = Search::begin(writer, selection, false).await? else {
+        return Ok(Tally::default());
+    };
+    let writer = WriteContext { backlog: Some(backlog), more_follows: true, ..*writer };
+    let all = EditAll { writer: &writer, collection, editor, tally: Tally::default() };
+    let tally = all.run(search).await;
+    backlog.drain_within(writer.sequencer, writer.deadline).await?;
+    tally
+}
+
+/// A row to edit, and whether it is known to match.
+struct Candidate {
+    row_key: Vec<u8>,
+    row: CurrentRow,
+    matched: bool,
+}
+
+async fn next_chunk(search: &mut Search, writer: &WriteContext<'_>) -> Result<VecDeque<Candidate>> {
+    let mut chunk = VecDeque::new();
+    let mut bytes = 0usize;
+    while chunk.len() < CHUNK_ROWS_MAX && bytes < CHUNK_BYTES_MAX {
+        let Some(found) = search.next(writer.watch).await? else { break };
+        bytes = bytes.saturating_add(found.doc.as_bytes().len());
+        let row = CurrentRow::found(found.revision, found.arrival, Arc::new(found.doc));
+        chunk.push_back(Candidate { row_key: found.row_key, row, matched: true });
+    }
+    Ok(chunk)
+}
+
+/// A multi-document update or delete in progress.
+struct EditAll<'a, 'w> {
+    writer: &'a WriteContext<'w>,
+    collection: Arc<Collection>,
+    editor: &'a dyn Editor,
+    tally: Tally,
+}
+
+impl EditAll<'_, '_> {
+    /// Edits the search results in chunks.
+    async fn run(mut self, mut search: Search) -> Result<Tally> {
+        loop {
+            let chunk = next_chunk(&mut search, self.writer).await?;
+            if chunk.is_empty() {
+                return Ok(self.tally);
+            }
+            self.edit_chunk(chunk).await?;
+            self.writer.watch.check()?;
+        }
+    }
+
+    /// Edits a chunk's rows in order. A failing edit ends the statement, but the edits before it
+    /// are still written.
+    async fn edit_chunk(&mut self, mut chunk: VecDeque<Candidate>) -> Result<()> {
+        let mut failed = None;
+        while !chunk.is_empty() {
+            let mut candidates = Vec::new();
+            let mut changes = Vec::new();
+            if let Err(error) = self.evaluate(&mut chunk, &mut candidates, &mut changes) {
+                // Discard the later rows. Earlier ones may still need a retry.
+                chunk.clear();
+                failed = Some(error);
+            }
+            for candidate in self.submit(candidates, changes).await?.into_iter().rev() {
+                chunk.push_front(candidate);
+            }
+            if !chunk.is_empty() {
+                self.writer.watch.check()?;
+                yield_now().await;
+            }
+        }
+        failed.map_or(Ok(()), Err)
+    }
+
+    /// Evaluates candidates until a log entry is full or the time slice expires.
+    fn evaluate(
+        &mut self,
+        chunk: &mut VecDeque<Candidate>,
+        candidates: &mut Vec<Candidate>,
+        changes: &mut Vec<RowChange>,
+    ) -> Result<()> {
+        let rules = rules_of(&self.collection)?;
+        let keeps_images = self.collection.stores_pre_images();
+        let mut bytes = 0usize;
+        let mut slice = TimeSlice::begin();
+        while bytes < ENTRY_BYTES_TARGET
+            && !slice.is_over()
+            && let Some(candidate) = chunk.pop_front()
+        {
+            let Candidate { row_key, row, matched } = &candidate;
+            let change = match self.editor.edit(&self.collection, &rules, row, *matched)? {
+                Edit::Unmatched => continue,
+                Edit::Unchanged => {
+                    self.tally.matched += 1;
+                    continue;
+                }
+                Edit::Write { doc, kind } => {
+                    bytes = bytes.saturating_add(doc.as_bytes().len());
+                    let row = (row_key.clone(), row.clone());
+                    write(&rules, row, Arc::new(doc), kind)?
+                }
+                Edit::Delete => RowChange::Delete { row_key: row_key.clone(), seen: row.clone() },
+            };
+            if keeps_images {
+                bytes = bytes.saturating_add(row.doc.as_bytes().len());
+            }
+            changes.push(change);
+            candidates.push(candidate);
+        }
+        Ok(())
+    }
+
+    /// Sequences the changes and returns the candidates that must be evaluated again.
+    async fn submit(
+        &mut self,
+        candidates: Vec<Candidate>,
+        changes: Vec<RowChange>,
+    ) -> Result<VecDeque<Candidate>> {
+        if changes.is_empty() {
+            return Ok(VecDeque::new());
+        }
+        let SubmitOutcome::Done(verdicts) =
+            put(self.writer, &self.collection, changes, true, None).await?
+        else {
+            self.collection = self.altered_collection()?;
+            return Ok(candidates.into());
+        };
+        let mut again = VecDeque::new();
+        for (candidate, verdict) in candidates.into_iter().zip(verdicts) {
+            match verdict {
+                ChangeVerdict::Accepted => {
+                    self.tally.matched += 1;
+                    self.tally.modified += 1;
+                }
+                ChangeVerdict::Duplicate(error) | ChangeVerdict::Unindexable(error) => {
+                    return Err(error);
+                }
+                ChangeVerdict::Skipped | ChangeVerdict::Deferred => again.push_back(candidate),
+                ChangeVerdict::Stale => {
+                    let found = self.writer.look_up(&self.collection, &candidate.row_key)?;
+                    if let Some(backlog) = self.writer.backlog {
+                        backlog.depend_on(found.depends_on);
+                    }
+                    if let Some(row) = found.row {
+                        again.push_back(Candidate { row, matched: false, ..candidate });
+                    }
+                }
+            }
+        }
+        Ok(again)
+    }
+
+    /// Looks up the collection again in the latest catalog.
+    fn altered_collection(&self) -> Result<Arc<Collection>> {
+        let catalog = self.writer.catalog();
+        let Collection { id, namespace, uuid, .. } = self.collection.as_ref();
+        find_again(&catalog, *id, namespace, *uuid).cloned()
+    }
+}

@@ -1,0 +1,96 @@
+//! The local group: the unreplicated `local` database of a replica set member.
+//!
+//! It has its own single-node log and store, so the member accepts writes to it in any state. Both
+//! are created on the first write; until then the database is empty.
+
+use crate::RaftGroup;
+use parking_lot::Mutex;
+use quire_documents::IndexId;
+use quire_errors::{CommandError, Result};
+use quire_execution::wait::Signal;
+use std::sync::OnceLock;
+
+/// The name of the unreplicated database.
+pub const LOCAL: &str = "local";
+
+/// First index id in the local group. Index builds are tracked by id across groups, so the ranges
+/// must not overlap.
+const FIRST_INDEX: IndexId = IndexId(1 << 31);
+
+type OpenGroup = dyn Fn() -> Result<RaftGroup> + Send;
+
+/// Runs blocking work without stalling other connections.
+type RunBlocking = fn(&mut dyn FnMut());
+
+/// The Raft group of the `local` database, opened lazily.
+pub struct LocalGroup {
+    group: OnceLock<RaftGroup>,
+    /// Opens the group. Locked while opening.
+    open: Mutex<Box<OpenGroup>>,
+    run_blocking: RunBlocking,
+    /// Notified when the group has been opened.
+    ready: Signal,
+}
+
+impl LocalGroup {
+    /// `open` opens or creates the group. It is called, and waited for, through `run_blocking`.
+    pub fn new(
+        open: impl Fn() -> Result<RaftGroup> + Send + 'static,
+        run_blocking: RunBlocking,
+    ) -> LocalGroup {
+        LocalGroup {
+            group: OnceLock::new(),
+            open: Mutex::new(Box::new(open)),
+            run_blocking,
+            ready: Signal::default(),
+        }
+    }
+
+    /// Returns the group if it is open.
+    pub fn get(&self) -> Option<&RaftGroup> {
+        self.group.get()
+    }
+
+    /// Waits until the group has been opened.
+    pub(crate) async fn ready(&self) -> &RaftGroup {
+        loop {
+            let seen = self.ready.generation();
+            if let Some(group) = self.group.get() {
+                return group;
+            }
+            self.ready.changed_since(seen).await;
+        }
+    }
+
+    /// Returns the group if it is open, after waiting for any concurrent open.
+    pub fn get_after_pending_open(&self) -> Option<&RaftGroup> {
+        if self.group.get().is_none() {
+            (self.run_blocking)(&mut || drop(self.open.lock()));
+        }
+        self.group.get()
+    }
+
+    /// Returns the group, opening it first if necessary and if `check` allows it.
+    pub fn get_or_open(&self, check: &dyn Fn() -> Result<()>) -> Result<&RaftGroup> {
+        let mut get_or_open = self.group.get().map(Ok);
+        if get_or_open.is_none() {
+            (self.run_blocking)(&mut || get_or_open = Some(self.open_once(check)));
+        }
+        get_or_open
+            .unwrap_or_else(|| Err(CommandError::internal("the 'local' database was not opened")))
+    }
+
+    fn open_once(&self, check: &dyn Fn() -> Result<()>) -> Result<&RaftGroup> {
+        let open = self.open.lock();
+        // Another thread may have opened the group while we waited for the lock.
+        if let Some(group) = self.group.get() {
+            return Ok(group);
+        }
+        check()?;
+        let group = (*open)()?;
+        group.sequencer.start_index_ids_at(FIRST_INDEX);
+        let group = self.group.get_or_init(|| group);
+        self.ready.notify();
+        Ok(group)
+    }
+}

@@ -1,0 +1,119 @@
+//! The index of a `$lookup` join table, which maps join keys to document positions.
+
+use super::super::value_search::JoinKey;
+use super::sorted_keys::SortedJoinKeys;
+use hashbrown::HashMap;
+use smallvec::SmallVec;
+
+/// Estimated memory overhead per entry, excluding the key bytes.
+pub(super) const ENTRY_BYTES: usize = 64;
+
+/// Positions of documents in a join table.
+pub(super) type JoinPositions = SmallVec<[usize; 8]>;
+
+/// Document positions by join key.
+pub(super) type DocumentsByKey = HashMap<JoinKey, SmallVec<[usize; 2]>>;
+
+pub(super) enum JoinKeyIndex {
+    Hashed {
+        by_key: DocumentsByKey,
+        /// True if the key set is fixed, so other keys are ignored.
+        is_closed: bool,
+        /// The keys of the current foreign document.
+        pending: Vec<JoinKey>,
+    },
+    InOrder(SortedJoinKeys),
+}
+
+impl JoinKeyIndex {
+    /// Creates an index that accepts any key.
+    pub(super) fn of_all() -> JoinKeyIndex {
+        JoinKeyIndex::Hashed {
+            by_key: DocumentsByKey::new(),
+            is_closed: false,
+            pending: Vec::new(),
+        }
+    }
+
+    /// Creates an index restricted to the given keys.
+    pub(super) fn only(by_key: DocumentsByKey) -> JoinKeyIndex {
+        JoinKeyIndex::Hashed { by_key, is_closed: true, pending: Vec::new() }
+    }
+
+    /// Records a key of the current foreign document, if the index accepts it.
+    pub(super) fn record_key(&mut self, key: &[u8]) {
+        match self {
+            JoinKeyIndex::Hashed { by_key, is_closed, pending } => {
+                if !*is_closed || by_key.contains_key(key) {
+                    pending.push(JoinKey::from_slice(key));
+                }
+            }
+            JoinKeyIndex::InOrder(keys) => keys.record_key(key),
+        }
+    }
+
+    /// Returns whether any key of the current foreign document was recorded.
+    pub(super) fn has_pending(&self) -> bool {
+        match self {
+            JoinKeyIndex::Hashed { pending, .. } => !pending.is_empty(),
+            JoinKeyIndex::InOrder(keys) => keys.is_wanted(),
+        }
+    }
+
+    /// Indexes the current foreign document at a table position. Returns the memory used by its
+    /// keys.
+    pub(super) fn put(&mut self, position: usize) -> usize {
+        match self {
+            JoinKeyIndex::Hashed { by_key, pending, .. } => {
+                let mut bytes = 0;
+                for key in pending.drain(..) {
+                    bytes += key.len() + ENTRY_BYTES;
+                    let positions = by_key.entry(key).or_default();
+                    if positions.last() != Some(&position) {
+                        positions.push(position);
+                    }
+                }
+                bytes
+            }
+            JoinKeyIndex::InOrder(keys) => keys.put(position).saturating_mul(ENTRY_BYTES),
+        }
+    }
+
+    /// Discards the keys recorded for the current foreign document.
+    pub(super) fn discard_pending(&mut self) {
+        match self {
+            JoinKeyIndex::Hashed { pending, .. } => pending.clear(),
+            JoinKeyIndex::InOrder(keys) => keys.discard_pending(),
+        }
+    }
+
+    /// Returns the positions of the next row's matches, if they are known from row order alone.
+    pub(super) fn of_next_row(&self) -> Option<JoinPositions> {
+        match self {
+            JoinKeyIndex::Hashed { .. } => None,
+            JoinKeyIndex::InOrder(keys) => Some(JoinPositions::from_slice(keys.of_next_row())),
+        }
+    }
+
+    /// Advances to the next row.
+    pub(super) fn advance_row(&mut self) {
+        if let JoinKeyIndex::InOrder(keys) = self {
+            keys.advance_row();
+        }
+    }
+
+    /// Returns the deduplicated positions of the documents that match any of the next row's `keys`,
+    /// in insertion order.
+    pub(super) fn of_row(&self, keys: &[JoinKey]) -> JoinPositions {
+        let JoinKeyIndex::Hashed { by_key, .. } = self else {
+            return self.of_next_row().unwrap_or_default();
+        };
+        let mut found: JoinPositions =
+            keys.iter().filter_map(|key| by_key.get(key)).flatten().copied().collect();
+        if keys.len() > 1 {
+            found.sort_unstable();
+            found.dedup();
+        }
+        found
+    }
+}

@@ -1,0 +1,91 @@
+//! Adaptive choice of the `$lookup` join strategy.
+//!
+//! | join keys | strategy |
+//! |---|---|
+//! | dense, as in collections that grew together | one range scan; a merge join if the rows are sorted by the `_id` they reference |
+//! | sparse | an index lookup per key |
+//! | so many that a full scan would have been cheaper | a hash join with the whole collection, if it fits in memory |
+
+use super::super::foreign::ForeignSize;
+use super::super::memory::STAGE_BYTES_MAX;
+use super::key_index::ENTRY_BYTES;
+use quire_errors::Result;
+
+/// Cost of one index lookup, in sequentially scanned documents.
+const DOCUMENTS_FOR_KEY: u64 = 16;
+
+/// Maximum exponent of the backoff after consecutive sparse range scans.
+const BACKOFF_EXPONENT_MAX: u32 = 6;
+
+/// Statistics from earlier batches that guide the choice of join strategy.
+#[derive(Default)]
+pub(super) struct JoinStrategyChooser {
+    /// Number of keys looked up in an index so far.
+    searched: u64,
+    /// Number of consecutive range scans that proved sparse.
+    sparse_scans: u32,
+    /// Number of batches to go before a range scan is tried again.
+    backoff: u32,
+    /// True if the foreign documents are not returned in `_id` order.
+    has_no_order: bool,
+    /// The size of the last join table whose documents were pruned to the needed fields.
+    pruned_size: Option<ForeignSize>,
+}
+
+impl JoinStrategyChooser {
+    /// Returns whether to try a range scan for the next batch, and counts down the backoff.
+    pub(super) fn tries_range(&mut self) -> bool {
+        let tries = self.backoff == 0;
+        self.backoff = self.backoff.saturating_sub(1);
+        tries
+    }
+
+    /// Returns whether a merge join on `_id` is still possible.
+    pub(super) fn may_merge(&self) -> bool {
+        !self.has_no_order
+    }
+
+    /// Rules out merge joins, because the documents are stored in another order or come from a
+    /// view.
+    pub(super) fn disable_merge(&mut self) {
+        self.has_no_order = true;
+    }
+
+    pub(super) fn record_dense_range(&mut self) {
+        self.sparse_scans = 0;
+    }
+
+    /// Records a sparse range scan and backs off exponentially.
+    pub(super) fn record_sparse_range(&mut self) {
+        self.sparse_scans = (self.sparse_scans + 1).min(BACKOFF_EXPONENT_MAX);
+        self.backoff = 1 << self.sparse_scans;
+    }
+
+    /// Records the size of a join table with pruned documents.
+    pub(super) fn record_pruned_size(&mut self, size: Option<ForeignSize>) {
+        self.pruned_size = size.or(self.pruned_size);
+    }
+
+    /// Returns whether loading the whole collection is cheaper than looking up `keys` more keys.
+    pub(super) fn prefers_full_scan(
+        &mut self,
+        keys: usize,
+        size: impl FnOnce() -> Result<Option<ForeignSize>>,
+    ) -> Result<bool> {
+        let before = self.searched;
+        self.searched = before.saturating_add(keys as u64);
+        if before == 0 {
+            return Ok(false);
+        }
+        let Some(ForeignSize { documents, bytes }) = size()? else { return Ok(false) };
+        // Require the table to fit in memory: reading from a spill file is no faster than an index
+        // lookup.
+        let held = match self.pruned_size {
+            Some(pruned_size) => {
+                documents.saturating_mul(pruned_size.bytes.div_ceil(pruned_size.documents.max(1)))
+            }
+            None => bytes.saturating_add(documents.saturating_mul(ENTRY_BYTES as u64)),
+        };
+        Ok(held <= STAGE_BYTES_MAX as u64 && before.saturating_mul(DOCUMENTS_FOR_KEY) > documents)
+    }
+}

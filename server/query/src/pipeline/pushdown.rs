@@ -1,0 +1,143 @@
+//! Query pushdown: the leading stages of a pipeline that the scan can execute itself.
+
+use super::optimise::{needed_below, needed_for};
+use super::parsed::Pipeline;
+use super::stage::{StageKind, StageSpec};
+use crate::document::field_set::FieldSet;
+use crate::filter::Filter;
+use crate::plan::NeededFields;
+use crate::sort::SortPattern;
+use quire_errors::Result;
+use std::sync::Arc;
+
+/// The leading `$match`, `$sort`, `$skip` and `$limit` of a pipeline.
+#[derive(Clone, Debug, Default)]
+pub struct PushdownPrefix {
+    /// The conjunction of all leading `$match` stages.
+    filter: Option<StageSpec>,
+    sort: Option<StageSpec>,
+    window: Vec<StageSpec>,
+}
+
+/// The part of the pipeline prefix that a scan executes itself. Each level includes the earlier
+/// ones: to apply a limit, the scan must also filter and sort.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum PushedDown {
+    Nothing,
+    Filter,
+    /// Filter and sort.
+    Sort,
+    /// Filter, sort, skip and limit.
+    Window,
+}
+
+impl PushdownPrefix {
+    pub fn filter(&self) -> Option<&Arc<Filter>> {
+        match self.filter.as_ref().map(|stage| &stage.kind) {
+            Some(StageKind::Match(filter)) => Some(filter),
+            _ => None,
+        }
+    }
+
+    pub fn sort(&self) -> Option<&SortPattern> {
+        match self.sort.as_ref().map(|stage| &stage.kind) {
+            Some(StageKind::Sort(sort)) => Some(&sort.pattern),
+            _ => None,
+        }
+    }
+
+    /// Returns the number of documents to skip after filtering and sorting.
+    pub fn skip(&self) -> u64 {
+        match self.window.first().map(|stage| &stage.kind) {
+            Some(StageKind::Skip(skip)) => *skip,
+            _ => 0,
+        }
+    }
+
+    /// Returns the limit that applies after filtering, sorting and skipping.
+    pub fn limit(&self) -> Option<u64> {
+        match self.window.last().map(|stage| &stage.kind) {
+            Some(StageKind::Limit(limit)) => Some(*limit),
+            _ => None,
+        }
+    }
+
+    /// Returns whether the prefix has no sort, skip or limit.
+    pub fn only_filters(&self) -> bool {
+        self.sort.is_none() && self.window.is_empty()
+    }
+
+    /// Returns the fields read by `filter`, the sort and the remaining stages, or `None` if whole
+    /// documents may be needed.
+    pub fn needed_fields(&self, filter: &Filter, rest: &Pipeline) -> Option<NeededFields> {
+        let sort = self.sort();
+        let wanted = rest.wanted.clone().unwrap_or(FieldSet::ALL);
+        let mut fields = needed_for(&rest.stages, wanted);
+        sort.into_iter().flat_map(SortPattern::names).for_each(|name| fields.add(name));
+        let below = |name: &str| {
+            let mut below = needed_below(&rest.stages, name);
+            sort.into_iter().for_each(|sort| below.extend(&sort.reads_below(name)));
+            below
+        };
+        NeededFields::of(&fields, below, filter)
+    }
+
+    /// Returns the prefix stages that must still run on the output of a scan that executes
+    /// `provided`.
+    pub fn remaining(&self, provided: PushedDown) -> Pipeline {
+        let mut stages = Vec::new();
+        if provided < PushedDown::Filter {
+            stages.extend(self.filter.clone());
+        }
+        if provided < PushedDown::Sort {
+            stages.extend(self.sort.clone());
+        }
+        if provided < PushedDown::Window {
+            stages.extend(self.window.iter().cloned());
+        }
+        Pipeline { stages, ..Pipeline::default() }
+    }
+}
+
+impl Pipeline {
+    /// Optimises the pipeline and splits off its pushdown prefix: leading `$match` stages, then at
+    /// most one each of `$sort`, `$skip` and `$limit`, in that order.
+    pub fn split_pushdown_prefix(self) -> Result<(PushdownPrefix, Pipeline)> {
+        let mut pipeline = self.optimised()?;
+        let mut rest = std::mem::take(&mut pipeline.stages).into_iter().peekable();
+        let mut filters = Vec::new();
+        while let Some(stage) = rest.next_if(|stage| matches!(stage.kind, StageKind::Match(_))) {
+            filters.push(stage);
+        }
+        let mut front = PushdownPrefix { filter: merge(filters)?, ..PushdownPrefix::default() };
+        front.sort = rest.next_if(|stage| matches!(stage.kind, StageKind::Sort(_)));
+        front.window.extend(rest.next_if(|stage| matches!(stage.kind, StageKind::Skip(_))));
+        front.window.extend(rest.next_if(|stage| matches!(stage.kind, StageKind::Limit(_))));
+        pipeline.stages = rest.collect();
+        Ok((front, pipeline))
+    }
+}
+
+impl Pipeline {
+    /// If the first stage sorts its input internally, returns that order and a variant of the
+    /// pipeline for presorted input.
+    pub fn for_sorted_input(&self) -> Option<(SortPattern, Pipeline)> {
+        let StageKind::Other(first) = &self.stages.first()?.kind else { return None };
+        let (order, sorted) = first.for_sorted_input()?;
+        let (order, mut pipeline) = (order.clone(), self.clone());
+        pipeline.stages.first_mut()?.kind = StageKind::Other(sorted);
+        Some((order, pipeline))
+    }
+}
+
+/// Merges `$match` stages into one.
+fn merge(mut stages: Vec<StageSpec>) -> Result<Option<StageSpec>> {
+    if stages.len() < 2 {
+        return Ok(stages.pop());
+    }
+    let filters = stages.iter().filter_map(|stage| match &stage.kind {
+        StageKind::Match(filter) => Some(Filter::clone(filter)),
+        _ => None,
+    });
+    Ok(Some(StageSpec::filter(Arc::new(Filter::all_of(filters.collect())?))))
+}

@@ -1,0 +1,62 @@
+//! Short trial runs of candidate plans for queries with a limit.
+//!
+//! Cost estimates assume evenly distributed matches, but matches may cluster at one end of an index
+//! (open orders are mostly recent, for example). The estimated best plan runs first and is accepted
+//! if it finds matches quickly; only otherwise are the others tried. Results are not cached, since
+//! the best plan depends on the queried values.
+
+use super::{CandidatePlan, Contender, PlanTrial};
+use crate::limits::interruption::checkpoint;
+use quire_errors::Result;
+
+/// Number of matches that suffices to judge a plan.
+const TARGET_MATCHES_MAX: u64 = 16;
+
+/// Minimum number of documents examined per trial. The budget is the estimated cost divided by
+/// `EXAMINED_PART`, up to `EXAMINED_MAX`.
+const EXAMINED_LEAST: u64 = 64;
+const EXAMINED_PART: u64 = 4;
+const EXAMINED_MAX: u64 = 1024;
+
+/// Returns the position of the candidate expected to finish first. `likely` is the best candidate
+/// by estimate.
+pub(super) fn choose_by_trial(
+    plans: &[CandidatePlan<'_>],
+    mut contenders: Vec<Contender<'_>>,
+    likely: usize,
+    wanted: u64,
+) -> Result<usize> {
+    contenders.sort_by_key(|it| it.position != likely);
+    let first = contenders.first().filter(|it| it.provides_sort && it.cost < it.length);
+    // A plan that scans its whole range does not depend on where the matches are.
+    let Some(first) = first else { return Ok(likely) };
+    let most = (first.cost / EXAMINED_PART).clamp(EXAMINED_LEAST, EXAMINED_MAX);
+    let target_matches = wanted.min(TARGET_MATCHES_MAX);
+    for contender in contenders.iter_mut().filter(|it| it.provides_sort) {
+        checkpoint()?;
+        let Some(plan) = plans.get(contender.position) else { continue };
+        let trial =
+            contender.statistics.try_plan(&plan.clone().into_plan(), target_matches, most)?;
+        if contender.position == likely && trial.matching >= target_matches {
+            return Ok(likely);
+        }
+        contender.learn(trial, wanted);
+    }
+    let best = contenders.iter().min_by_key(|it| (it.cost, it.position));
+    Ok(best.map_or(likely, |it| it.position))
+}
+
+impl Contender<'_> {
+    /// Refines the cost with a trial result. The original estimate acts as a prior of one
+    /// additional match.
+    fn learn(&mut self, PlanTrial { examined, matching }: PlanTrial, wanted: u64) {
+        let cost = match matching >= wanted {
+            true => examined,
+            false => {
+                let looked_at = wanted.saturating_mul(examined).saturating_add(self.cost);
+                looked_at / matching.saturating_add(1)
+            }
+        };
+        self.cost = cost.min(self.length);
+    }
+}

@@ -1,0 +1,70 @@
+//! Decides whether a plan's bounds are exact, so that the keys alone determine which documents
+//! match.
+//!
+//! With exact bounds, counting needs no document fetches, and one document can represent all
+//! documents with the same key.
+
+use super::bounds::{IndexedFieldInfo, is_plain, of_predicate};
+use super::candidate_plan::ROWS;
+use super::description::IndexDescription;
+use super::interval::Intervals;
+use super::{AccessPath, QueryPlan, VisitedBounds};
+use crate::filter::{FieldPredicate, Filter, FilterNode, Predicate};
+use quire_keys::{FieldOrder, IndexKind};
+
+impl QueryPlan {
+    /// Returns whether the plan is a single index scan in which every key belongs to a distinct
+    /// matching document. `indexes` is the list used for planning.
+    pub fn is_exact_index_scan(&self, filter: &Filter, indexes: &[IndexDescription]) -> bool {
+        let AccessPath::Index(scan) = &self.access else { return false };
+        let Some(index) = indexes.get(scan.index) else { return false };
+        let is_exact = index.spec.kind == IndexKind::Plain && index.multikey == 0 && !scan.repeats;
+        is_exact && bounds_imply_filter(filter, index, &scan.bounds)
+    }
+
+    /// Returns whether the plan scans `_id` ranges in which every row matches.
+    pub fn has_only_matching_rows(&self, filter: &Filter) -> bool {
+        match &self.access {
+            AccessPath::RowRanges { bounds, .. } => bounds_imply_filter(filter, &ROWS, bounds),
+            _ => false,
+        }
+    }
+}
+
+/// Returns whether every key within the bounds belongs to a document that matches the filter.
+fn bounds_imply_filter(filter: &Filter, index: &IndexDescription, bounds: &VisitedBounds) -> bool {
+    let fields = match filter.root() {
+        FilterNode::And(all) if all.others().is_empty() => all.fields(),
+        FilterNode::Field(field) => std::slice::from_ref(field),
+        FilterNode::Constant(true) => &[],
+        _ => return false,
+    };
+    fields.iter().all(|field| bounds_imply_predicate(field, index, &bounds.intervals))
+}
+
+/// Returns whether every key within the bounds belongs to a document that matches the predicate.
+fn bounds_imply_predicate(
+    field: &FieldPredicate,
+    index: &IndexDescription,
+    bounds: &[Intervals],
+) -> bool {
+    let has_exact_bounds = match &field.predicate {
+        Predicate::Compare(compare) => is_plain(compare.operand().value()),
+        Predicate::In(list) => {
+            list.patterns().is_empty() && list.values().iter().all(|it| is_plain(it.value()))
+        }
+        _ => false,
+    };
+    let path = field.path.as_str();
+    let dotted = path.contains('.');
+    let field_info = IndexedFieldInfo { dotted, multikey: false, order: &index.spec.order };
+    has_exact_bounds
+        && of_predicate(&field.predicate, field_info).is_some_and(|allowed| {
+            let mut fields = index.spec.fields.iter().zip(bounds);
+            fields.any(|(field, bounds)| {
+                *field.path == *path
+                    && field.order != FieldOrder::Hashed
+                    && bounds.intersection(&allowed) == *bounds
+            })
+        })
+}

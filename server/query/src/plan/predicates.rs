@@ -1,0 +1,173 @@
+//! Extracts the indexable predicates of a filter.
+//!
+//! Collects the predicates that must all hold, each with its path. Predicates under `$elemMatch`
+//! record which one they belong to, because only predicates of the same `$elemMatch` are guaranteed
+//! to match the same array element.
+
+use super::expr_bounds::{self, ExprComparison};
+use super::or_to_in;
+use crate::filter::{
+    ElemMatch, FieldPredicate, FilterNode, NearCondition, Predicate, TextCondition,
+};
+use quire_collation::ValueOrder;
+use std::borrow::Cow;
+
+/// Maximum number of predicates used for bounds; the rest are only rechecked. Planning compares
+/// predicates pairwise, and must not take longer than the query.
+const CANDIDATES_MAX: usize = 1000;
+
+/// A predicate that every matching document satisfies.
+#[derive(Clone, Debug)]
+pub(crate) struct IndexablePredicate<'f> {
+    pub(crate) path: Cow<'f, str>,
+    pub(crate) predicate: Cow<'f, Predicate>,
+    pub(crate) within: Option<ElemMatchScope>,
+}
+
+/// The `$elemMatch` that encloses a predicate.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct ElemMatchScope {
+    /// Identifies the `$elemMatch` within the filter.
+    id: usize,
+    /// Number of components in the path to the array.
+    pub(crate) components: usize,
+    /// True for the value form `{$elemMatch: {$gt: 1}}`, whose predicates all test the same value.
+    pub(crate) same_value: bool,
+}
+
+/// The planner's view of a conjunction.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct PlannerPredicates<'f> {
+    pub(crate) candidates: Vec<IndexablePredicate<'f>>,
+    /// The `$text` predicate, if any.
+    pub(crate) text: Option<&'f TextCondition>,
+    /// The geospatial proximity predicate, if any.
+    pub(crate) near: Option<&'f NearCondition>,
+    /// Indexable comparisons from `$expr`, which use the collation in `order`.
+    pub(crate) expr_comparisons: Vec<ExprComparison>,
+    pub(crate) order: ValueOrder,
+    /// The branches of each `$or` in the conjunction.
+    pub(crate) unions: Vec<&'f [FilterNode]>,
+    /// True when nothing can match.
+    pub(crate) never: bool,
+    elem_matches: usize,
+}
+
+impl<'f> PlannerPredicates<'f> {
+    /// Extracts the predicates of a filter that uses the collation `order`.
+    pub(crate) fn of(node: &'f FilterNode, order: &ValueOrder) -> PlannerPredicates<'f> {
+        let mut conditions =
+            PlannerPredicates { order: order.clone(), ..PlannerPredicates::default() };
+        conditions.add(node);
+        conditions
+    }
+
+    /// Returns these predicates with all `$or`s replaced by one branch.
+    pub(crate) fn with_branch(&self, branch: &'f FilterNode) -> PlannerPredicates<'f> {
+        let mut conditions = PlannerPredicates { unions: Vec::new(), ..self.clone() };
+        conditions.add(branch);
+        conditions
+    }
+
+    /// Returns only the predicates that satisfy `fits`, dropping `$expr` comparisons.
+    pub(crate) fn only(
+        &self,
+        fits: impl Fn(&IndexablePredicate<'f>) -> bool,
+    ) -> PlannerPredicates<'f> {
+        let mut conditions = PlannerPredicates { expr_comparisons: Vec::new(), ..self.clone() };
+        conditions.candidates.retain(fits);
+        conditions
+    }
+
+    /// Returns whether any predicate or `$expr` comparison is on `path`.
+    pub(crate) fn constrains(&self, path: &str) -> bool {
+        self.on_path(path).next().is_some()
+            || self.expr_comparisons.iter().any(|it| *it.path == *path)
+    }
+
+    pub(crate) fn on_path<'s>(
+        &'s self,
+        path: &'s str,
+    ) -> impl Iterator<Item = &'s IndexablePredicate<'f>> {
+        self.candidates.iter().filter(move |candidate| candidate.path == path)
+    }
+
+    fn add(&mut self, node: &'f FilterNode) {
+        match node {
+            FilterNode::And(conjunction) => {
+                conjunction.fields().iter().for_each(|field| self.add_field(field));
+                conjunction.others().iter().for_each(|node| self.add(node));
+            }
+            FilterNode::Field(field) => self.add_field(field),
+            FilterNode::Or(branches) => match or_to_in::as_list(branches) {
+                Some((path, list)) => {
+                    self.push(path.into(), Cow::Owned(Predicate::In(list)), None);
+                }
+                None => self.unions.push(branches),
+            },
+            FilterNode::Expr(expr) => {
+                expr_bounds::add(expr.source.value(), &mut self.expr_comparisons)
+            }
+            FilterNode::Text(text) => self.text = Some(text),
+            FilterNode::Near(near) => self.near = Some(near),
+            FilterNode::Constant(false) => self.never = true,
+            FilterNode::Constant(true)
+            | FilterNode::Nor(_)
+            | FilterNode::Schema(_)
+            | FilterNode::Sample(_)
+            | FilterNode::Where(_) => {}
+        }
+    }
+
+    fn add_field(&mut self, field: &'f FieldPredicate) {
+        let path = field.path.as_str();
+        match &field.predicate {
+            Predicate::Never => self.never = true,
+            Predicate::In(list) if list.values().is_empty() && list.patterns().is_empty() => {
+                self.never = true;
+            }
+            Predicate::ElemMatch(test) => self.add_elem_match(path.into(), test),
+            predicate => self.push(path.into(), Cow::Borrowed(predicate), None),
+        }
+    }
+
+    fn add_elem_match(&mut self, path: Cow<'f, str>, test: &'f ElemMatch) {
+        self.elem_matches += 1;
+        let within = |same_value| ElemMatchScope {
+            id: self.elem_matches,
+            components: path.split('.').count(),
+            same_value,
+        };
+        match test {
+            ElemMatch::Value(predicates) => {
+                let within = within(true);
+                for predicate in predicates {
+                    self.push(path.clone(), Cow::Borrowed(predicate), Some(within));
+                }
+            }
+            ElemMatch::Document(node) => {
+                let within = within(false);
+                let FilterNode::And(conjunction) = &**node else { return };
+                for field in conjunction.fields() {
+                    let inner = Cow::Owned(format!("{path}.{}", field.path.as_str()));
+                    match &field.predicate {
+                        // A nested `$elemMatch` has its own element scope.
+                        Predicate::ElemMatch(test) => self.add_elem_match(inner, test),
+                        predicate => self.push(inner, Cow::Borrowed(predicate), Some(within)),
+                    }
+                }
+            }
+        }
+    }
+
+    fn push(
+        &mut self,
+        path: Cow<'f, str>,
+        predicate: Cow<'f, Predicate>,
+        within: Option<ElemMatchScope>,
+    ) {
+        if self.candidates.len() < CANDIDATES_MAX {
+            self.candidates.push(IndexablePredicate { path, predicate, within });
+        }
+    }
+}

@@ -1,0 +1,151 @@
+//! Replica set reconfiguration (`replSetReconfig`), both safe and forced.
+
+use super::ReplicaSet;
+use super::initiate::{ConfigChangeGuard, POLL_INTERVAL, SELF_ELECTION_TIMEOUT, hosts_of};
+use super::quorum_check::PROBE_TIMEOUT;
+use super::wait::not_primary;
+use crate::config::reconfig::{Force, Reconfig};
+use crate::{BoundConfig, HostPort, ReplicaSetConfig};
+use quire_bson::RawDoc;
+use quire_consensus::Replica;
+use quire_errors::{Code, CommandError, Result};
+use std::time::{Duration, Instant};
+
+/// How long a reconfiguration waits for another one to finish.
+const CONFIG_CHANGE_WAIT: Duration = Duration::from_secs(5);
+
+impl ReplicaSet {
+    /// Validates and installs a new configuration.
+    pub async fn reconfigure(&self, proposed: RawDoc<'_>, force: bool) -> Result<()> {
+        self.check_not_standalone()?;
+        if self.inner.lock().logged_config().is_none() {
+            return Err(crate::status::not_initialized());
+        }
+        if !force && !self.local_status().is_writable {
+            return Err(not_primary().with_message(format!(
+                "Safe reconfig is only allowed on a writable PRIMARY. Current state {}.",
+                self.local_status().state
+            )));
+        }
+        let _guard = self.wait_to_configure().await?;
+        match force {
+            true => self.force(proposed).await,
+            false => self.try_reconfigure(proposed).await,
+        }
+    }
+
+    /// Acquires the right to reconfigure, waiting for any change in progress, such as an automatic
+    /// voter promotion.
+    async fn wait_to_configure(&self) -> Result<ConfigChangeGuard<'_>> {
+        let begun = Instant::now();
+        loop {
+            let seen = self.progressed.generation();
+            match self.begin_configuring(false) {
+                Err(_) if begun.elapsed() < CONFIG_CHANGE_WAIT => {
+                    self.wait_for_change(seen, Duration::from_millis(10)).await;
+                }
+                decided => return decided,
+            }
+        }
+    }
+
+    async fn try_reconfigure(&self, proposed: RawDoc<'_>) -> Result<()> {
+        let detail = self.check_next(proposed, Force::Safe).await?;
+        let sets = detail.sets_after(&self.voters());
+        self.install(&detail, sets).await
+    }
+
+    /// Validates the proposed configuration and binds its members to nodes.
+    async fn check_next(&self, proposed: RawDoc<'_>, force: Force) -> Result<BoundConfig> {
+        let current = self.bound_config().ok_or_else(crate::status::not_initialized)?;
+        let found = self.probe_hosts(hosts_of(proposed), PROBE_TIMEOUT).await;
+        let own_now = current.member_of(self.startup.node).map(|member| member.host.clone());
+        let is_self = |host: &HostPort| found.is_self(host) || own_now.as_ref() == Some(host);
+        let rules = Reconfig {
+            current: &current.config,
+            is_self: &is_self,
+            term: self.local_status().term,
+            force,
+            allow_multiple_arbiters: false,
+            has_default_write_concern: self.has_default_write_concern(),
+        };
+        let (next, own) = rules.check(proposed)?;
+        let own = next.members.get(own).map(|member| member.id);
+        let mut detail = current.with_config(next);
+        detail.nodes.retain(|_, node| *node != self.startup.node);
+        detail.nodes.extend(own.map(|own| (own, self.startup.node)));
+        self.bind_new_members(&mut detail, &current.config, &found);
+        Ok(detail)
+    }
+
+    /// Forced reconfiguration: continues with this member's data without a majority.
+    async fn force(&self, proposed: RawDoc<'_>) -> Result<()> {
+        let force = Force::Forced(self.host_env.random() as u32);
+        let detail = self.check_next(proposed, force).await?;
+        let parts = self.parts()?;
+        // No write may be acknowledged before the new configuration is in the log.
+        let _pause = ProposalPause::begin(&parts.replica);
+        let term_before = parts.replica.view().term;
+        parts
+            .replica
+            .force()
+            .map_err(|error| CommandError::new(Code::InternalError, error.to_string()))?;
+        // Wait for leadership in the new term. A former primary briefly still reports its old term.
+        let leads = || {
+            let inner = self.inner.lock();
+            inner.view.writable && inner.view.term > term_before
+        };
+        self.wait_until(SELF_ELECTION_TIMEOUT, POLL_INTERVAL, leads).await;
+        self.install(&detail, detail.initial_sets(self.startup.node)).await
+    }
+
+    /// Binds unbound members to the nodes that responded at their addresses. Unreachable ones are
+    /// bound later.
+    fn bind_new_members(
+        &self,
+        detail: &mut BoundConfig,
+        before: &ReplicaSetConfig,
+        found: &super::quorum_check::QuorumAnswers,
+    ) {
+        let unbound: Vec<_> = detail
+            .config
+            .members
+            .iter()
+            .filter(|member| detail.node_of(member.id).is_none())
+            .map(|member| (member.id, member.host.clone()))
+            .collect();
+        for (id, host) in unbound {
+            let identity = found.at(&host).filter(|identity| {
+                identity.set_name == self.startup.name && identity.process != self.startup.process
+            });
+            match identity {
+                Some(identity) => {
+                    detail.nodes.insert(id, identity.node);
+                }
+                None if before.member(id).is_none() => tracing::info!(
+                    target: "REPL",
+                    id = 7_200_030,
+                    host = host.to_string(),
+                    "New member is not reachable yet; it will be added when it responds"
+                ),
+                None => {}
+            }
+        }
+    }
+}
+
+/// Guard that pauses the replica's proposals until dropped.
+struct ProposalPause<'a>(&'a Replica);
+
+impl ProposalPause<'_> {
+    fn begin(replica: &Replica) -> ProposalPause<'_> {
+        replica.pause_proposals(true);
+        ProposalPause(replica)
+    }
+}
+
+impl Drop for ProposalPause<'_> {
+    fn drop(&mut self) {
+        self.0.pause_proposals(false);
+    }
+}

@@ -1,0 +1,224 @@
+//! Moves CPU-intensive requests off the threads that serve connections.
+//!
+//! Every request starts on a connection thread, where short ones finish. There are two ways to move
+//! to the [`ComputePool`]:
+//!
+//! | the request | continues |
+//! |---|---|
+//! | used up [`SHORT_SLICES`] time slices (scans, bulk writes, index builds) | in long slices on the pool, waiting for a permit asynchronously |
+//! | cannot yield (one large document or expression) | on its thread, whose connections move to a new thread |
+//!
+//! Permits are held only while computing: a request releases its permit to wait for a commit or a
+//! cursor.
+
+use quire_errors::Result;
+use quire_execution::wait::BoxedFuture;
+use quire_execution::{SliceLength, run_in_slices};
+use quire_query::interruption::{Supervisor, supervised};
+use std::fmt;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+
+/// Time slices a request may use before it moves to the compute pool. Most finish sooner, and
+/// switching threads costs tens of microseconds.
+const SHORT_SLICES: u32 = 3;
+
+/// A permit to use one compute pool thread, released on drop.
+pub type ComputePermit = Box<dyn Send>;
+
+/// The thread pool for long-running computations.
+pub trait ComputePool: Send + Sync {
+    /// Marks the start of a computation on this thread.
+    fn on_start(&self);
+
+    /// Called periodically during a computation. A long one hands its thread's connections to
+    /// another thread and may wait for a permit; `check` fails if it must stop. Returns false if no
+    /// thread is available for it.
+    fn on_tick(&self, check: &dyn Fn() -> Result<()>) -> Result<bool>;
+
+    /// Marks that the computation has finished or is about to wait.
+    fn on_end(&self);
+
+    /// Called before blocking on another process: releases the permit and moves this thread's
+    /// connections to another thread.
+    fn blocked(&self) {}
+
+    /// Waits asynchronously for a permit.
+    fn permit(&self) -> BoxedFuture<'static, ComputePermit>;
+
+    /// Runs `compute` under a permit while other threads serve the connections.
+    fn run(&self, permit: ComputePermit, compute: &mut dyn FnMut());
+}
+
+impl fmt::Debug for dyn ComputePool {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("ComputePool")
+    }
+}
+
+/// A compute pool that runs everything on the caller's thread without waiting.
+pub struct InlineComputePool;
+
+impl ComputePool for InlineComputePool {
+    fn on_start(&self) {}
+
+    fn on_tick(&self, _: &dyn Fn() -> Result<()>) -> Result<bool> {
+        Ok(true)
+    }
+
+    fn on_end(&self) {}
+
+    fn permit(&self) -> BoxedFuture<'static, ComputePermit> {
+        Box::pin(std::future::ready(Box::new(()) as ComputePermit))
+    }
+
+    fn run(&self, _: ComputePermit, compute: &mut dyn FnMut()) {
+        compute();
+    }
+}
+
+/// Supervises background work, which has no client and cannot be interrupted.
+pub struct BackgroundSupervisor(pub Arc<dyn ComputePool>);
+
+impl Supervisor for BackgroundSupervisor {
+    fn on_start(&self) -> Result<()> {
+        self.0.on_start();
+        Ok(())
+    }
+
+    fn on_tick(&self) -> Result<()> {
+        // There is no client to retry later, so continue even if no thread is available.
+        self.0.on_tick(&|| Ok(())).map(|_| ())
+    }
+
+    fn on_end(&self) {
+        self.0.on_end();
+    }
+}
+
+/// A future that runs a request in time slices and moves it to the compute pool if it runs long.
+pub struct ComputeFuture<'a, T> {
+    work: BoxedFuture<'a, T>,
+    pool: &'a dyn ComputePool,
+    /// Taken while the work is being polled.
+    supervisor: Option<Arc<dyn Supervisor>>,
+    used_up: u32,
+    /// Set while the request waits for a compute pool permit.
+    permit: Option<BoxedFuture<'static, ComputePermit>>,
+}
+
+impl<'a, T> ComputeFuture<'a, T> {
+    pub fn new(
+        work: BoxedFuture<'a, T>,
+        supervisor: Arc<dyn Supervisor>,
+        pool: &'a dyn ComputePool,
+    ) -> ComputeFuture<'a, T> {
+        ComputeFuture { work, pool, supervisor: Some(supervisor), used_up: 0, permit: None }
+    }
+}
+
+impl<T> Future for ComputeFuture<'_, T> {
+    type Output = T;
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<T> {
+        let ComputeFuture { work, pool, supervisor, used_up, permit } = &mut *self;
+        let acquired = match permit {
+            Some(permit) => Some(ready!(permit.as_mut().poll(cx))),
+            None => None,
+        };
+        *permit = None;
+        let mut outcome = Poll::Pending;
+        let mut compute = || outcome = supervised(supervisor, || work.as_mut().poll(cx));
+        let is_used_up = match acquired {
+            None => run_in_slices(SliceLength::Short, compute),
+            Some(own) => run_in_slices(SliceLength::Long, || pool.run(own, &mut compute)),
+        };
+        if is_used_up && outcome.is_pending() {
+            *used_up = used_up.saturating_add(1);
+            if *used_up >= SHORT_SLICES {
+                *permit = Some(pool.permit());
+            }
+        }
+        outcome
+    }
+}
+
+/// Runs synchronous command work under a supervisor.
+pub fn compute<T>(supervisor: Arc<dyn Supervisor>, work: impl FnOnce() -> T) -> T {
+    supervised(&mut Some(supervisor), work)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{BackgroundSupervisor, ComputeFuture, ComputePermit, ComputePool, SHORT_SLICES};
+    use quire_errors::Result;
+    use quire_execution::TimeSlice;
+    use quire_execution::wait::{BoxedFuture, yield_now};
+    use std::pin::pin;
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicU32, Ordering};
+    use std::task::{Context, Poll, Waker};
+
+    /// Counts the permits requested and used.
+    #[derive(Default)]
+    struct Counting {
+        granted: AtomicU32,
+        used: AtomicU32,
+    }
+
+    impl ComputePool for Counting {
+        fn on_start(&self) {}
+
+        fn on_tick(&self, _: &dyn Fn() -> Result<()>) -> Result<bool> {
+            Ok(true)
+        }
+
+        fn on_end(&self) {}
+
+        fn permit(&self) -> BoxedFuture<'static, ComputePermit> {
+            self.granted.fetch_add(1, Ordering::Relaxed);
+            Box::pin(std::future::ready(Box::new(()) as ComputePermit))
+        }
+
+        fn run(&self, _: ComputePermit, compute: &mut dyn FnMut()) {
+            self.used.fetch_add(1, Ordering::Relaxed);
+            compute();
+        }
+    }
+
+    async fn use_up(slices: u32) -> u32 {
+        for _ in 0..slices {
+            let mut slice = TimeSlice::begin();
+            while !slice.is_over() {}
+            yield_now().await;
+        }
+        slices
+    }
+
+    fn permits_for(slices: u32) -> (u32, u32) {
+        let pool = Arc::new(Counting::default());
+        let supervisor = Arc::new(BackgroundSupervisor(pool.clone()));
+        let mut computing =
+            pin!(ComputeFuture::new(Box::pin(use_up(slices)), supervisor, pool.as_ref()));
+        let done = loop {
+            if let Poll::Ready(done) =
+                computing.as_mut().poll(&mut Context::from_waker(Waker::noop()))
+            {
+                break done;
+            }
+        };
+        assert_eq!(done, slices);
+        (pool.granted.load(Ordering::Relaxed), pool.used.load(Ordering::Relaxed))
+    }
+
+    #[test]
+    fn short_request_stays_on_its_thread() {
+        assert_eq!(permits_for(SHORT_SLICES - 1), (0, 0));
+    }
+
+    #[test]
+    fn long_request_moves_to_pool() {
+        assert_eq!(permits_for(SHORT_SLICES + 2), (3, 3));
+    }
+}

@@ -1,0 +1,159 @@
+//! OIDC authentication (`MONGODB-OIDC`) with a JWT from an identity provider.
+//!
+//! In the human flow the client first requests the provider's details and then returns with a
+//! token. In the machine flow it sends the token at once.
+
+use super::sasl::{
+    CONVERSATION_ID, SaslMessage, SaslReply, log_in_with_info, reject_login, resolve_rights,
+};
+use crate::SecurityState;
+use quire_access::{EXTERNAL, IdentityProvider, LoggedIn, SaslConversation, SaslStep, UserName};
+use quire_auth::{OIDC, TokenClaims, TokenOrigin};
+use quire_bson::{DocBuilder, Document, DocumentLimits, RawDoc, RawValue, doc, validate};
+use quire_compat::json;
+use quire_errors::Result;
+use quire_execution::wait::BoxedFuture;
+use quire_request::client::Client;
+use std::sync::Arc;
+
+/// A client's message in the OIDC conversation.
+#[derive(Clone, Copy)]
+enum TokenMessage<'a> {
+    /// The client presents a JWT.
+    Token(&'a str),
+    /// The client requests the identity provider's details, optionally for a principal name.
+    ProviderRequest(Option<&'a str>),
+}
+
+impl TokenMessage<'_> {
+    /// Parses a SASL payload. Returns `None` if it is not a valid OIDC message.
+    fn read(payload: &[u8]) -> Option<TokenMessage<'_>> {
+        let request = match payload.is_empty() {
+            true => RawDoc::EMPTY,
+            false => validate(payload, DocumentLimits::default()).ok()?,
+        };
+        match (request.get("jwt"), request.get("n")) {
+            (Some(RawValue::String(token)), _) => Some(TokenMessage::Token(token)),
+            (None, Some(RawValue::String(name))) => Some(TokenMessage::ProviderRequest(Some(name))),
+            (None, None) => Some(TokenMessage::ProviderRequest(None)),
+            _ => None,
+        }
+    }
+}
+
+/// If the token in `payload` is signed with an unknown key, waits until the provider's key set
+/// (JWKS) has been refreshed.
+pub async fn await_keys(security: &SecurityState, mechanism: &str, payload: &[u8]) {
+    if mechanism != OIDC || !security.parameters.offers_mechanism(OIDC) {
+        return;
+    }
+    let Some(TokenMessage::Token(token)) = TokenMessage::read(payload) else { return };
+    let Some(origin) = TokenOrigin::read(token) else { return };
+    let rest = security.parameters.jwks_quiesce_period();
+    let known = security.provider_keys();
+    known.await_key(&*security.host, rest, &origin).await;
+}
+
+/// Returns one background task per identity provider that keeps its signing keys (JWKS) up to date.
+pub fn key_refresh_tasks(security: &Arc<SecurityState>) -> Vec<BoxedFuture<'static, ()>> {
+    let keep = |index| {
+        let security = security.clone();
+        let kept = async move {
+            security.provider_keys().run_refresh_loop(index, &*security.host).await;
+        };
+        Box::pin(kept) as BoxedFuture<'static, ()>
+    };
+    (0..security.provider_keys().issuers_count()).map(keep).collect()
+}
+
+/// Handles `saslStart` for OIDC: authenticates a client that sends a token, or replies with the
+/// identity provider's details.
+pub(super) fn begin(
+    security: &SecurityState,
+    client: &Client,
+    message: &SaslMessage<'_>,
+) -> Result<SaslReply> {
+    let reject = |why| reject_login((security, client), &UserName::new("", EXTERNAL), OIDC, why);
+    if message.database != EXTERNAL {
+        return Err(reject("OIDC users must authenticate against the $external database"));
+    }
+    let name = match TokenMessage::read(message.payload) {
+        Some(TokenMessage::ProviderRequest(name)) => name,
+        Some(TokenMessage::Token(token)) => {
+            return log_in_with_token(security, client, token, message.is_speculative);
+        }
+        None => return Err(reject("malformed OIDC payload")),
+    };
+    let providers = &security.provider_keys().providers;
+    let Some(provider) = providers.for_principal(name) else {
+        return Err(reject("no identity provider matches the principal name"));
+    };
+    let mut info = DocBuilder::new();
+    provider.append_idp_info(&mut info);
+    *client.login.conversation.lock() = Some(Box::new(SaslConversation {
+        user: UserName::new(name.unwrap_or_default(), EXTERNAL),
+        mechanism: OIDC,
+        step: SaslStep::Token,
+        skips_last: true,
+        is_speculative: message.is_speculative,
+    }));
+    let payload = info.finish().as_bytes().to_vec();
+    Ok(SaslReply { conversation: CONVERSATION_ID, done: false, payload })
+}
+
+/// Handles `saslContinue` for OIDC, which must carry the token.
+pub(super) fn finish(
+    security: &SecurityState,
+    client: &Client,
+    payload: &[u8],
+    is_speculative: bool,
+) -> Result<SaslReply> {
+    match TokenMessage::read(payload) {
+        Some(TokenMessage::Token(token)) => {
+            log_in_with_token(security, client, token, is_speculative)
+        }
+        _ => {
+            let user = UserName::new("", EXTERNAL);
+            Err(reject_login(
+                (security, client),
+                &user,
+                OIDC,
+                "saslContinue payload contains no JWT",
+            ))
+        }
+    }
+}
+
+fn log_in_with_token(
+    security: &SecurityState,
+    client: &Client,
+    token: &str,
+    is_speculative: bool,
+) -> Result<SaslReply> {
+    let reject =
+        |why: &str| reject_login((security, client), &UserName::new("", EXTERNAL), OIDC, why);
+    let known = security.provider_keys();
+    let provider = TokenOrigin::read(token).and_then(|origin| known.providers.of(&origin));
+    let provider =
+        provider.ok_or_else(|| reject("JWT does not match any configured identity provider"))?;
+    let rules = provider.rules(security.host.now_millis().div_euclid(1000));
+    let claims = TokenClaims::read(token, &known.of(provider), &rules)
+        .map_err(|fault| reject(&fault.to_string()))?;
+    let (name, roles) = provider
+        .user_of(&claims)
+        .ok_or_else(|| reject("JWT lacks the principal name claim or the authorization claim"))?;
+    let rights = resolve_rights(security, client, (&name, roles.as_deref()), OIDC)?;
+    let user =
+        LoggedIn::new(name, OIDC, roles, rights).with_expiry(claims.expires.saturating_mul(1000));
+    let info = claims_to_log(provider, &claims);
+    log_in_with_info((security, client), Arc::new(user), is_speculative, info)?;
+    Ok(SaslReply { conversation: CONVERSATION_ID, done: true, payload: Vec::new() })
+}
+
+/// Returns the token claims that the provider's `logClaims` selects for logging.
+fn claims_to_log(provider: &IdentityProvider, claims: &TokenClaims) -> Document {
+    let wanted = provider.logged_claims.iter();
+    let info =
+        wanted.filter_map(|name| Some((name.clone(), json::value(claims.get(name)?.clone()))));
+    doc! { "claims": info.collect::<Document>() }
+}

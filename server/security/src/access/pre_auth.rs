@@ -1,0 +1,61 @@
+//! Resource limits for unauthenticated clients when access control is enabled.
+//!
+//! Anyone who can reach the port is such a client, so their messages must be small and
+//! uncompressed, and idle connections are closed. Authentication messages may be larger.
+
+use crate::SecurityState;
+use quire_bson::RawDoc;
+use quire_protocol::MESSAGE_BYTES_MAX;
+use quire_request::client::Client;
+use std::time::Duration;
+
+/// Time limit for a connection's first request.
+const FIRST_REQUEST_MAX: Duration = Duration::from_secs(30);
+
+/// Size multiplier for authentication messages, because an OIDC token can list many groups.
+const LOGIN_FACTOR: usize = 4;
+
+/// The authentication commands.
+const AUTH_COMMANDS: [&str; 3] = ["saslStart", "saslContinue", "authenticate"];
+
+/// The limits for an unauthenticated client.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct PreAuthLimits {
+    pub message_bytes_max: usize,
+    /// Maximum size of an authentication message.
+    pub login_bytes_max: usize,
+    /// Time limit for receiving the next complete request. It is generous because drivers'
+    /// monitoring connections never authenticate and may poll rarely.
+    pub idle_timeout: Duration,
+}
+
+/// Returns the limits for an unauthenticated client, or `None` if it has authenticated or access
+/// control is off.
+pub fn pre_auth_limits(
+    security: &SecurityState,
+    client: &Client,
+    was_answered: bool,
+) -> Option<PreAuthLimits> {
+    if !security.access.is_enforced() || client.login.current().is_some() {
+        return None;
+    }
+    let idle_timeout = security.parameters.pre_auth_idle_timeout();
+    let message_bytes_max = security.parameters.pre_auth_message_bytes_max();
+    let login_bytes_max = message_bytes_max.saturating_mul(LOGIN_FACTOR);
+    Some(PreAuthLimits {
+        message_bytes_max,
+        login_bytes_max: login_bytes_max.min(MESSAGE_BYTES_MAX),
+        idle_timeout: match was_answered {
+            true => idle_timeout,
+            false => idle_timeout.min(FIRST_REQUEST_MAX),
+        },
+    })
+}
+
+/// Returns whether a command authenticates, including speculatively. An awaitable `hello` does not
+/// count, because it would hold its large message indefinitely.
+pub fn is_login(command: RawDoc<'_>) -> bool {
+    let name = command.nth(0).map(|field| field.key()).unwrap_or_default();
+    let is_handshake = command.get("speculativeAuthenticate").is_some();
+    AUTH_COMMANDS.contains(&name) || (is_handshake && command.get("maxAwaitTimeMS").is_none())
+}

@@ -1,0 +1,280 @@
+//! The write path for column blocks: merges changes into existing blocks and compresses runs of
+//! single entries into new ones.
+
+use super::encoding::{ColumnBlock, first_key};
+use super::{BlockLayers, KeyValue, block_layer, corrupt_block, is_block};
+use crate::layers::KeyLayer;
+use quire_engine::{Batch, BatchOperation, Direction, EngineResult, KeyRange, Read, Space};
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::ops::{Bound, ControlFlow};
+
+/// The minimum number of entries in a block.
+const BLOCK_ENTRIES_MIN: usize = 64;
+
+/// A block with fewer entries is merged into the next block created after it.
+const SMALL_BLOCK_ENTRIES: usize = 512;
+
+/// The maximum number of entries in a block. A point lookup decodes the whole block.
+const ENTRIES_MAX: usize = 1024;
+const BYTES_MAX: usize = 256 << 10;
+
+/// A block that receives a few out-of-order writes is split to this size, since more are likely and
+/// each rewrites its block.
+const HOT_BLOCK_ENTRIES: usize = 128;
+/// A write counts as small if the block has more than this many entries per change.
+const SMALL_WRITE_RATIO: usize = 16;
+
+/// Larger entries are stored singly: they compress little and make their block expensive to decode.
+const ENTRY_BYTES_MAX: usize = 16 << 10;
+
+/// About one in this many new entries triggers a check for enough neighbours to form a block.
+const PROBE_INTERVAL: u32 = 128;
+
+/// New values by key; `None` is a delete.
+type Changes<'b> = BTreeMap<&'b [u8], Option<&'b [u8]>>;
+
+/// Keys and values to write to the engine.
+type Written<'e> = Vec<(&'e [u8], Cow<'e, [u8]>)>;
+
+/// Rewrites a batch so that time series changes go into column blocks. `stored` is the engine's
+/// current state.
+pub(crate) fn compress_batch(
+    batch: Batch,
+    block_layers: &BlockLayers,
+    stored: &dyn Read,
+) -> EngineResult<Batch> {
+    let layer_of = |space: Space, key: &[u8]| block_layer(block_layers, space, key);
+    let is_for_blocks = |(space, operation): (Space, BatchOperation<'_>)| match operation {
+        BatchOperation::Put { key, .. } | BatchOperation::Delete { key } => {
+            layer_of(space, key).is_some()
+        }
+        BatchOperation::DeleteRange { .. } => false,
+    };
+    if !batch.iter().any(is_for_blocks) {
+        return Ok(batch);
+    }
+    let mut changes: BTreeMap<KeyLayer, Changes<'_>> = BTreeMap::new();
+    let mut out = Batch::new();
+    for (space, operation) in batch.iter() {
+        match operation {
+            BatchOperation::Put { key, value } => match layer_of(space, key) {
+                Some(layer) => _ = changes.entry(layer).or_default().insert(key, Some(value)),
+                None => out.put(space, key, value),
+            },
+            BatchOperation::Delete { key } => match layer_of(space, key) {
+                Some(layer) => _ = changes.entry(layer).or_default().insert(key, None),
+                None => out.delete(space, key),
+            },
+            // A range delete drops a whole layer, and ids are never reused, so its pending changes
+            // can be discarded.
+            BatchOperation::DeleteRange { from, to } => {
+                if let Some(layer) = layer_of(space, from) {
+                    changes.remove(&layer);
+                }
+                out.delete_range(space, from, to);
+            }
+        }
+    }
+    for (layer, changes) in changes {
+        BlockWriter { layer, stored, done: None, out: &mut out }.write(changes)?;
+    }
+    Ok(out)
+}
+
+/// Writes the changes of one layer in key order.
+struct BlockWriter<'s> {
+    layer: KeyLayer,
+    stored: &'s dyn Read,
+    /// The last key already rewritten by this batch. Stored data up to it is stale.
+    done: Option<Vec<u8>>,
+    out: &'s mut Batch,
+}
+
+/// The first stored item at or after a given key.
+enum StoredNext {
+    Nothing,
+    /// A single entry with this key.
+    Single(Vec<u8>),
+    /// The block that spans the given key, and the key it is stored under.
+    Containing(Vec<u8>, ColumnBlock),
+    /// A later block, which starts at this key.
+    BlockStart(Vec<u8>),
+}
+
+/// The stored entries before a key that can join a new block, and the keys they are stored under.
+#[derive(Default)]
+struct StoredBefore {
+    entries: Vec<(Vec<u8>, Vec<u8>)>,
+    keys: Vec<Vec<u8>>,
+}
+
+impl BlockWriter<'_> {
+    fn write(mut self, mut changes: Changes<'_>) -> EngineResult<()> {
+        while let Some((&first, _)) = changes.first_key_value() {
+            let next = self.next(first)?;
+            // Process the changes in groups: those inside one block, or those between two blocks.
+            let end = match &next {
+                StoredNext::Nothing => None,
+                StoredNext::Single(last) | StoredNext::Containing(last, _) => {
+                    Some([last.as_slice(), &[0]].concat())
+                }
+                StoredNext::BlockStart(end) => Some(end.clone()),
+            };
+            let later = end.map(|end| changes.split_off(end.as_slice())).unwrap_or_default();
+            let together = std::mem::replace(&mut changes, later);
+            let last = together.last_key_value().map(|(last, _)| last.to_vec());
+            self.done = match next {
+                StoredNext::Containing(key, compress_batch) => {
+                    self.write_into(&compress_batch, &key, &together);
+                    Some(key)
+                }
+                StoredNext::Single(key) => self.add(&together, Some(key)).map(|()| last)?,
+                StoredNext::Nothing | StoredNext::BlockStart(_) => {
+                    self.add(&together, None).map(|()| last)?
+                }
+            };
+        }
+        Ok(())
+    }
+
+    fn next(&self, wanted: &[u8]) -> EngineResult<StoredNext> {
+        let all = self.layer.range();
+        let following = KeyRange { lower: Bound::Included(wanted), upper: all.bounds().1 };
+        let mut next = Ok(StoredNext::Nothing);
+        self.stored.scan(
+            self.layer.space(),
+            following,
+            Direction::Forward,
+            &mut |key, value| {
+                let found = match is_block(value) {
+                    false => Ok(StoredNext::Single(key.to_vec())),
+                    true => first_key(value).and_then(|first| match first <= wanted {
+                        true => {
+                            Ok(StoredNext::Containing(key.to_vec(), ColumnBlock::decode(value)?))
+                        }
+                        false => Ok(StoredNext::BlockStart(first.to_vec())),
+                    }),
+                };
+                next = found.map_err(|why| corrupt_block(key, why));
+                ControlFlow::Break(())
+            },
+        )?;
+        next
+    }
+
+    /// Applies changes that fall inside an existing block, and rewrites it.
+    fn write_into(&mut self, compress_batch: &ColumnBlock, key: &[u8], changes: &Changes<'_>) {
+        let mut entries: BTreeMap<&[u8], &[u8]> = compress_batch.iter().collect();
+        for (key, value) in changes {
+            match value {
+                Some(value) => entries.insert(key, value),
+                None => entries.remove(*key),
+            };
+        }
+        let entries: Vec<KeyValue<'_>> = entries.into_iter().collect();
+        let is_hot = changes.len().saturating_mul(SMALL_WRITE_RATIO) < entries.len();
+        let most = if is_hot { HOT_BLOCK_ENTRIES } else { ENTRIES_MAX };
+        self.put(&entries, &[key.to_vec()], most);
+    }
+
+    /// Writes changes that fall between blocks. `single` is the stored entry at or after the last
+    /// change, if any.
+    fn add(&mut self, changes: &Changes<'_>, single: Option<Vec<u8>>) -> EngineResult<()> {
+        let put = changes.iter().filter_map(|(key, value)| Some((*key, (*value)?)));
+        let put: Vec<KeyValue<'_>> = put.collect();
+        let is_probed =
+            |(key, _): &KeyValue<'_>| crc32c::crc32c(key).is_multiple_of(PROBE_INTERVAL);
+        if (put.len() >= BLOCK_ENTRIES_MIN || put.iter().any(is_probed))
+            && let Some((first, _)) = changes.first_key_value()
+        {
+            let StoredBefore { entries, mut keys } = self.before(first)?;
+            let before = entries.iter().map(|(key, value)| (key.as_slice(), value.as_slice()));
+            let all: Vec<KeyValue<'_>> = before.chain(put.iter().copied()).collect();
+            if all.len() >= BLOCK_ENTRIES_MIN {
+                keys.extend(single.filter(|single| changes.contains_key(single.as_slice())));
+                self.put(&all, &keys, ENTRIES_MAX);
+                return Ok(());
+            }
+        }
+        let space = self.layer.space();
+        for (key, value) in changes {
+            match value {
+                Some(value) => self.out.put(space, key, value),
+                None => self.out.delete(space, key),
+            }
+        }
+        Ok(())
+    }
+
+    /// Collects the single entries before `key`, and the entries of the block before them if it is
+    /// small.
+    fn before(&self, key: &[u8]) -> EngineResult<StoredBefore> {
+        let all = self.layer.range();
+        let done = self.done.as_deref().map(Bound::Excluded);
+        let between =
+            KeyRange { lower: done.unwrap_or(all.bounds().0), upper: Bound::Excluded(key) };
+        let (mut before, mut bytes, mut outcome) = (StoredBefore::default(), 0, Ok(()));
+        let space = self.layer.space();
+        self.stored.scan(space, between, Direction::Backward, &mut |key, value| {
+            if is_block(value) {
+                match ColumnBlock::decode(value) {
+                    Ok(compress_batch) if compress_batch.len() < SMALL_BLOCK_ENTRIES => {
+                        let entries = compress_batch.iter().rev();
+                        before.entries.extend(entries.map(|(k, v)| (k.to_vec(), v.to_vec())));
+                        before.keys.push(key.to_vec());
+                    }
+                    Ok(_) => {}
+                    Err(why) => outcome = Err(corrupt_block(key, why)),
+                }
+                return ControlFlow::Break(());
+            }
+            bytes += key.len() + value.len();
+            if !is_short(&(key, value)) || bytes > BYTES_MAX || before.keys.len() >= ENTRIES_MAX {
+                return ControlFlow::Break(());
+            }
+            before.entries.push((key.to_vec(), value.to_vec()));
+            before.keys.push(key.to_vec());
+            ControlFlow::Continue(())
+        })?;
+        before.entries.reverse();
+        outcome.map(|()| before)
+    }
+
+    /// Replaces the stored keys `replaced` with `entries`, in blocks of at most `most` entries.
+    fn put(&mut self, entries: &[KeyValue<'_>], replaced: &[Vec<u8>], most: usize) {
+        let mut written = Written::new();
+        for alike in entries.chunk_by(|one, next| is_short(one) == is_short(next)) {
+            if alike.len() >= BLOCK_ENTRIES_MIN && alike.iter().all(is_short) {
+                encode_blocks(alike, most, &mut written);
+            } else {
+                written.extend(alike.iter().map(|(key, value)| (*key, Cow::Borrowed(*value))));
+            }
+        }
+        let space = self.layer.space();
+        for key in replaced {
+            if written.binary_search_by(|(written, _)| (*written).cmp(key.as_slice())).is_err() {
+                self.out.delete(space, key);
+            }
+        }
+        written.iter().for_each(|(key, value)| self.out.put(space, key, value));
+    }
+}
+
+fn is_short((key, value): &KeyValue<'_>) -> bool {
+    key.len() + value.len() <= ENTRY_BYTES_MAX
+}
+
+/// Encodes entries as one block, halving recursively while it would be too large.
+fn encode_blocks<'e>(entries: &[KeyValue<'e>], most: usize, written: &mut Written<'e>) {
+    let bytes: usize = entries.iter().map(|(key, value)| key.len() + value.len()).sum();
+    match entries {
+        [_, _, ..] if entries.len() > most || bytes > BYTES_MAX => {
+            let (first, second) = entries.split_at(entries.len() / 2);
+            encode_blocks(first, most, written);
+            encode_blocks(second, most, written);
+        }
+        [.., (last, _)] => written.push((*last, Cow::Owned(ColumnBlock::encode(entries)))),
+        [] => {}
+    }
+}

@@ -1,0 +1,111 @@
+//! How updates are logged: always as a diff, plus the full new document if it is small.
+//!
+//! Omitting the document saves log space, network traffic and disk writes, but each follower must
+//! then read the old row to rebuild it.
+
+use super::{PriorRow, SharedDoc};
+use quire_bson::difference::{self, ReplacedPaths};
+use quire_bson::{DocBuf, DocBuilder, RawDoc};
+use quire_log::Timestamp;
+
+/// The size from which an updated document is omitted from the log and only its diff is written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct DiffOnlyThreshold(pub usize);
+
+impl DiffOnlyThreshold {
+    /// The threshold with followers: one disk block. For a 4,200-byte document, each member then
+    /// writes 0.4 KiB instead of 4.5 (`tests/bench`).
+    pub const REPLICATED: DiffOnlyThreshold = DiffOnlyThreshold(4 << 10);
+
+    /// The threshold on a single node, which rebuilds documents only after a crash. Smaller
+    /// documents cost less than the entry itself.
+    pub const SINGLE_NODE: DiffOnlyThreshold = DiffOnlyThreshold(512);
+}
+
+/// How the new document of an updated row is obtained.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum UpdatedRow {
+    /// The entry contains the full document and the old row's metadata.
+    Whole { doc: SharedDoc, before: PriorRow },
+    /// The document is rebuilt by applying the diff to the row at revision `seen`, giving `bytes`
+    /// bytes. `id` holds the `_id` for oplog readers. The optional document is not logged: it lets
+    /// the proposer skip the rebuild.
+    Patched { seen: Timestamp, bytes: usize, id: DocBuf, result: Option<(SharedDoc, PriorRow)> },
+}
+
+/// The diff that an update makes to a document.
+#[derive(Clone, Debug)]
+pub struct RowDifference {
+    /// The diff, in MongoDB's `$v: 2` oplog delta format.
+    pub document: DocBuf,
+    /// The document's `_id`, set if the log needs only the diff and not the full document.
+    pub diff_only_id: Option<DocBuf>,
+}
+
+impl RowDifference {
+    /// Computes the diff. `whole` lists the paths that update operators replaced, if any. A large
+    /// document is omitted only if the diff reproduces it exactly, which duplicate field names can
+    /// prevent.
+    pub fn between(
+        before: RawDoc<'_>,
+        after: RawDoc<'_>,
+        whole: Option<&ReplacedPaths>,
+        threshold: DiffOnlyThreshold,
+    ) -> RowDifference {
+        let document = match whole {
+            Some(whole) => difference::by_operators(before, after, whole),
+            None => difference::between(before, after),
+        };
+        let may_omit = after.as_bytes().len() >= threshold.0;
+        let id = if may_omit { id_document(after) } else { None };
+        let diff_only_id = id.filter(|_| {
+            let result = difference::apply(before, document.as_raw());
+            result.is_ok_and(|result| result.as_raw() == after)
+        });
+        RowDifference { document, diff_only_id }
+    }
+}
+
+/// Returns a document containing only the `_id` of `doc`.
+pub fn id_document(doc: RawDoc<'_>) -> Option<DocBuf> {
+    let mut alone = DocBuilder::new();
+    alone.append("_id", doc.get("_id")?);
+    Some(alone.finish())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{DiffOnlyThreshold, RowDifference};
+    use quire_bson::{DocBuf, DocBuilder, RawValue};
+
+    /// Builds a large document with the given fields and an array with the given element keys.
+    fn document(fields: &[(&str, i32)], items: &[&str]) -> DocBuf {
+        let mut list = DocBuilder::new();
+        items.iter().for_each(|name| _ = list.append_i32(name, 0));
+        let mut document = DocBuilder::new();
+        document.append_i32("_id", 1).append_str("text", &"x".repeat(5_000));
+        fields.iter().for_each(|(name, value)| _ = document.append_i32(name, *value));
+        document.append("list", RawValue::Array(list.finish().as_raw()));
+        document.finish()
+    }
+
+    /// Otherwise followers would diverge from the primary.
+    #[test]
+    fn inexact_diff_keeps_full_document() {
+        let plain = document(&[("a", 1)], &["0"]);
+        for (before, after, is_omitted) in [
+            (&plain, document(&[("a", 2)], &["0", "1"]), true),
+            (&document(&[("a", 1), ("a", 2)], &["0"]), document(&[("a", 2)], &["0"]), false),
+            (&plain, document(&[("a", 1), ("a", 1)], &["0"]), false),
+            (&document(&[], &["7"]), document(&[], &["0", "1"]), false),
+        ] {
+            let difference = RowDifference::between(
+                before.as_raw(),
+                after.as_raw(),
+                None,
+                DiffOnlyThreshold::REPLICATED,
+            );
+            assert_eq!(difference.diff_only_id.is_some(), is_omitted, "{difference:?}");
+        }
+    }
+}

@@ -1,0 +1,264 @@
+//! Key generation for geospatial (2dsphere and 2d) indexes: one key per cell that covers a
+//! geometry.
+//!
+//! A document without a geometry is not indexed. The value at the end of a path is one geometry,
+//! even if it is an array; arrays along the path can yield several. Keys are the Cartesian product
+//! of all fields, so parallel arrays are allowed here.
+
+use super::compound::bit;
+use super::expansion::expand_fields;
+use super::path::split;
+use super::{IndexKeys, KeyBudget, KeyError};
+use quire_bson::{RawDoc, RawValue};
+use quire_geometry::{FlatPoint, GeometryBudget, Location, PlaneGrid};
+use quire_keys::{IndexField, IndexSpec, encode_field};
+use std::collections::BTreeSet;
+
+/// This many comparisons of a [`GeometryBudget`] cost one unit of a [`KeyBudget`].
+const COMPARISONS_PER_UNIT: usize = 4;
+
+/// Reading this many bytes of coordinates costs one unit.
+const COORDINATE_BYTES_PER_UNIT: usize = 4;
+
+/// A function that adds the cells covering a geometry value.
+pub(super) type AddCells<'c> =
+    dyn Fn(RawValue<'_>, &mut BTreeSet<i64>, &mut KeyBudget) -> Result<(), KeyError> + 'c;
+
+/// Adds the geospatial index keys of `doc`.
+pub(super) fn add(
+    spec: &IndexSpec,
+    cells_of: &AddCells<'_>,
+    doc: RawDoc<'_>,
+    keys: &mut IndexKeys,
+    budget: &mut KeyBudget,
+) -> Result<(), KeyError> {
+    let (mut parts, mut has_geometry) = (Vec::with_capacity(spec.fields.len()), false);
+    for (n, field) in spec.fields.iter().enumerate() {
+        let part = match field.is_geospatial() {
+            true => cells_in(field, cells_of, doc, budget)?,
+            false => {
+                let mut values = IndexKeys::default();
+                expand_fields(std::slice::from_ref(field), &spec.order, doc, &mut values, budget)?;
+                values.sort();
+                values
+            }
+        };
+        has_geometry |= field.is_geospatial() && !part.is_empty();
+        // Several cells make the field multikey, as an array would.
+        if part.multikey() != 0 {
+            keys.multikey |= bit(n);
+        }
+        parts.push(part);
+    }
+    if !has_geometry {
+        return Ok(());
+    }
+    // The Cartesian product of the fields, counted like an odometer so that only one key is held.
+    let mut choices: Vec<Vec<&[u8]>> = parts.iter().map(|part| part.iter().collect()).collect();
+    let nulls: Vec<Vec<u8>> = spec.fields.iter().map(null_key).collect();
+    for (values, null) in choices.iter_mut().zip(&nulls).filter(|(values, _)| values.is_empty()) {
+        values.push(null);
+    }
+    let mut chosen = vec![0; choices.len()];
+    loop {
+        let values = choices.iter().zip(&chosen).map(|(values, n)| values[*n]);
+        keys.push(budget, |out| values.for_each(|value| out.extend_from_slice(value)))?;
+        let has_next = |field: &usize| chosen[*field] + 1 < choices[*field].len();
+        let Some(field) = (0..chosen.len()).rev().find(has_next) else { return Ok(()) };
+        chosen[field] += 1;
+        chosen[field + 1..].fill(0);
+    }
+}
+
+/// Returns the cell keys of one geospatial field.
+fn cells_in(
+    field: &IndexField,
+    cells_of: &AddCells<'_>,
+    doc: RawDoc<'_>,
+    budget: &mut KeyBudget,
+) -> Result<IndexKeys, KeyError> {
+    let (mut cells, mut keys) = (BTreeSet::new(), IndexKeys::default());
+    each_value(doc, &field.path, budget, &mut |value, budget| {
+        if let RawValue::Array(inner) | RawValue::Document(inner) = value {
+            budget.charge(inner.as_bytes().len() / COORDINATE_BYTES_PER_UNIT)?;
+        }
+        cells_of(value, &mut cells, budget)
+    })?;
+    for cell in &cells {
+        keys.push(budget, |out| encode_field(out, field.order, RawValue::Int64(*cell)))?;
+    }
+    keys.multikey = u32::from(cells.len() > 1);
+    Ok(keys)
+}
+
+fn null_key(field: &IndexField) -> Vec<u8> {
+    let mut key = Vec::new();
+    encode_field(&mut key, field.order, RawValue::Null);
+    key
+}
+
+/// Adds the cells of a geometry for a 2dsphere index.
+pub(super) fn add_sphere_cells(
+    value: RawValue<'_>,
+    cells: &mut BTreeSet<i64>,
+    budget: &mut KeyBudget,
+) -> Result<(), KeyError> {
+    if is_empty_geometry(value) {
+        return Ok(());
+    }
+    // One unit more than remains, so that exhausting it also exhausts `budget`.
+    let comparisons = (budget.remaining() + 1) * COMPARISONS_PER_UNIT;
+    let geometry = GeometryBudget::new(comparisons);
+    let found = Location::index_cells(value, &geometry);
+    budget.charge((comparisons - geometry.remaining()) / COMPARISONS_PER_UNIT)?;
+    cells.extend(found.map_err(KeyError::InvalidGeometry)?);
+    Ok(())
+}
+
+/// Adds the cells of the points in a value for a 2d index.
+pub(super) fn add_plane_cells(
+    grid: &PlaneGrid,
+    value: RawValue<'_>,
+    cells: &mut BTreeSet<i64>,
+    budget: &mut KeyBudget,
+) -> Result<(), KeyError> {
+    for pair in pairs(value)? {
+        budget.charge(super::KEY_COST)?;
+        let point = FlatPoint::leading(pair).map_err(KeyError::InvalidCoordinatePair)?;
+        let cell = grid.cell(point).ok_or_else(|| {
+            let (low, high) = grid.coordinate_range();
+            KeyError::PointOutOfBounds { bounds: format!("[ {low}, {high} ]") }
+        })?;
+        cells.insert(cell);
+    }
+    Ok(())
+}
+
+/// Returns the coordinate pairs in a value, which is one pair or an array or document of pairs. A
+/// scalar has none.
+fn pairs(value: RawValue<'_>) -> Result<Vec<RawDoc<'_>>, KeyError> {
+    let (RawValue::Array(list) | RawValue::Document(list)) = value else { return Ok(Vec::new()) };
+    if list.nth(0).is_some_and(|first| first.value().is_number()) {
+        return Ok(vec![list]);
+    }
+    let mut pairs = Vec::new();
+    for element in list {
+        match element.value() {
+            RawValue::Array(pair) | RawValue::Document(pair) => pairs.push(pair),
+            _ => return Err(KeyError::InvalidLocationArray),
+        }
+    }
+    pairs.retain(|pair| !pair.is_empty());
+    Ok(pairs)
+}
+
+fn is_empty_geometry(value: RawValue<'_>) -> bool {
+    match value {
+        RawValue::Null | RawValue::Undefined => true,
+        RawValue::Array(items) | RawValue::Document(items) => items.is_empty(),
+        _ => false,
+    }
+}
+
+type VisitValue<'v, 'd> = dyn FnMut(RawValue<'d>, &mut KeyBudget) -> Result<(), KeyError> + 'v;
+
+/// Visits each value that `path` reaches.
+fn each_value<'d>(
+    doc: RawDoc<'d>,
+    path: &str,
+    budget: &mut KeyBudget,
+    visit: &mut VisitValue<'_, 'd>,
+) -> Result<(), KeyError> {
+    let (name, rest) = split(path);
+    budget.field(doc, name)?.map_or(Ok(()), |value| each_nested_value(value, rest, budget, visit))
+}
+
+fn each_nested_value<'d>(
+    value: RawValue<'d>,
+    rest: Option<&str>,
+    budget: &mut KeyBudget,
+    visit: &mut VisitValue<'_, 'd>,
+) -> Result<(), KeyError> {
+    let Some(path) = rest else { return visit(value, budget) };
+    match value {
+        RawValue::Document(inner) => each_value(inner, path, budget, visit),
+        RawValue::Array(items) => {
+            let (name, rest) = split(path);
+            if let Some(element) = budget.element(items, name)? {
+                return each_nested_value(element, rest, budget, visit);
+            }
+            budget.charge(items.count())?;
+            let mut inner = items.iter().filter_map(|item| item.value().as_document());
+            inner.try_for_each(|inner| each_value(inner, path, budget, visit))
+        }
+        _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use quire_bson::{DocBuf, Document, bson, doc};
+
+    /// Returns a document's key count and multikey mask.
+    fn keys(pattern: Document, doc: &Document) -> Result<(usize, u32), KeyError> {
+        let spec = doc! { "v": 2, "key": pattern, "name": "test" };
+        let spec = IndexSpec::parse(DocBuf::from(&spec)).unwrap();
+        let (doc, mut keys) = (DocBuf::from(doc), IndexKeys::default());
+        crate::index::add_keys(&spec, doc.as_raw(), &mut keys, &mut KeyBudget::default())?;
+        keys.sort();
+        Ok((keys.len(), keys.multikey()))
+    }
+
+    #[test]
+    fn one_key_per_geometry_cell() {
+        let point = |x: i32, y: i32| bson!({ "type": "Point", "coordinates": [x, y] });
+        let sphere = || doc! { "a": 1, "p.q": "2dsphere" };
+        for (doc, expected) in [
+            (doc! { "p": { "q": point(1, 2) } }, (1, 0)),
+            (doc! { "p": { "q": [1, 2] }, "a": [3, 4] }, (2, 1)),
+            (doc! { "p": [{ "q": point(1, 2) }, { "q": point(1, 2) }, {}] }, (1, 0)),
+            (doc! { "p": [{ "q": point(1, 2) }, { "q": point(3, 4) }] }, (2, 2)),
+            (doc! { "a": 1 }, (0, 0)),
+            (doc! { "a": 1, "p": { "q": null } }, (0, 0)),
+            (doc! { "a": 1, "p": { "q": {} } }, (0, 0)),
+        ] {
+            assert_eq!(keys(sphere(), &doc), Ok(expected), "{doc}");
+        }
+        assert!(matches!(
+            keys(sphere(), &doc! { "p": { "q": 1 } }),
+            Err(KeyError::InvalidGeometry(_))
+        ));
+        let plane = || doc! { "p": "2d", "a": 1 };
+        for (geometry, expected) in [
+            (bson!([1, 2]), (1, 0)),
+            (bson!([[1, 2], [3, 4]]), (2, 1)),
+            (bson!({ "home": { "x": 1, "y": 2 }, "work": [3, 4], "none": [] }), (2, 1)),
+            (bson!([]), (0, 0)),
+            (bson!("nowhere"), (0, 0)),
+        ] {
+            assert_eq!(keys(plane(), &doc! { "p": &geometry }), Ok(expected), "{geometry}");
+        }
+        let error_for = |geometry| keys(plane(), &doc! { "p": geometry }).unwrap_err();
+        assert!(matches!(error_for(bson!([181, 0])), KeyError::PointOutOfBounds { .. }));
+        assert!(matches!(error_for(bson!([1, "2"])), KeyError::InvalidCoordinatePair(_)));
+        assert_eq!(error_for(point(0, 0)), KeyError::InvalidLocationArray);
+    }
+
+    #[test]
+    fn compound_keys_are_cartesian_product() {
+        let line = bson!({ "type": "LineString", "coordinates": [[0, 0], [90, 0]] });
+        let pattern = |p: &str, q: &str| doc! { p: "2dsphere", q: "2dsphere" };
+        let doc = doc! { "p": &line, "q": [0, 0] };
+        let (alone, multikey) = keys(doc! { "p": "2dsphere" }, &doc).unwrap();
+        assert!(alone > 1 && multikey == 1);
+        assert_eq!(keys(pattern("p", "q"), &doc), Ok((alone, 1)));
+        assert_eq!(keys(pattern("p", "r"), &doc), Ok((alone, 1)));
+        let both = doc! { "p": &line, "q": &line };
+        assert_eq!(keys(pattern("p", "q"), &both), Ok((alone * alone, 3)));
+        // Parallel arrays, which other index types reject.
+        let compound = doc! { "p": "2dsphere", "a": 1, "b": -1 };
+        let doc = doc! { "p": [0, 0], "a": [1, 2], "b": [3, 4, 5] };
+        assert_eq!(keys(compound, &doc), Ok((6, 0b110)));
+    }
+}

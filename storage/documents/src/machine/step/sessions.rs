@@ -1,0 +1,126 @@
+//! Applies session records for retryable writes.
+//!
+//! A higher transaction number replaces a session's record. Each further entry with the same number
+//! appends a part.
+
+use super::Step;
+use crate::engine_keys::space;
+use crate::session::{SessionHeader, SessionHeaderCache, SessionKey, Statements, encode_part};
+use quire_engine::EngineError;
+use quire_keys::{Key, KeySpace};
+use quire_log::{Term, Timestamp};
+
+/// The term and wall clock time of the entry being applied.
+#[derive(Clone, Copy, Debug, Default)]
+pub(in crate::machine) struct EntryOrigin {
+    pub(in crate::machine) term: Term,
+    pub(in crate::machine) wall_millis: i64,
+}
+
+/// Larger statement results go in a separate part, because the header is rewritten often.
+const INLINE_BYTES_MAX: usize = 1024;
+
+/// Up to this many parts are deleted individually, to avoid a range tombstone.
+const DELETED_SINGLY_MAX: u32 = 16;
+
+impl<'a> Step<'a> {
+    /// Supplies the session cache, which avoids reading records from the engine.
+    pub(in crate::machine) fn with_session_cache(
+        self,
+        recent_sessions: &'a SessionHeaderCache,
+    ) -> Step<'a> {
+        Step { recent_sessions: Some(recent_sessions), ..self }
+    }
+
+    /// Sets the entry that the following effects belong to.
+    pub(in crate::machine) fn set_origin(&mut self, origin: EntryOrigin) {
+        self.origin = origin;
+    }
+
+    pub(super) fn record_statements(
+        &mut self,
+        session: SessionKey,
+        txn_number: i64,
+        revision: Timestamp,
+        statements: &[Statements],
+    ) -> Result<(), EngineError> {
+        let before = self.header(session)?;
+        // A session keeps only its highest transaction number and rejects retries of lower ones, so
+        // this record could never be read.
+        if before.as_ref().is_some_and(|header| header.txn_number > txn_number) {
+            return Ok(());
+        }
+        let EntryOrigin { term, wall_millis } = self.origin;
+        let fresh =
+            SessionHeader { txn_number, revision, term, wall_millis, parts: 0, first: Vec::new() };
+        let bytes: usize = statements.iter().map(Statements::encoded_bytes).sum();
+        let mut header = match before {
+            Some(header) if header.txn_number == txn_number => {
+                SessionHeader { revision, term, wall_millis, ..header }
+            }
+            Some(header) => {
+                self.delete_parts(session, header.parts);
+                fresh
+            }
+            None => fresh,
+        };
+        let is_first = header.parts == 0 && header.first.is_empty();
+        if is_first && bytes <= INLINE_BYTES_MAX {
+            header.first = statements.to_vec();
+        } else {
+            let key = Key::SessionPart { session: &session.to_bytes(), part: header.parts };
+            self.batch.put(space(KeySpace::Sessions), &key.encode(), &encode_part(statements));
+            header.parts = header.parts.saturating_add(1);
+        }
+        let key = Key::Session { session: &session.to_bytes() }.encode();
+        self.batch.put(space(KeySpace::Sessions), &key, &header.encode());
+        self.sessions.insert(session, Some(header));
+        Ok(())
+    }
+
+    pub(super) fn remove_session(
+        &mut self,
+        session: SessionKey,
+        revision: Timestamp,
+    ) -> Result<(), EngineError> {
+        let present = self.header(session)?.filter(|header| header.revision <= revision);
+        let Some(header) = present else { return Ok(()) };
+        self.delete_parts(session, header.parts);
+        let key = Key::Session { session: &session.to_bytes() }.encode();
+        self.batch.delete(space(KeySpace::Sessions), &key);
+        self.sessions.insert(session, None);
+        Ok(())
+    }
+
+    fn header(&self, session: SessionKey) -> Result<Option<SessionHeader>, EngineError> {
+        if let Some(written) = self.sessions.get(&session) {
+            return Ok(written.clone());
+        }
+        if let Some(known) = self.recent_sessions.and_then(|recent| recent.header(&session)) {
+            return Ok(Some(known));
+        }
+        let key = Key::Session { session: &session.to_bytes() }.encode();
+        let stored = self.below.get(space(KeySpace::Sessions), &key)?;
+        let read = |bytes: Vec<u8>| {
+            SessionHeader::decode(&bytes).map_err(|why| {
+                EngineError::Corruption(format!(
+                    "corrupt record for session {:02x?}: {why}",
+                    session.id
+                ))
+            })
+        };
+        stored.map(read).transpose()
+    }
+
+    fn delete_parts(&mut self, session: SessionKey, parts: u32) {
+        let bytes = session.to_bytes();
+        let key = |part| Key::SessionPart { session: &bytes, part }.encode();
+        let sessions = space(KeySpace::Sessions);
+        if parts > DELETED_SINGLY_MAX {
+            return self.batch.delete_range(sessions, &key(0), &key(parts));
+        }
+        for part in 0..parts {
+            self.batch.delete(sessions, &key(part));
+        }
+    }
+}

@@ -1,0 +1,88 @@
+//! Hashes of the replicated state, for comparing members.
+//!
+//! Simulations and tests use the hash of the whole state; `dbHash` uses the per-collection hash.
+//! Both are independent of the physical storage layout.
+
+use crate::catalog::{Collection, IndexStorage};
+use crate::engine_keys::{key_range, space};
+use crate::{Documents, ReadView};
+use md5::{Digest, Md5};
+use quire_engine::{Direction, EngineError};
+use quire_keys::{Key, KeySpace, Range};
+use std::ops::ControlFlow;
+
+/// An MD5 digest, for comparing states. Not for security.
+pub type StateHash = [u8; 16];
+
+impl Documents {
+    /// Returns the [`ReadView::state_hash`] of the current state.
+    pub fn state_hash(&self) -> Result<StateHash, EngineError> {
+        self.view().state_hash()
+    }
+}
+
+impl ReadView {
+    /// Hashes every key and value, including the log position and the configuration. Equal on all
+    /// members that have applied the same entries, whether from the log or a snapshot.
+    pub fn state_hash(&self) -> Result<StateHash, EngineError> {
+        let mut hash = Md5::new();
+        for key_space in KeySpace::ALL {
+            let all = key_range(&Range::ALL);
+            self.reader().scan(space(key_space), all, Direction::Forward, &mut |key, value| {
+                // These two keys describe the local store, not the replicated state.
+                let own = Key::decode(key_space, key);
+                if !matches!(own, Some(Key::FormatVersion | Key::InstallProgress)) {
+                    hash.update([key_space.number()]);
+                    for part in [key, value] {
+                        hash.update((part.len() as u64).to_le_bytes());
+                        hash.update(part);
+                    }
+                }
+                ControlFlow::Continue(())
+            })?;
+        }
+        Ok(hash.finalize().into())
+    }
+
+    /// Hashes a collection's documents in `_id` order, or in insertion order if it is capped, as
+    /// MongoDB does. Returns `None` once `may_continue` returns false.
+    pub fn documents_hash(
+        &self,
+        collection: &Collection,
+        may_continue: &mut dyn FnMut() -> bool,
+    ) -> Result<Option<StateHash>, EngineError> {
+        let mut hash = Md5::new();
+        let mut stopped = false;
+        // Rows stored in insertion order must be read through the `_id` index.
+        let by_id = collection.id_index().filter(|_| collection.capped().is_none());
+        match by_id.filter(|index| index.storage == IndexStorage::Entries) {
+            None => {
+                self.scan_rows(collection.id, &Range::ALL, Direction::Forward, &mut |_, row| {
+                    hash.update(row.doc.as_bytes());
+                    next(may_continue, &mut stopped)
+                })?
+            }
+            Some(index) => {
+                let mut outcome = Ok(());
+                let mut visit = |row_key: &[u8]| {
+                    let mut add = |row: crate::Row<'_>| hash.update(row.doc.as_bytes());
+                    if let Err(error) = self.get_row(collection.id, row_key, &mut add) {
+                        outcome = Err(error);
+                        return ControlFlow::Break(());
+                    }
+                    next(may_continue, &mut stopped)
+                };
+                self.scan_index(index, &Range::ALL, Direction::Forward, &mut |entry| {
+                    visit(entry.row_key)
+                })?;
+                outcome?;
+            }
+        }
+        Ok((!stopped).then(|| hash.finalize().into()))
+    }
+}
+
+fn next(may_continue: &mut dyn FnMut() -> bool, stopped: &mut bool) -> ControlFlow<()> {
+    *stopped = !may_continue();
+    if *stopped { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+}

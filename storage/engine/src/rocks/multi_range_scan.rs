@@ -1,0 +1,166 @@
+//! Multi-range scans that reuse one RocksDB iterator.
+//!
+//! Creating an iterator costs as much as many steps, whereas a seek to a nearby key usually stays
+//! in the current block, and the position after one range can prove the next ranges empty.
+//!
+//! The drawback is that the shared iterator runs past the end of a range to the next live key,
+//! possibly over many tombstones. After skipping too many, or in a long range, the scan reads the
+//! rest of that range with a dedicated iterator.
+
+use super::Store;
+use super::errors::to_engine_error;
+use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Space};
+use rocksdb::{DB, DBRawIteratorWithThreadMode, ErrorKind, ReadOptions};
+use std::ops::{Bound, RangeBounds};
+
+/// Maximum number of tombstones and old versions skipped while searching for the next key.
+const SKIPPED_MAX: u64 = 1000;
+
+/// After this many entries, the rest of a range is read with a dedicated iterator.
+const SHORT_RANGE: usize = 256;
+
+/// Callback that scans one range with a dedicated iterator.
+pub(super) type SingleRangeScanner<'s> =
+    dyn Fn(KeyRange<'_>, &mut EntryVisitor<'_>) -> EngineResult<()> + 's;
+
+/// How the shared iterator's scan of one range ended.
+enum RangeEnd {
+    /// The iterator moved past the end of the range.
+    Passed,
+    /// All ranges are exhausted, or the visitor stopped the scan.
+    Last,
+    /// The scan gave up after this many entries; the rest of the range is unread.
+    Within(usize),
+}
+
+impl Store {
+    /// Scans disjoint ranges ordered in `direction`. `reads` and `scan_single` must use the same
+    /// snapshot.
+    pub(super) fn scan_ranges(
+        &self,
+        mut reads: ReadOptions,
+        (space, ranges, direction): (Space, &[KeyRange<'_>], Direction),
+        visit: &mut EntryVisitor<'_>,
+        scan_single: &SingleRangeScanner<'_>,
+    ) -> EngineResult<()> {
+        let family = self.family(space)?;
+        let ranges: Vec<&KeyRange<'_>> = ranges.iter().filter(|range| !range.is_empty()).collect();
+        let (Some(first), Some(last)) = (ranges.first(), ranges.last()) else { return Ok(()) };
+        let (lowest, highest) = match direction {
+            Direction::Forward => (first.lower, last.upper),
+            Direction::Backward => (last.lower, first.upper),
+        };
+        if let Bound::Included(key) | Bound::Excluded(key) = lowest {
+            reads.set_iterate_lower_bound(key);
+        }
+        match highest {
+            Bound::Included(key) => reads.set_iterate_upper_bound([key, &[0]].concat()),
+            Bound::Excluded(key) => reads.set_iterate_upper_bound(key),
+            Bound::Unbounded => {}
+        }
+        reads.set_max_skippable_internal_keys(SKIPPED_MAX);
+        let mut entries = self.db.raw_iterator_cf_opt(family, reads);
+        let mut last_key = Vec::new();
+        for range in ranges {
+            match walk(&mut entries, (range, direction), &mut last_key, visit)? {
+                RangeEnd::Passed => {}
+                RangeEnd::Last => return Ok(()),
+                RangeEnd::Within(count) => {
+                    let last = (count > 0).then_some(last_key.as_slice());
+                    let mut has_stopped = false;
+                    scan_single(remaining_range(*range, last, direction), &mut |key, value| {
+                        let flow = visit(key, value);
+                        has_stopped = flow.is_break();
+                        flow
+                    })?;
+                    if has_stopped {
+                        return Ok(());
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Visits the entries of a range, seeking only if necessary. Stores the last visited key in
+/// `last_key`.
+fn walk(
+    entries: &mut DBRawIteratorWithThreadMode<'_, DB>,
+    (range, direction): (&KeyRange<'_>, Direction),
+    last_key: &mut Vec<u8>,
+    visit: &mut EntryVisitor<'_>,
+) -> EngineResult<RangeEnd> {
+    let (begin, end) = match direction {
+        Direction::Forward => ((range.lower, Bound::Unbounded), (Bound::Unbounded, range.upper)),
+        Direction::Backward => ((Bound::Unbounded, range.upper), (range.lower, Bound::Unbounded)),
+    };
+    let is_in = |bounds: &(Bound<&[u8]>, Bound<&[u8]>), key: &[u8]| {
+        RangeBounds::<[u8]>::contains(bounds, key)
+    };
+    if !entries.key().is_some_and(|key| is_in(&begin, key)) {
+        seek(entries, range, direction);
+    }
+    for count in 0..SHORT_RANGE {
+        let Some((key, value)) = entries.item() else {
+            // An iterator also becomes invalid on error, so check its status.
+            return match entries.status() {
+                Ok(()) => Ok(RangeEnd::Last),
+                Err(error) if error.kind() == ErrorKind::Incomplete => Ok(RangeEnd::Within(count)),
+                Err(error) => Err(to_engine_error(error)),
+            };
+        };
+        if !is_in(&end, key) {
+            return Ok(RangeEnd::Passed);
+        }
+        if visit(key, value).is_break() {
+            return Ok(RangeEnd::Last);
+        }
+        last_key.clear();
+        last_key.extend_from_slice(key);
+        match direction {
+            Direction::Forward => entries.next(),
+            Direction::Backward => entries.prev(),
+        }
+    }
+    Ok(RangeEnd::Within(SHORT_RANGE))
+}
+
+/// Seeks to the start of the range in scan direction.
+fn seek(
+    entries: &mut DBRawIteratorWithThreadMode<'_, DB>,
+    range: &KeyRange<'_>,
+    direction: Direction,
+) {
+    match (direction, range.lower, range.upper) {
+        (Direction::Forward, Bound::Unbounded, _) => entries.seek_to_first(),
+        (Direction::Forward, Bound::Included(key), _) => entries.seek(key),
+        (Direction::Forward, Bound::Excluded(key), _) => {
+            entries.seek(key);
+            if entries.key() == Some(key) {
+                entries.next();
+            }
+        }
+        (Direction::Backward, _, Bound::Unbounded) => entries.seek_to_last(),
+        (Direction::Backward, _, Bound::Included(key)) => entries.seek_for_prev(key),
+        (Direction::Backward, _, Bound::Excluded(key)) => {
+            entries.seek_for_prev(key);
+            if entries.key() == Some(key) {
+                entries.prev();
+            }
+        }
+    }
+}
+
+/// Returns the part of `range` after the last visited key, or all of it if no key was visited.
+fn remaining_range<'r>(
+    range: KeyRange<'r>,
+    last: Option<&'r [u8]>,
+    direction: Direction,
+) -> KeyRange<'r> {
+    match (last, direction) {
+        (None, _) => range,
+        (Some(last), Direction::Forward) => KeyRange { lower: Bound::Excluded(last), ..range },
+        (Some(last), Direction::Backward) => KeyRange { upper: Bound::Excluded(last), ..range },
+    }
+}

@@ -1,0 +1,285 @@
+//! A scan cache shard ("area"): the cached pages and recent writes of a group of collections or
+//! indexes.
+//!
+//! This protocol guarantees that a reader never sees a stale page:
+//!
+//! ```text
+//!   writer:  writing + 1 ─► has_pages?
+//!              no:  ─► RocksDB ─► untracked_until ─► writing - 1
+//!              yes: ─► lock: invalidate pages, track keys ─► writing - 1 ─► RocksDB ─► record sequence number
+//!   reader:  snapshot ─► scan ─► lock: set has_pages ─► writing = 0 and range unmodified? ─► admit page
+//! ```
+//!
+//! - Each side sets its own flag before reading the other's (`SeqCst`), so either the writer sees
+//!   that pages exist, or the reader sees the writer and discards its page.
+//! - For writes to an area without pages, only the last sequence number is recorded, and older
+//!   snapshots cannot admit pages. Otherwise the written keys are tracked, and only writes that
+//!   overlap a page block it.
+//! - A page is valid for every snapshot since the last write to its range, because a later write
+//!   invalidates it before becoming visible.
+
+use super::first_key::FirstKey;
+use super::page::ScanPage;
+use super::recent_writes::{KeySpan, TrackedWrites};
+use crate::BatchOperation;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::ops::Bound;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+
+/// Maximum number of pages examined when searching for one that is valid for an old snapshot.
+const MAX_PAGE_PROBES: usize = 16;
+
+/// Non-overlapping pages, ordered by the start of their key range.
+type PagesByKey = BTreeMap<FirstKey, Arc<ScanPage>>;
+
+pub(super) struct PageArea {
+    pub(super) number: usize,
+    /// Number of in-progress writes whose keys are not tracked.
+    writing: AtomicUsize,
+    /// Upper bound on the sequence numbers of all completed, untracked writes.
+    untracked_until: AtomicU64,
+    has_pages: AtomicBool,
+    /// Number of lookup cache misses since the last write to this area.
+    misses: AtomicUsize,
+    state: Mutex<AreaState>,
+}
+
+#[derive(Default)]
+struct AreaState {
+    pages: PagesByKey,
+    /// Recent writes that started while this area had pages.
+    writes: TrackedWrites,
+    /// The page-free key range hit by the last change of a batch, cached because the next changes
+    /// usually fall into it too.
+    without_pages: Option<KeysBetween>,
+}
+
+struct KeysBetween {
+    from: Vec<u8>,
+    to: Option<Vec<u8>>,
+}
+
+impl KeysBetween {
+    fn has(&self, key: &[u8]) -> bool {
+        key >= self.from.as_slice() && self.to.as_ref().is_none_or(|to| key < to.as_slice())
+    }
+}
+
+/// The result of a page search at a scan's current position.
+pub(super) enum PageSearchResult {
+    Here(Arc<ScanPage>),
+    /// No page covers the position. The scan must read RocksDB up to `next`, if set. `before` is
+    /// the page that ends exactly at the position.
+    Gap {
+        next: Option<Vec<u8>>,
+        before: Option<Arc<ScanPage>>,
+    },
+}
+
+impl PageSearchResult {
+    const NOTHING: PageSearchResult = PageSearchResult::Gap { next: None, before: None };
+}
+
+impl PageArea {
+    pub(super) fn numbered(number: usize) -> PageArea {
+        PageArea {
+            number,
+            writing: AtomicUsize::new(0),
+            untracked_until: AtomicU64::new(0),
+            has_pages: AtomicBool::new(false),
+            misses: AtomicUsize::new(0),
+            state: Mutex::default(),
+        }
+    }
+
+    /// Registers an in-progress write. Returns true if the area has pages, in which case the caller
+    /// must track each change of the write.
+    pub(super) fn begin_write(&self, write: u64) -> bool {
+        self.writing.fetch_add(1, Ordering::SeqCst);
+        self.misses.store(0, Ordering::Relaxed);
+        let is_tracked = self.has_pages();
+        if is_tracked {
+            // No page can be admitted before this update, because `writing` stays non-zero until
+            // the write is fully tracked.
+            let evicted = self.state.lock().writes.begin(write);
+            self.untracked_until.fetch_max(evicted.unwrap_or(0), Ordering::SeqCst);
+        }
+        is_tracked
+    }
+
+    /// Completes an untracked write whose sequence number is at most `sequence`.
+    pub(super) fn end_write(&self, sequence: u64) {
+        self.untracked_until.fetch_max(sequence, Ordering::SeqCst);
+        self.writing.fetch_sub(1, Ordering::SeqCst);
+    }
+
+    /// Tracks one change of a write and invalidates the pages covering its keys.
+    pub(super) fn track_change(&self, write: u64, change: BatchOperation<'_>) {
+        let state = &mut *self.state.lock();
+        let is_first = state.writes.add(write, KeySpan::of(change));
+        match change {
+            BatchOperation::Put { key, .. } | BatchOperation::Delete { key } => {
+                if state.without_pages.as_ref().is_some_and(|keys| keys.has(key)) {
+                    return;
+                }
+                remove_covering(&mut state.pages, key);
+                if !is_first {
+                    state.without_pages = Some(gap_from(&state.pages, key));
+                }
+            }
+            BatchOperation::DeleteRange { from, to } => remove_between(&mut state.pages, from, to),
+        }
+        self.update_has_pages(&state.pages);
+    }
+
+    /// Marks a write as fully tracked, so that it blocks only pages that overlap its keys.
+    pub(super) fn finish_tracking(&self) {
+        self.writing.fetch_sub(1, Ordering::SeqCst);
+    }
+
+    /// Completes a tracked write whose sequence number is at most `sequence`.
+    pub(super) fn end_tracked_write(&self, write: u64, sequence: u64) {
+        self.state.lock().writes.end(write, sequence);
+    }
+
+    fn has_pages(&self) -> bool {
+        self.has_pages.load(Ordering::SeqCst)
+    }
+
+    /// Returns false if an untracked write is newer than `snapshot`, which rules out admitting
+    /// pages read from it.
+    pub(super) fn accepts_snapshot(&self, snapshot: u64) -> bool {
+        self.untracked_until.load(Ordering::SeqCst) <= snapshot
+    }
+
+    /// Returns the sequence number since which `keys` are unchanged, or `None` if they may have
+    /// been written after `snapshot`.
+    fn unchanged_since(&self, writes: &TrackedWrites, keys: KeySpan, snapshot: u64) -> Option<u64> {
+        // Order matters: a writer publishes its sequence number before decrementing `writing`.
+        let is_quiet = self.writing.load(Ordering::SeqCst) == 0;
+        let untracked_until = self.untracked_until.load(Ordering::SeqCst);
+        let since = untracked_until.max(writes.last_write_to(keys));
+        (is_quiet && since <= snapshot).then_some(since)
+    }
+
+    /// Admits the page built by `make` for `[from, to)`, unless that range was written after
+    /// `snapshot`.
+    pub(super) fn admit(
+        &self,
+        (from, to): (&[u8], &[u8]),
+        snapshot: u64,
+        make: impl FnOnce(u64) -> ScanPage,
+    ) -> Option<Arc<ScanPage>> {
+        let mut state = self.state.lock();
+        self.has_pages.store(true, Ordering::SeqCst);
+        let since = self.unchanged_since(&state.writes, KeySpan::between(from, to), snapshot);
+        let page = since.map(|since| Arc::new(make(since)));
+        if let Some(page) = &page {
+            remove_between(&mut state.pages, from, to);
+            state.pages.insert(FirstKey::of(from), Arc::clone(page));
+            state.without_pages = None;
+        }
+        self.update_has_pages(&state.pages);
+        page
+    }
+
+    /// Removes the page if it is still cached, compared by identity.
+    pub(super) fn remove(&self, page: &Arc<ScanPage>) {
+        let pages = &mut self.state.lock().pages;
+        if pages.get(&FirstKey::of(page.from())).is_some_and(|held| Arc::ptr_eq(held, page)) {
+            pages.remove(&FirstKey::of(page.from()));
+        }
+        self.update_has_pages(pages);
+    }
+
+    /// The caller must hold the state lock.
+    fn update_has_pages(&self, pages: &PagesByKey) {
+        self.has_pages.store(!pages.is_empty(), Ordering::SeqCst);
+    }
+
+    /// Returns for each key the page that may cover it in `snapshot`, or an empty vector if the
+    /// area has no pages.
+    pub(super) fn covering(&self, keys: &[&[u8]], snapshot: u64) -> Vec<Option<Arc<ScanPage>>> {
+        if !self.has_pages() {
+            return Vec::new();
+        }
+        let pages = &self.state.lock().pages;
+        // Separate passes let the CPU overlap the cache misses of several keys.
+        let found: Vec<_> = keys.iter().map(|key| floor_page(pages, key)).collect();
+        let found: Vec<_> =
+            found.into_iter().map(|page| page.filter(|it| it.is_valid_at(snapshot))).collect();
+        found.into_iter().map(Option::<&Arc<ScanPage>>::cloned).collect()
+    }
+
+    /// Adds `keys` to the miss counter and returns its previous value.
+    pub(super) fn count_misses(&self, keys: usize) -> usize {
+        self.misses.fetch_add(keys, Ordering::Relaxed)
+    }
+
+    /// Finds the page or gap for a forward scan positioned at `at`.
+    pub(super) fn find_forward(&self, at: &[u8], snapshot: u64) -> PageSearchResult {
+        if !self.has_pages() {
+            return PageSearchResult::NOTHING;
+        }
+        let pages = &self.state.lock().pages;
+        let before =
+            floor_page(pages, at).filter(|page| page.is_valid_at(snapshot) && page.to() >= at);
+        match before {
+            Some(page) if page.to() > at => PageSearchResult::Here(Arc::clone(page)),
+            before => {
+                let find_backward =
+                    pages.range((Bound::Excluded(FirstKey::of(at)), Bound::Unbounded));
+                let mut find_backward = find_backward.map(|(_, page)| page).take(MAX_PAGE_PROBES);
+                let next = find_backward.find(|page| page.is_valid_at(snapshot));
+                PageSearchResult::Gap {
+                    next: next.map(|page| page.from().to_vec()),
+                    before: before.map(Arc::clone),
+                }
+            }
+        }
+    }
+
+    /// Finds the page or gap for a backward scan positioned just before `at`.
+    pub(super) fn find_backward(&self, at: &[u8], snapshot: u64) -> PageSearchResult {
+        if !self.has_pages() {
+            return PageSearchResult::NOTHING;
+        }
+        let pages = &self.state.lock().pages;
+        let before = pages.range(..FirstKey::of(at));
+        let mut before = before.rev().map(|(_, page)| page).take(MAX_PAGE_PROBES);
+        match before.find(|page| page.is_valid_at(snapshot)) {
+            Some(page) if page.to() >= at => PageSearchResult::Here(Arc::clone(page)),
+            page => {
+                PageSearchResult::Gap { next: page.map(|page| page.to().to_vec()), before: None }
+            }
+        }
+    }
+}
+
+/// Returns the last page that starts at or before `key`.
+fn floor_page<'p>(pages: &'p PagesByKey, key: &[u8]) -> Option<&'p Arc<ScanPage>> {
+    pages.range(..=FirstKey::of(key)).next_back().map(|(_, page)| page)
+}
+
+/// Returns the gap from the uncached `key` to the start of the next page.
+fn gap_from(pages: &PagesByKey, key: &[u8]) -> KeysBetween {
+    let next = pages.range(FirstKey::of(key)..).next();
+    KeysBetween { from: key.to_vec(), to: next.map(|(_, page)| page.from().to_vec()) }
+}
+
+fn remove_covering(pages: &mut PagesByKey, key: &[u8]) {
+    let covering = floor_page(pages, key).filter(|page| page.to() > key).map(Arc::clone);
+    if let Some(page) = covering {
+        pages.remove(&FirstKey::of(page.from()));
+    }
+}
+
+fn remove_between(pages: &mut PagesByKey, from: &[u8], to: &[u8]) {
+    if from >= to {
+        return;
+    }
+    remove_covering(pages, from);
+    pages.extract_if(FirstKey::of(from)..FirstKey::of(to), |_, _| true).for_each(drop);
+}

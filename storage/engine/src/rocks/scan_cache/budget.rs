@@ -1,0 +1,69 @@
+//! Memory accounting for the scan cache, which borrows from the block cache.
+
+use parking_lot::Mutex;
+use rocksdb::Cache;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+
+/// The scan cache may use a quarter of the cache budget, or a sixteenth when the block cache is
+/// full.
+const MAX_SHARE_DIVISOR: usize = 4;
+const MIN_SHARE_DIVISOR: usize = 16;
+
+/// The block cache is resized in steps of this fraction of the total, not for every page.
+const STEP_DIVISOR: usize = 64;
+
+pub(super) struct ScanCacheBudget {
+    blocks: Cache,
+    /// The combined limit of the block cache and the pages.
+    total: usize,
+    /// The capacity that the block cache has given up for pages.
+    lent: Mutex<usize>,
+    used: Arc<AtomicUsize>,
+}
+
+/// A page's memory reservation, released when the page is dropped.
+pub(super) struct PageCharge {
+    used: Arc<AtomicUsize>,
+    bytes: usize,
+}
+
+impl Drop for PageCharge {
+    fn drop(&mut self) {
+        self.used.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
+}
+
+impl ScanCacheBudget {
+    pub(super) fn new(blocks: Cache, total: usize) -> ScanCacheBudget {
+        ScanCacheBudget { blocks, total, lent: Mutex::new(0), used: Arc::default() }
+    }
+
+    pub(super) fn used(&self) -> usize {
+        self.used.load(Ordering::Relaxed)
+    }
+
+    /// Returns the scan cache's current size limit.
+    pub(super) fn limit(&self) -> usize {
+        let for_blocks = self.total - *self.lent.lock();
+        // The block cache starts to evict slightly below its capacity.
+        let blocks_are_full = self.blocks.get_usage() >= for_blocks - for_blocks / 16;
+        self.total / if blocks_are_full { MIN_SHARE_DIVISOR } else { MAX_SHARE_DIVISOR }
+    }
+
+    pub(super) fn charge(&self, bytes: usize) -> PageCharge {
+        self.used.fetch_add(bytes, Ordering::Relaxed);
+        PageCharge { used: Arc::clone(&self.used), bytes }
+    }
+
+    /// Resizes the block cache after the scan cache has grown or shrunk.
+    pub(super) fn resize_block_cache(&self) {
+        let mut lent = self.lent.lock();
+        let step = (self.total / STEP_DIVISOR).max(1);
+        let needed = self.used().next_multiple_of(step).min(self.total);
+        if *lent != needed {
+            *lent = needed;
+            self.blocks.clone().set_capacity(self.total - needed);
+        }
+    }
+}

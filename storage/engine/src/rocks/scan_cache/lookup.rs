@@ -1,0 +1,122 @@
+//! Batched point lookups through the scan cache.
+//!
+//! A RocksDB lookup incurs about eight serial CPU cache misses; a page lookup about two, overlapped
+//! across keys. But building a page costs tens of lookups and the next write invalidates it, so
+//! lookups create pages only in areas without recent writes, and only if the cache has spare
+//! capacity.
+
+use super::ScanCache;
+use super::area::{PageArea, PageSearchResult};
+use super::area_set::{ID_BYTES, area_of};
+use super::page::{PageLookupResult, ScanPage, ScanPageBuilder};
+use crate::rocks::read::successor;
+use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Space};
+use std::ops::ControlFlow;
+use std::sync::Arc;
+
+/// Number of misses since an area's last write before lookups start creating pages.
+pub(super) const QUIET_LOOKUPS: usize = 16_384;
+/// Misses per additional page. Building a page costs about a third as much as this many lookups.
+pub(super) const LOOKUPS_PER_PAGE: usize = 128;
+
+/// Callback that scans a range of the RocksDB snapshot, bypassing the scan cache.
+pub(in super::super) type UncachedRangeReader<'r> =
+    dyn Fn(KeyRange<'_>, Direction, &mut EntryVisitor<'_>) -> EngineResult<()> + 'r;
+
+/// A batched snapshot lookup of keys that mostly share one id prefix.
+pub(in super::super) struct PageLookup<'p> {
+    cache: &'p ScanCache,
+    area: &'p PageArea,
+    snapshot: u64,
+    id: u32,
+}
+
+/// The candidate page for each key of a batched lookup; empty if the area has no pages.
+pub(in super::super) struct CandidatePages(Vec<Option<Arc<ScanPage>>>);
+
+impl CandidatePages {
+    /// Looks up each key in its candidate page. All slots are located first, so that the CPU
+    /// overlaps the cache misses.
+    pub(in super::super) fn answers(&self, keys: &[&[u8]]) -> Vec<PageLookupResult<'_>> {
+        let slot = |(number, key): (usize, &&[u8])| {
+            let page = self.0.get(number)?.as_deref()?;
+            Some((page, page.slot_of(key)))
+        };
+        let slots: Vec<_> = keys.iter().enumerate().map(slot).collect();
+        let answers = slots.into_iter().zip(keys).map(|(slot, key)| match slot {
+            Some((page, slot)) => page.lookup_from(key, slot),
+            None => PageLookupResult::Unknown,
+        });
+        answers.collect()
+    }
+}
+
+impl ScanCache {
+    /// Prepares a batched lookup of keys with the same id prefix as `key`.
+    pub(in super::super) fn lookup(
+        &self,
+        space: Space,
+        key: &[u8],
+        snapshot: u64,
+    ) -> Option<PageLookup<'_>> {
+        let id = u32::from_be_bytes(*key.first_chunk::<ID_BYTES>()?);
+        let area = area_of(space, &id.to_be_bytes(), &id.checked_add(1)?.to_be_bytes())?;
+        Some(PageLookup { cache: self, area: self.areas.get(area)?, snapshot, id })
+    }
+}
+
+impl PageLookup<'_> {
+    pub(in super::super) fn pages_of(&self, keys: &[&[u8]]) -> CandidatePages {
+        CandidatePages(self.area.covering(keys, self.snapshot))
+    }
+
+    /// Records cache misses and, once enough have accumulated, builds a page around the first
+    /// missed key.
+    pub(in super::super) fn record_misses(&self, keys: &[&[u8]], read: &UncachedRangeReader<'_>) {
+        let before = self.area.count_misses(keys.len());
+        let pages = |misses: usize| misses.saturating_sub(QUIET_LOOKUPS) / LOOKUPS_PER_PAGE;
+        if let Some(key) = keys.first().filter(|key| key.starts_with(&self.id.to_be_bytes()))
+            && pages(before.saturating_add(keys.len())) > pages(before)
+            && self.area.accepts_snapshot(self.snapshot)
+            && self.cache.has_spare_capacity()
+        {
+            // A read error on neighbouring keys must not fail the caller's lookup.
+            let _ = self.build_page_around(key, read);
+        }
+    }
+
+    /// Builds a page centred on `key`, or adjacent to the previous page if that is close.
+    fn build_page_around(&self, key: &[u8], read: &UncachedRangeReader<'_>) -> EngineResult<()> {
+        let PageLookup { cache, area, snapshot, id } = *self;
+        let after_key = successor(key);
+        let (PageSearchResult::Gap { next: start, .. }, PageSearchResult::Gap { next: end, .. }) =
+            (area.find_backward(&after_key, snapshot), area.find_forward(key, snapshot))
+        else {
+            return Ok(());
+        };
+        // Ignore pages of other ids that share this area.
+        let is_own = |key: &Vec<u8>| key.starts_with(&id.to_be_bytes());
+        let mut from = start.filter(is_own).unwrap_or_else(|| id.to_be_bytes().to_vec());
+        let mut to = end.filter(is_own).unwrap_or_else(|| (id + 1).to_be_bytes().to_vec());
+
+        let (mut left, mut too_far) = (cache.page_bytes / 2, None);
+        read(KeyRange::between(&from, key), Direction::Backward, &mut |key, value| {
+            left = left.saturating_sub(ScanPageBuilder::size_of(key, value));
+            too_far = (left == 0).then(|| successor(key));
+            if too_far.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        })?;
+        from = too_far.unwrap_or(from);
+
+        let (mut draft, mut too_much) = (ScanPageBuilder::new(from.clone()), None);
+        read(KeyRange::between(&from, &to), Direction::Forward, &mut |key, value| {
+            too_much = (!draft.push(key, value, cache.page_bytes)).then(|| key.to_vec());
+            if too_much.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+        })?;
+        to = too_much.unwrap_or(to);
+        // An entry larger than a page is not cached.
+        if key < to.as_slice() {
+            cache.admit(area, draft, &to, snapshot);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,228 @@
+//! Measures test fixture resets: saving, restoring and forking named snapshots, and dropping and
+//! recreating collections.
+
+use super::start::median_millis;
+use super::{GoalBound, Measure, MeasuredValue};
+use crate::business;
+use crate::client::BenchClient;
+use crate::options::BenchOptions;
+use crate::servers::quired::{Quired, ServerLaunch};
+use crate::servers::settle;
+use crate::target::TargetProcesses;
+use quire_bson::{DocBuf, Document, as_exact_i64, doc};
+use quire_tests::{TestFailure, TestResult};
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
+
+/// The options with which the test helper packages start the server.
+pub(super) const FOR_TESTS: [&str; 4] =
+    ["--storageEngine", "inMemory", "--setParameter", "enableTestCommands=1"];
+
+const ON_DISK: [&str; 2] = ["--setParameter", "enableTestCommands=1"];
+
+/// Number of collections in the snapshot. Each has three secondary indexes.
+const COLLECTIONS: u64 = 100;
+const FIELDS: [&str; 3] = ["user", "created", "city"];
+
+/// Number of documents per insert while loading.
+const BATCH_DOCUMENTS: u64 = 2000;
+
+/// Number of repetitions of save, restore and fork.
+const TIMES: usize = 21;
+
+const SHOP: &str = "shop";
+
+pub(super) struct NamedSnapshotTimes;
+
+impl Measure for NamedSnapshotTimes {
+    fn name(&self) -> &'static str {
+        "states"
+    }
+
+    fn summary(&self) -> &'static str {
+        "median time to save, restore and fork a named snapshot of all documents (254 bytes) in \
+         100 collections with 300 indexes"
+    }
+
+    fn run(&self, options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
+        let launch = ServerLaunch::new(&options.quired);
+        let mut values = Vec::new();
+        for (place, flags) in [("in memory", &FOR_TESTS[..]), ("on disk", &ON_DISK[..])] {
+            let quired = Quired::start(&launch.with(flags), &options.directory, "states")?;
+            let mut client = BenchClient::connect(quired.address)?;
+            load(&mut client, options.records)?;
+            settle(&TargetProcesses::Fixed(vec![quired.process_id()]))?;
+            let Timings { saved, restored, forked } = take(&mut client, options.records)?;
+            for (what, taken) in [("saved", saved), ("restored", restored), ("forked", forked)] {
+                let value =
+                    MeasuredValue::new(format!("{place}: {what}"), median_millis(taken), "ms");
+                values.push(value.with_goal(GoalBound::AtMost(10.0)));
+            }
+        }
+        Ok(values)
+    }
+}
+
+#[derive(Default)]
+struct Timings {
+    saved: Vec<Duration>,
+    restored: Vec<Duration>,
+    forked: Vec<Duration>,
+}
+
+fn collection(number: u64) -> String {
+    format!("orders{number}")
+}
+
+fn load(client: &mut BenchClient, records: u64) -> TestResult<()> {
+    let each = records / COLLECTIONS;
+    for number in 0..COLLECTIONS {
+        let name = collection(number);
+        let indexes = FIELDS.map(|field| doc! { "key": { field: 1 }, "name": field });
+        client.command(SHOP, doc! { "createIndexes": &name, "indexes": indexes.to_vec() })?;
+        for first in (0..each).step_by(BATCH_DOCUMENTS as usize) {
+            let ids = first..each.min(first + BATCH_DOCUMENTS);
+            let batch: Vec<DocBuf> =
+                ids.map(|id| business::document(id.cast_signed(), records)).collect();
+            client.insert(SHOP, &name, &batch)?;
+        }
+    }
+    Ok(())
+}
+
+/// Repeatedly saves, restores and forks, changing the data before each restore.
+fn take(client: &mut BenchClient, records: u64) -> TestResult<Timings> {
+    let wanted = records / COLLECTIONS * COLLECTIONS;
+    let mut taken = Timings::default();
+    for time in 0..TIMES {
+        let (state, fork) = (format!("state{time}"), format!("fork{time}"));
+        let (took, reply) = timed(client, doc! { "quireSnapshot": &state })?;
+        check_count(&reply, "documents", wanted)?;
+        taken.saved.push(took);
+        for number in 0..COLLECTIONS {
+            let delete = doc! { "q": { "_id": 0 }, "limit": 1 };
+            client.command(SHOP, doc! { "delete": collection(number), "deletes": [delete] })?;
+        }
+        taken.restored.push(timed(client, doc! { "quireRestore": &state })?.0);
+        taken.forked.push(timed(client, doc! { "quireFork": SHOP, "to": &fork })?.0);
+        for database in [SHOP, fork.as_str()] {
+            let reply = client.command(database, doc! { "count": collection(0) })?;
+            check_count(&reply, "n", records / COLLECTIONS)?;
+        }
+        // Clean up as a test would: drop the fork and the snapshot.
+        client.command(&fork, doc! { "dropDatabase": 1 })?;
+        client.command("admin", doc! { "quireDropSnapshot": state })?;
+    }
+    Ok(taken)
+}
+
+fn timed(client: &mut BenchClient, command: Document) -> TestResult<(Duration, Document)> {
+    let begun = Instant::now();
+    let reply = client.command("admin", command)?;
+    Ok((begun.elapsed(), reply))
+}
+
+/// Checks a document count, since an incomplete snapshot would be misleadingly fast. System
+/// documents may add to the count.
+fn check_count(reply: &Document, field: &str, wanted: u64) -> TestResult<()> {
+    let reply = DocBuf::from(reply);
+    let seen = reply.as_raw().get(field).and_then(as_exact_i64);
+    match seen.is_some_and(|seen| seen >= wanted.cast_signed()) {
+        true => Ok(()),
+        false => Err(TestFailure::new(format!("{field} is {seen:?}, less than {wanted}"))),
+    }
+}
+
+const DROPPED: u64 = 25;
+const DROPPED_FIELDS: [&str; 4] = ["user", "created", "city", "email"];
+const DROPPED_TIMES: u32 = 1000;
+
+pub(super) struct CollectionResets;
+
+impl Measure for CollectionResets {
+    fn name(&self) -> &'static str {
+        "resets"
+    }
+
+    fn summary(&self) -> &'static str {
+        "time to drop 25 collections and recreate them with 4 indexes each, 1,000 times; dropping \
+         each collection or the whole database, from one connection or from 25 concurrently"
+    }
+
+    fn run(&self, options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
+        let launch = ServerLaunch::new(&options.quired);
+        let mut values = Vec::new();
+        for (place, flags) in [("in memory", &FOR_TESTS[..]), ("on disk", &ON_DISK[..])] {
+            let quired = Quired::start(&launch.with(flags), &options.directory, "resets")?;
+            for (how, reset) in [("each", drop_each as Reset), ("the database", drop_database)] {
+                let took = repeated(quired.address, reset)?.as_secs_f64();
+                let value = MeasuredValue::new(format!("{place}, by dropping {how}"), took, "s");
+                values.push(value);
+            }
+            let at_once = concurrent_resets(quired.address)?.as_secs_f64();
+            let value = MeasuredValue::new(
+                format!("{place}, by dropping each, concurrently"),
+                at_once,
+                "s",
+            );
+            values.push(value);
+        }
+        Ok(values)
+    }
+}
+
+/// The reset that a test suite runs between two tests.
+type Reset = fn(&mut BenchClient) -> TestResult<()>;
+
+fn repeated(address: SocketAddr, reset: Reset) -> TestResult<Duration> {
+    let mut client = BenchClient::connect(address)?;
+    create_collections(&mut client)?;
+    let begun = Instant::now();
+    for _ in 0..DROPPED_TIMES {
+        reset(&mut client)?;
+    }
+    Ok(begun.elapsed())
+}
+
+fn drop_each(client: &mut BenchClient) -> TestResult<()> {
+    for number in 0..DROPPED {
+        client.command(SHOP, drop_command(number))?;
+    }
+    create_collections(client)
+}
+
+fn drop_database(client: &mut BenchClient) -> TestResult<()> {
+    client.command(SHOP, doc! { "dropDatabase": 1 })?;
+    create_collections(client)
+}
+
+/// Resets concurrently, like a driver under `Promise.all`: one thread sends on a pool of
+/// connections, then awaits all replies.
+fn concurrent_resets(address: SocketAddr) -> TestResult<Duration> {
+    let pool = (0..DROPPED).map(|_| BenchClient::connect(address));
+    let mut pool = pool.collect::<TestResult<Vec<_>>>()?;
+    let mut for_all = |command: fn(u64) -> Document| {
+        (0..).zip(&mut pool).try_for_each(|(number, client)| client.send(SHOP, command(number)))?;
+        pool.iter_mut().try_for_each(|client| client.receive().map(drop))
+    };
+    for_all(create_command)?;
+    let begun = Instant::now();
+    for _ in 0..DROPPED_TIMES {
+        for_all(drop_command)?;
+        for_all(create_command)?;
+    }
+    Ok(begun.elapsed())
+}
+
+fn create_collections(client: &mut BenchClient) -> TestResult<()> {
+    (0..DROPPED).try_for_each(|number| client.command(SHOP, create_command(number)).map(drop))
+}
+
+fn drop_command(number: u64) -> Document {
+    doc! { "drop": collection(number) }
+}
+
+fn create_command(number: u64) -> Document {
+    let indexes = DROPPED_FIELDS.map(|field| doc! { "key": { field: 1 }, "name": field });
+    doc! { "createIndexes": collection(number), "indexes": indexes.to_vec() }
+}

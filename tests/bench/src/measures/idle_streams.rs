@@ -1,0 +1,132 @@
+//! Measures the cost of idle change streams: memory, idle CPU time, and the effect on writes to
+//! other collections.
+
+use super::idle::{allow_descriptors, per_second};
+use super::{GoalBound, Measure, MeasuredValue};
+use crate::client::BenchClient;
+use crate::op_msg::DATABASE;
+use crate::options::BenchOptions;
+use crate::process::usage;
+use crate::servers::quired::{Quired, ServerLaunch};
+use crate::stream::Store;
+use crate::target::{BenchTarget, TargetProcesses, TargetProtocol};
+use crate::zipf::Zipf;
+use quire_bson::doc;
+use quire_tests::{TestFailure, TestResult};
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+
+const IDLE: u32 = 10_000;
+
+/// The collection that all streams watch. The load writes to another one.
+pub(super) const WATCHED: &str = "watched";
+
+/// How long a waiting connection needs to release its buffers.
+const SETTLE_TIME: Duration = Duration::from_secs(3);
+
+/// The interval over which idle CPU time is measured. The kernel counts it in units of 10 ms.
+const IDLE_INTERVAL: Duration = Duration::from_secs(3);
+
+/// A nominal dataset size; the workload only inserts.
+const RECORDS: u64 = 1000;
+
+pub(super) struct IdleStreams;
+
+impl Measure for IdleStreams {
+    fn name(&self) -> &'static str {
+        "idle-streams"
+    }
+
+    fn summary(&self) -> &'static str {
+        "10,000 idle change streams on one collection: memory, idle CPU use, and inserts into \
+         another collection with and without them"
+    }
+
+    fn run(&self, options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
+        allow_descriptors(u64::from(IDLE) + 1000)?;
+        let (quired, target) = start(options, "idle-streams")?;
+        // Warm up, so that the first measured window is not penalised.
+        per_second(options, &target, "insert", 0)?;
+        let (mut with, mut without) = (ServerWork::default(), ServerWork::default());
+        let (mut bytes, mut at_rest) = (0, Duration::ZERO);
+        for round in 0..options.rounds {
+            without.add(&quired, || per_second(options, &target, "insert", 1 + 2 * round))?;
+            std::thread::sleep(SETTLE_TIME);
+            let before = usage(quired.process_id())?.rss_bytes;
+            let waiting = (0..IDLE)
+                .map(|_| open_waiting_stream(quired.address))
+                .collect::<TestResult<Vec<_>>>()?;
+            std::thread::sleep(SETTLE_TIME);
+            let settled = usage(quired.process_id())?;
+            if round == 0 {
+                bytes = settled.rss_bytes.saturating_sub(before);
+            }
+            std::thread::sleep(IDLE_INTERVAL);
+            at_rest += usage(quired.process_id())?.cpu.saturating_sub(settled.cpu);
+            with.add(&quired, || per_second(options, &target, "insert", 2 + 2 * round))?;
+            drop(waiting);
+            std::thread::sleep(SETTLE_TIME);
+        }
+        let each = bytes as f64 / 1024.0 / f64::from(IDLE);
+        let rested = IDLE_INTERVAL.as_secs_f64() * f64::from(options.rounds);
+        let busy = at_rest.as_secs_f64() / rested * 100.0;
+        let (speed, cost) = (with.per_second / without.per_second, with.cost() / without.cost());
+        Ok(vec![
+            MeasuredValue::new("memory per stream, including its connection", each, "KiB")
+                .with_goal(GoalBound::AtMost(16.0)),
+            MeasuredValue::new("CPU use while idle, of one core", busy, "%")
+                .with_goal(GoalBound::AtMost(1.0)),
+            MeasuredValue::new("insert throughput with vs. without them", speed, "x")
+                .with_goal(GoalBound::AtLeast(0.95)),
+            MeasuredValue::new("CPU time per insert with vs. without them", cost, "x")
+                .with_goal(GoalBound::AtMost(1.1)),
+        ])
+    }
+}
+
+/// The throughput and CPU time of a server, summed over equally long windows.
+#[derive(Default)]
+struct ServerWork {
+    per_second: f64,
+    cpu: Duration,
+}
+
+impl ServerWork {
+    fn add(&mut self, quired: &Quired, window: impl FnOnce() -> TestResult<f64>) -> TestResult<()> {
+        let before = usage(quired.process_id())?.cpu;
+        self.per_second += window()?;
+        self.cpu += usage(quired.process_id())?.cpu.saturating_sub(before);
+        Ok(())
+    }
+
+    /// Returns a value proportional to the CPU time per operation.
+    fn cost(&self) -> f64 {
+        self.cpu.as_secs_f64() / self.per_second
+    }
+}
+
+pub(super) fn start(options: &BenchOptions, name: &str) -> TestResult<(Quired, BenchTarget)> {
+    let quired = Quired::start(&ServerLaunch::new(&options.quired), &options.directory, name)?;
+    let target = BenchTarget {
+        address: quired.address,
+        processes: TargetProcesses::Fixed(vec![quired.process_id()]),
+        protocol: TargetProtocol::OpMsg,
+        store: Store::new(RECORDS, Arc::new(Zipf::new(RECORDS))),
+        is_pinnable: false,
+    };
+    Ok((quired, target))
+}
+
+/// Opens a change stream and leaves a `getMore` waiting on it.
+fn open_waiting_stream(address: SocketAddr) -> TestResult<BenchClient> {
+    let mut client = BenchClient::connect(address)?;
+    let stages = vec![doc! { "$changeStream": {} }];
+    let open = doc! { "aggregate": WATCHED, "pipeline": stages, "cursor": {} };
+    let reply = client.command(DATABASE, open)?;
+    let cursor = reply.get_document("cursor").map_err(TestFailure::during("opening a stream"))?;
+    let id = cursor.get_i64("id").map_err(TestFailure::during("opening a stream"))?;
+    let more = doc! { "getMore": id, "collection": WATCHED, "maxTimeMS": i32::MAX };
+    client.send(DATABASE, more)?;
+    Ok(client)
+}

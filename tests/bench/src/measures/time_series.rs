@@ -1,0 +1,90 @@
+//! Measures the disk space per measurement in a time series collection and in an ordinary
+//! collection.
+
+use super::disk::directory_size;
+use super::{GoalBound, Measure, MeasuredValue};
+use crate::client::BenchClient;
+use crate::op_msg::DATABASE;
+use crate::options::BenchOptions;
+use crate::servers::quired::{Quired, ServerLaunch};
+use crate::servers::settle;
+use crate::target::TargetProcesses;
+use quire_bson::{DateTime, Document, ObjectId, doc};
+use quire_tests::TestResult;
+
+/// One measurement per second for a day.
+const MEASUREMENTS: u32 = 24 * 60 * 60;
+const BATCH: usize = 1000;
+
+pub(super) struct DiskPerMeasurement;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum StorageKind {
+    Empty,
+    TimeSeries,
+    Ordinary,
+}
+
+impl Measure for DiskPerMeasurement {
+    fn name(&self) -> &'static str {
+        "disk-per-measurement"
+    }
+
+    fn summary(&self) -> &'static str {
+        "disk bytes per measurement for one day of per-second sensor data, in a time series \
+         collection with its index and in an ordinary collection without one; excludes the size \
+         of an empty store"
+    }
+
+    fn run(&self, options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
+        let empty = stored(options, StorageKind::Empty)?;
+        let each = |kind| -> TestResult<f64> {
+            Ok((stored(options, kind)? as f64 - empty as f64) / f64::from(MEASUREMENTS))
+        };
+        let (series, ordinary) = (each(StorageKind::TimeSeries)?, each(StorageKind::Ordinary)?);
+        Ok(vec![
+            MeasuredValue::new("time series", series, "bytes"),
+            MeasuredValue::new("ordinary collection", ordinary, "bytes"),
+            MeasuredValue::new("time series vs. ordinary collection", series / ordinary, "x")
+                .with_goal(GoalBound::AtMost(1.0 / 3.0)),
+        ])
+    }
+}
+
+fn stored(options: &BenchOptions, kind: StorageKind) -> TestResult<u64> {
+    let launch = ServerLaunch::new(&options.quired);
+    let mut quired = Quired::start(&launch, &options.directory, "measured")?;
+    let mut client = BenchClient::connect(quired.address)?;
+    if kind == StorageKind::TimeSeries {
+        let series = doc! { "timeField": "at", "metaField": "of" };
+        client.command(DATABASE, doc! { "create": "measured", "timeseries": series })?;
+    }
+    if kind != StorageKind::Empty {
+        let all: Vec<Document> = (0..MEASUREMENTS).map(measurement).collect();
+        for batch in all.chunks(BATCH) {
+            let batch = batch.to_vec();
+            client.command(DATABASE, doc! { "insert": "measured", "documents": batch })?;
+        }
+        client.command(DATABASE, doc! { "compact": "measured" })?;
+    }
+    client.command("admin", doc! { "fsync": 1 })?;
+    settle(&TargetProcesses::Fixed(vec![quired.process_id()]))?;
+    quired.stop()?;
+    directory_size(&quired.data().join("data"))
+}
+
+/// Generates a temperature reading: a slow drift with noise.
+fn measurement(second: u32) -> Document {
+    let noise = second.wrapping_mul(2_654_435_761) >> 26;
+    let hundredths = 2000 + second / 1000 * 7 + noise;
+    let mut id = [7; 12];
+    let (begin, end) = id.split_at_mut(8);
+    begin[..4].copy_from_slice(&(1_766_000_000 + second).to_be_bytes());
+    end.copy_from_slice(&second.to_be_bytes());
+    doc! {
+        "_id": ObjectId::from_bytes(id),
+        "at": DateTime::from_millis((1_766_000_000 + i64::from(second)) * 1000),
+        "of": { "sensor": 17, "site": "north" },
+        "value": f64::from(hundredths) / 100.0,
+    }
+}

@@ -1,0 +1,109 @@
+//! Injects faults into the cluster. [`Cluster::heal`] undoes all of them at once.
+
+use super::{ChaosFault, FaultTarget};
+use crate::cluster::{Cluster, NODES};
+use crate::proxy::{Party, ProxyLink, ProxyLinks};
+use mongodb::bson::doc;
+use quire_tests::Random;
+use quire_tests::TestResult;
+use std::time::Duration;
+
+/// Injects a fault and returns a description of it.
+pub(crate) async fn inject(
+    fault: ChaosFault,
+    cluster: &mut Cluster,
+    random: &mut Random,
+) -> TestResult<String> {
+    // If there is no primary, target a random node instead.
+    let primary = cluster.current_primary().await.unwrap_or_else(|| random.below(NODES));
+    let secondaries = others(primary);
+    let secondary = random.pick(&secondaries).copied().unwrap_or(primary);
+    let node_of = |node_of| match node_of {
+        FaultTarget::Primary => primary,
+        FaultTarget::Secondary => secondary,
+    };
+    let links = cluster.links().clone();
+    match fault {
+        ChaosFault::Kill(target) => cluster.kill(node_of(target))?,
+        ChaosFault::LoseDisk(target) => cluster.wipe_disk(node_of(target))?,
+        ChaosFault::KillTwo => {
+            cluster.kill(primary)?;
+            cluster.kill(secondary)?;
+        }
+        ChaosFault::KillAll => {
+            for node in 0..NODES {
+                cluster.kill(node)?;
+            }
+        }
+        ChaosFault::Pause(target) => cluster.nodes[node_of(target)].pause()?,
+        ChaosFault::PauseTwo => {
+            cluster.nodes[primary].pause()?;
+            cluster.nodes[secondary].pause()?;
+        }
+        ChaosFault::Isolate(target) => isolate(&links, node_of(target)),
+        ChaosFault::IsolateCompletely(target) => {
+            isolate(&links, node_of(target));
+            links.set_both_ways(Party::Node(node_of(target)), Party::Clients, ProxyLink::CUT);
+        }
+        ChaosFault::PartitionPrimaryFromOne => partition(&links, primary, secondary),
+        ChaosFault::PartitionSecondaries => {
+            let [one, other] = secondaries;
+            partition(&links, one, other);
+        }
+        ChaosFault::BlockOutgoing(target) => {
+            for other in others(node_of(target)) {
+                links.set(Party::Node(node_of(target)), Party::Node(other), ProxyLink::CUT);
+            }
+        }
+        ChaosFault::BlockIncoming(target) => {
+            for other in others(node_of(target)) {
+                links.set(Party::Node(other), Party::Node(node_of(target)), ProxyLink::CUT);
+            }
+        }
+        ChaosFault::Slow(target) => {
+            let delay = random.between(Duration::from_millis(20), Duration::from_millis(250));
+            for other in others(node_of(target)) {
+                let slow = ProxyLink { open: true, delay };
+                links.set_both_ways(Party::Node(node_of(target)), Party::Node(other), slow);
+            }
+        }
+        ChaosFault::StepDown => step_down(cluster, primary, random).await,
+        ChaosFault::DiskFault(target, fault) => {
+            cluster.inject_disk_fault(node_of(target), fault).await
+        }
+        // Ignore errors: without a primary, the reconfiguration simply does not happen.
+        ChaosFault::Remove => drop(cluster.remove_member(secondary).await),
+        ChaosFault::Prefer => drop(cluster.prefer_member(secondary).await),
+        ChaosFault::Terminate(target) => {
+            // Clients keep running during the shutdown. Healing restarts the node.
+            cluster.nodes[node_of(target)].terminate()?;
+            cluster.nodes[node_of(target)].wait_for_exit().await?;
+        }
+    }
+    Ok(format!("{fault:?} (primary {primary}, secondary {secondary})"))
+}
+
+fn others(node: usize) -> [usize; NODES - 1] {
+    std::array::from_fn(|index| (node + 1 + index) % NODES)
+}
+
+fn partition(links: &ProxyLinks, one: usize, other: usize) {
+    links.set_both_ways(Party::Node(one), Party::Node(other), ProxyLink::CUT);
+}
+
+fn isolate(links: &ProxyLinks, node: usize) {
+    for other in others(node) {
+        partition(links, node, other);
+    }
+}
+
+async fn step_down(cluster: &Cluster, primary: usize, random: &mut Random) {
+    let force = random.chance(30);
+    let command = doc! {
+        "replSetStepDown": 2,
+        "secondaryCatchUpPeriodSecs": if force { 0 } else { 2 },
+        "force": force,
+    };
+    // Ignore errors: the node may no longer be primary.
+    let _ = cluster.members[primary].try_run("admin", command).await;
+}

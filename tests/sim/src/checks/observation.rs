@@ -1,0 +1,36 @@
+//! Input and result types of the invariant checks.
+
+use crate::digest::digest;
+use quire_consensus::{Membership, Role};
+use quire_log::{Entry, EntryKind, LogIndex, Term};
+
+/// The result of an invariant check; the error describes the violation.
+pub type RuleVerdict = Result<(), String>;
+
+/// A member's state after one step.
+pub struct MemberObservation<'a> {
+    pub node: u64,
+    pub role: Role,
+    pub term: Term,
+    /// The term in which it was leader at the start or end of the step.
+    pub led: Option<Term>,
+    pub commit: LogIndex,
+    /// The membership before and after the step.
+    pub memberships: [&'a Membership; 2],
+}
+
+/// Returns a digest for comparing entries cheaply.
+pub(super) fn digest_of(entry: &Entry) -> u64 {
+    let kind = match entry.kind {
+        EntryKind::TermStart => 0_u8,
+        EntryKind::Effects => 1,
+        EntryKind::Configuration => 2,
+    };
+    digest(&[
+        &entry.index.0.to_le_bytes(),
+        &entry.term.0.to_le_bytes(),
+        &entry.timestamp.0.to_le_bytes(),
+        &[kind],
+        &entry.payload,
+    ])
+}

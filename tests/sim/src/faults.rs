@@ -1,0 +1,207 @@
+//! Fault injection: crashes, partitions, disk errors, clock skew, pauses and administrative
+//! commands.
+
+use crate::options::{MILLI, RunOptions, TICK};
+use crate::world::{Event, World};
+use quire_consensus::{Candidacy, Member};
+use quire_log::LogStore;
+use std::sync::atomic::Ordering;
+
+type Kind = fn(&mut World, usize);
+type Weight = fn(&RunOptions) -> u64;
+
+/// Fault types and their weights.
+const KINDS: [(Kind, Weight); 15] = [
+    (World::lose_power, |options| options.crashes),
+    (World::kill_process, |options| options.crashes / 2),
+    (World::split, |options| options.partitions),
+    (World::cut_one, |options| options.partitions / 2),
+    (World::heal_network, |options| options.partitions),
+    (World::fail_disk, |options| options.disks),
+    (World::heal_disk, |options| options.disks),
+    (World::change_clock, |options| options.clocks),
+    (World::random_admin_command, |options| options.orders),
+    (World::wipe, |options| options.wipes),
+    (World::pause, |options| options.pauses),
+    (World::lose_majority, |options| options.forces),
+    (World::damage_log, |options| options.damages),
+    (World::restore_from_backup, |options| options.damages / 2),
+    (World::forge, |options| options.forgeries),
+];
+
+impl World {
+    pub fn inject_fault(&mut self) {
+        if self.calm {
+            return;
+        }
+        let pause = self.options.fault_interval;
+        let pause = pause / 2 + self.random.below(pause);
+        self.after(pause, Event::Fault);
+        let weights = KINDS.map(|(_, weight)| weight(&self.options));
+        let mut drawn = self.random.below(weights.iter().sum());
+        let slot = self.random_slot();
+        for ((kind, _), weight) in KINDS.iter().zip(weights) {
+            if drawn < weight {
+                return kind(self, slot);
+            }
+            drawn -= weight;
+        }
+    }
+
+    fn random_slot(&mut self) -> usize {
+        usize::try_from(self.random.below(self.nodes.len() as u64)).unwrap_or_default()
+    }
+
+    fn lose_power(&mut self, slot: usize) {
+        let power = self.random.next();
+        if self.random.chance(100) {
+            // Power failure on all nodes.
+            for slot in 0..self.nodes.len() {
+                self.crash(slot, Some(power ^ slot as u64));
+            }
+        } else {
+            self.crash(slot, Some(power));
+        }
+    }
+
+    fn kill_process(&mut self, slot: usize) {
+        self.crash(slot, None);
+    }
+
+    fn split(&mut self, _: usize) {
+        let what = self.network.split(self.nodes.len(), &mut self.random);
+        self.log_event(|_| what.to_owned());
+    }
+
+    fn cut_one(&mut self, _: usize) {
+        self.network.cut_one(self.nodes.len(), &mut self.random);
+        self.log_event(|_| "a link is cut".to_owned());
+    }
+
+    fn heal_network(&mut self, _: usize) {
+        self.network.heal();
+        self.log_event(|_| "the network heals".to_owned());
+    }
+
+    fn fail_disk(&mut self, slot: usize) {
+        let Some(running) = &self.nodes[slot].running else { return };
+        if self.random.chance(150) {
+            let nth = self.random.between(1, 40);
+            running.log.failing_read.store(nth, Ordering::Relaxed);
+            self.log_event(|world| format!("{}: a log read will fail", world.nodes[slot].id));
+            return;
+        }
+        let what = self.nodes[slot].disk.fail(&mut self.random);
+        self.log_event(|world| format!("{}: {what}", world.nodes[slot].id));
+    }
+
+    fn heal_disk(&mut self, slot: usize) {
+        self.nodes[slot].disk.heal();
+        if let Some(running) = &self.nodes[slot].running {
+            running.log.failing_read.store(0, Ordering::Relaxed);
+        }
+        self.log_event(|world| format!("{}: disk faults cleared", world.nodes[slot].id));
+    }
+
+    fn change_clock(&mut self, slot: usize) {
+        let jump = i64::try_from(self.random.below(7_200)).unwrap_or_default() - 3_600;
+        let tick = TICK / 2 + self.random.below(2 * TICK);
+        let node = &mut self.nodes[slot];
+        node.clock_seconds = jump;
+        node.tick = tick;
+        self.log_event(|world| format!("{}: clock skewed by {jump} s", world.nodes[slot].id));
+    }
+
+    fn pause(&mut self, slot: usize) {
+        let pause = self.random.below(4_000 * MILLI);
+        let until = self.now + pause;
+        let node = &mut self.nodes[slot];
+        node.busy_until = node.busy_until.max(until);
+        // The whole process pauses, including its heartbeat thread.
+        node.stalled_view = None;
+        self.log_event(|world| format!("{}: pauses", world.nodes[slot].id));
+    }
+
+    fn admin_command(&mut self, slot: usize, what: &str, admin_command: impl FnOnce(&mut Member)) {
+        self.log_event(|world| format!("{}: {what}", world.nodes[slot].id));
+        if self.run_or_crash(slot, |running| admin_command(&mut running.member)).is_some() {
+            self.step_node(slot);
+        }
+    }
+
+    fn random_admin_command(&mut self, slot: usize) {
+        let other = self.random_slot();
+        let to = self.nodes[other].id;
+        match self.random.below(7) {
+            0 => {
+                let Some(leader) = self.leader() else { return };
+                self.admin_command(leader, "transfers leadership", |member| member.transfer(to));
+            }
+            1 => {
+                let Some(leader) = self.leader() else { return };
+                self.admin_command(leader, "steps down", Member::resign);
+            }
+            2 => self.admin_command(slot, "starts an election", Member::campaign),
+            // Simultaneous candidates split the vote.
+            3 => (0..self.nodes.len()).filter(|at| at % 2 == slot % 2).for_each(|at| {
+                self.admin_command(at, "starts an election", Member::campaign);
+            }),
+            4 => self.admin_command(slot, "suspects that a peer is dead", |member| {
+                member.peer_is_dead(to);
+            }),
+            5 => {
+                let delay = u32::try_from(self.random.below(10)).unwrap_or_default();
+                self.nodes[slot].delay_seconds = delay;
+                self.admin_command(slot, "changes its apply delay", |member| {
+                    member.set_delay(delay);
+                });
+            }
+            _ => {
+                let stands = self.random.chance(800);
+                let delay_ticks = u32::try_from(self.random.below(30)).unwrap_or_default();
+                let candidacy = Candidacy { stands, delay_ticks };
+                self.nodes[slot].candidacy = candidacy;
+                self.admin_command(slot, "changes its election priority", |member| {
+                    member.set_candidacy(candidacy);
+                });
+            }
+        }
+    }
+
+    /// Wipes a disk if the replica set can afford it: all other members are up and caught up.
+    fn wipe(&mut self, slot: usize) {
+        if !self.may_lose(slot) {
+            return;
+        }
+        self.replace(slot);
+    }
+
+    /// Replaces a member with a new one that has an empty disk.
+    pub fn replace(&mut self, slot: usize) {
+        let id = self.nodes[slot].id;
+        self.log_event(|_| format!("{id} is wiped"));
+        self.dead.insert(id);
+        self.stats.wipes += 1;
+        self.nodes[slot].wipe();
+        self.answer_clients(slot);
+        let pause = self.random.below(2_000 * MILLI);
+        self.after(pause, Event::Start(slot));
+    }
+
+    pub fn may_lose(&self, slot: usize) -> bool {
+        let lost = |id: &u64| self.dead.contains(id) || *id == self.nodes[slot].id;
+        self.nodes.iter().all(|node| {
+            let Some(running) = &node.running else { return false };
+            let view = running.member.view();
+            let applied = quire_log::StateMachine::applied(running.documents.as_ref()).index;
+            let settled = applied == running.log.last_index() && view.missing.is_none();
+            let members = &view.membership;
+            let remains = |voters: &std::collections::BTreeSet<u64>| {
+                voters.iter().filter(|voter| !lost(voter)).count() * 2 > voters.len()
+            };
+            // A node that is not yet a member may lag.
+            let outside = !members.contains(node.id);
+            outside || (settled && !view.partial && !members.is_joint() && remains(&members.voters))
+        })
+    }
+}

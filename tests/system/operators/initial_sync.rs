@@ -1,0 +1,140 @@
+//! Initial sync by snapshot: progress reporting and interrupted transfers.
+//!
+//! The log is kept too short for catching up. A member is paused before it is killed, so that its
+//! server log proves that the transfer was in progress.
+
+use super::write_load::while_writing;
+use quire_bson::{Document, doc};
+use quire_tests::{TestReplicaSet, members_of};
+use std::time::Duration;
+
+/// Enough documents to make the transfer take noticeable time.
+const DOCUMENTS: i32 = 400;
+const FILLER_BYTES: usize = 100_000;
+
+/// Log ids for the start and the completion of a snapshot transfer.
+const SNAPSHOT_STARTED: i64 = 7_200_010;
+const SNAPSHOT_COMPLETE: i64 = 7_200_014;
+
+const SHORT_LOG: [&str; 2] = ["--setParameter", "quireLogRetainEntries=5"];
+
+/// Starts a replica set with a large data set and a truncated log.
+fn filled(count: usize) -> TestReplicaSet {
+    let set = TestReplicaSet::started_with(count, &SHORT_LOG, |_| ());
+    let primary = set.wait_until_healthy();
+    let mut connection = set.connect(primary);
+    let filler = "x".repeat(FILLER_BYTES);
+    for first in (0..DOCUMENTS).step_by(20) {
+        let documents: Vec<Document> =
+            (first..first + 20).map(|id| doc! { "_id": id, "filler": filler.clone() }).collect();
+        connection.ok("test", doc! { "insert": "kept", "documents": documents });
+    }
+    for slot in set.running() {
+        set.wait_for_count(slot, DOCUMENTS);
+        set.admin(slot, doc! { "fsync": 1 });
+    }
+    set
+}
+
+/// Adds a member, which will need a snapshot.
+fn add(set: &mut TestReplicaSet) -> usize {
+    let primary = set.primary();
+    let new = set.add_started(&SHORT_LOG);
+    let host = set.host(new);
+    let reply = set.reconfigure(primary, |config| {
+        let mut members = members_of(config);
+        members.push(doc! { "_id": 9, "host": host, "votes": 0, "priority": 0 });
+        config.insert("members", members);
+    });
+    assert_eq!(reply.get_f64("ok").ok(), Some(1.0), "{reply}");
+    new
+}
+
+fn has_logged(set: &TestReplicaSet, slot: usize, id: i64) -> bool {
+    let mark = format!("\"id\":{id},");
+    set.daemon(slot).log().lines().iter().any(|line| line.contains(&mark))
+}
+
+/// Returns the bytes received so far, if an initial sync is in progress.
+fn bytes_copied(set: &TestReplicaSet, slot: usize) -> Option<i64> {
+    let status = set.connect(slot).reply("admin", doc! { "replSetGetStatus": 1 });
+    status.get_document("initialSyncStatus").ok()?.get_i64("approxTotalBytesCopied").ok()
+}
+
+/// Waits until a snapshot transfer starts, then pauses the receiver.
+fn pause_during_snapshot(set: &mut TestReplicaSet, receiver: usize) {
+    set.daemon(receiver).logged(SNAPSHOT_STARTED);
+    // Long enough for some chunks to arrive, but not all.
+    std::thread::sleep(Duration::from_millis(20));
+    set.pause(receiver);
+    assert!(
+        !has_logged(set, receiver, SNAPSHOT_COMPLETE),
+        "the snapshot transfer finished before it could be interrupted"
+    );
+}
+
+#[test]
+fn initial_sync_reports_progress_under_writes() {
+    let mut set = filled(1);
+    let mut new = 0;
+    let mut shown: Vec<i64> = Vec::new();
+    let written = while_writing(&mut set, DOCUMENTS, |set| {
+        new = add(set);
+        set.wait_until("the snapshot transfer completes", |set| {
+            let state = set.state(new);
+            if let Some(bytes) = bytes_copied(set, new) {
+                assert!(["STARTUP2", "SECONDARY"].contains(&state.as_str()), "{state}");
+                shown.push(bytes);
+            }
+            has_logged(set, new, SNAPSHOT_COMPLETE)
+        });
+        set.wait_for_state(new, "SECONDARY");
+    });
+    assert!(shown.is_sorted(), "{shown:?}");
+    shown.dedup();
+    assert!(
+        shown.iter().filter(|bytes| **bytes > 0).count() >= 2,
+        "progress did not increase: {shown:?}"
+    );
+    assert!(written > DOCUMENTS);
+    set.wait_for_count(new, written);
+    set.wait_until_equal();
+}
+
+#[test]
+fn initial_sync_restarts_after_receiver_crash() {
+    let mut set = filled(1);
+    let mut new = 0;
+    let written = while_writing(&mut set, DOCUMENTS, |set| {
+        new = add(set);
+        for _ in 0..2 {
+            pause_during_snapshot(set, new);
+            set.kill(new);
+            set.start(new);
+        }
+        set.wait_for_state(new, "SECONDARY");
+    });
+    set.daemon(new).logged(SNAPSHOT_COMPLETE);
+    set.wait_for_count(new, written);
+    set.wait_until_equal();
+}
+
+#[test]
+fn initial_sync_restarts_after_sender_crash() {
+    let mut set = filled(3);
+    let sender = set.primary();
+    let new = add(&mut set);
+    pause_during_snapshot(&mut set, new);
+    set.kill(sender);
+    set.resume(new);
+    // The new primary accepts writes and sends the snapshot.
+    let next = set.primary();
+    set.insert(next, DOCUMENTS..DOCUMENTS + 10, 2);
+    set.daemon(new).logged(SNAPSHOT_COMPLETE);
+    set.start(sender);
+    for slot in [new, sender] {
+        set.wait_for_state(slot, "SECONDARY");
+        set.wait_for_count(slot, DOCUMENTS + 10);
+    }
+    set.wait_until_equal();
+}
