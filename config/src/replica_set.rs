@@ -203,10 +203,10 @@ mod tests {
         }
         for (text, fragment) in [
             ("", "expected a host"),
-            ("a,b", "not the name of a host"),
+            ("a,b", "not a valid host name"),
             ("rs0/", "expected a host"),
             ("/a", "expected the name"),
-            ("rs0/a,b", "not the name of a host"),
+            ("rs0/a,b", "not a valid host name"),
         ] {
             let error = SingleNodeMode::parse(text).expect_err(text);
             assert!(error.contains(fragment), "{text:?}: {error}");
@@ -229,16 +229,16 @@ mod tests {
             ("rs0/a:65536", "expected a port"),
             ("rs0/a:b", "expected a port"),
             ("rs0/a:1:2", "expected a port"),
-            ("rs0/a b", "not the name of a host"),
-            ("rs0/a/b", "not the name of a host"),
+            ("rs0/a b", "not a valid host name"),
+            ("rs0/a/b", "not a valid host name"),
             ("rs0/::1", "write the IPv6 address as '[::1]'"),
-            ("rs0/[::1", "not closed"),
+            ("rs0/[::1", "missing ']'"),
             ("rs0/[a]", "not an IPv6 address"),
-            ("rs0/[::1]27017", "expected a port behind"),
+            ("rs0/[::1]27017", "expected a port after"),
             ("rs0/[::1]:x", "expected a port"),
-            ("rs0/a,a", "a:27017 is given twice"),
-            ("rs0/a,A:27017", "a:27017 is given twice"),
-            ("rs0/[::1],[0:0::1]:27017", "[::1]:27017 is given twice"),
+            ("rs0/a,a", "duplicate host a:27017"),
+            ("rs0/a,A:27017", "duplicate host a:27017"),
+            ("rs0/[::1],[0:0::1]:27017", "duplicate host [::1]:27017"),
         ];
         for (text, expected) in cases {
             let error = ReplicaSetSetting::parse(text).expect_err(text);

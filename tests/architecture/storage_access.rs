@@ -11,7 +11,7 @@ const COMMANDS: &str = "server/commands/src/";
 /// Calls that bypass the checks, and the files that may contain them.
 const RESTRICTED: &[(&[&str], &[&str])] = &[
     // These scan the collection of a `ResolvedNamespace`.
-    (&["Scan::new("], &["crud/reading.rs", "crud/explain/trials.rs"]),
+    (&["Scan::new("], &["crud/preparation.rs", "crud/explain/trials.rs"]),
     (&["ChangeStream::open("], &["crud/aggregate/change_stream.rs"]),
     (
         &[".get_row(", ".get_rows(", ".scan_rows(", ".documents_hash(", ".replica().log()"],

@@ -46,7 +46,7 @@ fn check_health_flag_probes_server() {
     drop(fresh);
     let finished = check.finish();
     assert_eq!(finished.code, Some(1), "{finished:#?}");
-    assert!(finished.stderr.contains("no server tells of its health"), "{finished:#?}");
+    assert!(finished.stderr.contains("health check request to"), "{finished:#?}");
     assert_eq!(DaemonLaunch::bare(&["--checkHealth"]).finish().code, Some(2));
 }
 

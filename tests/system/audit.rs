@@ -66,9 +66,9 @@ fn invalid_audit_settings_fail_startup() {
     for (args, says) in [
         (&["--auditDestination", "file", "--auditPath", path][..], "the audit log at"),
         (&["--auditDestination", "console", "--auditFilter", "{ a: }"], "auditLog.filter"),
-        (&["--auditDestination", "syslog"], "a file or to standard output"),
-        (&["--auditDestination", "file"], "it needs auditLog.path"),
-        (&["--auditPath", path], "it needs auditLog.destination"),
+        (&["--auditDestination", "syslog"], "only a file or standard output"),
+        (&["--auditDestination", "file"], "requires auditLog.path"),
+        (&["--auditPath", path], "requires auditLog.destination"),
     ] {
         let finished = DaemonLaunch::on(data.path()).with(args).finish();
         assert_eq!(finished.code, Some(2), "{args:?}: {finished:#?}");

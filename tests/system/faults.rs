@@ -291,7 +291,7 @@ fn failed_log_rejects_writes_until_restart() {
     );
     for id in [2, 3] {
         let (code, message) = connection.fails("test", insert(id));
-        assert!(code == 1 && message.contains("the log failed"), "{code} {message}");
+        assert!(code == 1 && message.contains("replication log failed"), "{code} {message}");
     }
     assert_eq!(kept(&mut connection), [1], "acknowledged writes stay readable");
     assert_eq!(daemon.stop(), Some(0));

@@ -58,7 +58,7 @@ fn invalid_options_fail_with_one_line() {
         (&["--setParameter", "unheardOf=1"], "unheardOf"),
         (&["--tlsMode", "requireTLS"], "certificate"),
         (&["--tlsMode", "preferTLS", "--tlsFIPSMode"], "FIPS 140"),
-        (&["--replSet", "rs0/a,a"], "given twice"),
+        (&["--replSet", "rs0/a,a"], "duplicate host"),
         (&["--rest", "--port", "65000"], "--httpPort"),
         (&["--config", "/nonexistent/quire.conf"], "/nonexistent/quire.conf"),
         (&["leftover"], "leftover"),

@@ -68,7 +68,7 @@ fn replay_matches_recording_every_time() {
     for _ in 0..2 {
         let finished = tool(&["replay"], kept.path());
         assert_eq!((finished.code, finished.stderr.as_str()), (Some(0), ""), "{finished:#?}");
-        assert!(finished.stdout.contains("answers all"), "{finished:#?}");
+        assert!(finished.stdout.contains("matches 8.0 on all"), "{finished:#?}");
     }
     // Replay twice on one server, which assigns different session ids each time.
     let fresh = FreshServer::with(&TEST_COMMANDS);
@@ -91,11 +91,14 @@ fn lint_reports_version_differences() {
     let finished = tool(&["lint", "--versions", "6.0,7.0,8.2,9.0"], kept.path());
     assert_eq!(finished.code, Some(1), "{finished:#?}");
     let output = &finished.stdout;
-    assert!(output.contains("6.0 answers 1 of"), "{output}");
+    assert!(output.contains("6.0 differs from 8.0 on 1 of"), "{output}");
     assert!(output.contains("shop.nothing drop {}"), "{output}");
-    assert!(output.contains("7.0 answers all"), "{output}");
-    assert!(output.contains("8.2 answers 1 of") && output.contains("$sigmoid"), "{output}");
-    assert!(output.contains("9.0 answers 2 of"), "{output}");
+    assert!(output.contains("7.0 matches 8.0 on all"), "{output}");
+    assert!(
+        output.contains("8.2 differs from 8.0 on 1 of") && output.contains("$sigmoid"),
+        "{output}"
+    );
+    assert!(output.contains("9.0 differs from 8.0 on 2 of"), "{output}");
     assert!(output.contains("shop.orders find { filter: { lines.code: null } }"), "{output}");
     assert!(output.contains("cursor.firstBatch: 5 items from 8.0, 6 items from 9.0"), "{output}");
     let finished = tool(&["replay", "--emulateVersion", "8.2"], kept.path());
@@ -149,7 +152,7 @@ fn recording_requires_test_commands_and_is_bounded() {
     let [file]: [PathBuf; 1] = recordings(kept.path()).try_into().expect("one file");
     assert!(fs::metadata(&file).expect("there").len() <= (1 << 20) + 100);
     let finished = tool(&["replay"], &file);
-    assert!(finished.stdout.contains("was full"), "{finished:#?}");
+    assert!(finished.stdout.contains("reached its size limit"), "{finished:#?}");
 }
 
 #[test]
@@ -168,10 +171,13 @@ fn matrix_runs_suite_against_each_version() {
         let launch = launch.with(&["--", "sh", "-c", script]).with(&[&program]);
         let finished = launch.with(&[recorded.path()]).finish();
         assert_eq!(finished.code, Some(1), "{finished:#?}");
-        assert!(finished.stderr.contains("the suite fails with 8.2"), "{finished:#?}");
+        assert!(finished.stderr.contains("failed on these versions: 8.2"), "{finished:#?}");
         let output = &finished.stdout;
         assert!(output.contains("8.0: passed") && output.contains("8.2: failed"), "{output}");
-        assert!(output.contains("8.2 answers 1 of") && output.contains("$sigmoid"), "{output}");
+        assert!(
+            output.contains("8.2 differs from 8.0 on 1 of") && output.contains("$sigmoid"),
+            "{output}"
+        );
         assert_eq!(recordings(&kept).len(), 2);
     }
 }

@@ -1,4 +1,4 @@
-//! Rolling security upgrades from the runbook, under write load. No acknowledged write is lost, and
+//! Rolling security upgrades as documented, under write load. No acknowledged write is lost, and
 //! every error is retryable.
 
 use crate::directory;

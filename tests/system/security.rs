@@ -33,10 +33,13 @@ fn incomplete_security_settings_fail_startup() {
     let cases: [(&[&str], &str); 6] = [
         (&["--auth", "--replSet", "rs0"], "security.keyFile is required"),
         (&["--transitionToAuth"], "--transitionToAuth must be used with keyFile"),
-        (&["--tlsMode", "preferTLS"], "(--tlsMode preferTLS): it needs the server's certificate"),
-        (&["--sslMode", "allowSSL"], "(--tlsMode allowTLS): it needs the server's certificate"),
-        (&["--tlsCAFile", "/ca.pem"], "(--tlsCAFile): it needs TLS"),
-        (&["--clusterAuthMode", "x509"], "(--clusterAuthMode x509): members have to encrypt"),
+        (&["--tlsMode", "preferTLS"], "(--tlsMode preferTLS): requires a server certificate"),
+        (&["--sslMode", "allowSSL"], "(--tlsMode allowTLS): requires a server certificate"),
+        (&["--tlsCAFile", "/ca.pem"], "(--tlsCAFile): requires TLS"),
+        (
+            &["--clusterAuthMode", "x509"],
+            "(--clusterAuthMode x509): requires net.tls.mode preferTLS",
+        ),
     ];
     let data = directory();
     for (args, says) in cases {
@@ -294,7 +297,7 @@ fn init_scripts_run_once_on_first_start() {
     write("3.js", "db.runCommand({ nonesuch: 1 })");
     let launch =
         DaemonLaunch::on(elsewhere.path()).with(&["--initScripts"]).with(&[scripts.path()]);
-    for says in ["3.js: MongoServerError: no such command", "did not come to their end"] {
+    for says in ["3.js: MongoServerError: no such command", "init scripts did not complete"] {
         let finished = launch.finish();
         assert_eq!(finished.code, Some(1), "{finished:#?}");
         assert!(finished.stderr.contains(says), "{finished:#?}");

@@ -1,4 +1,4 @@
-//! Log entries that do not match a server's data: resynchronisation, and the runbook's procedure
+//! Log entries that do not match a server's data: resynchronisation, and the documented procedure
 //! "A log entry cannot be applied". The entries are forged in the logs of stopped servers.
 
 use crate::FreshServer;
@@ -92,7 +92,7 @@ fn diverged_member_resynchronises() {
 }
 
 #[test]
-fn runbook_recovers_set_from_unappliable_entry() {
+fn documented_procedure_recovers_set_from_unappliable_entry() {
     let directory = crate::directory();
     let key = key_file(directory.path(), "key", KEY);
     let mut set = TestReplicaSet::uninitiated(3, &["--keyFile", key.to_str().expect("UTF-8")]);

@@ -482,7 +482,7 @@ fn cluster_key_from_environment_is_redacted() {
     assert_eq!(settings.security.key.as_ref().map(crate::SecretText::reveal), Some("hunter2"));
     assert_eq!(settings.security.access, crate::AccessMode::Enforced);
     assert!(!format!("{settings:?}").contains("hunter2"), "{settings:?}");
-    assert!(load_error("", &key, &["--keyFile", "/k"]).contains("two ways"));
+    assert!(load_error("", &key, &["--keyFile", "/k"]).contains("mutually exclusive"));
 }
 
 #[test]
@@ -495,14 +495,20 @@ fn help_and_version_take_precedence() {
 #[test]
 fn unsatisfiable_security_settings_fail_startup() {
     let cases: &[(&[&str], &str)] = &[
-        (&["--tlsMode", "allowTLS"], "(--tlsMode allowTLS): it needs the server's certificate"),
-        (&["--sslOnNormalPorts"], "(--tlsMode requireTLS): it needs the server's certificate"),
-        (&["--tlsCertificateKeyFile", "/c"], "(--tlsCertificateKeyFile): it needs TLS"),
-        (&["--tlsAllowInvalidCertificates"], "(--tlsAllowInvalidCertificates): it needs TLS"),
-        (&["--tlsMode", "preferTLS", "--tlsFIPSMode"], "no certificate of FIPS 140"),
-        (&["--tlsMode", "preferTLS", "--tlsCertificateSelector", "s"], "come from files"),
-        (&["--clusterAuthMode", "x509"], "(--clusterAuthMode x509): members have to encrypt"),
-        (&["--clusterIpSourceAllowlist", "10.0.0.0/8"], "accepted from every address"),
+        (&["--tlsMode", "allowTLS"], "(--tlsMode allowTLS): requires a server certificate"),
+        (&["--sslOnNormalPorts"], "(--tlsMode requireTLS): requires a server certificate"),
+        (&["--tlsCertificateKeyFile", "/c"], "(--tlsCertificateKeyFile): requires TLS"),
+        (&["--tlsAllowInvalidCertificates"], "(--tlsAllowInvalidCertificates): requires TLS"),
+        (&["--tlsMode", "preferTLS", "--tlsFIPSMode"], "not FIPS 140 certified"),
+        (
+            &["--tlsMode", "preferTLS", "--tlsCertificateSelector", "s"],
+            "certificate store is not supported",
+        ),
+        (
+            &["--clusterAuthMode", "x509"],
+            "(--clusterAuthMode x509): requires net.tls.mode preferTLS",
+        ),
+        (&["--clusterIpSourceAllowlist", "10.0.0.0/8"], "by source address is not supported"),
     ];
     for (args, fragment) in cases {
         let message = load_error("", &[], args);
@@ -596,7 +602,7 @@ fn parses_standalone_and_advertise_options() {
     assert_eq!(settings(file, &[], &[]).single_node, SingleNodeMode::Standalone);
     let cases: [(&[&str], &str); 4] = [
         (&["--advertise", "a b"], "Bad value for replication.advertise (--advertise): 'a b': "),
-        (&["--advertise", "db", "--replSet", "rs0"], "is for a server without --replSet"),
+        (&["--advertise", "db", "--replSet", "rs0"], "cannot be used with --replSet"),
         (&["--standalone", "--replSet", "rs0"], "contradicts --replSet"),
         (&["--standalone", "--advertise", "db"], "contradicts --advertise"),
     ];
@@ -609,10 +615,10 @@ fn parses_standalone_and_advertise_options() {
 #[test]
 fn sharding_and_majority_flags_only_warn() {
     let cases: &[(&[&str], &str)] = &[
-        (&["--shardsvr"], "(--shardsvr) has no effect: there is no sharding"),
-        (&["--configsvr"], "(--configsvr) has no effect: there is no sharding"),
-        (&["--enableMajorityReadConcern"], "always allowed"),
-        (&["--enableMajorityReadConcern", "false"], "always allowed"),
+        (&["--shardsvr"], "(--shardsvr) has no effect: sharding is not supported"),
+        (&["--configsvr"], "(--configsvr) has no effect: sharding is not supported"),
+        (&["--enableMajorityReadConcern"], "always enabled"),
+        (&["--enableMajorityReadConcern", "false"], "always enabled"),
     ];
     for (args, fragment) in cases {
         let warnings = flags(args).warnings;
@@ -661,15 +667,15 @@ fn bad_command_line_gives_one_line_error() {
         (&["--nonsense"], "unrecognised option '--nonsense'"),
         (&["--prot", "1"], "unrecognised option '--prot'"),
         (&["-x"], "unrecognised option '--x'"),
-        (&["stray"], "'stray' is not an option"),
-        (&["-"], "'-' is not an option"),
+        (&["stray"], "unexpected positional argument 'stray'"),
+        (&["-"], "unexpected positional argument '-'"),
         (&["--"], "unrecognised option '--'"),
         (&["--port"], "the required argument for option '--port' is missing"),
         (&["--port", "--quiet"], "the required argument for option '--port' is missing"),
         (&["--port", "1", "--port", "2"], "option '--port' cannot be specified more than once"),
         (&["--auth", "--noauth"], "'--noauth' conflicts with '--auth'"),
         (&["--quiet=yes"], "option '--quiet' does not take any arguments"),
-        (&["--port", "abc"], "Bad value for --port: 'abc': expected a whole number"),
+        (&["--port", "abc"], "Bad value for --port: 'abc': expected an integer"),
         (&["--port", "65536"], "Bad value for --port: '65536': expected a number from 0 to 65535"),
         (&["--port=-1"], "expected a number from 0 to 65535"),
         (&["--port=99999999999999999999"], "expected an integer"),
@@ -685,16 +691,16 @@ fn bad_command_line_gives_one_line_error() {
             "Bad value for replication.replSetName (--replSet): '': expected the name",
         ),
         (&["--replSet", "/a:1"], "expected the name of a replica set"),
-        (&["--replSet", "rs0/a,a:27017"], "the host a:27017 is given twice"),
-        (&["--replSetInitiate", "a"], "needs the name of the set"),
+        (&["--replSet", "rs0/a,a:27017"], "duplicate host a:27017"),
+        (&["--replSetInitiate", "a"], "requires replication.replSetName (--replSet)"),
         (
             &["--replSet=rs0", "--replSetInitiate="],
             "Bad value for replication.initiate (--replSetInitiate): '': expected a host",
         ),
         (&["--replSet=rs0", "--replSetInitiate=a,"], "expected a host"),
         (&["--replSet=rs0", "--replSetInitiate=a:0"], "expected a port"),
-        (&["--replSet=rs0", "--replSetInitiate=a b"], "not the name of a host"),
-        (&["--replSet=rs0", "--replSetInitiate=a,A:27017"], "a:27017 is given twice"),
+        (&["--replSet=rs0", "--replSetInitiate=a b"], "not a valid host name"),
+        (&["--replSet=rs0", "--replSetInitiate=a,A:27017"], "duplicate host a:27017"),
         (&["--rest", "--port", "64536"], "1000 above 64536"),
         (&["--verbose=6"], "expected a number from 0 to 5"),
         (&["--dbpath="], "expected a path"),
@@ -733,7 +739,10 @@ fn bad_file_gives_one_line_error() {
         ("net:\n\tport: 1", "Error parsing YAML config file: "),
         ("just text", "Error parsing YAML config file: "),
         ("---\na: 1\n---\nb: 1", "Error parsing YAML config file: "),
-        ("security: { clusterIpSourceAllowlist: a, clusterIpSourceWhitelist: b }", "given twice"),
+        (
+            "security: { clusterIpSourceAllowlist: a, clusterIpSourceWhitelist: b }",
+            "specified twice",
+        ),
         ("net: { ssl: { mode: requireTLS } }", "Bad value for net.ssl.mode: 'requireTLS'"),
         ("setParameter: 1", "Bad value for setParameter: expected a mapping of names to values"),
         ("systemLog: { destination: file }", "systemLog.path is required"),
@@ -754,7 +763,7 @@ fn bad_variable_gives_one_line_error() {
     let cases = [
         ("QUIRE_NET_PROT", "1", "Unrecognized environment variable: QUIRE_NET_PROT"),
         ("QUIRE_SYSTEM_LOG_COMPONENT_X_VERBOSITY", "1", "Unrecognized environment variable"),
-        ("QUIRE_NET_PORT", "x", "Bad value for QUIRE_NET_PORT: 'x': expected a whole number"),
+        ("QUIRE_NET_PORT", "x", "Bad value for QUIRE_NET_PORT: 'x': expected an integer"),
         ("QUIRE_CONFIG", "/none", "Error opening config file '/none'"),
         ("QUIRE_SET_PARAMETER_", "1", "no name"),
     ];
@@ -778,7 +787,7 @@ fn ini_files_are_parsed() {
         ("port = 1\nstray", "Error parsing INI config file: line 2: expected name = value"),
         ("port = 1\nport = 2", "cannot be specified more than once"),
         ("port = 1\nquiet = yes", "Bad value for quiet: 'yes': expected true or false"),
-        ("port = 1\nconfig = /other", "are for the command line"),
+        ("port = 1\nconfig = /other", "are valid only on the command line"),
         ("sslMode = requireSSL", "Cannot start with net.tls.mode"),
         ("replSet = rs0/a:0", "expected a port from 1 to 65535"),
         ("nonsense = 1", "Error parsing YAML config file: "),
@@ -827,9 +836,9 @@ fn help_describes_flags_in_plain_text() {
     }
     for (flag, fragment) in [
         ("--quiet", "Do not log connection events."),
-        ("--nounixsocket", "Do not listen on a Unix socket."),
-        ("--noscripting", "Do not run the scripts that queries and mapReduce bring."),
-        ("--noauth", "Do not ask clients who they are."),
+        ("--nounixsocket", "Do not listen on a Unix domain socket."),
+        ("--noscripting", "Do not enable server-side JavaScript in queries and mapReduce."),
+        ("--noauth", "Do not require clients to authenticate."),
         ("--auth", "Require clients to authenticate."),
         ("--bind_ip_all", "Same as net.bindIp: *."),
     ] {

@@ -110,5 +110,5 @@ found! {
     detects_missed_write_conflict: ForgetSnapshot by "lost", "money", "unrepeatable", "(G", "half";
     detects_unrepeatable_read: SeeNewest by "unrepeatable";
     detects_early_acknowledgement: AnswerEarly by "lost", "did not see";
-    detects_stale_read: ReadAtOnce by "did not see", "never there";
+    detects_stale_read: ReadAtOnce by "did not see", "never existed";
 }

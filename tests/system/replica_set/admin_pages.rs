@@ -40,7 +40,7 @@ fn admin_pages_reflect_member_state() {
             assert!(metrics.contains(&lag), "{metrics}");
         }
         assert!(page.contains("PRIMARY") && page.contains("SECONDARY"), "{page}");
-        assert!(page.contains("Behind") && page.contains("Oplog covers"), "{page}");
+        assert!(page.contains("Replication lag") && page.contains("Oplog window"), "{page}");
         // A new replica set has a short oplog window.
         let window = set.metric(number, "quire_oplog_window_seconds");
         assert!((0..3_600).contains(&window), "{window}");

@@ -95,7 +95,7 @@ fn assert_primary_changed(waiting: JoinHandle<Document>) {
     let response = waiting.join().expect("a reply");
     assert_eq!(response.get_i32("code").expect("a code"), 11602, "{response}");
     let message = response.get_str("errmsg").expect("a message");
-    assert!(message.ends_with("is primary no more"), "{message}");
+    assert!(message.ends_with("is no longer primary"), "{message}");
 }
 
 #[test]

@@ -24,10 +24,13 @@ fn inconsistent_tls_settings_are_rejected() {
     let one = flags(&with(&["--tlsDisabledProtocols", "TLS1_0,TLS1_1,TLS1_2"])).net.tls;
     assert_eq!(one.expect("TLS must be enabled").protocols, [TlsProtocol::V1_3]);
     for (more, fragment) in [
-        (&["--tlsDisabledProtocols", "TLS1_2,TLS1_3"][..], "no version of TLS is left"),
+        (
+            &["--tlsDisabledProtocols", "TLS1_2,TLS1_3"][..],
+            "all supported TLS versions are disabled",
+        ),
         (&["--tlsDisabledProtocols", "SSL3"], "'SSL3': expected TLS1_0"),
-        (&["--tlsCRLFile", "/r"], "it needs net.tls.CAFile"),
-        (&["--tlsCipherConfig", "ALL"], "and no others"),
+        (&["--tlsCRLFile", "/r"], "requires net.tls.CAFile"),
+        (&["--tlsCipherConfig", "ALL"], "not configurable"),
     ] {
         let message = load_error("", &[], &with(more));
         assert!(message.contains(fragment), "{more:?}: {message}");
@@ -42,11 +45,11 @@ fn x509_cluster_auth_requires_ca() {
     let security = flags(&[&x509[..], &["--replSet", "rs0"]].concat()).security;
     assert_eq!((security.cluster_auth, security.access), (ClusterAuth::X509, AccessMode::Enforced));
     for (more, fragment) in [
-        (&["--clusterAuthMode", "x509"][..], "it needs net.tls.CAFile"),
-        (&["--clusterAuthMode", "sendX509", "--tlsCAFile", "/a"], "it needs security.keyFile"),
+        (&["--clusterAuthMode", "x509"][..], "requires net.tls.CAFile"),
+        (&["--clusterAuthMode", "sendX509", "--tlsCAFile", "/a"], "requires security.keyFile"),
         (
             &["--clusterAuthMode", "x509", "--tlsCAFile", "/a", "--tlsAllowInvalidCertificates"],
-            "it contradicts",
+            "cannot be used with net.tls.allowInvalidCertificates",
         ),
     ] {
         let message = load_error("", &[], &with(more));
@@ -65,10 +68,10 @@ fn audit_log_requires_valid_destination() {
     assert_eq!(console.filter.as_deref(), Some(r#"{ atype: "dropUser" }"#));
     assert_eq!(flags(&[]).audit, None);
     for (words, fragment) in [
-        (&["--auditDestination", "file"][..], "(--auditDestination file): it needs auditLog.path"),
-        (&["--auditFilter", "{}"], "(--auditFilter): it needs auditLog.destination"),
-        (&["--auditDestination", "console", "--auditFormat", "BSON"], "standard output has lines"),
-        (&["--auditDestination", "syslog"], "to a file or to standard output"),
+        (&["--auditDestination", "file"][..], "(--auditDestination file): requires auditLog.path"),
+        (&["--auditFilter", "{}"], "(--auditFilter): requires auditLog.destination"),
+        (&["--auditDestination", "console", "--auditFormat", "BSON"], "supports only JSON"),
+        (&["--auditDestination", "syslog"], "only a file or standard output"),
     ] {
         let message = load_error("", &[], words);
         assert!(message.contains(fragment), "{words:?}: {message}");

@@ -184,7 +184,7 @@ fn probe_support(rig: &Rig, stage: Document) -> Support {
         ["Unrecognized pipeline stage name", "Unrecognized expression", "unknown group operator"];
     const UNSUPPORTED: [&str; 3] = [
         "is not supported by this server yet",
-        "need a search service",
+        "require a search service",
         "can only be run on a router",
     ];
     let reply = rig.run("db", doc! {"aggregate": "c", "pipeline": [stage], "cursor": {}});

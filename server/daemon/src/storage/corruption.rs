@@ -9,7 +9,7 @@ const CHECK_EVERY: Duration = Duration::from_millis(500);
 
 /// Operator advice for a corruption error while applying the log.
 pub(crate) const ADVICE: &str = "The entry was not skipped. Restore a backup, or see 'A log entry \
-    cannot be applied' in the runbook for --repair --discardLogFrom";
+    cannot be applied' in the documentation for --repair --discardLogFrom";
 
 /// Completes with the error to exit with. Members that have peers resynchronise instead.
 pub(crate) async fn unrecoverable(server: &Server, has_peer_links: bool) -> FatalError {

@@ -37,7 +37,7 @@ impl DataDirectory {
                 "UnsupportedFormat: {shown} is a data directory of mongod (it contains '{file}'), \
                  which Quire cannot read. Nothing was changed. To migrate, start mongod on it and \
                  run mongodump, then start quired with an empty --dbpath and run mongorestore; see \
-                 'Migrate from MongoDB' in RUNBOOK.md"
+                 'Migrate from MongoDB' in the documentation"
             )));
         }
         let lock = OpenOptions::new()

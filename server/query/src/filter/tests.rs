@@ -511,7 +511,11 @@ fn malformed_filters_return_mongodb_errors() {
         (doc! {"$where": "true"}, 2, "$where is not allowed in this context"),
         (doc! {"$text": {"$search": "x"}}, 2, "$text is not allowed in this context"),
         (doc! {"a": {"$geoWithin": {"$box": 1}}}, 2, "$box must be an array of points"),
-        (doc! {"a": {"$maxDistance": 1}}, 2, "$maxDistance needs a $near or $nearSphere beside it"),
+        (
+            doc! {"a": {"$maxDistance": 1}},
+            2,
+            "$maxDistance requires a $near or $nearSphere operator on the same field",
+        ),
         (
             doc! {"a": {"$elemMatch": {"$expr": true}}},
             2,

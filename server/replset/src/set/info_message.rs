@@ -9,7 +9,7 @@ pub(super) fn info_message(view: &MemberView) -> String {
         return format!(
             "This member cannot apply the log ({reason}). It will resync from a primary that has \
              applied the entry. If no member can apply it, see 'A log entry cannot be applied' in \
-             the runbook"
+             the documentation"
         );
     }
     if view.diverged {

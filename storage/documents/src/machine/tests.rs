@@ -490,7 +490,12 @@ fn partial_index_holds_only_listed_documents() {
     };
     let report = view.validate(collection, Some(&other)).unwrap();
     let found = |text: &str| report.findings.iter().any(|(_, finding)| finding.contains(text));
-    assert!(report.errors == 2 && found("missing") && found("does not want"), "{report:?}");
+    assert!(
+        report.errors == 2
+            && found("missing index entry")
+            && found("does not match the partial filter"),
+        "{report:?}"
+    );
 }
 
 #[test]
@@ -731,14 +736,14 @@ fn validation_detects_each_inconsistency() {
     };
     type Damage<'d> = (&'d str, Box<dyn Fn(&MemoryEngine) + 'd>);
     let damages: [Damage<'_>; 9] = [
-        ("missing", Box::new(|e| remove(e, KeySpace::Index, &in_index(10, 1)))),
+        ("missing index entry", Box::new(|e| remove(e, KeySpace::Index, &in_index(10, 1)))),
         ("no key of the row", Box::new(|e| put(e, KeySpace::Index, &in_index(11, 1), b""))),
-        ("not there", Box::new(|e| put(e, KeySpace::Index, &in_index(11, 3), b""))),
+        ("a missing row", Box::new(|e| put(e, KeySpace::Index, &in_index(11, 3), b""))),
         ("cannot be read", Box::new(|e| put(e, KeySpace::Rows, &in_collection(&row(3)), b"x"))),
-        ("a row of", Box::new(|e| put(e, KeySpace::Rows, &in_collection(&row(1)), b"x"))),
-        ("an entry of", Box::new(|e| put(e, KeySpace::Index, &[0, 0, 0, 20, 0xFE], b""))),
+        ("corrupt row in", Box::new(|e| put(e, KeySpace::Rows, &in_collection(&row(1)), b"x"))),
+        ("corrupt entry in", Box::new(|e| put(e, KeySpace::Index, &[0, 0, 0, 20, 0xFE], b""))),
         ("counts", Box::new(|e| remove(e, KeySpace::Meta, &[0x11, 0, 0, 0, 1]))),
-        ("there twice", Box::new(|e| put(e, KeySpace::Index, &in_index(10, 2), b""))),
+        ("duplicate key", Box::new(|e| put(e, KeySpace::Index, &in_index(10, 2), b""))),
         ("other types", Box::new(|e| put(e, KeySpace::Index, &in_index(10, 1), &[0x01, 0x10]))),
     ];
     for (finding, damage) in damages {

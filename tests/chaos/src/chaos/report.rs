@@ -126,7 +126,7 @@ mod tests {
     #[test]
     fn insufficient_coverage_is_reported() {
         assert_eq!(complete_report().shortfall(1, 10), None);
-        assert!(complete_report().shortfall(2, 10).is_some_and(|what| what.contains("inflicted")));
+        assert!(complete_report().shortfall(2, 10).is_some_and(|what| what.contains("injected")));
         assert!(complete_report().shortfall(1, 10_000).is_some_and(|what| what.contains("only")));
         let mut report = complete_report();
         report.counts.ok.remove(&("sweeps", "delete many"));

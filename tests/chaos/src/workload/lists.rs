@@ -200,7 +200,7 @@ mod tests {
         assert_eq!(findings(&[1, 2], &[1, 2]), [""; 0]);
         assert_eq!(
             findings(&[1], &[1]),
-            ["lost write: T1 was acknowledged, and its 2 in 7 is lost\n  \
+            ["lost write: T1 was acknowledged, but its append of 2 to list 7 was lost\n  \
               T1 client 0 1.000 ms .. 2.500 ms committed: append 2 to 7"]
         );
         assert!(findings(&[1, 2], &[1])[0].starts_with("incorrect change stream: it missed 2"));
