@@ -50,5 +50,5 @@ def test_recording_replays_and_shows_version_differences(tmp_path: Path) -> None
     assert code == 0, told
     code, told = run("lint", tmp_path, "--versions", "8.2")
     assert code == 1, told
-    assert "8.2 answers 1 of" in told, told
+    assert "8.2 differs from 8.0 on 1 of" in told, told
     assert "$sigmoid" in told, told

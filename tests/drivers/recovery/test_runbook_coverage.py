@@ -13,9 +13,9 @@ DOCS = TESTS.parent / "docs/src"
 # Procedures that other suites execute, as `file::test`. Tests in this suite use `@executes`.
 ELSEWHERE = {
     "Safety rules": [
-        "system/operators/damaged.rs::restored_backup_cannot_elect_stale_primary"
+        "system/operators/log_damage.rs::restored_backup_cannot_elect_stale_primary"
     ],
-    "Upgrade": ["system/newer.rs::newer_data_format_fails_startup"],
+    "Upgrade": ["system/format_versions.rs::newer_data_format_fails_startup"],
     "Corrupt files": [
         "system/corruption.rs::corrupt_sst_is_reported_by_name"
     ],
@@ -39,7 +39,7 @@ ELSEWHERE = {
     "Authenticate members with certificates": [
         "system/rolling.rs::rolling_upgrade_switches_key_file_to_x509",
     ],
-    "Authenticate with OpenID Connect": ["drivers/python/test_single_sign_on.py::test_a_token_opens"],
+    "Authenticate with OpenID Connect": ["drivers/python/test_single_sign_on.py::test_token_authenticates"],
 }
 
 
