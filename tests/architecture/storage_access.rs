@@ -51,6 +51,18 @@ const RESTRICTED: &[(&[&str], &[&str])] = &[
             "test_commands/quire_snapshot.rs",
         ],
     ),
+    // These decide which privileges an operation has.
+    (
+        &[
+            "rights.set(",
+            "rights.get_or_init(",
+            "LoggedIn::new(",
+            ".log_in(",
+            ".log_in_as_server(",
+            ".writes_user_data",
+        ],
+        &[],
+    ),
     // A writer for another namespace than the one that was checked.
     (
         &["WriteContext{namespace", "WriteContext{sequencer"],

@@ -57,6 +57,14 @@ fn subject_is_formatted_as_user_name() {
 }
 
 #[test]
+fn oversized_oid_arc_is_not_truncated_to_known_attribute() {
+    let common_name_modulo_u32 = DnType::from_oid(&[2, 5, 4, (1 << 32) + 3]);
+    let bytes = signed(&params(&[(common_name_modulo_u32, "root")]));
+    let subject = X509Certificate::read(&bytes).and_then(|certificate| certificate.subject());
+    assert_eq!(subject.as_ref().and_then(|subject| subject.get("CN")), None);
+}
+
+#[test]
 fn parses_roles_names_and_validity() {
     let mut with = params(&[(DnType::CommonName, "db")]);
     let id = [1, 3, 6, 1, 4, 1, 34601, 2, 1, 1];

@@ -100,6 +100,14 @@ impl Stage for Running {
         Ok(unwind.element(row, elements, at.index, next, scratch, with_index))
     }
 
+    fn on_idle(&mut self) -> usize {
+        if self.next.is_none() {
+            self.row = OwnedPipelineRow::default();
+            return 0;
+        }
+        self.row.as_row().parts().iter().map(|part| part.len()).sum()
+    }
+
     fn input_needed(&self, wanted: u64) -> u64 {
         wanted.min(1)
     }
