@@ -101,7 +101,7 @@ suite-%: ## Run one suite of tests/drivers/run against the last release build, e
 	tests/drivers/run $*
 
 test-secured-node:
-	QUIRE_GUARDED=yes tests/drivers/run node
+	QUIRE_SECURED=yes tests/drivers/run node
 
 test-answers:
 	PYTHONDONTWRITEBYTECODE=1 python3 -m unittest discover tests/answers

@@ -30,9 +30,9 @@
     // `new` is optional.
     function type(name, make, methods, properties) {
         const Type = {
-            [name]: function (...given) {
+            [name]: function (...input) {
                 const value = new.target ? this : Object.create(Type.prototype);
-                hide(value, { [KIND]: [name, ...make(...given)] });
+                hide(value, { [KIND]: [name, ...make(...input)] });
                 return value;
             },
         }[name];
@@ -198,7 +198,7 @@
             return Number.isNaN(+value) ? "ISODate(NaN)" : `ISODate("${value.toISOString()}")`;
         }
         if (value instanceof RegExp || value instanceof Error) return value.toString();
-        if (depth >= DEPTH_MAX) throw new Error("tojson: too deep");
+        if (depth >= DEPTH_MAX) throw new Error("tojson: value is nested too deeply");
         const inner = indent + "\t";
         const show = (item) => tojson(item, inner, oneLine, depth + 1);
         const isArray = Array.isArray(value);

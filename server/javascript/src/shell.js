@@ -38,7 +38,7 @@
         }
 
         _with(options) {
-            if (this._batch) throw new Error("the cursor has been read from already");
+            if (this._batch) throw new Error("cannot modify a cursor after iteration has started");
             Object.assign(this._command, options);
             return this;
         }
@@ -61,7 +61,7 @@
         }
 
         next() {
-            if (!this.hasNext()) throw new Error("there are no more documents");
+            if (!this.hasNext()) throw new Error("the cursor is exhausted");
             return this._batch[this._at++];
         }
 
@@ -102,11 +102,11 @@
         // ---- writing
 
         insertMany(documents, { ordered = true } = {}) {
-            const given = documents.map(withId);
-            for (let at = 0; at < given.length; at += BATCH) {
-                this._run("insert", { documents: given.slice(at, at + BATCH), ordered });
+            const input = documents.map(withId);
+            for (let at = 0; at < input.length; at += BATCH) {
+                this._run("insert", { documents: input.slice(at, at + BATCH), ordered });
             }
-            const insertedIds = Object.fromEntries(given.map(({ _id }, at) => [at, _id]));
+            const insertedIds = Object.fromEntries(input.map(({ _id }, at) => [at, _id]));
             return { acknowledged: true, insertedIds };
         }
 
@@ -114,8 +114,8 @@
             return { acknowledged: true, insertedId: this.insertMany([document]).insertedIds[0] };
         }
 
-        insert(given, options) {
-            return this.insertMany(Array.isArray(given) ? given : [given], options);
+        insert(input, options) {
+            return this.insertMany(Array.isArray(input) ? input : [input], options);
         }
 
         _update(q, u, multi, options = {}) {
@@ -151,8 +151,8 @@
 
         bulkWrite(operations) {
             for (const operation of operations) {
-                const [[name, given]] = Object.entries(operation);
-                const { document, filter, update, replacement, ...options } = given;
+                const [[name, input]] = Object.entries(operation);
+                const { document, filter, update, replacement, ...options } = input;
                 if (name === "insertOne") this.insertOne(document);
                 else if (name.startsWith("delete")) this[name](filter, options);
                 else this[name](filter, update || replacement, options);

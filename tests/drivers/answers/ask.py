@@ -20,19 +20,19 @@ from quired import Quired  # noqa: E402
 VERSIONS = ["8.0", "8.2"]
 
 
-def is_as_decided(folder: Path, version: str) -> bool:
+def has_only_known_differences(folder: Path, version: str) -> bool:
     flags = ["--standalone", "--storageEngine", "inMemory", "--emulateVersion", version]
     with tempfile.TemporaryDirectory() as scratch, Quired(*flags) as server:
         failed = Path(scratch) / "failed.jsonl"
         # Run serially, because some cases inspect the whole server. The runner exits non-zero on
         # any difference.
         ask = [sys.executable, folder / "run.py", "--uri", server.uri, "--jobs", "1", "--failed", failed]
-        told = subprocess.run(ask, stdout=subprocess.PIPE, text=True, check=False).stdout
-        print(f"as {version}: passed, failed and unjudged of", *told.splitlines()[-1:], flush=True)
+        output = subprocess.run(ask, stdout=subprocess.PIPE, text=True, check=False).stdout
+        print(f"emulating {version}, runner totals:", *output.splitlines()[-1:], flush=True)
         judge = [sys.executable, TESTS / "answers" / "run", failed, "--shown", version]
         return subprocess.run(judge, check=False).returncode == 0
 
 
 if __name__ == "__main__":
-    verdicts = [is_as_decided(Path(sys.argv[1]), version) for version in VERSIONS]
+    verdicts = [has_only_known_differences(Path(sys.argv[1]), version) for version in VERSIONS]
     sys.exit(0 if all(verdicts) else 1)

@@ -17,8 +17,8 @@ from dataclasses import dataclass
 from pathlib import Path
 from urllib.parse import quote
 
-import guard
 import pytest
+import security
 from proxy import Proxy
 from pymongo import MongoClient
 from quired import Quired
@@ -43,7 +43,7 @@ NOT_OFFERED = {("Java", "a socket file")}
 
 
 @dataclass
-class Place:
+class Endpoint:
     """A server address, and the proxy that the client must not bypass, if any."""
 
     address: str
@@ -69,19 +69,19 @@ def remote() -> Iterator[Quired]:
 
 
 @pytest.fixture(scope="module")
-def places(local: Quired, remote: Quired) -> Iterator[dict[str, Place]]:
+def endpoints(local: Quired, remote: Quired) -> Iterator[dict[str, Endpoint]]:
     socket = f"{local.listen[-1]}/mongodb-{local.port}.sock"
     with Proxy(local.port) as before, Proxy(remote.port) as mapped:
         yield {
-            "127.0.0.1": Place(local.address),
-            "localhost": Place(f"localhost:{local.port}"),
-            "a port in front": Place(f"127.0.0.1:{before.port}"),
-            "a mapped port": Place(f"127.0.0.1:{mapped.port}", mapped),
-            "a socket file": Place(quote(socket, safe="")),
+            "127.0.0.1": Endpoint(local.address),
+            "localhost": Endpoint(f"localhost:{local.port}"),
+            "a local proxy": Endpoint(f"127.0.0.1:{before.port}"),
+            "a mapped port": Endpoint(f"127.0.0.1:{mapped.port}", mapped),
+            "a socket file": Endpoint(quote(socket, safe="")),
         }
 
 
-PLACES = ["127.0.0.1", "localhost", "a port in front", "a mapped port", "a socket file"]
+ENDPOINTS = ["127.0.0.1", "localhost", "a local proxy", "a mapped port", "a socket file"]
 
 
 def callers(server: Quired) -> set[int]:
@@ -90,19 +90,19 @@ def callers(server: Quired) -> set[int]:
     return {int(line["attr"]["remote"].rsplit(":", 1)[1]) for line in accepted}
 
 
-@pytest.mark.parametrize("place", PLACES)
+@pytest.mark.parametrize("endpoint", ENDPOINTS)
 @pytest.mark.parametrize("client", PRESENT)
 def test_client_commits_and_watches(
-    client: str, place: str, places: dict[str, Place], remote: Quired, tmp_path: Path
+    client: str, endpoint: str, endpoints: dict[str, Endpoint], remote: Quired, tmp_path: Path
 ) -> None:
-    if (client, place) in NOT_OFFERED:
+    if (client, endpoint) in NOT_OFFERED:
         return
-    there = places[place]
-    uri = guard.uri(there.address, encrypts=place != "a socket file")
+    target = endpoints[endpoint]
+    uri = security.uri(target.address, encrypts=endpoint != "a socket file")
     with MongoClient(uri) as before:
         before.drop_database("anywhere")
-    variable, words = CLIENTS[client]
-    command = [word.replace("{}", os.environ[variable]) for word in words]
+    variable, template = CLIENTS[client]
+    command = [word.replace("{}", os.environ[variable]) for word in template]
     # Isolate mongosh's home directory and disable telemetry.
     quiet = {"HOME": str(tmp_path), "MONGOSH_FORCE_DISABLE_TELEMETRY_FOR_TESTING": "1"}
     done = subprocess.run(
@@ -115,8 +115,8 @@ def test_client_commits_and_watches(
     )
     assert done.returncode == 0, done.stdout
     assert done.stdout.split()[-1:] == ["second"], done.stdout
-    if there.proxy is not None:
-        assert callers(remote) <= there.proxy.callers, "it went past the port that it was given"
+    if target.proxy is not None:
+        assert callers(remote) <= target.proxy.callers, "the client bypassed the proxy"
 
 
 def test_client_reconnects_to_recreated_server() -> None:

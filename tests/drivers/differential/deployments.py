@@ -123,7 +123,7 @@ class MongodDeployment(Deployment):
             client.admin.command("configureFailPoint", self.HOLD_TTL, mode="alwaysOn")
             members = [{"_id": 0, "host": server.address}]
             client.admin.command("replSetInitiate", {"_id": NAME, "members": members})
-            until(lambda: is_primary(client), "mongod as primary", timeout=TIMEOUT)
+            until(lambda: is_primary(client), "mongod to become primary", timeout=TIMEOUT)
         # A client that saw the server before it had a set would assume that it has no sessions.
         self.primary = self.secondary = cleanup.enter_context(server.client(directConnection=True))
 
@@ -139,7 +139,7 @@ class MongodDeployment(Deployment):
 
         before = passes()
         self.primary.admin.command("configureFailPoint", self.HOLD_TTL, mode={"skip": 1})
-        until(lambda: passes() > before, "a pass of the TTL monitor", timeout=TIMEOUT)
+        until(lambda: passes() > before, "a TTL monitor pass", timeout=TIMEOUT)
 
 
 class QuireDeployment(Deployment):
@@ -169,7 +169,7 @@ class QuireDeployment(Deployment):
             return any(map(is_primary, self.clients))
 
         until(has_primary, "a primary", timeout=TIMEOUT)
-        self.set.wait_until_whole()
+        self.set.wait_until_healthy()
         # A client that saw a member during its startup would assume that it has no sessions.
         self.open_clients()
         self.secondary, _, self.primary = sorted(self.clients, key=is_primary)

@@ -13,7 +13,7 @@ import time
 import pytest
 from comparison import Comparison, Difference
 from sequences import sequence
-from shrinking import shrink
+from shrinker import shrink
 from steps import Command, Expire, Restart, Step, Transaction
 
 FIXED_SEEDS = "1-24"

@@ -28,24 +28,24 @@ APPS = ["admin", "auth", "contenttypes", "library"]
 @pytest.fixture(scope="session")
 def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     """Starts the server, runs the migrations, sets up Django and yields the project directory."""
-    place = tmp_path_factory.mktemp("django") / "site"
-    shutil.copytree(HERE / "site", place)
-    (place / "migrations_of").mkdir()
+    directory = tmp_path_factory.mktemp("django") / "site"
+    shutil.copytree(HERE / "site", directory)
+    (directory / "migrations_of").mkdir()
     with Quired() as server:
         os.environ["LIBRARY_SERVER"] = server.uri
-        manage(place, "makemigrations", *APPS)
-        manage(place, "migrate")
-        sys.path.insert(0, str(place))
+        manage(directory, "makemigrations", *APPS)
+        manage(directory, "migrate")
+        sys.path.insert(0, str(directory))
         os.environ["DJANGO_SETTINGS_MODULE"] = "library.settings"
         import django
 
         django.setup()
-        yield place
+        yield directory
 
 
 def manage(site: Path, *command: str) -> str:
     """Runs `manage.py` and returns its output. Fails with the output on a non-zero exit code."""
-    asked = [sys.executable, "manage.py", *command]
-    told = subprocess.run(asked, cwd=site, capture_output=True, text=True, check=False)
-    assert told.returncode == 0, f"{command}:\n{told.stdout}{told.stderr}"
-    return told.stdout
+    arguments = [sys.executable, "manage.py", *command]
+    result = subprocess.run(arguments, cwd=site, capture_output=True, text=True, check=False)
+    assert result.returncode == 0, f"{command}:\n{result.stdout}{result.stderr}"
+    return result.stdout

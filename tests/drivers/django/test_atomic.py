@@ -15,5 +15,5 @@ def test_request_is_atomic(site: Path) -> None:
     assert browser.get("/publish/Hesiod/").status_code == 500
     assert [author.name for author in Author.objects.all()] == ["Homer"]
     Author.objects.all().delete()
-    told = connection.connection.admin.command("serverStatus")["transactions"]
-    assert told["totalCommitted"] >= 1 and told["totalAborted"] >= 1
+    metrics = connection.connection.admin.command("serverStatus")["transactions"]
+    assert metrics["totalCommitted"] >= 1 and metrics["totalAborted"] >= 1

@@ -37,8 +37,8 @@ def test_user_logs_in_and_out(site: Path) -> None:
     users.create_superuser("ada", "ada@example.org", "engine")
     browser = Client()
     assert browser.get("/admin/").status_code == 302
-    refused = browser.post("/admin/login/", {"username": "ada", "password": "loom"})
-    assert b"Please enter the correct username" in refused.content
+    rejection = browser.post("/admin/login/", {"username": "ada", "password": "loom"})
+    assert b"Please enter the correct username" in rejection.content
     login = {"username": "ada", "password": "engine", "next": "/admin/"}
     assert browser.post("/admin/login/", login).status_code == 302
     assert b"Welcome" in browser.get("/admin/").content

@@ -7,8 +7,8 @@ const { afterEach, beforeEach, describe, test } = require('node:test');
 const { MongoClient } = require('mongodb');
 const { MongoMemoryReplSet, MongoMemoryServer } = require('mongodb-memory-server-core');
 
-const said = execFileSync(process.env.QUIRE_BIN, ['--version']).toString();
-const binary = { systemBinary: process.env.QUIRE_BIN, version: said.match(/v(\d+\.\d+\.\d+)/)[1] };
+const versionOutput = execFileSync(process.env.QUIRE_BIN, ['--version']).toString();
+const binary = { systemBinary: process.env.QUIRE_BIN, version: versionOutput.match(/v(\d+\.\d+\.\d+)/)[1] };
 
 describe('mongodb-memory-server', () => {
   let warn;
@@ -32,7 +32,7 @@ describe('mongodb-memory-server', () => {
     await server.stop();
   });
 
-  test('starts one that asks for a name', async () => {
+  test('starts a server with authentication', async () => {
     const auth = { enable: true, customRootName: 'root', customRootPwd: 'secret' };
     const server = await MongoMemoryServer.create({ auth, binary });
     await assert.rejects(writeAndRead(server.getUri()), { code: 13 });

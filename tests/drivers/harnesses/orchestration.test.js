@@ -54,13 +54,13 @@ describe('mongo-orchestration', () => {
 
   test('starts a server', () => start('servers', server));
 
-  test('starts one with a user and encryption', () =>
+  test('starts a server with authentication and TLS', () =>
     start('servers', { ...server, ...user, sslParams: encryption() }));
 
   test('starts a replica set', () => start('replica_sets', { id: 'plain', members }));
 
-  test('starts a replica set with a user and encryption', () =>
-    start('replica_sets', { id: 'guarded', members, ...user, sslParams: encryption() }));
+  test('starts a replica set with authentication and TLS', () =>
+    start('replica_sets', { id: 'secured', members, ...user, sslParams: encryption() }));
 
   function encryption() {
     return {
@@ -71,12 +71,12 @@ describe('mongo-orchestration', () => {
     };
   }
 
-  async function start(kind, asked) {
-    const answer = await fetch(`${address}/${kind}`, { method: 'POST', body: JSON.stringify(asked) });
-    const said = await answer.text();
-    assert.equal(answer.status, 200, said);
-    const started = JSON.parse(said);
-    const options = asked.sslParams && { tls: true, tlsCAFile: asked.sslParams.sslCAFile };
+  async function start(kind, request) {
+    const answer = await fetch(`${address}/${kind}`, { method: 'POST', body: JSON.stringify(request) });
+    const responseText = await answer.text();
+    assert.equal(answer.status, 200, responseText);
+    const started = JSON.parse(responseText);
+    const options = request.sslParams && { tls: true, tlsCAFile: request.sslParams.sslCAFile };
     const uri = started.mongodb_auth_uri ?? started.mongodb_uri;
     const client = await MongoClient.connect(uri, options);
     try {

@@ -45,7 +45,7 @@ async function evaluate(script) {
   return JSON.parse(output);
 }
 
-test('the shell connects and warns of nothing but open access', async () => {
+test('the shell connects and warns only about access control', async () => {
   const { code, output, errors } = await shell([], 'db.getName()\nexit\n');
   assert.equal(code, 0, errors);
   assert.match(output, /Using MongoDB:\s+8\.0\./);
@@ -57,7 +57,7 @@ test('the shell connects and warns of nothing but open access', async () => {
   assert.equal(errors.replace(/\s/g, ''), '');
 });
 
-test('what is typed is answered', async () => {
+test('interactive commands print their results', async () => {
   const typed = [
     'use typed',
     'for (let n = 0; n < 50; n++) { db.things.insertOne({ _id: n, kind: n % 2 }) }',
@@ -86,7 +86,7 @@ test('what is typed is answered', async () => {
   assert.doesNotMatch(output, /MongoServerError|SyntaxError/);
 });
 
-test('documents are written and read', async () => {
+test('CRUD helpers write and read documents', async () => {
   const results = await evaluate(`
     const c = db.crud;
     c.drop();
@@ -116,7 +116,7 @@ test('documents are written and read', async () => {
   ]);
 });
 
-test('each stage does what its name says', async () => {
+test('aggregation stages return the expected results', async () => {
   const found = await evaluate(`
     db.people.insertMany([{ _id: 'ada', boss: 'grace', city: 'Graz' }, { _id: 'grace', city: 'Lyon' }]);
     db.orders.insertMany([
@@ -136,7 +136,7 @@ test('each stage does what its name says', async () => {
   }
 });
 
-test('a plan is explained', async () => {
+test('explain returns the query plan', async () => {
   const [plan, statistics] = await evaluate(`
     db.plans.drop();
     db.plans.insertMany([...Array(20).keys()].map(n => ({ _id: n, n })));
@@ -151,7 +151,7 @@ test('a plan is explained', async () => {
   assert.equal(statistics.executionSuccess, true);
 });
 
-test('the helpers of administration are answered', async () => {
+test('administration helpers succeed', async () => {
   const results = await evaluate(`
     db.admin1.drop();
     db.admin1.insertOne({ _id: 1 });
@@ -194,7 +194,7 @@ test('the helpers of administration are answered', async () => {
   });
 });
 
-test('errors are shown with their names', async () => {
+test('errors include their code names', async () => {
   const failures = await evaluate(`
     const failing = f => {
       try { f(); return 'nothing' } catch (e) { return [e.code, e.codeName ?? null] }
@@ -217,7 +217,7 @@ test('errors are shown with their names', async () => {
   ]);
 });
 
-test('rs.status() tells of a set of one, and of none on a standalone', async () => {
+test('rs.status() reports a single-node replica set, and fails on a standalone', async () => {
   const members = await evaluate('rs.status().members.map(({ stateStr }) => stateStr)');
   assert.deepEqual(members, ['PRIMARY']);
   const standalone = new Quired(['--standalone']);
@@ -231,12 +231,12 @@ test('rs.status() tells of a set of one, and of none on a standalone', async () 
   }
 });
 
-test('an operator makes users, and they log in', async () => {
-  const guarded = new Quired(['--auth'], { isGuarded: false });
-  await guarded.start();
+test('users created in the shell can authenticate', async () => {
+  const secured = new Quired(['--auth'], { isSecured: false });
+  await secured.start();
   try {
     const root = "db.getSiblingDB('admin').createUser({ user: 'root', pwd: 'secret', roles: ['root'] })";
-    const first = await shell(['--quiet', '--eval', root], '', guarded);
+    const first = await shell(['--quiet', '--eval', root], '', secured);
     assert.equal(first.code, 0, first.errors);
     const login = ['--quiet', '-u', 'root', '-p', 'secret', '--authenticationDatabase', 'admin'];
     const typed = [
@@ -248,15 +248,15 @@ test('an operator makes users, and they log in', async () => {
       "db.auth('app', 'secret')",
       'exit',
     ];
-    const { output } = await shell(login, `${typed.join('\n')}\n`, guarded);
+    const { output } = await shell(login, `${typed.join('\n')}\n`, secured);
     assert.match(output, /_id: 'shell.app'/);
     assert.match(output, /Authentication failed/);
     const app = ['--quiet', '-u', 'app', '-p', 'changed', '--authenticationDatabase', 'shell'];
     const insert = ['--eval', 'db.things.insertOne({ _id: 1 }).insertedId'];
-    assert.equal((await shell([...app, ...insert], '', guarded)).output.trim(), '1');
-    const stranger = await shell(['--quiet', ...insert], '', guarded);
-    assert.match(stranger.errors, /requires authentication/);
+    assert.equal((await shell([...app, ...insert], '', secured)).output.trim(), '1');
+    const anonymous = await shell(['--quiet', ...insert], '', secured);
+    assert.match(anonymous.errors, /requires authentication/);
   } finally {
-    await guarded.destroy();
+    await secured.destroy();
   }
 });

@@ -26,14 +26,14 @@ after(async () => {
 beforeEach(() => db.dropDatabase());
 
 describe('writes', () => {
-  test('an insert reports the ids the driver made', async () => {
+  test('an insert returns the driver-generated ids', async () => {
     const { insertedId, acknowledged } = await things.insertOne({ a: 1 });
     assert.ok(acknowledged);
     assert.ok(insertedId instanceof ObjectId);
     assert.deepEqual(await things.findOne(), { _id: insertedId, a: 1 });
   });
 
-  test('a duplicate key tells which', async () => {
+  test('a duplicate key error identifies the key', async () => {
     await things.createIndex({ email: 1 }, { unique: true });
     await things.insertOne({ email: 'a' });
     await assert.rejects(things.insertOne({ email: 'a' }), error => {
@@ -46,7 +46,7 @@ describe('writes', () => {
     });
   });
 
-  test('an ordered batch stops at the first error, an unordered one goes on', async () => {
+  test('an ordered batch stops at the first error and an unordered batch continues', async () => {
     const documents = [{ _id: 1 }, { _id: 1 }, { _id: 2 }];
     await assert.rejects(things.insertMany(documents), error => {
       assert.equal(error.name, 'MongoBulkWriteError');
@@ -61,7 +61,7 @@ describe('writes', () => {
     });
   });
 
-  test('an update tells matched from modified', async () => {
+  test('an update reports matched and modified counts separately', async () => {
     await things.insertMany([{ _id: 1, a: 1 }, { _id: 2, a: 1 }]);
     const changed = await things.updateMany({ a: 1 }, { $set: { a: 2 } });
     assert.deepEqual([changed.matchedCount, changed.modifiedCount], [2, 2]);
@@ -71,7 +71,7 @@ describe('writes', () => {
     assert.deepEqual([fresh.upsertedCount, fresh.upsertedId], [1, 9]);
   });
 
-  test('array filters and pipelines update', async () => {
+  test('updates support array filters and pipelines', async () => {
     await things.insertOne({ _id: 1, list: [1, 5, 9], a: 2 });
     const arrayFilters = [{ big: { $gt: 4 } }];
     await things.updateOne({ _id: 1 }, { $inc: { 'list.$[big]': 100 } }, { arrayFilters });
@@ -79,7 +79,7 @@ describe('writes', () => {
     assert.deepEqual(await things.findOne(), { _id: 1, list: [1, 105, 109], a: 2, sum: 215 });
   });
 
-  test('findOneAnd methods return what was asked for', async () => {
+  test('findOneAnd methods return the requested document version', async () => {
     await things.insertOne({ _id: 1, n: 1 });
     const up = { $inc: { n: 1 } };
     assert.deepEqual(await things.findOneAndUpdate({ _id: 1 }, up), { _id: 1, n: 1 });
@@ -92,7 +92,7 @@ describe('writes', () => {
     assert.equal(await things.findOneAndDelete({ _id: 1 }), null);
   });
 
-  test('a bulk write counts every kind', async () => {
+  test('a bulk write reports a count for each operation type', async () => {
     const result = await things.bulkWrite([
       { insertOne: { document: { _id: 1 } } },
       { updateOne: { filter: { _id: 2 }, update: { $set: { a: 1 } }, upsert: true } },
@@ -108,7 +108,7 @@ describe('writes', () => {
     assert.deepEqual(await things.find().toArray(), [{ _id: 1, c: 1 }]);
   });
 
-  test('a validator refuses and explains', async () => {
+  test('a validator rejects invalid documents with details', async () => {
     await db.createCollection('people', {
       validator: { $jsonSchema: { required: ['name'], properties: { age: { minimum: 0 } } } },
     });
@@ -121,7 +121,7 @@ describe('writes', () => {
     });
   });
 
-  test('every type comes back as it went', async () => {
+  test('every BSON type round-trips', async () => {
     const document = {
       _id: new ObjectId(),
       double: 1.5,
@@ -155,7 +155,7 @@ describe('reads', () => {
   beforeEach(() =>
     things.insertMany([...Array(250).keys()].map(n => ({ _id: n, n, odd: n % 2 === 1 }))));
 
-  test('cursors go on in batches', async () => {
+  test('cursors return results in batches', async () => {
     const seen = [];
     for await (const { _id } of things.find({ odd: true }).sort({ n: -1 }).batchSize(20)) {
       seen.push(_id);
@@ -171,7 +171,7 @@ describe('reads', () => {
     assert.deepEqual(found, [{ n: 5 }, { n: 6 }]);
   });
 
-  test('a cursor that is closed is killed', async () => {
+  test('closing a cursor kills it on the server', async () => {
     const cursor = things.find().batchSize(2);
     await cursor.next();
     const { id } = cursor;
@@ -197,7 +197,7 @@ describe('reads', () => {
     ]);
   });
 
-  test('explain tells that the index is used', async () => {
+  test('explain reports an index scan', async () => {
     await things.createIndex({ n: 1 });
     const plan = await things.find({ n: 7 }).explain('executionStats');
     assert.equal(plan.queryPlanner.winningPlan.stage, 'FETCH');
@@ -205,7 +205,7 @@ describe('reads', () => {
     assert.equal(plan.executionStats.totalDocsExamined, 1);
   });
 
-  test('a query stops when its time is over', async () => {
+  test('a query stops when maxTimeMS expires', async () => {
     const range = { $range: [0, 200_000] };
     const sum = { $add: ['$$value', '$$this'] };
     const slow = { $expr: { $lt: [{ $reduce: { input: range, initialValue: 0, in: sum } }, 0] } };
@@ -215,7 +215,7 @@ describe('reads', () => {
     });
   });
 
-  test('an operator that does not exist is named', async () => {
+  test('the error for an unknown operator names it', async () => {
     await assert.rejects(things.find({ a: { $wrong: 1 } }).toArray(), {
       code: 2,
       message: 'unknown operator: $wrong',

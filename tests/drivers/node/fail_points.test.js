@@ -4,7 +4,7 @@
 const assert = require('node:assert/strict');
 const { after, afterEach, before, beforeEach, test } = require('node:test');
 const { configure, withFailPoint } = require('./fail_points.js');
-const { Commands } = require('./observing.js');
+const { Commands } = require('./listeners.js');
 const { Quired } = require('./quired.js');
 const { ReplicaSet } = require('./replica_set.js');
 
@@ -61,36 +61,36 @@ for (const [mode, expected] of [
   // Driver test harnesses send both; `skip` is ignored.
   [{ times: 2, skip: 1 }, 'ffdd'],
 ]) {
-  test(`with the mode ${JSON.stringify(mode)} four inserts go ${expected}`, () =>
+  test(`mode ${JSON.stringify(mode)} gives four inserts the outcomes ${expected}`, () =>
     withFailPoint(client, 'failCommand', mode, INSERT_FAILS, async () => {
       assert.equal(await outcomes(4), expected);
     }));
 }
 
-test('what does not match uses up nothing', () =>
+test('non-matching commands do not consume activations', () =>
   withFailPoint(client, 'failCommand', { times: 1 }, INSERT_FAILS, async () => {
     await client.db('admin').command({ ping: 1 });
     await things.findOne();
     assert.equal(await outcomes(2), 'fd');
   }));
 
-test('the reply counts how often a fail point was entered', async () => {
+test('the reply counts fail point activations', async () => {
   const entered = await configure(client, 'failCommand', 'off');
   assert.equal(await configure(client, 'failCommand', { times: 2 }, INSERT_FAILS), entered);
   assert.equal(await outcomes(3), 'ffd');
   assert.equal(await configure(client, 'failCommand', 'off'), entered + 2);
 });
 
-test('switching fail points cannot be failed', async () => {
+test('failCommand does not apply to configureFailPoint', async () => {
   const data = { failCommands: ['configureFailPoint'], errorCode: 2 };
   await configure(client, 'failCommand', 'alwaysOn', data);
   await configure(client, 'failCommand', 'off');
 });
 
-test('a fail point that there is not is refused', () =>
+test('an unknown fail point is rejected', () =>
   assert.rejects(configure(client, 'noSuchFailPoint', 'alwaysOn'), { code: 266 }));
 
-test('without test commands there are no fail points', async () => {
+test('fail points require enableTestCommands', async () => {
   const server = await new Quired().start();
   const own = server.client();
   try {
@@ -101,16 +101,16 @@ test('without test commands there are no fail points', async () => {
   }
 });
 
-test('only writes with a transaction number enter that fail point', async () => {
-  const numbered = retrying.db('fail_points').collection('things');
+test('onPrimaryTransactionalWrite applies only to retryable writes', async () => {
+  const retryable = retrying.db('fail_points').collection('things');
   await withFailPoint(client, TRANSACTIONAL, { times: 1 }, NOT_COMMITTED, async () => {
     // Writes without a transaction number, non-retryable writes and reads do not enter the fail
     // point.
     await things.insertOne({ _id: 1 });
-    await numbered.updateMany({}, { $set: { x: 1 } });
-    await numbered.findOne();
-    await assert.rejects(numbered.insertOne({ _id: 2 }), { code: 2 });
-    await numbered.insertOne({ _id: 3 });
+    await retryable.updateMany({}, { $set: { x: 1 } });
+    await retryable.findOne();
+    await assert.rejects(retryable.insertOne({ _id: 2 }), { code: 2 });
+    await retryable.insertOne({ _id: 3 });
   });
   const ids = await things.find().sort({ _id: 1 }).toArray();
   assert.deepEqual(
@@ -119,26 +119,26 @@ test('only writes with a transaction number enter that fail point', async () => 
   );
 });
 
-test('the connection is closed after the commit unless told otherwise', async () => {
+test('the connection is closed after the commit by default', async () => {
   const commands = new Commands(retrying);
-  const numbered = retrying.db('fail_points').collection('things');
-  await withFailPoint(client, TRANSACTIONAL, 'alwaysOn', {}, () => numbered.insertOne({ _id: 1 }));
+  const retryable = retrying.db('fail_points').collection('things');
+  await withFailPoint(client, TRANSACTIONAL, 'alwaysOn', {}, () => retryable.insertOne({ _id: 1 }));
   assert.deepEqual(commands.names(), ['insert', 'insert']);
   assert.equal(commands.replies()[0], null);
   commands.clear();
   const open = { closeConnection: false };
   await withFailPoint(client, TRANSACTIONAL, 'alwaysOn', open, () =>
-    numbered.insertOne({ _id: 2 }),
+    retryable.insertOne({ _id: 2 }),
   );
   assert.deepEqual(commands.names(), ['insert']);
   assert.equal(await things.countDocuments(), 2);
 });
 
-test('the documents of one insert are one commit', async () => {
-  const numbered = retrying.db('fail_points').collection('things');
+test('a multi-document insert commits once', async () => {
+  const retryable = retrying.db('fail_points').collection('things');
   await withFailPoint(client, TRANSACTIONAL, { skip: 1 }, NOT_COMMITTED, async () => {
-    await numbered.insertMany([0, 1, 2, 3, 4].map(_id => ({ _id })));
-    await assert.rejects(numbered.insertMany([5, 6, 7].map(_id => ({ _id }))));
+    await retryable.insertMany([0, 1, 2, 3, 4].map(_id => ({ _id })));
+    await assert.rejects(retryable.insertMany([5, 6, 7].map(_id => ({ _id }))));
   });
   assert.equal(await things.countDocuments(), 5);
 });

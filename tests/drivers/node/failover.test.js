@@ -4,7 +4,7 @@
 const assert = require('node:assert/strict');
 const { after, before, test } = require('node:test');
 const { configure } = require('./fail_points.js');
-const { Commands } = require('./observing.js');
+const { Commands } = require('./listeners.js');
 const { ReplicaSet } = require('./replica_set.js');
 
 const HANG = 'stepdownHangBeforePerformingPostMemberStateUpdateActions';
@@ -43,16 +43,16 @@ test('a write is retried on the next primary', async () => {
       .catch(() => {})
       .then(() => (ended = true));
     await steppedDown(direct);
-    assert.equal(ended, false, 'the step-down did not hang');
+    assert.equal(ended, false, 'the step-down did not block at the fail point');
     commands.clear();
     assert.equal((await things.insertOne({ _id: 2 })).acknowledged, true);
-    assert.equal(ended, false, 'the step-down ended before it was let go');
+    assert.equal(ended, false, 'the step-down finished before the fail point was disabled');
     assert.deepEqual(commands.names(), ['insert', 'insert']);
     const [first, second] = commands.numbers();
     assert.equal(first, second);
-    const [refusal, answer] = commands.replies();
-    assert.equal(refusal.code, NOT_WRITABLE_PRIMARY);
-    assert.ok(refusal.errorLabels.includes('RetryableWriteError'));
+    const [rejection, answer] = commands.replies();
+    assert.equal(rejection.code, NOT_WRITABLE_PRIMARY);
+    assert.ok(rejection.errorLabels.includes('RetryableWriteError'));
     assert.equal(answer.n, 1);
     await configure(direct, HANG, 'off');
     await hanging;
@@ -63,5 +63,5 @@ test('a write is retried on the next primary', async () => {
     await configure(fresh, HANG, 'off');
     await Promise.all([fresh, direct, stepping, client].map(one => one.close()));
   }
-  await members.whole();
+  await members.waitUntilHealthy();
 });

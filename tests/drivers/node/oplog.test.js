@@ -18,7 +18,7 @@ after(async () => {
   await members.destroy();
 });
 
-test('whoever tails the oplog is told of each change as by MongoDB', async () => {
+test('a tailable oplog cursor returns each change in MongoDB format', async () => {
   const things = client.db('app').collection('things');
   await client.db('app').createCollection('things');
   const oplog = client.db('local').collection('oplog.rs');

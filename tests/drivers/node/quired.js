@@ -8,15 +8,15 @@ const os = require('node:os');
 const path = require('node:path');
 const readline = require('node:readline');
 const { MongoClient } = require('mongodb');
-const guard = require('./guard.js');
+const security = require('./security.js');
 
 const WAITING_FOR_CONNECTIONS = 23016;
 
 class Quired {
   /** @param {string[]} flags */
-  constructor(flags = [], { isGuarded = guard.IS_UP } = {}) {
+  constructor(flags = [], { isSecured = security.IS_ENABLED } = {}) {
     this.flags = flags;
-    this.isGuarded = isGuarded;
+    this.isSecured = isSecured;
     this.directory = fs.mkdtempSync(path.join(os.tmpdir(), 'quire-test-'));
     this.port = 0;
     this.lines = [];
@@ -33,7 +33,7 @@ class Quired {
 
   /** Returns the connection string with a default database. */
   uriOf(database) {
-    return guard.uriOf(this.address, {}, { isGuarded: this.isGuarded, database });
+    return security.uriOf(this.address, {}, { isSecured: this.isSecured, database });
   }
 
   client(options = {}) {
@@ -45,10 +45,10 @@ class Quired {
     const flags = ['--dbpath', this.directory, '--port', String(this.port)];
     flags.push('--bind_ip', '127.0.0.1', '--nounixsocket', ...this.flags);
     const env = { ...process.env };
-    if (this.isGuarded) {
+    if (this.isSecured) {
       const inSet = this.flags.includes('--replSet');
-      flags.push(...guard.flags(inSet));
-      if (!inSet) Object.assign(env, guard.firstUser());
+      flags.push(...security.flags(inSet));
+      if (!inSet) Object.assign(env, security.rootUserEnvironment());
     }
     const child = spawn(process.env.QUIRE_BIN, flags, { env, stdio: ['ignore', 'pipe', 'pipe'] });
     this.process = child;
@@ -68,9 +68,9 @@ class Quired {
     });
     let timer;
     const failed = new Promise((_, reject) => {
-      const refuse = what => reject(new Error(`${what}:\n${this.lines.slice(-50).join('\n')}`));
-      timer = setTimeout(() => refuse(`no server within ${timeoutMs} ms`), timeoutMs);
-      this.exited.then(code => refuse(`the server ended with ${code}`));
+      const fail = what => reject(new Error(`${what}:\n${this.lines.slice(-50).join('\n')}`));
+      timer = setTimeout(() => fail(`the server did not start within ${timeoutMs} ms`), timeoutMs);
+      this.exited.then(code => fail(`the server exited with code ${code}`));
     });
     try {
       this.port = await Promise.race([announced, failed]);

@@ -2,7 +2,7 @@
 'use strict';
 
 const { MongoClient } = require('mongodb');
-const guard = require('./guard.js');
+const security = require('./security.js');
 const { Quired } = require('./quired.js');
 
 const NAME = 'rs0';
@@ -17,7 +17,7 @@ class ReplicaSet {
 
   get uri() {
     const hosts = this.members.map(({ address }) => address).join(',');
-    return guard.uriOf(hosts, { replicaSet: NAME });
+    return security.uriOf(hosts, { replicaSet: NAME });
   }
 
   client(options = {}) {
@@ -26,27 +26,27 @@ class ReplicaSet {
 
   /** Returns a client with a direct connection to one member. */
   direct(address, options = {}) {
-    return new MongoClient(guard.uriOf(address, { directConnection: 'true' }), options);
+    return new MongoClient(security.uriOf(address, { directConnection: 'true' }), options);
   }
 
   /** Starts the members, initiates the replica set and waits until all are readable. */
   async start() {
     await Promise.all(this.members.map(member => member.start()));
-    const way = { directConnection: 'true' };
-    const first = new MongoClient(guard.uriOf(this.members[0].address, way, { logsIn: false }));
+    const connectOptions = { directConnection: 'true' };
+    const first = new MongoClient(security.uriOf(this.members[0].address, connectOptions, { authenticates: false }));
     try {
       const members = this.members.map(({ address }, _id) => ({ _id, host: address }));
       await first.db('admin').command({ replSetInitiate: { _id: NAME, members } });
-      if (guard.IS_UP) await guard.makeUser(first, members.length);
+      if (security.IS_ENABLED) await security.createRootUser(first, members.length);
     } finally {
       await first.close();
     }
-    await this.whole();
+    await this.waitUntilHealthy();
     return this;
   }
 
   /** Waits until one member is primary and all others are secondaries. */
-  async whole(timeoutMs = 30_000) {
+  async waitUntilHealthy(timeoutMs = 30_000) {
     const wanted = ['PRIMARY', ...this.members.slice(1).map(() => 'SECONDARY')].join();
     const deadline = Date.now() + timeoutMs;
     const client = this.client();
@@ -62,7 +62,7 @@ class ReplicaSet {
           return;
         if (Date.now() > deadline) {
           const states = members.map(({ name, stateStr }) => `${name} ${stateStr}`).join(', ');
-          throw new Error(`the set is not whole within ${timeoutMs} ms: ${states}`);
+          throw new Error(`the replica set was not healthy within ${timeoutMs} ms: ${states}`);
         }
         await new Promise(resolve => setTimeout(resolve, 50));
       }

@@ -4,7 +4,7 @@
 const assert = require('node:assert/strict');
 const { after, afterEach, before, beforeEach, test } = require('node:test');
 const { withFailPoint } = require('./fail_points.js');
-const { Commands } = require('./observing.js');
+const { Commands } = require('./listeners.js');
 const { ReplicaSet } = require('./replica_set.js');
 
 const FAIL_POINT = 'onPrimaryTransactionalWrite';
@@ -70,7 +70,7 @@ const SINGLE = {
     result: FIRST,
     state: [INCREMENTED, SECOND],
   },
-  'findOneAndUpdate that returns what it left': {
+  'findOneAndUpdate that returns the new document': {
     run: () => things.findOneAndUpdate({ _id: 1 }, { $inc: { x: 1 } }, { returnDocument: 'after' }),
     result: INCREMENTED,
     state: [INCREMENTED, SECOND],
@@ -144,32 +144,32 @@ function assertRetried() {
 }
 
 for (const [name, write] of Object.entries({ ...SINGLE, ...MULTI })) {
-  test(`${name}: what was committed when its connection broke is not done again`, async () => {
+  test(`${name}: a retry does not repeat a committed write`, async () => {
     assert.deepEqual(await failing({ times: 1 }, {}, write.run), write.result);
     assertRetried();
     assert.deepEqual(await state(), write.state);
   });
 
-  test(`${name}: what was not committed when its connection broke is done by a retry`, async () => {
+  test(`${name}: a retry executes an uncommitted write`, async () => {
     assert.deepEqual(await failing({ times: 1 }, NOT_COMMITTED, write.run), write.result);
     assertRetried();
     assert.deepEqual(await state(), write.state);
   });
 
-  test(`${name}: what is not committed twice never is`, async () => {
+  test(`${name}: a write that fails twice is never committed`, async () => {
     await assert.rejects(failing({ times: 2 }, NOT_COMMITTED, write.run));
     assert.deepEqual(await state(), START);
   });
 }
 
 for (const [name, write] of Object.entries(SINGLE)) {
-  test(`${name}: it is committed once though every commit breaks a connection`, async () => {
+  test(`${name}: commits once when every commit closes the connection`, async () => {
     assert.deepEqual(await failing('alwaysOn', {}, write.run), write.result);
     assert.deepEqual(await state(), write.state);
   });
 }
 
-test('the answer to a retry names the statements that were done before', async () => {
+test('the reply to a retry lists the retried statement ids', async () => {
   await failing({ times: 1 }, {}, () => things.insertMany([{ ...THIRD }, { ...FOURTH }]));
   assert.deepEqual(commands.replies()[1].retriedStmtIds, [0, 1]);
 });
@@ -188,7 +188,7 @@ test('the answer to a retry names the statements that were done before', async (
   });
 });
 
-test('inserts split by their number are done once', async () => {
+test('inserts split by count apply once', async () => {
   const { maxWriteBatchSize: most } = await client.db('admin').command({ hello: 1 });
   const documents = Array.from({ length: most + 1 }, (_, index) => ({ _id: index + 10 }));
   commands.clear();
@@ -200,7 +200,7 @@ test('inserts split by their number are done once', async () => {
   assert.equal(await things.estimatedDocumentCount(), START.length + documents.length);
 });
 
-test('inserts split by their bytes are done once', async () => {
+test('inserts split by size apply once', async () => {
   // More than fits into one command or one message.
   const documents = [10, 11, 12, 13, 14].map(_id => ({ _id, x: 'x'.repeat(10 * MEBIBYTE) }));
   commands.clear();

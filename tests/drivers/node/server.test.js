@@ -42,7 +42,7 @@ for (const compressor of ['snappy', 'zlib']) {
   });
 }
 
-test('the monitor is streamed to', async () => {
+test('server monitoring uses the streaming protocol', async () => {
   const own = server.client({ heartbeatFrequencyMS: 500 });
   try {
     let awaited = 0;
@@ -58,7 +58,7 @@ test('the monitor is streamed to', async () => {
   }
 });
 
-test('sessions carry operations and transactions', async () => {
+test('sessions support operations and transactions', async () => {
   const things = db.collection('things');
   await client.withSession(async session => {
     await things.insertOne({ _id: 1 }, { session });
@@ -71,7 +71,7 @@ test('sessions carry operations and transactions', async () => {
   assert.deepEqual(await things.find().toArray(), [{ _id: 1 }, { _id: 3 }]);
 });
 
-test('a standalone refuses transactions', async () => {
+test('a standalone rejects transactions', async () => {
   const standalone = new Quired(['--standalone']);
   await standalone.start();
   const own = standalone.client();
@@ -80,8 +80,8 @@ test('a standalone refuses transactions', async () => {
     await own.withSession(async session => {
       session.startTransaction();
       // The driver rewrites the server's code 20 error about transaction numbers to this message.
-      const refused = /does not support retryable writes/;
-      await assert.rejects(things.insertOne({ _id: 2 }, { session }), refused);
+      const rejection = /does not support retryable writes/;
+      await assert.rejects(things.insertOne({ _id: 2 }, { session }), rejection);
       await session.abortTransaction();
     });
     assert.equal(await things.countDocuments(), 0);
@@ -91,23 +91,23 @@ test('a standalone refuses transactions', async () => {
   }
 });
 
-test('a change stream tells of each change', async () => {
+test('a change stream reports each change', async () => {
   const things = db.collection('things');
   const stream = things.watch([{ $match: { operationType: 'insert' } }]);
-  let behind;
+  let resumed;
   try {
     assert.equal(await stream.tryNext(), null);
     await things.insertOne({ _id: 1 });
     await things.deleteOne({ _id: 1 });
     await things.insertOne({ _id: 2 });
-    const told = [await stream.next(), await stream.next()];
-    assert.deepEqual(told.map(({ fullDocument }) => fullDocument), [{ _id: 1 }, { _id: 2 }]);
-    behind = things.watch([], { resumeAfter: told[0]._id });
-    assert.equal((await behind.next()).operationType, 'delete');
-    assert.deepEqual(await behind.next(), told[1]);
+    const received = [await stream.next(), await stream.next()];
+    assert.deepEqual(received.map(({ fullDocument }) => fullDocument), [{ _id: 1 }, { _id: 2 }]);
+    resumed = things.watch([], { resumeAfter: received[0]._id });
+    assert.equal((await resumed.next()).operationType, 'delete');
+    assert.deepEqual(await resumed.next(), received[1]);
   } finally {
     await stream.close();
-    await behind?.close();
+    await resumed?.close();
   }
 });
 
@@ -127,7 +127,7 @@ test('databases and collections are listed, renamed and dropped', async () => {
   assert.equal(await db.dropDatabase(), true);
 });
 
-test('indexes are made, listed and dropped', async () => {
+test('indexes are created, listed and dropped', async () => {
   const things = db.collection('things');
   const names = await things.createIndexes([
     { key: { a: 1, b: -1 } },
@@ -141,7 +141,7 @@ test('indexes are made, listed and dropped', async () => {
   await assert.rejects(things.dropIndex('c'), { code: 27, codeName: 'IndexNotFound' });
 });
 
-test('documents whose time has come expire', { timeout: 20_000 }, async () => {
+test('a TTL index deletes expired documents', { timeout: 20_000 }, async () => {
   const things = db.collection('things');
   await things.createIndex({ at: 1 }, { expireAfterSeconds: 1 });
   await things.insertMany([{ at: new Date(0) }, { at: new Date(Date.now() + 3_600_000) }]);
@@ -150,7 +150,7 @@ test('documents whose time has come expire', { timeout: 20_000 }, async () => {
   }
 });
 
-test('a waiting cursor is woken by a write', { timeout: 30_000 }, async () => {
+test('a write wakes an awaitData cursor', { timeout: 30_000 }, async () => {
   const events = await db.createCollection('events', { capped: true, size: 100_000 });
   await events.insertOne({ _id: 1 });
   const options = { tailable: true, awaitData: true, maxAwaitTimeMS: 20_000 };
@@ -162,7 +162,7 @@ test('a waiting cursor is woken by a write', { timeout: 30_000 }, async () => {
   await cursor.close();
 });
 
-test('files are kept in chunks', async () => {
+test('GridFS stores files in chunks', async () => {
   const bucket = new GridFSBucket(db, { chunkSizeBytes: 1024 });
   const content = Buffer.alloc(10_000, 'quire');
   await pipeline(Readable.from([content]), bucket.openUploadStream('a', { metadata: { n: 1 } }));
@@ -177,7 +177,7 @@ test('files are kept in chunks', async () => {
   assert.equal(await db.collection('fs.chunks').countDocuments(), 0);
 });
 
-test('writes nobody waits for are done', async () => {
+test('unacknowledged writes are applied', async () => {
   const things = db.collection('things', { writeConcern: { w: 0 } });
   const { acknowledged } = await things.insertOne({ _id: 1 });
   assert.equal(acknowledged, false);
@@ -186,7 +186,7 @@ test('writes nobody waits for are done', async () => {
   }
 });
 
-test('what tools ask for is answered', async () => {
+test('diagnostic commands used by tools succeed', async () => {
   const admin = client.db('admin');
   for (const name of ['serverStatus', 'buildInfo', 'hostInfo', 'connectionStatus', 'top',
     'getCmdLineOpts', 'listCommands', 'whatsmyuri', 'hello', 'isMaster', 'currentOp']) {
@@ -204,7 +204,7 @@ test('what tools ask for is answered', async () => {
   });
 });
 
-test('SIGTERM ends the server in order, and the driver finds it again', async () => {
+test('SIGTERM shuts down cleanly, and the driver reconnects after a restart', async () => {
   const own = new Quired();
   await own.start();
   const patient = own.client();

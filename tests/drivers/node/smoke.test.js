@@ -18,12 +18,12 @@ after(async () => {
   await server.destroy();
 });
 
-test('ping is answered', async () => {
+test('ping succeeds', async () => {
   const reply = await client.db('admin').command({ ping: 1 });
   assert.equal(reply.ok, 1);
 });
 
-test('what is inserted is found', async () => {
+test('find returns an inserted document', async () => {
   const things = client.db('smoke').collection('things');
   const documents = [1, 2, 3].map(number => ({ _id: number, name: `thing ${number}` }));
   const { insertedCount } = await things.insertMany(documents);

@@ -5,7 +5,7 @@
 const assert = require('node:assert/strict');
 const { after, afterEach, before, beforeEach, test } = require('node:test');
 const { withFailPoint } = require('./fail_points.js');
-const { Pools } = require('./observing.js');
+const { Pools } = require('./listeners.js');
 const { ReplicaSet } = require('./replica_set.js');
 
 const NOT_WRITABLE_PRIMARY = 10107;
@@ -47,7 +47,7 @@ async function totalCreated() {
   return (await second.db('admin').command({ serverStatus: 1 })).connections.totalCreated;
 }
 
-test('a cursor is read on over the same connection after a step-down', async () => {
+test('getMore uses the same connection after a step-down', async () => {
   await things.insertMany(
     [0, 1, 2, 3, 4].map(_id => ({ _id })),
     majority,
@@ -67,7 +67,7 @@ test('a cursor is read on over the same connection after a step-down', async () 
       [3, 4],
     );
   } finally {
-    await members.whole();
+    await members.waitUntilHealthy();
   }
 });
 
@@ -76,7 +76,7 @@ const failOneInsert = errorCode =>
     assert.rejects(things.insertOne({ test: 1 }), { code: errorCode }),
   );
 
-test('a primary that is none any more keeps the pool', async () => {
+test('a NotWritablePrimary error keeps the connection pool', async () => {
   const total = await totalCreated();
   const counts = pools.counts();
   await failOneInsert(NOT_WRITABLE_PRIMARY);
@@ -86,7 +86,7 @@ test('a primary that is none any more keeps the pool', async () => {
 });
 
 for (const code of [SHUTDOWN_IN_PROGRESS, INTERRUPTED_AT_SHUTDOWN]) {
-  test(`a server that shuts down (${code}) clears the pool`, async () => {
+  test(`a shutdown error (${code}) clears the connection pool`, async () => {
     const total = await totalCreated();
     const { created } = pools.counts();
     await failOneInsert(code);

@@ -3,7 +3,7 @@
 
 const assert = require('node:assert/strict');
 const { after, before, beforeEach, test } = require('node:test');
-const { Commands } = require('./observing.js');
+const { Commands } = require('./listeners.js');
 const { ReplicaSet } = require('./replica_set.js');
 
 const members = new ReplicaSet({ parameters: ['enableTestCommands=1'] });
@@ -21,9 +21,9 @@ const ONES = () => [
 ];
 
 const NEVER = {
-  'an insert that nobody acknowledges': () => things.insertOne({}, unacknowledged),
-  'an update that nobody acknowledges': () => things.updateOne({}, set, unacknowledged),
-  'a delete that nobody acknowledges': () => things.deleteOne({}, unacknowledged),
+  'an unacknowledged insert': () => things.insertOne({}, unacknowledged),
+  'an unacknowledged update': () => things.updateOne({}, set, unacknowledged),
+  'an unacknowledged delete': () => things.deleteOne({}, unacknowledged),
   // The command's outcome is irrelevant here.
   'aggregate with $out': () =>
     things
@@ -70,15 +70,15 @@ beforeEach(async () => {
 });
 
 for (const [name, write] of Object.entries(NEVER)) {
-  test(`${name} has no number`, async () => {
+  test(`${name} has no txnNumber`, async () => {
     await write();
-    assert.ok(commands.sent.length > 0, 'nothing was sent');
+    assert.ok(commands.sent.length > 0, 'no command was sent');
     assert.ok(commands.numbers().every(number => number === undefined));
   });
 }
 
 for (const [name, write] of Object.entries(ALWAYS)) {
-  test(`${name} has a number`, async () => {
+  test(`${name} has a txnNumber`, async () => {
     await write();
     const numbers = commands.numbers();
     assert.ok(numbers.length > 0 && numbers.every(number => typeof number === 'number'));

@@ -7,7 +7,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 
 import pytest
-from counted import Counted
+from connection_counter import ConnectionCounter
 from replica_set import ReplicaSet
 from waiting import until
 
@@ -22,14 +22,14 @@ def members() -> Iterator[ReplicaSet]:
 
 
 def test_not_primary_error_clears_pool(members: ReplicaSet) -> None:
-    tried = Counted(members)
+    counter = ConnectionCounter(members)
     try:
-        assert tried.client.server_info()["version"].startswith("4.0.")
-        before, created = tried.total_created(), tried.pools.created
-        tried.fail_one_insert(NOT_WRITABLE_PRIMARY)
-        until(lambda: tried.pools.cleared == 1, "the pool is cleared")
-        tried.things.insert_one({"test": 1})
-        assert tried.pools.created == created + 1
-        assert tried.total_created() == before + 1
+        assert counter.client.server_info()["version"].startswith("4.0.")
+        before, created = counter.total_created(), counter.pools.created
+        counter.fail_one_insert(NOT_WRITABLE_PRIMARY)
+        until(lambda: counter.pools.cleared == 1, "the pool to be cleared")
+        counter.things.insert_one({"test": 1})
+        assert counter.pools.created == created + 1
+        assert counter.total_created() == before + 1
     finally:
-        tried.close()
+        counter.close()

@@ -30,7 +30,7 @@ describe('Parse Server', () => {
     await quired.destroy();
   });
 
-  describe('places', () => {
+  describe('geospatial queries', () => {
     const PLACES = {
       'San Francisco': [37.75, -122.68],
       Sacramento: [38.52, -121.5],
@@ -52,13 +52,13 @@ describe('Parse Server', () => {
 
     before(() => Parse.Object.saveAll(Object.entries(PLACES).map(place)));
 
-    test('come with the nearest first', async () => {
+    test('return the nearest object first', async () => {
       const near = places().near('location', airport);
       assert.deepEqual(await titlesOf(near), ['San Francisco', 'Sacramento', 'Honolulu']);
       assert.deepEqual(await titlesOf(near.limit(1)), ['San Francisco']);
     });
 
-    test('are found within a distance, sorted or not', async () => {
+    test('find objects within a distance, sorted or unsorted', async () => {
       const within = (...how) => titlesOf(places().withinKilometers('location', airport, ...how));
       assert.deepEqual(await within(3700), ['San Francisco', 'Sacramento']);
       assert.deepEqual((await within(3700, false)).sort(), ['Sacramento', 'San Francisco']);
@@ -68,12 +68,12 @@ describe('Parse Server', () => {
       assert.equal(inMiles.length, 3);
     });
 
-    test('are counted within a distance', async () => {
+    test('count objects within a distance', async () => {
       const within = places().withinKilometers('location', airport, 3700, false);
       assert.equal(await within.count(), 2);
     });
 
-    test('are found in boxes and polygons', async () => {
+    test('find objects in boxes and polygons', async () => {
       const inBox = places().withinGeoBox('location', point(20, -160), point(22, -150));
       assert.deepEqual(await titlesOf(inBox), ['Honolulu']);
       const corners = [point(38, -122), point(39, -122), point(39, -121), point(38, -121)];
@@ -81,13 +81,13 @@ describe('Parse Server', () => {
       assert.deepEqual(await titlesOf(inPolygon), ['Sacramento']);
     });
 
-    test('are found by a point that their polygon holds', async () => {
+    test('find polygons that contain a point', async () => {
       const around = places().polygonContains('around', point(21.3, -157.9));
       assert.deepEqual(await titlesOf(around), ['Honolulu']);
     });
 
     // Parse Server detects the missing index from the query error, creates it and retries.
-    test('are found when somebody has dropped their index', async () => {
+    test('succeed after the index is dropped', async () => {
       const client = quired.client();
       try {
         const kept = client.db('parse').collection('Place');
@@ -119,13 +119,13 @@ describe('Parse Server', () => {
       return Parse.Object.saveAll(made);
     });
 
-    test('is found by its words', async () => {
+    test('search matches terms', async () => {
       const found = await titlesOf(articles('coffee'));
       assert.deepEqual(found.sort(), ['Coffee Shopping', 'coffee', 'coffee and cream']);
       assert.deepEqual((await titlesOf(articles('bake'))).sort(), ['Baking a cake', 'baking']);
     });
 
-    test('comes with the best match first', async () => {
+    test('search returns the best match first', async () => {
       const found = await articles('coffee cream').sortByTextScore().select('title').find();
       assert.equal(found[0].get('title'), 'coffee and cream');
       const scores = found.map(object => object.get('score'));
@@ -133,7 +133,7 @@ describe('Parse Server', () => {
       assert.ok(scores.every(score => score > 0));
     });
 
-    test('minds case, accents and languages when it is told to', async () => {
+    test('search honours case, diacritic and language options', async () => {
       const found = (...how) => titlesOf(articles(...how));
       assert.deepEqual(await found('Coffee', { caseSensitive: true }), ['Coffee Shopping']);
       assert.deepEqual(await found('cafe'), ['Café Con Leche']);

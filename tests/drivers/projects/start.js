@@ -13,7 +13,7 @@ async function main() {
     await server.stop();
   }
   taken.sort((a, b) => a - b);
-  console.log(`mongodb-memory-server starts it in ${taken[4].toFixed()} ms, ${taken[0].toFixed()} at best`);
+  console.log(`mongodb-memory-server start time: median ${taken[4].toFixed()} ms, minimum ${taken[0].toFixed()} ms`);
 }
 
 main();

@@ -35,7 +35,7 @@ class IdentityProvider(OIDCCallback):
         key = {"kty": "RSA", "kid": "k", "n": encoded(number), "e": "AQAB"}
         # Token lifetime, and the driver's token requests so far.
         self.seconds = 3600
-        self.asked: list[OIDCCallbackContext] = []
+        self.token_requests: list[OIDCCallbackContext] = []
         pages: dict[str, Any] = {"/keys": {"keys": [key]}}
 
         class Page(BaseHTTPRequestHandler):
@@ -86,5 +86,5 @@ class IdentityProvider(OIDCCallback):
         return f"{signed}.{encoded(signature)}"
 
     def fetch(self, context: OIDCCallbackContext) -> OIDCCallbackResult:
-        self.asked.append(context)
+        self.token_requests.append(context)
         return OIDCCallbackResult(access_token=self.token())

@@ -24,7 +24,7 @@ class Mongod(Quired):
     def __init__(self, *flags: str, directory: str | None = None) -> None:
         program = mongodb_program("mongod")
         cache = ("--wiredTigerCacheSizeGB", "0.25")
-        super().__init__(*cache, *flags, directory=directory, is_guarded=False)
+        super().__init__(*cache, *flags, directory=directory, is_secured=False)
         self.program = program
         # mongod does not log the port that it was assigned for `--port 0`.
         with socket.create_server(("127.0.0.1", 0)) as unused:

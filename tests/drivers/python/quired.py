@@ -15,7 +15,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-import guard
+import security
 from pymongo import MongoClient
 
 WAITING_FOR_CONNECTIONS = 23016
@@ -32,11 +32,11 @@ class Quired:
         *flags: str,
         directory: str | None = None,
         listen: Sequence[str] = LOOPBACK,
-        is_guarded: bool = guard.IS_UP,
+        is_secured: bool = security.IS_ENABLED,
     ) -> None:
         self.program = os.environ["QUIRE_BIN"]
         self.flags = list(flags)
-        self.is_guarded = is_guarded
+        self.is_secured = is_secured
         self.listen = listen
         self._own_directory = directory is None
         self.directory = directory or tempfile.mkdtemp(prefix="quire-test-")
@@ -51,7 +51,7 @@ class Quired:
 
     @property
     def uri(self) -> str:
-        return guard.uri(self.address, is_guarded=self.is_guarded)
+        return security.uri(self.address, is_secured=self.is_secured)
 
     @property
     def pid(self) -> int:
@@ -67,7 +67,7 @@ class Quired:
 
         A restarted server reuses its port, so that clients can reconnect.
         """
-        assert self._process is None, "the server is running already"
+        assert self._process is None, "the server is already running"
         self._announced = queue.Queue()
         command = [
             self.program,
@@ -78,10 +78,10 @@ class Quired:
             *more_flags,
         ]
         environment = dict(os.environ)
-        if self.is_guarded:
+        if self.is_secured:
             in_set = "--replSet" in self.flags
-            command += guard.flags(in_set=in_set)
-            environment |= {} if in_set else guard.first_user()
+            command += security.flags(in_set=in_set)
+            environment |= {} if in_set else security.root_user_environment()
         self._process = subprocess.Popen(
             command,
             env=environment,
@@ -95,11 +95,11 @@ class Quired:
             port = self._announced.get(timeout=timeout)
         except queue.Empty:
             self.kill()
-            raise AssertionError(f"no server within {timeout} s:\n{self.log()}") from None
+            raise AssertionError(f"the server did not start within {timeout} s:\n{self.log()}") from None
         if port is None:
             code = self._process.wait()
             self._process = None
-            raise AssertionError(f"the server ended with {code}:\n{self.log()}")
+            raise AssertionError(f"the server exited with code {code}:\n{self.log()}")
         self.port = port
         return self
 
@@ -135,7 +135,7 @@ class Quired:
                 if f'"id":{log_id},' in line:
                     return json.loads(line)
             time.sleep(0.01)
-        raise AssertionError(f"no line with id {log_id}:\n{self.log()}")
+        raise AssertionError(f"no log line with id {log_id}:\n{self.log()}")
 
     def data_files(self) -> list[Path]:
         return sorted(path for path in Path(self.directory).rglob("*") if path.is_file())
@@ -149,7 +149,7 @@ class Quired:
             self._process.kill()
             self._process.wait()
             self._process = None
-            raise AssertionError(f"no end within {timeout} s:\n{self.log()}") from None
+            raise AssertionError(f"the server did not exit within {timeout} s:\n{self.log()}") from None
 
     def _read(self, process: subprocess.Popen[str]) -> None:
         assert process.stdout is not None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-import guard
+import security
 from pymongo import MongoClient
 from quired import Quired
 from waiting import until
@@ -19,7 +19,7 @@ class ReplicaSet:
     @property
     def uri(self) -> str:
         hosts = ",".join(member.address for member in self.members)
-        return guard.uri(hosts, replicaSet=NAME)
+        return security.uri(hosts, replicaSet=NAME)
 
     def client(self, **options: Any) -> MongoClient[dict[str, Any]]:
         options.setdefault("serverSelectionTimeoutMS", 20_000)
@@ -27,38 +27,38 @@ class ReplicaSet:
 
     def direct(self, host: str, port: int, **options: Any) -> MongoClient[dict[str, Any]]:
         """Returns a client with a direct connection to one member."""
-        return MongoClient(guard.uri(f"{host}:{port}"), directConnection=True, **options)
+        return MongoClient(security.uri(f"{host}:{port}"), directConnection=True, **options)
 
     def start(self) -> ReplicaSet:
         """Starts the members, initiates the replica set and waits until all are readable."""
         try:
             for member in self.members:
                 member.start()
-            first_uri = guard.uri(self.members[0].address, logs_in=False)
+            first_uri = security.uri(self.members[0].address, authenticates=False)
             with MongoClient(first_uri, directConnection=True) as first:
                 hosts = [
                     {"_id": number, "host": member.address}
                     for number, member in enumerate(self.members)
                 ]
                 first.admin.command("replSetInitiate", {"_id": NAME, "members": hosts})
-                if guard.IS_UP:
-                    guard.make_user(first, len(hosts))
-            self.wait_until_whole()
+                if security.IS_ENABLED:
+                    security.create_root_user(first, len(hosts))
+            self.wait_until_healthy()
         except BaseException:
             self.destroy()
             raise
         return self
 
-    def wait_until_whole(self) -> None:
+    def wait_until_healthy(self) -> None:
         """Waits until one member is primary and all others are secondaries."""
         with self.client() as client:
 
-            def whole() -> bool:
+            def is_healthy() -> bool:
                 members = client.admin.command("replSetGetStatus")["members"]
                 states = sorted(member["stateStr"] for member in members)
                 return states == ["PRIMARY"] + ["SECONDARY"] * (len(self.members) - 1)
 
-            until(whole, "a primary and secondaries", timeout=30.0)
+            until(is_healthy, "a primary and secondaries", timeout=30.0)
 
     def destroy(self) -> None:
         for member in self.members:

@@ -19,74 +19,74 @@ AUTHENTICATION_FAILED = 18
 
 
 @pytest.fixture(scope="module")
-def guarded() -> Iterator[Quired]:
+def secured() -> Iterator[Quired]:
     """A server with a `root` user, created through the localhost exception."""
-    with Quired("--auth", is_guarded=False) as server:
+    with Quired("--auth", is_secured=False) as server:
         with server.client() as first:
             first.admin.command("createUser", "root", pwd=PASSWORD, roles=["root"])
         yield server
 
 
 @pytest.fixture(scope="module")
-def root(guarded: Quired) -> Iterator[MongoClient[Document]]:
-    with guarded.client(username="root", password=PASSWORD) as client:
+def root(secured: Quired) -> Iterator[MongoClient[Document]]:
+    with secured.client(username="root", password=PASSWORD) as client:
         yield client
 
 
 def code_of(client: MongoClient[Document], *command: Any, **arguments: Any) -> int | None:
-    with pytest.raises(OperationFailure) as refused:
+    with pytest.raises(OperationFailure) as rejection:
         client.shop.command(*command, **arguments)
-    return refused.value.code
+    return rejection.value.code
 
 
 @pytest.mark.parametrize("mechanism", MECHANISMS)
-def test_only_correct_password_authenticates(guarded: Quired, root: object, mechanism: str) -> None:
-    with guarded.client(username="root", password=PASSWORD, authMechanism=mechanism) as client:
+def test_only_correct_password_authenticates(secured: Quired, root: object, mechanism: str) -> None:
+    with secured.client(username="root", password=PASSWORD, authMechanism=mechanism) as client:
         assert client.shop.things.find_one({}) is None
     for user, password in [("root", "guess"), ("root", PASSWORD + "x"), ("nobody", PASSWORD)]:
-        with guarded.client(username=user, password=password, authMechanism=mechanism) as client:
+        with secured.client(username=user, password=password, authMechanism=mechanism) as client:
             assert code_of(client, "ping") == AUTHENTICATION_FAILED
 
 
-def test_unauthenticated_client_is_rejected(guarded: Quired, root: object) -> None:
-    with guarded.client() as stranger:
-        assert stranger.admin.command("ping")["ok"] == 1
-        assert code_of(stranger, "find", "things") == UNAUTHORIZED
-        assert code_of(stranger, "createUser", "me", pwd="p", roles=["root"]) == UNAUTHORIZED
+def test_unauthenticated_client_is_rejected(secured: Quired, root: object) -> None:
+    with secured.client() as anonymous:
+        assert anonymous.admin.command("ping")["ok"] == 1
+        assert code_of(anonymous, "find", "things") == UNAUTHORIZED
+        assert code_of(anonymous, "createUser", "me", pwd="p", roles=["root"]) == UNAUTHORIZED
 
 
-def test_roles_limit_privileges(guarded: Quired, root: MongoClient[Document]) -> None:
+def test_roles_limit_privileges(secured: Quired, root: MongoClient[Document]) -> None:
     root.shop.things.insert_many([{"_id": n} for n in range(10)])
     root.other.things.insert_one({})
     for name, roles in [("reader", ["read"]), ("writer", ["readWrite"]), ("admin", ["dbAdmin"])]:
         root.shop.command("createUser", name, pwd="p", roles=roles)
     log_in = {"password": "p", "authSource": "shop"}
-    with guarded.client(username="reader", **log_in) as reader:
+    with secured.client(username="reader", **log_in) as reader:
         assert len(list(reader.shop.things.find(batch_size=2))) == 10
         assert reader.list_database_names() == ["shop"]
         assert code_of(reader, "insert", "things", documents=[{}]) == UNAUTHORIZED
         with pytest.raises(OperationFailure, match="not authorized on other"):
             reader.other.things.find_one()
-    with guarded.client(username="writer", **log_in) as writer:
+    with secured.client(username="writer", **log_in) as writer:
         writer.shop.things.insert_one({"_id": "new"})
         with writer.start_session() as session:
             writer.shop.things.update_one({"_id": "new"}, {"$set": {"a": 1}}, session=session)
         assert writer.shop.things.find_one({"a": 1}) == {"_id": "new", "a": 1}
         assert code_of(writer, "dropDatabase") == UNAUTHORIZED
-    with guarded.client(username="admin", **log_in) as admin:
+    with secured.client(username="admin", **log_in) as admin:
         admin.shop.things.create_index("a")
         assert code_of(admin, "find", "things") == UNAUTHORIZED
 
 
 def test_password_change_applies_to_next_login(
-    guarded: Quired, root: MongoClient[Document]
+    secured: Quired, root: MongoClient[Document]
 ) -> None:
     root.admin.command("createUser", "mover", pwd="old", roles=["readAnyDatabase"])
-    with guarded.client(username="mover", password="old") as client:
+    with secured.client(username="mover", password="old") as client:
         client.shop.things.find_one()
         root.admin.command("updateUser", "mover", pwd="new")
         client.shop.things.find_one()
         root.admin.command("dropUser", "mover")
         assert code_of(client, "find", "things") == UNAUTHORIZED
-    with guarded.client(username="mover", password="new") as client:
+    with secured.client(username="mover", password="new") as client:
         assert code_of(client, "ping") == AUTHENTICATION_FAILED

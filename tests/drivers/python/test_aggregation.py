@@ -5,8 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
+from assertions import rejected
 from pymongo.collection import Collection
-from refusals import refused
 
 Document = dict[str, Any]
 Things = Collection[Document]
@@ -167,7 +167,7 @@ def test_invalid_pipeline_is_rejected(
     collection: Things, pipeline: list[Document], code: int, part: str
 ) -> None:
     collection.insert_many(SALES)
-    with refused(code, part):
+    with rejected(code, part):
         list(collection.aggregate(pipeline))
 
 
@@ -178,7 +178,7 @@ def test_results_arrive_in_batches(collection: Things) -> None:
 
 
 def test_aggregate_requires_cursor_option(collection: Things) -> None:
-    with refused(9, "The 'cursor' option is required, except for aggregate with the explain"):
+    with rejected(9, "The 'cursor' option is required, except for aggregate with the explain"):
         collection.database.command("aggregate", "things", pipeline=[])
 
 

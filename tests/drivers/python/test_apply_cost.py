@@ -142,7 +142,7 @@ def test_index_builds_and_ttl_deletions_are_split(things: Things) -> None:
     things.insert_many([heavy(n) for n in range(45)])
     things.create_index(COMPOUND)
     things.create_index("at", expireAfterSeconds=0)
-    until(lambda: things.estimated_document_count() == 0, "all have expired", timeout=120)
+    until(lambda: things.estimated_document_count() == 0, "all documents to expire", timeout=120)
 
 
 def test_capped_evictions_are_split(things: Things) -> None:
@@ -150,7 +150,7 @@ def test_capped_evictions_are_split(things: Things) -> None:
     things.create_index(COMPOUND)
     things.insert_many([heavy(n) for n in range(40)])
     things.insert_one({"_id": "last", "padding": "p" * 1_040_000})
-    until(lambda: things.estimated_document_count() == 1, "all others are evicted", timeout=120)
+    until(lambda: things.estimated_document_count() == 1, "all other documents to be evicted", timeout=120)
     assert things.distinct("_id") == ["last"]
 
 

@@ -6,11 +6,11 @@ import uuid
 from typing import Any
 
 import pytest
+from assertions import rejected
 from pymongo import MongoClient
 from pymongo.collection import Collection
 from pymongo.database import Database
 from pymongo.errors import CollectionInvalid, WriteError
-from refusals import refused
 
 Document = dict[str, Any]
 Things = Collection[Document]
@@ -37,7 +37,7 @@ def test_list_databases_reports_size(
     assert "totalSize" in reply
     names = client.admin.command("listDatabases", nameOnly=True)
     assert {"name": database.name} in names["databases"]
-    with refused(13, "may only be run against the admin database"):
+    with rejected(13, "may only be run against the admin database"):
         database.command("listDatabases")
 
 
@@ -54,7 +54,7 @@ def test_create_list_and_drop_collection(database: Base) -> None:
     database.create_collection("things")
     with pytest.raises(CollectionInvalid):
         database.create_collection("things")
-    with refused(48, "already exists"):
+    with rejected(48, "already exists"):
         database.command("create", "things", capped=True, size=4096)
     (listed,) = database.list_collections()
     assert listed["name"] == "things"
@@ -84,12 +84,12 @@ def test_list_collections_filter_and_name_only(database: Base) -> None:
 
 @pytest.mark.parametrize("name", ["", "a$b", ".a", "a\x00b", "system.nothing"])
 def test_invalid_collection_name_is_rejected(database: Base, name: str) -> None:
-    with refused(73):
+    with rejected(73):
         database.command("create", name)
 
 
 def test_long_database_name_is_rejected(client: MongoClient[Document]) -> None:
-    with refused(73):
+    with rejected(73):
         client["a" * 64].things.insert_one({})
 
 
@@ -103,11 +103,11 @@ def test_rename_keeps_indexes(
     assert list(database.others.index_information()) == ["_id_", "a_1"]
     assert database.others.find_one({"a": 1}) == {"_id": 1, "a": 1}
     database.things.insert_one({"_id": 2})
-    with refused(48, "target namespace exists"):
+    with rejected(48, "target namespace exists"):
         database.things.rename("others")
     database.things.rename("others", dropTarget=True)
     assert list(database.others.find()) == [{"_id": 2}]
-    with refused(26):
+    with rejected(26):
         database.things.rename("more")
 
 
@@ -127,9 +127,9 @@ def test_view_applies_pipeline_and_rejects_writes(database: Base) -> None:
     assert list(view.aggregate([{"$group": {"_id": None, "sum": {"$sum": "$b"}}}])) == [
         {"_id": None, "sum": 25}
     ]
-    with refused(166, "is a view, not a collection"):
+    with rejected(166, "is a view, not a collection"):
         view.insert_one({})
-    with refused(166):
+    with rejected(166):
         view.create_index("a")
     listed = {entry["name"]: entry for entry in database.list_collections()}
     assert listed["odd"]["type"] == "view"
@@ -193,8 +193,8 @@ def test_capped_collection_keeps_newest_documents(database: Base) -> None:
     things = database.create_collection("things", capped=True, size=1_000_000, max=5)
     things.insert_many([{"_id": number} for number in range(12)])
     assert [found["_id"] for found in things.find()] == [7, 8, 9, 10, 11]
-    turned = things.find().sort("$natural", -1)
-    assert [found["_id"] for found in turned] == [11, 10, 9, 8, 7]
+    descending = things.find().sort("$natural", -1)
+    assert [found["_id"] for found in descending] == [11, 10, 9, 8, 7]
     assert things.options()["capped"] is True
     assert things.options()["max"] == 5
     assert database.command("collStats", "things")["capped"] is True
@@ -207,9 +207,9 @@ def test_capped_collection_preserves_insertion_order(database: Base) -> None:
 
 
 def test_invalid_create_option_is_rejected(database: Base) -> None:
-    with refused(40415, "BSON field 'create.nothing' is an unknown field"):
+    with rejected(40415, "BSON field 'create.nothing' is an unknown field"):
         database.command("create", "things", nothing=1)
-    with refused(72):
+    with rejected(72):
         database.command("create", "things", capped=True)
 
 

@@ -34,6 +34,6 @@ def test_stream_resumes_after_step_down(members: ReplicaSet) -> None:
             things.insert_many([{"_id": number} for number in range(2, 6)])
             client.admin.command("replSetStepDown", 5, force=True)
             things.insert_one({"_id": 6})
-            told = [next(stream)["documentKey"]["_id"] for _ in range(5)]
-            assert told == [2, 3, 4, 5, 6], "each of them once"
-    members.wait_until_whole()
+            ids = [next(stream)["documentKey"]["_id"] for _ in range(5)]
+            assert ids == [2, 3, 4, 5, 6], "each event must be delivered exactly once"
+    members.wait_until_healthy()

@@ -73,8 +73,8 @@ def test_hello_reports_single_node_replica_set(server: Quired, client: MongoClie
 def test_concurrent_clients_insert(server: Quired) -> None:
     def write(number: int) -> None:
         with server.client() as client:
-            for place in range(20):
-                client.test_many.things.insert_one({"_id": number * 100 + place})
+            for position in range(20):
+                client.test_many.things.insert_one({"_id": number * 100 + position})
 
     writers = [threading.Thread(target=write, args=[number]) for number in range(16)]
     for writer in writers:

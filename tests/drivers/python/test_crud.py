@@ -8,6 +8,7 @@ import uuid
 from typing import Any
 
 import pytest
+from assertions import rejected
 from bson import Binary, Code, Decimal128, Int64, MaxKey, MinKey, ObjectId, Timestamp
 from pymongo import (
     DeleteOne,
@@ -20,7 +21,6 @@ from pymongo import (
 )
 from pymongo.collection import Collection
 from pymongo.errors import BulkWriteError, DuplicateKeyError, WriteError
-from refusals import refused
 from waiting import until
 
 Document = dict[str, Any]
@@ -336,13 +336,13 @@ def test_find_one_and_replace_and_delete(collection: Things) -> None:
 
 
 def test_find_and_modify_rejects_conflicting_options(collection: Things) -> None:
-    with refused(9, "remove"):
+    with rejected(9, "remove"):
         collection.database.command(
             "findAndModify", "things", query={}, remove=True, update={"$set": {"a": 1}}
         )
-    with refused(9):
+    with rejected(9):
         collection.database.command("findAndModify", "things", query={}, remove=True, new=True)
-    with refused(9):
+    with rejected(9):
         collection.database.command("findAndModify", "things", query={})
 
 
@@ -403,7 +403,7 @@ def test_single_node_satisfies_write_concern(
 
 
 def test_unsatisfiable_write_concern_still_writes(collection: Things) -> None:
-    with refused(100, "Not enough data-bearing nodes"):
+    with rejected(100, "Not enough data-bearing nodes"):
         collection.with_options(write_concern=WriteConcern(w=2)).insert_one({"_id": 1})
     assert collection.count_documents({}) == 1
 

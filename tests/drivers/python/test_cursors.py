@@ -7,11 +7,11 @@ import time
 from typing import Any
 
 import pytest
+from assertions import rejected
 from bson import Int64
 from pymongo import CursorType, MongoClient
 from pymongo.database import Database
 from quired import Quired
-from refusals import refused
 from waiting import until
 
 Document = dict[str, Any]
@@ -58,9 +58,9 @@ def test_await_data_timeout_returns_empty_batch(database: Base) -> None:
 
 def test_tailable_requires_capped_collection(database: Base) -> None:
     database.things.insert_one({})
-    with refused(2, "tailable cursor requested on non capped collection"):
+    with rejected(2, "tailable cursor requested on non capped collection"):
         list(database.things.find(cursor_type=CursorType.TAILABLE))
-    with refused(9, "awaitData"):
+    with rejected(9, "awaitData"):
         database.command("find", "things", awaitData=True)
 
 
@@ -81,20 +81,20 @@ def test_idle_cursor_times_out_unless_exempt() -> None:
         assert idle
         until(
             lambda: client.admin.command("serverStatus")["metrics"]["cursor"]["timedOut"] >= 1,
-            "a cursor timed out",
+            "a cursor to time out",
         )
-        with refused(43, "not found"):
+        with rejected(43, "not found"):
             client.test.command("getMore", idle, collection="things")
         more = client.test.command("getMore", kept["cursor"]["id"], collection="things")
         assert len(more["cursor"]["nextBatch"]) == 8
 
 
 def test_get_more_error_names_cursor_id(client: MongoClient[Document]) -> None:
-    with refused(43, "cursor id 77 not found"):
+    with rejected(43, "cursor id 77 not found"):
         client.test.command("getMore", Int64(77), collection="things")
 
 
 @pytest.mark.parametrize("size", [-1, "many"])
 def test_invalid_batch_size_is_rejected(database: Base, size: Any) -> None:
-    with refused(14 if isinstance(size, str) else 2):
+    with rejected(14 if isinstance(size, str) else 2):
         database.command("find", "things", batchSize=size)

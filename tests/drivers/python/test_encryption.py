@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Iterator
-from pathlib import Path
 from typing import Any
 
 import pytest
@@ -12,7 +11,7 @@ from certificates import Certificates
 from pymongo.errors import ServerSelectionTimeoutError
 from quired import Quired
 
-pytestmark = pytest.mark.skipif(shutil.which("openssl") is None, reason="there is no openssl")
+pytestmark = pytest.mark.skipif(shutil.which("openssl") is None, reason="openssl is not installed")
 
 SOON = {"serverSelectionTimeoutMS": 1_000}
 
@@ -26,7 +25,7 @@ def certificates(tmp_path_factory: pytest.TempPathFactory) -> Certificates:
 def encrypting(certificates: Certificates) -> Iterator[Quired]:
     files = ("--tlsCertificateKeyFile", str(certificates.server))
     authority = ("--tlsCAFile", str(certificates.authority))
-    with Quired("--tlsMode", "requireTLS", *files, *authority, is_guarded=False) as server:
+    with Quired("--tlsMode", "requireTLS", *files, *authority, is_secured=False) as server:
         yield server
 
 

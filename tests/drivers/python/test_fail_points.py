@@ -6,13 +6,13 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
+from assertions import rejected
 from fail_points import configure, fail_point
-from observing import Commands
+from listeners import Commands
 from pymongo import MongoClient
 from pymongo.collection import Collection
 from pymongo.errors import AutoReconnect, OperationFailure
 from quired import Quired
-from refusals import refused
 from replica_set import ReplicaSet
 
 Document = dict[str, Any]
@@ -105,17 +105,17 @@ def test_invalid_mode_is_rejected(things: Collection[Document], mode: Any) -> No
 
 
 def test_unknown_fail_point_is_rejected(things: Collection[Document]) -> None:
-    with refused(266):
+    with rejected(266):
         configure(client_of(things), "noSuchFailPoint", "alwaysOn")
 
 
 def test_configure_requires_admin_database(things: Collection[Document]) -> None:
-    with refused(13):
+    with rejected(13):
         things.database.command("configureFailPoint", TRANSACTIONAL, mode="off")
 
 
 def test_fail_points_require_test_commands() -> None:
-    with Quired() as server, server.client() as client, refused(59):
+    with Quired() as server, server.client() as client, rejected(59):
         configure(client, "failCommand", "off")
 
 
@@ -128,7 +128,7 @@ def test_transactional_fail_point_needs_txn_number(
         things.insert_one({"_id": 1})
         retrying.update_many({}, {"$set": {"x": 1}})
         retrying.find_one()
-        with refused(2):
+        with rejected(2):
             retrying.insert_one({"_id": 2})
         retrying.insert_one({"_id": 3})
     assert [document["_id"] for document in things.find().sort("_id")] == [1, 3]

@@ -6,11 +6,11 @@ import datetime
 from typing import Any
 
 import pytest
+from assertions import rejected
 from pymongo import ASCENDING, DESCENDING, IndexModel
 from pymongo.collection import Collection
 from pymongo.errors import BulkWriteError, DuplicateKeyError
 from quired import Quired
-from refusals import refused
 from waiting import until
 
 Document = dict[str, Any]
@@ -57,11 +57,11 @@ def test_create_indexes_reports_counts(collection: Things) -> None:
 
 def test_conflicting_indexes_are_rejected(collection: Things) -> None:
     collection.create_index("a")
-    with refused(85, "already exists with a different name"):
+    with rejected(85, "already exists with a different name"):
         collection.create_index("a", name="other")
-    with refused(86, "same name"):
+    with rejected(86, "same name"):
         collection.create_index("a", name="a_1", unique=True)
-    with refused(86):
+    with rejected(86):
         collection.create_index("b", name="a_1")
 
 
@@ -69,20 +69,20 @@ def test_conflicting_indexes_are_rejected(collection: Things) -> None:
     ("key", "code"), [({"a": 0}, 67), ({"a": "nothing"}, 67), ({}, 67), ({"": 1}, 67)]
 )
 def test_invalid_key_pattern_is_rejected(collection: Things, key: Document, code: int) -> None:
-    with refused(code):
+    with rejected(code):
         collection.database.command("createIndexes", "things", indexes=[{"key": key, "name": "x"}])
 
 
 def test_missing_index_or_collection_is_reported(collection: Things) -> None:
-    with refused(26, "ns not found"):
+    with rejected(26, "ns not found"):
         collection.database.command("dropIndexes", "things", index="a_1")
-    with refused(26, "ns does not exist"):
+    with rejected(26, "ns does not exist"):
         collection.database.command("listIndexes", "things")
     assert list(collection.list_indexes()) == []
     collection.insert_one({})
-    with refused(27, "index not found with name [a_1]"):
+    with rejected(27, "index not found with name [a_1]"):
         collection.drop_index("a_1")
-    with refused(72, "cannot drop _id index"):
+    with rejected(72, "cannot drop _id index"):
         collection.drop_index("_id_")
 
 
@@ -121,7 +121,7 @@ def test_unique_index_equates_missing_and_null(collection: Things) -> None:
 
 def test_unique_index_build_fails_on_duplicates(collection: Things) -> None:
     collection.insert_many([{"a": 1}, {"a": 1}])
-    with refused(11000, "dup key: { a: 1 }"):
+    with rejected(11000, "dup key: { a: 1 }"):
         collection.create_index("a", unique=True)
     assert list(collection.index_information()) == ["_id_"]
 
@@ -163,7 +163,7 @@ def test_multikey_index_matches_each_element(collection: Things) -> None:
     assert stages(plan) == ["FETCH", "IXSCAN"]
     assert plan["queryPlanner"]["winningPlan"]["inputStage"]["isMultiKey"] is True
     collection.create_index([("x", 1), ("y", 1)])
-    with refused(171, "cannot index parallel arrays"):
+    with rejected(171, "cannot index parallel arrays"):
         collection.insert_one({"x": [1], "y": [2]})
 
 
@@ -240,6 +240,6 @@ def test_ttl_index_expires_documents() -> None:
                 {"_id": 5},
             ]
         )
-        until(lambda: things.count_documents({}) == 3, "two documents gone", timeout=15)
+        until(lambda: things.count_documents({}) == 3, "two documents to expire", timeout=15)
         assert [found["_id"] for found in things.find().sort("_id")] == [3, 4, 5]
         assert things.index_information()["at_1"]["expireAfterSeconds"] == 60

@@ -7,13 +7,13 @@ import time
 from datetime import datetime
 from typing import Any
 
-import guard
 import pytest
+import security
+from assertions import rejected
 from pymongo import MongoClient
 from pymongo.collection import Collection
 from pymongo.errors import ExecutionTimeout, OperationFailure
 from quired import Quired
-from refusals import refused
 from waiting import until
 
 Document = dict[str, Any]
@@ -80,7 +80,7 @@ def test_max_time_ms_stops_update(collection: Things) -> None:
     collection.insert_many([{"_id": number} for number in range(300)])
     slow = [{"$set": {"sum": SLOW["$expr"]}}]
     began = time.monotonic()
-    with refused(50):
+    with rejected(50):
         collection.database.command(
             "update", "things", updates=[{"q": {}, "u": slow, "multi": True}], maxTimeMS=200
         )
@@ -89,7 +89,7 @@ def test_max_time_ms_stops_update(collection: Things) -> None:
 
 
 def test_negative_max_time_ms_is_rejected(collection: Things) -> None:
-    with refused(2):
+    with rejected(2):
         collection.database.command("find", "things", maxTimeMS=-1)
 
 
@@ -115,7 +115,7 @@ def test_current_op_and_kill_op(server: Quired, collection: Things) -> None:
             one for one in operations if one.get("command", {}).get("comment") == "to be killed"
         ]
 
-    until(shown, "the operation is shown")
+    until(shown, "the operation to appear in currentOp")
     (operation,) = shown()
     assert operation["ns"] == collection.full_name
     assert operation["op"] == "query"
@@ -139,11 +139,11 @@ def test_client_disconnect_interrupts_query(server: Quired, collection: Things) 
         operations = admin.aggregate([{"$currentOp": {}}])
         return all(one.get("command", {}).get("comment") != "left alone" for one in operations)
 
-    until(gone, "the operation is gone", timeout=10)
+    until(gone, "the operation to end", timeout=10)
 
 
 def test_unknown_command_error_names_command(client: Client) -> None:
-    with refused(59, "no such command: 'nothing'"):
+    with rejected(59, "no such command: 'nothing'"):
         client.test.command("nothing")
 
 
@@ -175,7 +175,7 @@ def test_build_host_and_connection_info(client: Client) -> None:
     assert build["modules"] == []
     assert client.admin.command("hostInfo")["system"]["numCores"] >= 1
     known = client.admin.command("connectionStatus")["authInfo"]["authenticatedUsers"]
-    assert [one["user"] for one in known] == ([guard.USER] if guard.IS_UP else [])
+    assert [one["user"] for one in known] == ([security.USER] if security.IS_ENABLED else [])
     assert client.admin.command("whatsmyuri")["you"].startswith("127.0.0.1:")
 
 
@@ -188,12 +188,12 @@ def test_get_and_set_parameters(client: Client) -> None:
     assert client.admin.command("getParameter", featureCompatibilityVersion=1)[
         "featureCompatibilityVersion"
     ] == {"version": "8.0"}
-    with refused(72, "no option found to get"):
+    with rejected(72, "no option found to get"):
         client.admin.command("getParameter", nothing=1)
     changed = client.admin.command("setParameter", cursorTimeoutMillis=600_001)
     assert changed["was"] == 600_000
     client.admin.command("setParameter", cursorTimeoutMillis=600_000)
-    with refused(72):
+    with rejected(72):
         client.admin.command("setParameter", nothing=1)
 
 
@@ -205,7 +205,7 @@ def test_get_log_returns_lines(client: Client) -> None:
 
 
 def test_admin_command_requires_admin_database(client: Client) -> None:
-    with refused(13, "may only be run against the admin database"):
+    with rejected(13, "may only be run against the admin database"):
         client.test.command("getLog", "global")
 
 

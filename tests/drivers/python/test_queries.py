@@ -8,11 +8,11 @@ import re
 from typing import Any
 
 import pytest
+from assertions import rejected
 from bson import Binary, Decimal128, Int64, MaxKey, MinKey, ObjectId, Regex, Timestamp
 from pymongo.collation import Collation
 from pymongo.collection import Collection
 from pymongo.errors import CursorNotFound, OperationFailure
-from refusals import refused
 
 Document = dict[str, Any]
 Things = Collection[Document]
@@ -115,7 +115,7 @@ def test_invalid_filter_is_rejected(
     collection: Things, query: Document, code: int, part: str
 ) -> None:
     collection.insert_one({"a": 1})
-    with refused(code, part):
+    with rejected(code, part):
         list(collection.find(query))
 
 
@@ -150,7 +150,7 @@ IN_ORDER: list[Any] = [
 
 @pytest.mark.parametrize("indexed", [False, True])
 def test_all_types_sort_in_bson_order(collection: Things, indexed: bool) -> None:
-    documents = [{"_id": place, "a": value} for place, value in enumerate(IN_ORDER)]
+    documents = [{"_id": position, "a": value} for position, value in enumerate(IN_ORDER)]
     random.Random(7).shuffle(documents)
     collection.insert_many(documents)
     if indexed:
@@ -211,7 +211,7 @@ def test_conflicting_projection_is_rejected(
     collection: Things, projection: Document, code: int
 ) -> None:
     collection.insert_one({"a": 1})
-    with refused(code):
+    with rejected(code):
         collection.find_one({}, projection)
 
 
@@ -267,7 +267,7 @@ def test_get_more_checks_namespace(collection: Things) -> None:
     collection.insert_many([{"_id": number} for number in range(10)])
     cursor = collection.find(batch_size=2)
     next(cursor)
-    with refused(13):
+    with rejected(13):
         collection.database.command("getMore", cursor.cursor_id, collection="others")
 
 
@@ -286,7 +286,7 @@ def test_drop_collection_kills_cursors(collection: Things) -> None:
     next(cursor)
     next(cursor)
     collection.drop()
-    with refused(175):
+    with rejected(175):
         next(cursor)
 
 
@@ -308,14 +308,14 @@ def test_hint_selects_index(collection: Things) -> None:
         plan = collection.find({"a": 5, "b": {"$gte": 0}}).hint(hint).explain()
         assert "by_b" in str(plan["queryPlanner"]["winningPlan"])
     assert list(collection.find({"a": 5}).hint([("$natural", -1)])) == [{"_id": 5, "a": 5, "b": 5}]
-    with refused(2, "hint"):
+    with rejected(2, "hint"):
         list(collection.find({"a": 5}).hint("nothing"))
 
 
 def test_natural_order_can_be_reversed(collection: Things) -> None:
     collection.insert_many([{"_id": number} for number in range(5)])
-    turned = collection.find().sort("$natural", -1)
-    assert [document["_id"] for document in turned] == [4, 3, 2, 1, 0]
+    newest_first = collection.find().sort("$natural", -1)
+    assert [document["_id"] for document in newest_first] == [4, 3, 2, 1, 0]
 
 
 def test_min_and_max_bound_index_scan(collection: Things) -> None:
@@ -344,7 +344,7 @@ def test_let_defines_expression_variables(collection: Things) -> None:
 
 
 def test_unknown_find_option_is_rejected(collection: Things) -> None:
-    with refused(40415, "BSON field 'FindCommandRequest.nothing' is an unknown field"):
+    with rejected(40415, "BSON field 'FindCommandRequest.nothing' is an unknown field"):
         collection.database.command("find", "things", nothing=1)
 
 

@@ -46,9 +46,9 @@ def test_recording_replays_and_shows_version_differences(tmp_path: Path) -> None
     flags = ("--setParameter", "enableTestCommands=1", "--record", str(tmp_path))
     with Quired(*flags) as server, server.client(appname="shop") as client:
         program(client)
-    code, told = run("replay", tmp_path)
-    assert code == 0, told
-    code, told = run("lint", tmp_path, "--versions", "8.2")
-    assert code == 1, told
-    assert "8.2 differs from 8.0 on 1 of" in told, told
-    assert "$sigmoid" in told, told
+    code, output = run("replay", tmp_path)
+    assert code == 0, output
+    code, output = run("lint", tmp_path, "--versions", "8.2")
+    assert code == 1, output
+    assert "8.2 differs from 8.0 on 1 of" in output, output
+    assert "$sigmoid" in output, output

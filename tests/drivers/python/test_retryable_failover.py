@@ -6,7 +6,7 @@ import threading
 from typing import Any
 
 from fail_points import configure
-from observing import Commands
+from listeners import Commands
 from pymongo import MongoClient
 from pymongo.errors import PyMongoError
 from replica_set import ReplicaSet
@@ -36,24 +36,24 @@ def test_write_is_retried_on_new_primary(members: ReplicaSet) -> None:
         try:
             hanging.start()
             until(lambda: not direct.admin.command("hello")["isWritablePrimary"], "a step-down")
-            assert hanging.is_alive(), "the step-down did not hang"
+            assert hanging.is_alive(), "the step-down did not block at the fail point"
             commands.clear()
             assert things.insert_one({"_id": 2}).acknowledged
             assert commands.names() == ["insert", "insert"]
             first, second = commands.transaction_numbers()
             assert first == second is not None
-            refusal, answer = commands.replies
-            assert refusal is not None and refusal["code"] == 10107
-            assert "RetryableWriteError" in refusal["errorLabels"]
+            rejection, answer = commands.replies
+            assert rejection is not None and rejection["code"] == 10107
+            assert "RetryableWriteError" in rejection["errorLabels"]
             assert answer is not None and answer["n"] == 1
             assert client.primary != old
-            assert hanging.is_alive(), "the step-down ended before it was let go"
+            assert hanging.is_alive(), "the step-down finished before the fail point was disabled"
         finally:
             configure(direct, HANG, "off")
             direct.close()
             hanging.join()
         assert [document["_id"] for document in things.find().sort("_id")] == [1, 2]
-    members.wait_until_whole()
+    members.wait_until_healthy()
 
 
 def step_down(client: MongoClient[Document]) -> None:

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 from fail_points import Mode, fail_point
-from observing import Commands
+from listeners import Commands
 from pymongo import DeleteOne, InsertOne, MongoClient, ReplaceOne, UpdateOne
 from pymongo.collection import Collection, ReturnDocument
 from pymongo.errors import AutoReconnect, BulkWriteError, PyMongoError
@@ -72,7 +72,7 @@ SINGLE = [
         [(1, 12), (2, 22)],
     ),
     Write(
-        "findOneAndUpdate that returns what it left",
+        "findOneAndUpdate that returns the new document",
         lambda things: things.find_one_and_update(
             {"_id": 1}, {"$inc": {"x": 1}}, return_document=ReturnDocument.AFTER
         ),
@@ -132,7 +132,7 @@ def named(writes: list[Write]) -> Any:
     return pytest.mark.parametrize("write", writes, ids=[write.name for write in writes])
 
 
-class Tried:
+class Scenario:
     """A client with retryable writes, its collection and its recorded commands."""
 
     def __init__(self, members: ReplicaSet) -> None:
@@ -148,73 +148,73 @@ class Tried:
 
 
 @pytest.fixture
-def tried(members: ReplicaSet) -> Iterator[Tried]:
-    tried = Tried(members)
-    yield tried
-    tried.client.close()
+def scenario(members: ReplicaSet) -> Iterator[Scenario]:
+    scenario = Scenario(members)
+    yield scenario
+    scenario.client.close()
 
 
-def run_with(tried: Tried, write: Write, mode: Mode, **data: Any) -> Any:
-    with fail_point(tried.client, FAIL_POINT, mode, **data):
-        tried.commands.clear()
-        return write.run(tried.things)
+def run_with(scenario: Scenario, write: Write, mode: Mode, **data: Any) -> Any:
+    with fail_point(scenario.client, FAIL_POINT, mode, **data):
+        scenario.commands.clear()
+        return write.run(scenario.things)
 
 
 @named(ALL)
 def test_committed_write_is_not_repeated(
-    tried: Tried, write: Write
+    scenario: Scenario, write: Write
 ) -> None:
-    assert run_with(tried, write, {"times": 1}) == write.result
-    numbers = tried.commands.transaction_numbers()
+    assert run_with(scenario, write, {"times": 1}) == write.result
+    numbers = scenario.commands.transaction_numbers()
     assert numbers[0] == numbers[1] is not None
-    assert tried.commands.replies[0] is None
-    assert tried.state() == write.after
+    assert scenario.commands.replies[0] is None
+    assert scenario.state() == write.after
 
 
 @named(ALL)
 def test_uncommitted_write_succeeds_on_retry(
-    tried: Tried, write: Write
+    scenario: Scenario, write: Write
 ) -> None:
-    result = run_with(tried, write, {"times": 1}, failBeforeCommitExceptionCode=1)
+    result = run_with(scenario, write, {"times": 1}, failBeforeCommitExceptionCode=1)
     assert result == write.result
-    numbers = tried.commands.transaction_numbers()
+    numbers = scenario.commands.transaction_numbers()
     assert numbers[0] == numbers[1] is not None
-    assert tried.state() == write.after
+    assert scenario.state() == write.after
 
 
 @named(ALL)
 def test_write_failing_twice_has_no_effect(
-    tried: Tried, write: Write
+    scenario: Scenario, write: Write
 ) -> None:
     with pytest.raises(PyMongoError):
-        run_with(tried, write, {"times": 2}, failBeforeCommitExceptionCode=1)
-    assert tried.state() == START
+        run_with(scenario, write, {"times": 2}, failBeforeCommitExceptionCode=1)
+    assert scenario.state() == START
 
 
 @named(SINGLE)
 def test_single_statement_commits_once_despite_disconnects(
-    tried: Tried, write: Write
+    scenario: Scenario, write: Write
 ) -> None:
-    assert run_with(tried, write, "alwaysOn") == write.result
-    assert tried.state() == write.after
+    assert run_with(scenario, write, "alwaysOn") == write.result
+    assert scenario.state() == write.after
 
 
 @named(SINGLE)
 def test_failure_without_disconnect_does_not_commit(
-    tried: Tried, write: Write
+    scenario: Scenario, write: Write
 ) -> None:
     with pytest.raises(PyMongoError) as failure:
         data = {"failBeforeCommitExceptionCode": 1, "closeConnection": False}
-        run_with(tried, write, {"times": 1}, **data)
+        run_with(scenario, write, {"times": 1}, **data)
     assert not isinstance(failure.value, AutoReconnect)
-    assert tried.state() == START
+    assert scenario.state() == START
 
 
-def test_retry_reply_lists_retried_statement_ids(tried: Tried) -> None:
-    with fail_point(tried.client, FAIL_POINT, {"times": 1}):
-        tried.commands.clear()
-        tried.things.insert_many([{"_id": 3, "x": 33}, {"_id": 4, "x": 44}])
-    lost, answer = tried.commands.replies[:2]
+def test_retry_reply_lists_retried_statement_ids(scenario: Scenario) -> None:
+    with fail_point(scenario.client, FAIL_POINT, {"times": 1}):
+        scenario.commands.clear()
+        scenario.things.insert_many([{"_id": 3, "x": 33}, {"_id": 4, "x": 44}])
+    lost, answer = scenario.commands.replies[:2]
     assert lost is None
     assert answer is not None and answer["retriedStmtIds"] == [0, 1]
 
@@ -231,51 +231,51 @@ def test_retry_reply_lists_retried_statement_ids(tried: Tried) -> None:
     ],
 )
 def test_mixed_bulk_write_stops_at_failed_commit(
-    tried: Tried, skip: int, after: State
+    scenario: Scenario, skip: int, after: State
 ) -> None:
     data = {"failBeforeCommitExceptionCode": 1}
-    with fail_point(tried.client, FAIL_POINT, {"skip": skip}, **data):
+    with fail_point(scenario.client, FAIL_POINT, {"skip": skip}, **data):
         with pytest.raises((AutoReconnect, BulkWriteError)):
-            tried.things.bulk_write(REQUESTS)
-    assert tried.state() == after
+            scenario.things.bulk_write(REQUESTS)
+    assert scenario.state() == after
 
 
 @pytest.mark.parametrize("skip", [0, 1, 2, 3])
 def test_mixed_bulk_write_applies_once(
-    tried: Tried, skip: int
+    scenario: Scenario, skip: int
 ) -> None:
     """Each command has one commit here; retrying one with several would hit the fail point again."""
     requests = [REQUESTS[0], REQUESTS[1], DeleteOne({"x": 33}), InsertOne({"_id": 4, "x": 44})]
-    with fail_point(tried.client, FAIL_POINT, {"skip": skip}):
-        result = tried.things.bulk_write(requests)
+    with fail_point(scenario.client, FAIL_POINT, {"skip": skip}):
+        result = scenario.things.bulk_write(requests)
     assert (result.inserted_count, result.modified_count, result.deleted_count) == (2, 1, 1)
-    assert tried.state() == [(1, 12), (2, 22), (4, 44)]
+    assert scenario.state() == [(1, 12), (2, 22), (4, 44)]
 
 
-def test_inserts_split_by_count_apply_once(tried: Tried) -> None:
+def test_inserts_split_by_count_apply_once(scenario: Scenario) -> None:
     """Inserts `maxWriteBatchSize` + 1 documents. Each command is one commit."""
-    most = tried.client.admin.command("hello")["maxWriteBatchSize"]
+    most = scenario.client.admin.command("hello")["maxWriteBatchSize"]
     documents = [{"_id": number} for number in range(10, 10 + most + 1)]
-    with fail_point(tried.client, FAIL_POINT, {"skip": 1}):
-        tried.commands.clear()
-        tried.things.insert_many(documents)
-    assert tried.commands.names() == ["insert", "insert", "insert", "configureFailPoint"]
-    first, second, retry, _ = tried.commands.transaction_numbers()
+    with fail_point(scenario.client, FAIL_POINT, {"skip": 1}):
+        scenario.commands.clear()
+        scenario.things.insert_many(documents)
+    assert scenario.commands.names() == ["insert", "insert", "insert", "configureFailPoint"]
+    first, second, retry, _ = scenario.commands.transaction_numbers()
     assert first != second == retry
-    assert tried.things.estimated_document_count() == len(START) + len(documents)
+    assert scenario.things.estimated_document_count() == len(START) + len(documents)
 
 
-def test_inserts_split_by_count_stop_on_failure(tried: Tried) -> None:
-    most = tried.client.admin.command("hello")["maxWriteBatchSize"]
+def test_inserts_split_by_count_stop_on_failure(scenario: Scenario) -> None:
+    most = scenario.client.admin.command("hello")["maxWriteBatchSize"]
     documents = [{"_id": number} for number in range(10, 10 + most + 1)]
     data = {"failBeforeCommitExceptionCode": 1}
-    with fail_point(tried.client, FAIL_POINT, {"skip": 1}, **data), pytest.raises(PyMongoError):
-        tried.things.insert_many(documents)
-    assert tried.things.estimated_document_count() == len(START) + most
+    with fail_point(scenario.client, FAIL_POINT, {"skip": 1}, **data), pytest.raises(PyMongoError):
+        scenario.things.insert_many(documents)
+    assert scenario.things.estimated_document_count() == len(START) + most
 
 
 @pytest.mark.parametrize("code", [None, 1])
-def test_inserts_split_by_size_apply_once(tried: Tried, code: int | None) -> None:
+def test_inserts_split_by_size_apply_once(scenario: Scenario, code: int | None) -> None:
     """Five 10 MiB documents exceed the message limit of 48,000,000 bytes.
 
     They are too large to commit together, so each one enters the fail point, as on mongod. The
@@ -283,17 +283,17 @@ def test_inserts_split_by_size_apply_once(tried: Tried, code: int | None) -> Non
     """
     documents = [{"_id": number, "x": "x" * 10 * MEBIBYTE} for number in range(10, 15)]
     data = {} if code is None else {"failBeforeCommitExceptionCode": code}
-    with fail_point(tried.client, FAIL_POINT, {"skip": 4}, **data):
-        tried.commands.clear()
+    with fail_point(scenario.client, FAIL_POINT, {"skip": 4}, **data):
+        scenario.commands.clear()
         if code is None:
-            tried.things.insert_many(documents)
+            scenario.things.insert_many(documents)
         else:
             with pytest.raises(PyMongoError):
-                tried.things.insert_many(documents)
-    assert tried.commands.names() == ["insert", "insert", "insert", "configureFailPoint"]
+                scenario.things.insert_many(documents)
+    assert scenario.commands.names() == ["insert", "insert", "insert", "configureFailPoint"]
     done = 5 if code is None else 4
-    assert [document["_id"] for document in tried.things.find({}, {"_id": 1}).sort("_id")] == [
+    assert [document["_id"] for document in scenario.things.find({}, {"_id": 1}).sort("_id")] == [
         *(number for number, _ in START),
         *range(10, 10 + done),
     ]
-    tried.things.drop()
+    scenario.things.drop()

@@ -19,7 +19,7 @@ from waiting import until
 
 Client = MongoClient[dict[str, Any]]
 
-PATIENCE = 120.0
+TIMEOUT = 120.0
 MAX_TIME_EXPIRED, SCRIPT_FAILURE, INTERRUPTED = 50, 139, 11601
 
 # Runs a statement with less and less free heap, which reaches the engine's allocation failure paths.
@@ -56,7 +56,7 @@ def own() -> Iterator[Quired]:
 
 @pytest.fixture
 def client(own: Quired) -> Iterator[Client]:
-    with own.client(retryReads=False, socketTimeoutMS=PATIENCE * 1000) as client:
+    with own.client(retryReads=False, socketTimeoutMS=TIMEOUT * 1000) as client:
         yield client
 
 
@@ -90,7 +90,7 @@ def busy_workers(server: Quired, count: int) -> list[int]:
         filters = status(server.pid)["Seccomp_filters"]
         return [pid for pid in workers(server) if status(pid).get("Seccomp_filters", filters) != filters]
 
-    until(lambda: len(confined()) == count, f"{count} busy workers", timeout=PATIENCE)
+    until(lambda: len(confined()) == count, f"{count} busy workers", timeout=TIMEOUT)
     return confined()
 
 
@@ -178,21 +178,21 @@ def test_worker_is_sandboxed_and_exits_with_server(own: Quired, client: Client) 
             pids = workers(own)
         finally:
             own.kill()
-    until(lambda: all(status(pid).get("State", "Z")[0] == "Z" for pid in pids), "no workers", timeout=PATIENCE)
+    until(lambda: all(status(pid).get("State", "Z")[0] == "Z" for pid in pids), "the workers to exit", timeout=TIMEOUT)
 
 
 def test_killed_workers_are_replaced(own: Quired, client: Client) -> None:
     with ThreadPoolExecutor(1) as pool:
         sleeping = pool.submit(evaluate, client, "function() { sleep(1e6) }")
         busy_workers(own, 1)
-        until(lambda: len(workers(own)) == 2, "an unused worker", timeout=PATIENCE)
+        until(lambda: len(workers(own)) == 2, "an idle worker", timeout=TIMEOUT)
         for pid in workers(own):
             os.kill(pid, signal.SIGKILL)
         assert getattr(sleeping.exception(), "code", None) == SCRIPT_FAILURE
     # Run more operations than the worker limit.
     for n in range(100):
         assert evaluate(client, f"() => {n}") == n
-    until(lambda: len(workers(own)) == 1, "only the unused worker", timeout=PATIENCE)
+    until(lambda: len(workers(own)) == 1, "only the idle worker to remain", timeout=TIMEOUT)
 
 
 def test_workers_start_after_executable_is_replaced(tmp_path: Path) -> None:

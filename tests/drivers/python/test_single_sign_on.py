@@ -11,7 +11,7 @@ from identity_provider import IdentityProvider
 from quired import Quired
 from waiting import until
 
-pytestmark = pytest.mark.skipif(shutil.which("openssl") is None, reason="there is no openssl")
+pytestmark = pytest.mark.skipif(shutil.which("openssl") is None, reason="openssl is not installed")
 
 
 @pytest.fixture
@@ -22,9 +22,9 @@ def provider(tmp_path: Path) -> Iterator[IdentityProvider]:
 
 
 @pytest.fixture
-def believing(provider: IdentityProvider) -> Iterator[Quired]:
+def oidc_server(provider: IdentityProvider) -> Iterator[Quired]:
     """A server on which the provider's `developers` group can write to `shop`."""
-    with Quired(*provider.flags(), is_guarded=False) as server:
+    with Quired(*provider.flags(), is_secured=False) as server:
         with server.client() as first:
             first.admin.command("createUser", "root", pwd="secret", roles=["root"])
         with server.client(username="root", password="secret") as root:
@@ -34,29 +34,29 @@ def believing(provider: IdentityProvider) -> Iterator[Quired]:
 
 
 @pytest.mark.parametrize("kind", ["OIDC_CALLBACK", "OIDC_HUMAN_CALLBACK"])
-def test_token_authenticates(provider: IdentityProvider, believing: Quired, kind: str) -> None:
+def test_token_authenticates(provider: IdentityProvider, oidc_server: Quired, kind: str) -> None:
     login = {"authMechanism": "MONGODB-OIDC", "authMechanismProperties": {kind: provider}}
-    with believing.client(**login) as client:
+    with oidc_server.client(**login) as client:
         client.shop.things.insert_one({"_id": 1})
         info = client.admin.command("connectionStatus")["authInfo"]
         assert info["authenticatedUsers"] == [{"user": "id/ada", "db": "$external"}]
-    (asked,) = provider.asked
+    (request,) = provider.token_requests
     if kind == "OIDC_HUMAN_CALLBACK":
-        assert asked.idp_info is not None
-        assert (asked.idp_info.issuer, asked.idp_info.clientId) == (provider.issuer, "application")
+        assert request.idp_info is not None
+        assert (request.idp_info.issuer, request.idp_info.clientId) == (provider.issuer, "application")
 
 
 def test_driver_refreshes_expired_token(
-    provider: IdentityProvider, believing: Quired
+    provider: IdentityProvider, oidc_server: Quired
 ) -> None:
     provider.seconds = 2
     properties = {"OIDC_CALLBACK": provider}
     login = {"authMechanism": "MONGODB-OIDC", "authMechanismProperties": properties}
-    with believing.client(**login) as client:
+    with oidc_server.client(**login) as client:
 
         def is_renewed() -> bool:
             # Every query succeeds, because reauthentication is transparent.
             assert client.shop.things.find_one({}) is None
-            return len(provider.asked) > 1
+            return len(provider.token_requests) > 1
 
-        until(is_renewed, "another token")
+        until(is_renewed, "a token refresh")

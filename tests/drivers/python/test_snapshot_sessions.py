@@ -64,4 +64,4 @@ def test_history_retains_only_read_versions() -> None:
             return sum(path.stat().st_size for path in files if path.suffix == ".sst")
 
         # All versions together take 400 MB.
-        until(lambda: 0 < table_bytes() < 100 << 20, "a small store", timeout=30.0)
+        until(lambda: 0 < table_bytes() < 100 << 20, "the data files to shrink", timeout=30.0)

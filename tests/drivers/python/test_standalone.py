@@ -6,11 +6,11 @@ from collections.abc import Iterator
 from typing import Any
 
 import pytest
+from assertions import rejected
 from bson import Binary, Int64
 from pymongo import MongoClient, WriteConcern
 from pymongo.collection import Collection
 from quired import Quired
-from refusals import refused
 
 Document = dict[str, Any]
 Things = Collection[Document]
@@ -36,7 +36,7 @@ def test_standalone_reports_no_replica_set(standalone: MongoClient[Document]) ->
     assert "setName" not in hello and "$clusterTime" not in hello
     assert standalone.topology_description.topology_type_name == "Single"
     assert "repl" not in standalone.admin.command("serverStatus")
-    with refused(76, "not running with --replSet"):
+    with rejected(76, "not running with --replSet"):
         standalone.admin.command("replSetGetStatus")
 
 
@@ -50,7 +50,7 @@ def test_retryable_writes_need_no_replica_set(things: Things) -> None:
 def test_transaction_is_rejected(things: Things) -> None:
     with (
         things.database.client.start_session() as session,
-        refused(20, NUMBERS),
+        rejected(20, NUMBERS),
         session.start_transaction(),
     ):
         things.insert_one({}, session=session)
@@ -63,15 +63,15 @@ def test_transaction_number_is_rejected(things: Things) -> None:
         "lsid": {"id": Binary(b"0" * 16, 4)},
         "txnNumber": Int64(1),
     }
-    with refused(20, NUMBERS):
+    with rejected(20, NUMBERS):
         things.database.command(numbered)
 
 
 def test_change_stream_is_rejected(things: Things) -> None:
-    with refused(40573, "The $changeStream stage is only supported on replica sets"):
+    with rejected(40573, "The $changeStream stage is only supported on replica sets"):
         things.watch()
 
 
 def test_write_concern_above_one_is_rejected(things: Things) -> None:
-    with refused(2, "cannot use 'w' > 1 when a host is not replicated"):
+    with rejected(2, "cannot use 'w' > 1 when a host is not replicated"):
         things.with_options(write_concern=WriteConcern(w=2)).insert_one({"_id": 1})

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 from typing import Any
 
 import pytest
-from observing import Commands
+from listeners import Commands
 from pymongo import DeleteMany, DeleteOne, InsertOne, ReplaceOne, UpdateMany, UpdateOne
 from pymongo.collection import Collection
 from pymongo.write_concern import WriteConcern
@@ -23,11 +23,11 @@ def unacknowledged(things: Things) -> Things:
 
 
 NEVER: dict[str, Callable[[Things], object]] = {
-    "an insert that nobody acknowledges": lambda things: unacknowledged(things).insert_one({}),
-    "an update that nobody acknowledges": lambda things: unacknowledged(things).update_one(
+    "an unacknowledged insert": lambda things: unacknowledged(things).insert_one({}),
+    "an unacknowledged update": lambda things: unacknowledged(things).update_one(
         {}, {"$set": {"x": 1}}
     ),
-    "a delete that nobody acknowledges": lambda things: unacknowledged(things).delete_one({}),
+    "an unacknowledged delete": lambda things: unacknowledged(things).delete_one({}),
     "aggregate with $out": lambda things: things.aggregate([{"$out": "others"}]),
     "aggregate with $merge": lambda things: things.aggregate([{"$merge": "others"}]),
     "updateMany": lambda things: things.update_many({}, {"$set": {"x": 1}}),
@@ -73,7 +73,7 @@ def test_non_retryable_write_has_no_txn_number(
     things: Things, commands: Commands, name: str
 ) -> None:
     NEVER[name](things)
-    assert commands.sent, "nothing was sent"
+    assert commands.sent, "no command was sent"
     assert set(commands.transaction_numbers()) == {None}
 
 

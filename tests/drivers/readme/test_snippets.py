@@ -46,7 +46,7 @@ def server() -> Iterator[Quired]:
 
 
 @pytest.fixture
-def place(tmp_path: Path) -> Iterator[Path]:
+def workdir(tmp_path: Path) -> Iterator[Path]:
     """A working directory for a snippet. Stops any servers that the snippet leaves running."""
     (tmp_path / "bin").mkdir()
     (tmp_path / "bin" / "quired").symlink_to(os.environ["QUIRE_BIN"])
@@ -74,17 +74,17 @@ def adapted(snippet: str, server: Quired) -> str:
     return PORTS.sub(lambda port: str(ports[port[0]]), snippet)
 
 
-def run(place: Path, command: list[str | Path], typed: str) -> str:
-    path = os.pathsep.join([str(place / "bin"), os.environ["PATH"]])
+def run(workdir: Path, command: list[str | Path], typed: str) -> str:
+    path = os.pathsep.join([str(workdir / "bin"), os.environ["PATH"]])
     # Isolate mongosh's home directory and disable telemetry.
     environment = os.environ | {
         "PATH": path,
-        "HOME": str(place),
+        "HOME": str(workdir),
         "MONGOSH_FORCE_DISABLE_TELEMETRY_FOR_TESTING": "1",
     }
     done = subprocess.run(
         command,
-        cwd=place,
+        cwd=workdir,
         env=environment,
         input=typed,
         text=True,
@@ -100,10 +100,10 @@ def run(place: Path, command: list[str | Path], typed: str) -> str:
     ("language", "snippet"),
     [named(*each) for each in SNIPPETS if not is_build(each[1])],
 )
-def test_snippet_runs(language: str, snippet: str, server: Quired, place: Path) -> None:
+def test_snippet_runs(language: str, snippet: str, server: Quired, workdir: Path) -> None:
     snippet = adapted(snippet, server)
     if is_for_shell(language, snippet):
-        output = run(place, ["mongosh", "--quiet", server.uri], f"{snippet}exit\n")
+        output = run(workdir, ["mongosh", "--quiet", server.uri], f"{snippet}exit\n")
         assert re.search(r"\bok: 1\b", output), output
         return
     command, name = {
@@ -111,8 +111,8 @@ def test_snippet_runs(language: str, snippet: str, server: Quired, place: Path) 
         "python": (sys.executable, "snippet.py"),
         "js": ("node", "snippet.mjs"),
     }[language]
-    (place / name).write_text(snippet)
-    output = run(place, [command, name], TYPED)
+    (workdir / name).write_text(snippet)
+    output = run(workdir, [command, name], TYPED)
     assert WRITTEN.search(output), output
 
 

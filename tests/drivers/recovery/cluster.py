@@ -21,7 +21,7 @@ NAME = "rs0"
 KEY = "c2VjcmV0IG9mIHRoZSBzZXQ="
 ROOT = {"username": "root", "password": "secret"}
 SYSTEM = {"username": "__system", "password": KEY, "authSource": "local"}
-PATIENCE = 120.0
+TIMEOUT = 120.0
 
 # Enough that a new member receives the log in many batches.
 LONG_LOG_MEGABYTES = 60
@@ -36,11 +36,11 @@ def eventually(condition: Callable[[], object], what: str) -> None:
         except PyMongoError:
             return False
 
-    until(holds, what, PATIENCE)
+    until(holds, what, TIMEOUT)
 
 
 def quire(*flags: str, directory: str | None = None) -> Quired:
-    return Quired(*flags, directory=directory, is_guarded=False)
+    return Quired(*flags, directory=directory, is_secured=False)
 
 
 class Cluster:
@@ -62,7 +62,7 @@ class Cluster:
             "--replSet", NAME, "--keyFile", str(self.key_file), *flags, directory=directory
         )
         self._servers.append(server)
-        return server.start(timeout=PATIENCE)
+        return server.start(timeout=TIMEOUT)
 
     def initiate(self, members: list[Quired]) -> Cluster:
         self.members = members
@@ -166,7 +166,7 @@ class Cluster:
         for member in self.members:
             own = self.direct(member).shop
             eventually(
-                lambda own=own: own.marks.count_documents({}) == count, "the write is applied"
+                lambda own=own: own.marks.count_documents({}) == count, "the write to be applied"
             )
             assert own.bulk.count_documents({}) == LONG_LOG_MEGABYTES * 10
         assert (
@@ -191,7 +191,7 @@ class Cluster:
             try:
                 yield
                 so_far = len(acknowledged)
-                until(lambda: len(acknowledged) > so_far, "the application writes", PATIENCE)
+                until(lambda: len(acknowledged) > so_far, "an acknowledged application write", TIMEOUT)
             finally:
                 done.set()
                 writer.join()

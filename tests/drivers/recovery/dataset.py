@@ -10,7 +10,7 @@ from typing import Any
 
 import bson
 from bson import Binary, Code, Decimal128, Int64, MaxKey, MinKey, ObjectId, Timestamp
-from cluster import PATIENCE, Client
+from cluster import TIMEOUT, Client
 from pymongo import IndexModel
 from waiting import until
 
@@ -194,7 +194,7 @@ class Writer:
         until(
             lambda: self.rounds >= target or not self._thread.is_alive(),
             "a round of writes",
-            PATIENCE,
+            TIMEOUT,
         )
 
     def stop(self) -> None:

@@ -214,7 +214,7 @@ def test_expired_and_very_large_measurements(servers: Servers, tmp_path: Path) -
 
     def expire() -> None:
         late.command("collMod", "series", expireAfterSeconds=1)
-        eventually(lambda: late.series.count_documents({}) == 1, "the measurement expires")
+        eventually(lambda: late.series.count_documents({}) == 1, "the measurement to expire")
         late.command("collMod", "series", expireAfterSeconds="off")
 
     transfer.dump_with_oplog(f"--out={tmp_path}", during=lambda _: None, at_end=expire)

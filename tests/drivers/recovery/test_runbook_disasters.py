@@ -120,6 +120,6 @@ def test_survivor_is_forced_and_the_set_is_rebuilt(cluster: Cluster) -> None:
     for member in cluster.members:
         if member is not survivor:
             member.destroy()
-    eventually(lambda: "primary" not in cluster.hello(survivor), "no primary")
+    eventually(lambda: "primary" not in cluster.hello(survivor), "the member to report no primary")
     assert {"t", "ts"} <= set(cluster.hello(survivor)["lastWrite"]["opTime"])
     rebuild_from(cluster, survivor, member_id=None)

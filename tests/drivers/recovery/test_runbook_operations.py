@@ -145,7 +145,7 @@ def move(cluster: Cluster, member: Quired) -> None:
         ]
     )
     eventually(
-        lambda: cluster.direct(member).admin.command("replSetStepUp"), "the moved member is elected"
+        lambda: cluster.direct(member).admin.command("replSetStepUp"), "the moved member to be elected"
     )
 
 
@@ -219,7 +219,7 @@ def test_full_primary_steps_down_and_catches_up(cluster: Cluster, tmp_path: Path
         small = cluster.server(directory=str(tmp_path / "db"))
         replace(cluster, cluster.secondaries()[0], small)
         eventually(
-            lambda: cluster.direct(small).admin.command("replSetStepUp"), "the member is elected"
+            lambda: cluster.direct(small).admin.command("replSetStepUp"), "the member to be elected"
         )
         cluster.wait_until_healthy()
         with (tmp_path / "ballast").open("wb") as ballast:
@@ -310,7 +310,7 @@ def test_audit_log_is_filtered_and_rotated(cluster: Cluster, tmp_path: Path) -> 
         kinds,
     )
     eventually(
-        lambda: cluster.direct(member).admin.command("replSetStepUp"), "the member is elected"
+        lambda: cluster.direct(member).admin.command("replSetStepUp"), "the member to be elected"
     )
     cluster.wait_until_healthy()
     shop = cluster.direct(member).shop

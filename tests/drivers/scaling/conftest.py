@@ -10,7 +10,7 @@ import pytest
 
 sys.path.insert(0, str(Path(__file__).parent.parent / "python"))
 
-from observed import ObservedServer  # noqa: E402
+from monitored_server import ObservedServer  # noqa: E402
 
 
 @pytest.fixture(scope="module")

@@ -7,7 +7,7 @@ import string
 from collections.abc import Callable
 
 import pytest
-from observed import MIB, Document, ObservedServer, exchange
+from monitored_server import MIB, Document, ObservedServer, exchange
 
 
 def short_fields(n: int) -> Document:

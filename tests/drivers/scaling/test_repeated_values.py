@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import pytest
-from observed import MIB, Document, ObservedServer
+from monitored_server import MIB, Document, ObservedServer
 from pymongo.errors import OperationFailure
 from requests_table import TOO_LARGE, Case, fields, find, index, numbers, update
 

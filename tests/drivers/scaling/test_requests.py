@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import bson
 import pytest
-from observed import IS_LONG, MIB, Cost, Document, ObservedServer
+from monitored_server import IS_LONG, MIB, Cost, Document, ObservedServer
 from requests_table import EXPLOSIVE, INTERRUPTIBLE, LINEAR, Case
 
 GROWTH = 8

@@ -5,7 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 
 import pytest
-from observed import MIB, Document, ObservedServer
+from monitored_server import MIB, Document, ObservedServer
 from pymongo.command_cursor import CommandCursor
 from pymongo.errors import OperationFailure
 
@@ -27,9 +27,9 @@ def test_spill_files_are_limited_and_released() -> None:
         server.db.c.insert_one({"a": "x" * 100_000})
         first, second = sorted_cursor(server), sorted_cursor(server)
         assert disk_bytes(server) > 200 * MIB
-        with pytest.raises(OperationFailure) as refused:
+        with pytest.raises(OperationFailure) as rejection:
             sorted_cursor(server)
-        assert refused.value.code == OUT_OF_DISK_SPACE
+        assert rejection.value.code == OUT_OF_DISK_SPACE
         assert disk_bytes(server) < 256 * MIB
 
         assert [next(first)["n"] for _ in range(1100)] == list(range(1199, 99, -1))

@@ -1,4 +1,4 @@
-"""A replica set with authentication, secrets in every kind of place, and users who may read none of them."""
+"""A replica set with authentication, secrets planted throughout, and users who may read none of them."""
 
 from __future__ import annotations
 
@@ -81,8 +81,8 @@ PROTECTED = [
 ]
 
 
-def secret(place: str) -> str:
-    return f"{MARKER}_{place}"
+def secret(location: str) -> str:
+    return f"{MARKER}_{location}"
 
 
 class Deployment:
@@ -93,7 +93,7 @@ class Deployment:
         flags = ["--replSet", "rs0", "--keyFile", str(key), "--slowms", "0"]
         for parameter in ("internalQueryStatsRateLimit=-1", "transactionLifetimeLimitSeconds=3600"):
             flags += ["--setParameter", parameter]
-        self.primary, self.secondary = (Quired(*flags, is_guarded=False) for _ in range(2))
+        self.primary, self.secondary = (Quired(*flags, is_secured=False) for _ in range(2))
         self.members = [self.primary, self.secondary]
         self._clients: dict[tuple[str, int], MongoClient[Document]] = {}
         self._kept: list[Any] = []
@@ -185,8 +185,8 @@ class Deployment:
     def _plant_data(self) -> None:
         app, vault = self.root.app, self.root.vault
 
-        def rows(place: str) -> list[Document]:
-            return [{"_id": n, "n": n, "name": f"name {n}", "value": secret(place)} for n in range(3)]
+        def rows(location: str) -> list[Document]:
+            return [{"_id": n, "n": n, "name": f"name {n}", "value": secret(location)} for n in range(3)]
 
         app.create_collection("secret", changeStreamPreAndPostImages={"enabled": True})
         app.secret.insert_many([*rows("collection"), {"_id": 9, "value": secret("preimage")}])

@@ -23,7 +23,7 @@ class Server(Quired):
     def __init__(self) -> None:
         with socket.create_server(("127.0.0.1", 0)) as unused:
             self.http_port = unused.getsockname()[1]
-        super().__init__("--auth", "--httpPort", str(self.http_port), is_guarded=False)
+        super().__init__("--auth", "--httpPort", str(self.http_port), is_secured=False)
 
     def get(self, path: str, **headers: str) -> int:
         request = urllib.request.Request(f"http://127.0.0.1:{self.http_port}{path}", headers=headers)
@@ -74,7 +74,7 @@ def test_the_right_password_is_accepted_among_wrong_ones(server: Server) -> None
             stack.enter_context(send_wrong_proof(server))
         assert server.get("/metrics", Authorization=basic("right")) == 200
         client.admin.command("listDatabases")
-        until(lambda: server.failed_logins() == 200, "only the wrong passwords are rejected", timeout=30.0)
+        until(lambda: server.failed_logins() == 200, "only wrong passwords to be rejected", timeout=30.0)
 
 
 def test_repeated_failures_are_answered_late(server: Server) -> None:

@@ -34,8 +34,8 @@ def through(stage: str, name: str, *stages: Document) -> Document:
 
 @pytest.mark.parametrize("stage", ["$lookup", "$unionWith"])
 def test_a_source_stage_does_not_open_the_documents(deployment: Deployment, stage: str) -> None:
-    places = [("local", "oplog.rs"), ("app", "hidden_view"), ("app", "system.buckets.series"), ("app", "system.views")]
-    for database, name in places:
+    namespaces = [("local", "oplog.rs"), ("app", "hidden_view"), ("app", "system.buckets.series"), ("app", "system.views")]
+    for database, name in namespaces:
         command = aggregate(1, ONE, through(stage, name, {"$listSessions": {}}))
         assert run(deployment.client("nobody")[database], command).get("code") == INVALID_NAMESPACE, name
         for source in ("$collStats", "$indexStats", "$planCacheStats"):

@@ -44,7 +44,7 @@ def test_an_administrator_finds_every_secret(deployment: Deployment) -> None:
     changes = root.app.secret.watch(start_at_operation_time=deployment.started_at, full_document_before_change="whenAvailable")
     with changes:
         deletion = next(change for change in changes if change["operationType"] == "delete")
-    for place, documents in {
+    for location, documents in {
         "collection": root.app.hidden_view.find(),
         "view_source": root.app.hidden_from_role.find(),
         "series": root.app["system.buckets.series"].find(),
@@ -57,7 +57,7 @@ def test_an_administrator_finds_every_secret(deployment: Deployment) -> None:
         "cursor": deployment_wide([{"$currentOp": {"allUsers": True, "idleCursors": True}}]),
         "query_shape": deployment_wide([{"$queryStats": {}}]),
     }.items():
-        assert secret(place) in deployment.secrets_in(list(documents))
+        assert secret(location) in deployment.secrets_in(list(documents))
     assert deployment.secrets_in(root.admin["system.users"].find_one({"user": "root"})), "credentials"
 
 

@@ -5,22 +5,22 @@
 const assert = require('node:assert/strict');
 const { test } = require('node:test');
 const { ReplicaSet } = require('../node/replica_set.js');
-const { Station, check, settle, speakThrough, until } = require('./stations.js');
+const { Peer, check, barrier, emitDuring, until } = require('./peers.js');
 
 /** Runs three Socket.IO servers on a replica set of `size` members. */
-async function withStations(size, run) {
+async function withPeers(size, run) {
   const members = new ReplicaSet({ size });
-  const stations = [];
+  const peers = [];
   try {
     await members.start();
-    for (const name of ['Ada', 'Bob', 'Cleo']) stations.push(new Station(name, members.client()));
-    const database = stations[0].client.db('socketio');
+    for (const name of ['Ada', 'Bob', 'Cleo']) peers.push(new Peer(name, members.client()));
+    const database = peers[0].client.db('socketio');
     await database.createCollection('events', { capped: true, size: 64 << 20 });
-    await Promise.all(stations.map(station => station.open()));
-    await settle(stations, 'ready');
-    await run(stations, members);
+    await Promise.all(peers.map(peer => peer.open()));
+    await barrier(peers, 'ready');
+    await run(peers, members);
   } finally {
-    await Promise.all(stations.map(station => station.close()));
+    await Promise.all(peers.map(peer => peer.close()));
     await members.destroy();
   }
 }
@@ -31,28 +31,28 @@ async function stepDown(client) {
 
 // Step-downs only: after a crash the driver may abandon a write and the adapter may follow two
 // streams, regardless of the server. `make chaos` tests change streams across crashes.
-test('every server hears each event once and in order, over step-downs', () =>
-  withStations(3, async (stations, members) => {
-    for (const word of ['after the first', 'after the second']) {
-      await speakThrough(stations, async () => {
-        await stepDown(stations[0].client);
-        await members.whole();
+test('every server receives each event once and in order across step-downs', () =>
+  withPeers(3, async (peers, members) => {
+    for (const label of ['after the first', 'after the second']) {
+      await emitDuring(peers, async () => {
+        await stepDown(peers[0].client);
+        await members.waitUntilHealthy();
       });
-      await check(stations, word);
+      await check(peers, label);
     }
   }));
 
-test('a client that was away is told what it missed', () =>
-  withStations(1, async ([first, second]) => {
+test('a reconnecting client receives the events that it missed', () =>
+  withPeers(1, async ([first, second]) => {
     const { listener, events } = first;
     listener.io.reconnection(false);
     listener.io.engine.close();
     const session = { uid: first.name, 'data.pid': { $exists: true } };
-    await until(() => events.findOne(session), 'the server notices that the client is gone');
-    for (let n = 0; n < 5; n += 1) await second.speak();
-    assert.deepEqual(first.heard, []);
+    await until(() => events.findOne(session), 'the server to notice the disconnect');
+    for (let n = 0; n < 5; n += 1) await second.emitNext();
+    assert.deepEqual(first.received, []);
     listener.connect();
-    await until(() => first.heard.length >= 5, 'what was missed');
+    await until(() => first.received.length >= 5, 'the missed events');
     assert.equal(listener.recovered, true);
-    assert.deepEqual(first.heard, second.told);
+    assert.deepEqual(first.received, second.sent);
   }));

@@ -2,7 +2,7 @@
 'use strict';
 
 const { Entities } = require('./entities.js');
-const { Lacking } = require('./lacking.js');
+const { Unsupported } = require('./unsupported.js');
 const { matchError } = require('./matching/errors.js');
 const { matchEvents } = require('./matching/events.js');
 const { matchMessages } = require('./matching/logs.js');
@@ -27,7 +27,7 @@ class Context {
       result = await execute(operation, this);
     } catch (error) {
       if (operation.object === 'testRunner') throw error;
-      if ([Mismatch, Malformed, Lacking].some(kind => error instanceof kind)) throw error;
+      if ([Mismatch, Malformed, Unsupported].some(kind => error instanceof kind)) throw error;
       if (!operation.ignoreResultAndError) this.#checkError(operation, error);
       if (throwOn) throw error;
       return;
@@ -83,7 +83,7 @@ async function steps(file, test, context) {
 async function within(timeoutMs, work) {
   let timer;
   const late = new Promise((_, reject) => {
-    timer = setTimeout(() => reject(new Error(`did not end within ${timeoutMs} ms`)), timeoutMs);
+    timer = setTimeout(() => reject(new Error(`timed out after ${timeoutMs} ms`)), timeoutMs);
   });
   try {
     return await Promise.race([work, late]);

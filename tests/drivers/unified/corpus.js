@@ -13,7 +13,7 @@ const NEWEST = [1, 26];
 function requireKnownVersion({ schemaVersion }) {
   const [major, minor] = schemaVersion.split('.').map(Number);
   if (major !== NEWEST[0] || minor > NEWEST[1]) {
-    throw new Error(`version ${schemaVersion} of the format is unknown here`);
+    throw new Error(`unsupported schema version ${schemaVersion}`);
   }
 }
 

@@ -3,7 +3,7 @@
 'use strict';
 
 const { GridFSBucket } = require('mongodb');
-const { ENCRYPTION, Lacking } = require('./lacking.js');
+const { ENCRYPTION, Unsupported } = require('./unsupported.js');
 const { ObservedClient } = require('./observed_client.js');
 const { driverOptions } = require('./operations/options.js');
 const { TestThread } = require('./thread.js');
@@ -11,7 +11,7 @@ const { TestThread } = require('./thread.js');
 /** Entity kind -> factory. */
 const MAKERS = {
   async client(description, { deployment }) {
-    if (description.autoEncryptOpts) throw new Lacking(ENCRYPTION);
+    if (description.autoEncryptOpts) throw new Unsupported(ENCRYPTION);
     const observed = new ObservedClient(deployment.uri, description);
     try {
       await observed.client.connect();
@@ -48,7 +48,7 @@ const MAKERS = {
     return new TestThread();
   },
   clientEncryption() {
-    throw new Lacking(ENCRYPTION);
+    throw new Unsupported(ENCRYPTION);
   },
 };
 
@@ -65,7 +65,7 @@ class Entities {
   async create(descriptions) {
     for (const description of descriptions) {
       const [[kind, details]] = Object.entries(description);
-      if (!(kind in MAKERS)) throw new Error(`no such kind of entity: ${kind}`);
+      if (!(kind in MAKERS)) throw new Error(`unknown entity type: ${kind}`);
       const made = await MAKERS[kind](details, this);
       this.keep(details.id, made);
       // Save the id now, because an ended session no longer has one.
@@ -74,12 +74,12 @@ class Entities {
   }
 
   keep(name, value) {
-    if (this.#byName.has(name)) throw new Error(`there is an entity ${name} already`);
+    if (this.#byName.has(name)) throw new Error(`entity ${name} already exists`);
     this.#byName.set(name, value);
   }
 
   get(name) {
-    if (!this.#byName.has(name)) throw new Error(`there is no entity ${name}`);
+    if (!this.#byName.has(name)) throw new Error(`unknown entity: ${name}`);
     return this.#byName.get(name);
   }
 

@@ -122,7 +122,7 @@ class ObservedClient {
       try {
         await once(this.arrived, 'event', { signal });
       } catch {
-        throw new Error(`not within ${timeoutMs} ms: ${what}`);
+        throw new Error(`timed out after ${timeoutMs} ms waiting for ${what}`);
       }
     }
   }

@@ -21,14 +21,14 @@ class Report {
   }
 
   /** Returns unexpected failures, and known failures that did not fail. */
-  surprises() {
+  unexpectedResults() {
     return this.results.filter(
       ({ status, known }) => (status === 'failed') !== (known !== undefined),
     );
   }
 
   /** Returns the known failures that passed. */
-  unfailed() {
+  unexpectedPasses() {
     return this.results.filter(({ status, known }) => status === 'passed' && known !== undefined);
   }
 
@@ -91,13 +91,13 @@ class Report {
     const lines = [...this.#table(), ''];
     const skips = this.#reasons('skipped', ({ class: cause, reason }) => `${cause}: ${reason}`);
     if (skips.length > 0) lines.push('skipped:', ...skips, '');
-    const known = this.#reasons('failed', result => result.known ?? 'NOT KNOWN');
+    const known = this.#reasons('failed', result => result.known ?? 'UNEXPECTED');
     if (known.length > 0) lines.push('failed:', ...known, '');
-    for (const { file, description, status, known: reason, reason: why } of this.surprises()) {
+    for (const { file, description, status, known: reason, reason: why } of this.unexpectedResults()) {
       lines.push(
         status === 'failed'
           ? `FAILED ${file}: ${description}\n    ${why}`
-          : `NOT FAILED (${status}), though known to: ${file}: ${description}\n    ${reason}`,
+          : `EXPECTED TO FAIL but ${status}: ${file}: ${description}\n    ${reason}`,
       );
     }
     return lines;

@@ -56,7 +56,7 @@ const SEVERITY = [CLASS.gap, CLASS.driver, CLASS.requirement];
 function lackOf(alternative, deployment) {
   const lacks = Object.entries(alternative)
     .map(([name, wanted]) => {
-      if (!(name in CHECKS)) throw new Error(`a requirement unknown here: ${name}`);
+      if (!(name in CHECKS)) throw new Error(`unknown requirement: ${name}`);
       return CHECKS[name](wanted, deployment);
     })
     .filter(Boolean);

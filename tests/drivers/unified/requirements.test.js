@@ -13,9 +13,9 @@ const deployment = {
 
 const met = [
   ['nothing', undefined],
-  ['an older server or this', [{ minServerVersion: '8.0.4' }]],
+  ['a minimum version that is met', [{ minServerVersion: '8.0.4' }]],
   ['a version with fewer parts', [{ minServerVersion: '8.0' }]],
-  ['a bound above', [{ maxServerVersion: '8.0.99' }]],
+  ['a maximum version that is met', [{ maxServerVersion: '8.0.99' }]],
   ['one of several topologies', [{ topologies: ['single', 'replicaset'] }]],
   ['no serverless', [{ serverless: 'forbid' }]],
   ['no encryption', [{ csfle: false }]],
@@ -27,12 +27,12 @@ const met = [
 const unmet = [
   ['a newer server', [{ minServerVersion: '8.1.0' }], CLASS.requirement],
   ['an older server', [{ maxServerVersion: '4.2.99' }], CLASS.requirement],
-  ['a version counted by numbers', [{ minServerVersion: '10.0' }], CLASS.requirement],
+  ['a version that must be compared numerically', [{ minServerVersion: '10.0' }], CLASS.requirement],
   ['another topology', [{ topologies: ['sharded'] }], CLASS.requirement],
   ['encryption', [{ csfle: true }], CLASS.driver],
   ['access control', [{ auth: true }], CLASS.gap],
   ['another value', [{ serverParameters: { requireApiVersion: true } }], CLASS.requirement],
-  ['a parameter that there is not', [{ serverParameters: { other: true } }], CLASS.gap],
+  ['an unknown parameter', [{ serverParameters: { other: true } }], CLASS.gap],
   [
     'a topology beside access control',
     [{ auth: true, topologies: ['sharded'] }],
@@ -57,6 +57,6 @@ for (const [what, alternatives, cause] of unmet) {
   });
 }
 
-test('a requirement that the format does not have is an error', () => {
-  assert.throws(() => unmetRequirement([{ weather: 'fine' }], deployment), /unknown here/);
+test('an unknown requirement is an error', () => {
+  assert.throws(() => unmetRequirement([{ weather: 'fine' }], deployment), /unknown requirement: weather/);
 });

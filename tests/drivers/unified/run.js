@@ -12,16 +12,16 @@ const { Report } = require('./report.js');
 const { Suite } = require('./suite.js');
 
 const USAGE = `usage: run.js [options]
-  --files DIRECTORY  PyMongo's test/ (QUIRE_UNIFIED_FILES unless given)
-  --uri URI          servers to test; three members of QUIRE_BIN unless given
-  --only AREAS       some areas, with commas between them, of
+  --files DIRECTORY  PyMongo's test/ (default: QUIRE_UNIFIED_FILES)
+  --uri URI          servers to test (default: a new three-member replica set of QUIRE_BIN)
+  --only AREAS       comma-separated areas to run, from
                      ${Object.keys(AREAS).join(' ')}
-                     (all but csot unless given)
-  --match REGEXP     only cases whose "file: description" it finds
-  --json FILE        writes every result there
-  --known FILE       another list of known failures than known.json; "none" for none
-  --prune            takes cases that did not fail off that list
-  --verbose          a line for every case
+                     (default: all except csot)
+  --match REGEXP     run only cases whose "file: description" matches
+  --json FILE        write all results to FILE
+  --known FILE       list of known failures (default: known.json), or "none"
+  --prune            remove passing cases from the list of known failures
+  --verbose          print a line for every case
 `;
 
 function settings() {
@@ -73,8 +73,8 @@ async function main() {
     const report = await test(options, options.uri ?? members.uri);
     console.log(report.lines().join('\n'));
     if (options.json) report.write(options.json);
-    if (options.prune) CaseList.prune(options.known, report.unfailed());
-    return report.surprises().length === 0 && report.results.length > 0 ? 0 : 1;
+    if (options.prune) CaseList.prune(options.known, report.unexpectedPasses());
+    return report.unexpectedResults().length === 0 && report.results.length > 0 ? 0 : 1;
   } finally {
     if (members) await members.destroy();
   }

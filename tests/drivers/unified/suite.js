@@ -4,7 +4,7 @@
 const { MUST_FAIL } = require('./areas.js');
 const { runCase } = require('./case.js');
 const { filesOf, requireKnownVersion } = require('./corpus.js');
-const { Lacking } = require('./lacking.js');
+const { Unsupported } = require('./unsupported.js');
 const { CLASS, unmetRequirement } = require('./requirements.js');
 const { stretch } = require('./stretch.js');
 
@@ -14,10 +14,10 @@ const CASE_MS = 60_000;
 const STRETCH = 20;
 
 /** Inverts the outcome in areas whose cases must fail. */
-function turn(area, outcome) {
+function applyMustFail(area, outcome) {
   if (!MUST_FAIL.has(area)) return outcome;
   return outcome.status === 'passed'
-    ? { status: 'failed', reason: 'the runner let this pass, and must not' }
+    ? { status: 'failed', reason: 'the case passed but is required to fail' }
     : { status: 'passed' };
 }
 
@@ -25,13 +25,13 @@ class Suite {
   /**
    * @param {import('./deployment.js').Deployment} deployment
    * @param {import('./report.js').Report} report
-   * @param {import('./lists.js').CaseList} lacking cases that the driver cannot run
+   * @param {import('./lists.js').CaseList} unsupported cases that the driver cannot run
    * @param {{matching?: RegExp, verbose: boolean}} options
    */
-  constructor(deployment, report, lacking, { matching, verbose }) {
+  constructor(deployment, report, unsupported, { matching, verbose }) {
     this.deployment = deployment;
     this.report = report;
-    this.lacking = lacking;
+    this.unsupported = unsupported;
     this.matching = matching;
     this.verbose = verbose;
   }
@@ -42,29 +42,29 @@ class Suite {
         const { description } = test;
         if (this.matching && !this.matching.test(`${file.name}: ${description}`)) continue;
         const started = Date.now();
-        const outcome = this.#skip(file, test) ?? turn(area, await this.#judge(area, file, test));
+        const outcome = this.#skip(file, test) ?? applyMustFail(area, await this.#runWithRetry(area, file, test));
         const result = { area, file: file.name, description, ...outcome, ms: Date.now() - started };
         this.report.add(result);
-        if (this.verbose) this.#tell(result);
+        if (this.verbose) this.#print(result);
       }
     }
   }
 
   #skip(file, test) {
-    const reason = this.lacking.reasonFor(file.name, test.description);
+    const reason = this.unsupported.reasonFor(file.name, test.description);
     const unmet =
       unmetRequirement(file.runOnRequirements, this.deployment) ??
       unmetRequirement(test.runOnRequirements, this.deployment) ??
       (test.skipReason && {
         class: CLASS.requirement,
-        reason: `the file says: ${test.skipReason}`,
+        reason: `skipReason: ${test.skipReason}`,
       }) ??
       (reason && { class: CLASS.driver, reason });
     return unmet && { status: 'skipped', ...unmet };
   }
 
   /** Runs a case. A failed timeout (csot) case is rerun with stretched durations. */
-  async #judge(area, file, test) {
+  async #runWithRetry(area, file, test) {
     const outcome = await this.#run(file, test);
     if (area !== 'csot' || outcome.status !== 'failed') return outcome;
     console.log(`stretching ${file.name}: ${test.description}\n    ${outcome.reason}`);
@@ -77,14 +77,14 @@ class Suite {
       await runCase(file, test, this.deployment, CASE_MS);
       return { status: 'passed' };
     } catch (error) {
-      if (error instanceof Lacking) {
+      if (error instanceof Unsupported) {
         return { status: 'skipped', class: CLASS.driver, reason: error.message };
       }
       return { status: 'failed', reason: `${error.name}: ${error.message}` };
     }
   }
 
-  #tell({ file, description, status, reason, ms }) {
+  #print({ file, description, status, reason, ms }) {
     console.log(
       `${status.padEnd(8)}${String(ms).padStart(6)} ms  ${file}: ${description}` +
         (reason ? `\n                     ${reason}` : ''),

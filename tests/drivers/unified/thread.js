@@ -16,7 +16,7 @@ class TestThread {
     let timer;
     const late = new Promise((_, reject) => {
       timer = setTimeout(
-        () => reject(new Error(`a thread did not end within ${timeoutMs} ms`)),
+        () => reject(new Error(`a thread did not finish within ${timeoutMs} ms`)),
         timeoutMs,
       );
     });

@@ -51,7 +51,7 @@ const hasLabel = (error, label) =>
 const CHECKS = {
   isError() {},
   isClientError(expected, error) {
-    ensure(isFromServer(error) !== expected, expected ? 'of the client' : 'of the server', error);
+    ensure(isFromServer(error) !== expected, expected ? 'from the client' : 'from the server', error);
   },
   isTimeoutError(expected, error) {
     const timedOut = [originOf(error), error.cause].some(
@@ -65,7 +65,7 @@ const CHECKS = {
   },
   errorContains(expected, error) {
     const holds = error.message.toLowerCase().includes(expected.toLowerCase());
-    ensure(holds, `that says "${expected}"`, error);
+    ensure(holds, `containing "${expected}"`, error);
   },
   errorCode(expected, error) {
     ensure(codeOf(error) === expected, `with code ${expected} (not ${codeOf(error)})`, error);
@@ -105,7 +105,7 @@ const CHECKS = {
 function matchError(expected, error, context) {
   for (const [name, value] of Object.entries(expected)) {
     const check = CHECKS[name];
-    if (check === undefined) throw new Error(`expectError has a requirement unknown here: ${name}`);
+    if (check === undefined) throw new Error(`unsupported expectError field: ${name}`);
     check(value, error, context);
   }
 }

@@ -38,7 +38,7 @@ function matchEvent(expected, observed, context) {
   }
   for (const [field, value] of Object.entries(fields)) {
     const read = READERS[field];
-    if (read === undefined) throw new Error(`${name} has a field unknown here: ${field}`);
+    if (read === undefined) throw new Error(`unsupported field of ${name}: ${field}`);
     matchField(field, value, read(observed.event, value), context);
   }
 }

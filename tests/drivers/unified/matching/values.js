@@ -23,9 +23,9 @@ function shown(value) {
   return text.length > 300 ? `${text.slice(0, 300)}…` : text;
 }
 
-function refuse(path, expected, actual) {
-  const place = path.length === 0 ? '' : `${path.join('.')}: `;
-  throw new Mismatch(`${place}expected ${shown(expected)}, found ${shown(actual)}`);
+function throwMismatch(path, expected, actual) {
+  const location = path.length === 0 ? '' : `${path.join('.')}: `;
+  throw new Mismatch(`${location}expected ${shown(expected)}, found ${shown(actual)}`);
 }
 
 const isDocument = value =>
@@ -83,25 +83,25 @@ const OPERATORS = {
   $$type(operand, actual, _context, at) {
     const wanted = [operand].flat();
     const found = typeNamesOf(actual);
-    if (!wanted.some(name => found.includes(name))) refuse(at.path, { $$type: operand }, actual);
+    if (!wanted.some(name => found.includes(name))) throwMismatch(at.path, { $$type: operand }, actual);
   },
   $$matchesEntity(operand, actual, context, at) {
     check(context.entities.get(operand), actual, context, at);
   },
   $$matchesHexBytes(operand, actual, _context, at) {
     if (!ArrayBuffer.isView(actual) || hexOf(actual) !== operand.toLowerCase()) {
-      refuse(at.path, { $$matchesHexBytes: operand }, actual);
+      throwMismatch(at.path, { $$matchesHexBytes: operand }, actual);
     }
   },
   $$sessionLsid(operand, actual, context, at) {
     if (!sameScalar(context.entities.sessionId(operand).id, actual?.id)) {
-      refuse(at.path, { $$sessionLsid: operand }, actual);
+      throwMismatch(at.path, { $$sessionLsid: operand }, actual);
     }
   },
   $$lte(operand, actual, _context, at) {
     const number = numberOf(actual);
     if (number === undefined || !(number <= numberOf(operand))) {
-      refuse(at.path, { $$lte: operand }, actual);
+      throwMismatch(at.path, { $$lte: operand }, actual);
     }
   },
   $$matchAsDocument(operand, actual, context, at) {
@@ -109,7 +109,7 @@ const OPERATORS = {
     try {
       document = BSON.EJSON.parse(actual, { relaxed: true });
     } catch {
-      return refuse(at.path, { $$matchAsDocument: operand }, actual);
+      return throwMismatch(at.path, { $$matchAsDocument: operand }, actual);
     }
     return check(operand, document, context, { ...at, root: false });
   },
@@ -123,13 +123,13 @@ function operatorOf(expected) {
   const names = Object.keys(expected);
   if (names.length !== 1 || !names[0].startsWith('$$') || names[0] === '$$exists') return undefined;
   const operator = OPERATORS[names[0]];
-  if (operator === undefined) throw new Error(`no such operator of the format: ${names[0]}`);
+  if (operator === undefined) throw new Error(`no such operator: ${names[0]}`);
   return { operator, operand: expected[names[0]] };
 }
 
 function checkArray(expected, actual, context, at) {
   if (!Array.isArray(actual) || actual.length !== expected.length)
-    refuse(at.path, expected, actual);
+    throwMismatch(at.path, expected, actual);
   expected.forEach((element, index) =>
     check(element, actual[index], context, { ...at, path: [...at.path, index] }),
   );
@@ -138,26 +138,26 @@ function checkArray(expected, actual, context, at) {
 /** Checks a field's value, which may be absent. */
 function checkField(expected, actual, context, at) {
   if (isDocument(expected) && '$$exists' in expected) {
-    if ((actual !== undefined) !== expected.$$exists) refuse(at.path, expected, actual);
+    if ((actual !== undefined) !== expected.$$exists) throwMismatch(at.path, expected, actual);
   } else if (
     actual === undefined &&
     operatorOf(expected)?.operator !== OPERATORS.$$unsetOrMatches
   ) {
-    refuse(at.path, expected, actual);
+    throwMismatch(at.path, expected, actual);
   } else {
     check(expected, actual, context, at);
   }
 }
 
 function checkDocument(expected, actual, context, at) {
-  if (!isDocument(actual)) refuse(at.path, expected, actual);
+  if (!isDocument(actual)) throwMismatch(at.path, expected, actual);
   const found = fieldsOf(actual);
   for (const [name, value] of Object.entries(expected)) {
     checkField(value, found.get(name), context, { root: false, path: [...at.path, name] });
   }
   if (at.root) return;
   for (const name of found.keys()) {
-    if (!(name in expected)) refuse([...at.path, name], undefined, found.get(name));
+    if (!(name in expected)) throwMismatch([...at.path, name], undefined, found.get(name));
   }
 }
 
@@ -166,7 +166,7 @@ function check(expected, actual, context, at) {
   if (special) return special.operator(special.operand, actual, context, at);
   if (Array.isArray(expected)) return checkArray(expected, actual, context, at);
   if (isDocument(expected)) return checkDocument(expected, actual, context, at);
-  if (!sameScalar(expected, actual)) refuse(at.path, expected, actual);
+  if (!sameScalar(expected, actual)) throwMismatch(at.path, expected, actual);
   return undefined;
 }
 

@@ -10,7 +10,7 @@ const {
   GridFSBucket,
 } = require('mongodb');
 const { ObservedClient } = require('../observed_client.js');
-const { LACKING, Lacking } = require('../lacking.js');
+const { UNSUPPORTED_OPERATIONS, Unsupported } = require('../unsupported.js');
 const { requireArguments } = require('./required.js');
 const testRunner = require('./test_runner.js');
 
@@ -33,15 +33,15 @@ async function execute({ name, object, arguments: args = {} }, context) {
   }
   const target = context.entities.get(object);
   const family = FAMILIES.find(([kind]) => target instanceof kind);
-  if (family === undefined) throw new Error(`nothing can be done to ${object}, a ${typeof target}`);
+  if (family === undefined) throw new Error(`entity ${object} (${typeof target}) supports no operations`);
   const [kind, operations] = family;
   if (name in operations) {
     requireArguments(name, args);
     return operations[name](target, args, context);
   }
-  const lack = LACKING[`${kind.name}.${name}`];
+  const lack = UNSUPPORTED_OPERATIONS[`${kind.name}.${name}`];
   if (lack === undefined) throw new Error(`this runner has no operation ${kind.name}.${name}`);
-  throw new Lacking(lack);
+  throw new Unsupported(lack);
 }
 
 module.exports = { execute };

@@ -83,7 +83,7 @@ module.exports = {
     const deadline = Date.now() + (timeoutMS ?? 10_000);
     const changed = () => ![undefined, prior].includes(primaryOf(topology.description));
     while (!changed()) {
-      ensure(Date.now() < deadline, `still no other primary than ${prior}`);
+      ensure(Date.now() < deadline, `timed out waiting for a primary other than ${prior}`);
       await new Promise(resolve => setTimeout(resolve, 10));
     }
   },
@@ -136,10 +136,10 @@ module.exports = {
   },
   async assertIndexExists({ databaseName, collectionName, indexName }, context) {
     const names = await context.deployment.indexNames(databaseName, collectionName);
-    ensure(names.includes(indexName), `there is no index ${indexName}`);
+    ensure(names.includes(indexName), `index ${indexName} does not exist`);
   },
   async assertIndexNotExists({ databaseName, collectionName, indexName }, context) {
     const names = await context.deployment.indexNames(databaseName, collectionName);
-    ensure(!names.includes(indexName), `there is an index ${indexName}`);
+    ensure(!names.includes(indexName), `index ${indexName} exists`);
   },
 };

@@ -1,4 +1,4 @@
-// Socket.IO servers ("stations"), each with a listening client. They exchange events through a
+// Socket.IO servers, each with a listening client. They exchange events through a
 // collection that all of them watch.
 'use strict';
 
@@ -10,27 +10,27 @@ const { createAdapter } = require('@socket.io/mongo-adapter');
 const { Server } = require('socket.io');
 const { io: connect } = require('socket.io-client');
 
-const PATIENCE_MS = 60_000;
+const TIMEOUT_MS = 60_000;
 
 /** Polls until the condition holds. */
 async function until(condition, what) {
-  const deadline = Date.now() + PATIENCE_MS;
+  const deadline = Date.now() + TIMEOUT_MS;
   while (!(await condition())) {
-    if (Date.now() > deadline) throw new Error(`not within ${PATIENCE_MS} ms: ${what}`);
+    if (Date.now() > deadline) throw new Error(`timed out after ${TIMEOUT_MS} ms waiting for ${what}`);
     await delay(50);
   }
 }
 
-class Station {
+class Peer {
   constructor(name, client) {
     this.name = name;
     this.client = client;
     this.events = client.db('socketio').collection('events');
     /**
-     * The numbers that this station emitted, and those that its listener received from any station.
+     * The numbers that this peer emitted, and those that its listener received from any peer.
      */
-    this.told = [];
-    this.heard = [];
+    this.sent = [];
+    this.received = [];
     this.signals = new Set();
   }
 
@@ -45,23 +45,23 @@ class Station {
     this.listener = connect(address, { transports: ['websocket'] });
     this.listener.on('signal', signal => this.signals.add(signal));
     this.listener.on('number', number => {
-      this.heard.push(number);
-      if (number === this.told.at(-1)) this.cameBack();
+      this.received.push(number);
+      if (number === this.sent.at(-1)) this.onEcho();
     });
     await until(() => this.listener.connected, `a client of ${this.name}`);
   }
 
   /**
-   * Broadcasts the next number. Resolves when the station's own listener receives it, after the
+   * Broadcasts the next number. Resolves when the peer's own listener receives it, after the
    * database write.
    */
-  speak() {
-    const number = `${this.name} ${this.told.length}`;
-    this.told.push(number);
+  emitNext() {
+    const number = `${this.name} ${this.sent.length}`;
+    this.sent.push(number);
     return new Promise((resolve, reject) => {
-      const lost = () => reject(new Error(`${number} was not written within ${PATIENCE_MS} ms`));
-      const timer = setTimeout(lost, PATIENCE_MS);
-      this.cameBack = () => {
+      const lost = () => reject(new Error(`${number} was not written within ${TIMEOUT_MS} ms`));
+      const timer = setTimeout(lost, TIMEOUT_MS);
+      this.onEcho = () => {
         clearTimeout(timer);
         resolve();
       };
@@ -78,51 +78,51 @@ class Station {
 
 /**
  * Barrier: waits until every listener has received this marker, and thus all earlier events, from
- * every station.
+ * every peer.
  */
-async function settle(stations, word) {
-  const signals = stations.map(({ name }) => `${name}: ${word}`);
+async function barrier(peers, label) {
+  const signals = peers.map(({ name }) => `${name}: ${label}`);
   await until(() => {
-    stations.forEach(({ io }, place) => io.emit('signal', signals[place]));
-    return stations.every(({ signals: heard }) => signals.every(signal => heard.has(signal)));
-  }, `everybody hears "${word}"`);
+    peers.forEach(({ io }, index) => io.emit('signal', signals[index]));
+    return peers.every(({ signals: received }) => signals.every(signal => received.has(signal)));
+  }, `every listener to receive "${label}"`);
 }
 
-/** Has every station emit numbers before, during and after `happening`. */
-async function speakThrough(stations, happening) {
+/** Has every peer emit numbers before, during and after `disruption`. */
+async function emitDuring(peers, disruption) {
   let isOver = false;
-  const speaking = stations.map(async station => {
-    while (!isOver) await station.speak();
+  const emitting = peers.map(async peer => {
+    while (!isOver) await peer.emitNext();
   });
   const someMore = async () => {
-    const goals = stations.map(({ told }) => told.length + 50);
-    await until(() => stations.every(({ told }, place) => told.length >= goals[place]), 'numbers');
+    const goals = peers.map(({ sent }) => sent.length + 50);
+    await until(() => peers.every(({ sent }, index) => sent.length >= goals[index]), 'numbers');
   };
   const rest = async () => {
     try {
       await someMore();
-      await happening();
+      await disruption();
       await someMore();
     } finally {
       isOver = true;
     }
   };
-  await Promise.all([rest(), ...speaking]);
+  await Promise.all([rest(), ...emitting]);
 }
 
 /** Checks the received events against the collection: none lost, duplicated or reordered. */
-async function check(stations, word) {
-  await settle(stations, word);
+async function check(peers, label) {
+  await barrier(peers, label);
   const numbers = { 'data.packet.data.0': 'number' };
-  const written = await stations[0].events.find(numbers).sort({ $natural: 1 }).toArray();
+  const written = await peers[0].events.find(numbers).sort({ $natural: 1 }).toArray();
   const writtenBy = isMeant =>
     written.filter(({ uid }) => isMeant(uid)).map(({ data }) => data.packet.data[1]);
-  for (const { name, told, heard } of stations) {
-    assert.deepEqual(writtenBy(uid => uid === name), told, `what ${name} told, ${word}`);
-    const own = new Set(told);
-    const ofOthers = heard.filter(number => !own.has(number));
-    assert.deepEqual(ofOthers, writtenBy(uid => uid !== name), `what ${name} heard, ${word}`);
+  for (const { name, sent, received } of peers) {
+    assert.deepEqual(writtenBy(uid => uid === name), sent, `events sent by ${name}, ${label}`);
+    const own = new Set(sent);
+    const ofOthers = received.filter(number => !own.has(number));
+    assert.deepEqual(ofOthers, writtenBy(uid => uid !== name), `events received by ${name}, ${label}`);
   }
 }
 
-module.exports = { Station, check, settle, speakThrough, until };
+module.exports = { Peer, check, barrier, emitDuring, until };

@@ -3,18 +3,18 @@
 'use strict';
 
 /** Thrown when a case needs a feature that the driver lacks. */
-class Lacking extends Error {
+class Unsupported extends Error {
   get name() {
-    return 'Lacking';
+    return 'Unsupported';
   }
 }
 
 /** Unsupported operations, keyed by class and name. */
-const LACKING = {
+const UNSUPPORTED_OPERATIONS = {
   'Collection.mapReduce': 'the driver has no mapReduce since 5.0',
-  'Collection.listIndexNames': 'the driver lists indexes whole only',
-  'Db.listCollectionObjects': 'the driver lists no collections as objects',
-  'ObservedClient.listDatabaseObjects': 'the driver lists no databases as objects',
+  'Collection.listIndexNames': 'the driver has no listIndexNames',
+  'Db.listCollectionObjects': 'the driver has no listCollectionObjects',
+  'ObservedClient.listDatabaseObjects': 'the driver has no listDatabaseObjects',
   'GridFSBucket.deleteByName': 'the driver deletes files by id only',
   'GridFSBucket.renameByName': 'the driver renames files by id only',
 };
@@ -22,4 +22,4 @@ const LACKING = {
 /** Reason for skipping entities that need client-side encryption. */
 const ENCRYPTION = 'client-side encryption needs libmongocrypt';
 
-module.exports = { ENCRYPTION, LACKING, Lacking };
+module.exports = { ENCRYPTION, UNSUPPORTED_OPERATIONS, Unsupported };

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 from fail_points import fail_point
-from observing import Pools
+from listeners import Pools
 from pymongo import MongoClient
 from pymongo.collection import Collection
 from pymongo.errors import NotPrimaryError
@@ -16,7 +16,7 @@ from replica_set import ReplicaSet
 Document = dict[str, Any]
 
 
-class Counted:
+class ConnectionCounter:
     """A client under test, its collection, and a second client that reads the server's counter."""
 
     def __init__(self, members: ReplicaSet) -> None:

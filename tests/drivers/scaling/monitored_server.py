@@ -16,7 +16,7 @@ from typing import Any
 from unittest import mock
 
 import bson
-import guard
+import security
 from pymongo import MongoClient
 from pymongo.errors import ConnectionFailure, OperationFailure
 from quired import Quired
@@ -48,7 +48,7 @@ class ObservedServer:
 
     def __init__(self, *flags: str) -> None:
         limits = ("--requestMemoryGB", "0.25", "--wiredTigerCacheSizeGB", "0.25")
-        self.process = Quired("--auth", *limits, *flags, is_guarded=False)
+        self.process = Quired("--auth", *limits, *flags, is_secured=False)
 
     def __enter__(self) -> ObservedServer:
         self._start()
@@ -59,10 +59,10 @@ class ObservedServer:
         self.process.destroy()
 
     def _start(self) -> None:
-        with mock.patch.dict(os.environ, {**guard.first_user(), "TOKIO_WORKER_THREADS": "1"}):
+        with mock.patch.dict(os.environ, {**security.root_user_environment(), "TOKIO_WORKER_THREADS": "1"}):
             self.process.start(timeout=CPU_SECONDS_MAX * 4)
         self.client: MongoClient[Document] = self.process.client(
-            username=guard.USER, password=guard.PASSWORD, retryReads=False, retryWrites=False
+            username=security.USER, password=security.PASSWORD, retryReads=False, retryWrites=False
         )
         self.db = self.client.scaling
         self.client.admin.command("ping")
@@ -78,7 +78,7 @@ class ObservedServer:
         if not self._status_bytes("VmRSS"):
             self.client.close()
             self.process.destroy()
-            self.process = Quired(*self.process.flags, is_guarded=False)
+            self.process = Quired(*self.process.flags, is_secured=False)
             self._start()
 
     def cpu_seconds(self) -> float:

@@ -10,7 +10,7 @@ from pymongo.errors import OperationFailure
 
 
 @contextmanager
-def refused(code: int, *parts: str) -> Iterator[pytest.ExceptionInfo[OperationFailure]]:
+def rejected(code: int, *parts: str) -> Iterator[pytest.ExceptionInfo[OperationFailure]]:
     """Asserts that the block fails with this code and a message that contains every part."""
     with pytest.raises(OperationFailure) as failure:
         yield failure

@@ -1,6 +1,6 @@
 """Server flags and client options for running a suite with authentication and TLS.
 
-Enabled by QUIRE_GUARDED=yes tests/drivers/run SUITE. Security tests configure their own.
+Enabled by QUIRE_SECURED=yes tests/drivers/run SUITE. Security tests configure their own.
 """
 
 from __future__ import annotations
@@ -13,8 +13,8 @@ from pymongo import MongoClient
 from waiting import until
 
 # Directory with the certificates and the key file, created by tests/drivers/run.
-DIRECTORY = os.environ.get("QUIRE_GUARD", "")
-IS_UP = DIRECTORY != ""
+DIRECTORY = os.environ.get("QUIRE_SECURED_FILES", "")
+IS_ENABLED = DIRECTORY != ""
 
 USER, PASSWORD = "root", "secret"
 
@@ -27,12 +27,12 @@ def flags(*, in_set: bool) -> list[str]:
     return ["--auth", "--tlsMode", "requireTLS", "--tlsAllowConnectionsWithoutCertificates", *named]
 
 
-def first_user() -> dict[str, str]:
+def root_user_environment() -> dict[str, str]:
     """Returns the environment variables that create the root user on a single server."""
     return {"MONGO_INITDB_ROOT_USERNAME": USER, "MONGO_INITDB_ROOT_PASSWORD": PASSWORD}
 
 
-def make_user(first: MongoClient[dict[str, Any]], members: int) -> None:
+def create_root_user(first: MongoClient[dict[str, Any]], members: int) -> None:
     """Creates the root user through the localhost exception and replicates it to all members."""
     until(lambda: first.admin.command("hello")["isWritablePrimary"], "a primary", timeout=30.0)
     everywhere = {"w": members}
@@ -42,17 +42,17 @@ def make_user(first: MongoClient[dict[str, Any]], members: int) -> None:
 def uri(
     hosts: str,
     *,
-    is_guarded: bool = IS_UP,
-    logs_in: bool = True,
+    is_secured: bool = IS_ENABLED,
+    authenticates: bool = True,
     encrypts: bool = True,
     **options: str,
 ) -> str:
     """Builds a connection string with the credentials and TLS options that the suite needs."""
     login = ""
-    if is_guarded and logs_in:
+    if is_secured and authenticates:
         login = f"{USER}:{PASSWORD}@"
         options["authSource"] = "admin"
-    if is_guarded and encrypts:
+    if is_secured and encrypts:
         options |= {"tls": "true", "tlsCAFile": f"{DIRECTORY}/authority.crt"}
     query = f"?{urlencode(options)}" if options else ""
     return f"mongodb://{login}{hosts}/{query}"

@@ -1,10 +1,10 @@
 // Server flags and client options for running a suite with authentication and TLS:
-// QUIRE_GUARDED=yes tests/drivers/run SUITE. Security tests configure their own.
+// QUIRE_SECURED=yes tests/drivers/run SUITE. Security tests configure their own.
 'use strict';
 
 // Directory with the certificates and the key file, created by tests/drivers/run.
-const DIRECTORY = process.env.QUIRE_GUARD ?? '';
-const IS_UP = DIRECTORY !== '';
+const DIRECTORY = process.env.QUIRE_SECURED_FILES ?? '';
+const IS_ENABLED = DIRECTORY !== '';
 
 const USER = 'root';
 const PASSWORD = 'secret';
@@ -19,17 +19,17 @@ function flags(inSet) {
 }
 
 /** Returns the environment variables that create the root user on a single server. */
-const firstUser = () => ({
+const rootUserEnvironment = () => ({
   MONGO_INITDB_ROOT_USERNAME: USER,
   MONGO_INITDB_ROOT_PASSWORD: PASSWORD,
 });
 
 /** Creates the root user through the localhost exception and waits until all members have it. */
-async function makeUser(first, members) {
+async function createRootUser(first, members) {
   const admin = first.db('admin');
   const deadline = Date.now() + 30_000;
   while (!(await admin.command({ hello: 1 })).isWritablePrimary) {
-    if (Date.now() > deadline) throw new Error('the new set has no primary');
+    if (Date.now() > deadline) throw new Error('the new replica set has no primary');
     await new Promise(resolve => setTimeout(resolve, 20));
   }
   const roles = ['root'];
@@ -41,15 +41,15 @@ async function makeUser(first, members) {
  *
  * @param {string} hosts
  * @param {Record<string, string>} options
- * @param {{isGuarded?: boolean, logsIn?: boolean, database?: string}} way
+ * @param {{isSecured?: boolean, authenticates?: boolean, database?: string}} way
  */
-function uriOf(hosts, options = {}, { isGuarded = IS_UP, logsIn = true, database = '' } = {}) {
+function uriOf(hosts, options = {}, { isSecured = IS_ENABLED, authenticates = true, database = '' } = {}) {
   const all = { ...options };
-  if (isGuarded && logsIn) all.authSource = 'admin';
-  if (isGuarded) Object.assign(all, { tls: 'true', tlsCAFile: `${DIRECTORY}/authority.crt` });
-  const login = isGuarded && logsIn ? `${USER}:${PASSWORD}@` : '';
+  if (isSecured && authenticates) all.authSource = 'admin';
+  if (isSecured) Object.assign(all, { tls: 'true', tlsCAFile: `${DIRECTORY}/authority.crt` });
+  const login = isSecured && authenticates ? `${USER}:${PASSWORD}@` : '';
   const query = Object.keys(all).length > 0 ? `?${new URLSearchParams(all)}` : '';
   return `mongodb://${login}${hosts}/${database}${query}`;
 }
 
-module.exports = { IS_UP, firstUser, flags, makeUser, uriOf };
+module.exports = { IS_ENABLED, rootUserEnvironment, flags, createRootUser, uriOf };
