@@ -20,7 +20,7 @@ ELSEWHERE = {
         "system/corruption.rs::corrupt_sst_is_reported_by_name"
     ],
     "A log entry cannot be applied": [
-        "system/unappliable.rs::runbook_recovers_set_from_unappliable_entry"
+        "system/unappliable.rs::documented_procedure_recovers_set_from_unappliable_entry"
     ],
     "JavaScript sandbox": [
         "system/scripts.rs::scripting_can_be_disabled",
