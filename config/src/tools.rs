@@ -266,7 +266,7 @@ mod tests {
         for (line, fragment) in [
             ("replay", "missing recording file"),
             ("lint --versions 9.0", "missing recording file"),
-            ("lint a -- b", "'b' stands behind --"),
+            ("lint a -- b", "unexpected argument 'b' after --"),
             ("lint a --port 1", "unrecognised option '--port'"),
             ("lint a --versions", "the required argument for option '--versions' is missing"),
             ("lint a --versions 1 --versions 2", "more than once"),

@@ -37,7 +37,7 @@ class Differences(unittest.TestCase):
             with self.subTest(case):
                 self.assertEqual(found([{"reason": "-", "cases": [case]}], [STAGE, OTHER])[0], unknown)
 
-    def test_every_mark_must_match_failure(self):
+    def test_every_pattern_must_match_failure(self):
         entry = {"reason": "-", "says": ["stage $new"], "cases": [STAGE["id"], OTHER["id"]]}
         self.assertEqual(found([entry], [STAGE, OTHER]), (0, 0))
         self.assertEqual(found([entry], [STAGE]), (0, 1))
@@ -54,9 +54,9 @@ class Differences(unittest.TestCase):
         self.assertEqual(found([entry], [OTHER]), (0, 0))
         self.assertEqual(found([entry], []), (0, 0))
 
-    def test_every_decision_has_reason_and_marks(self):
+    def test_every_decision_has_reason_and_patterns(self):
         for one in run.decisions(run.DECIDED.read_text(), (0, 0)):
-            self.assertTrue(one.reason and one.marks, one.reason)
+            self.assertTrue(one.reason and one.patterns, one.reason)
 
 
 if __name__ == "__main__":

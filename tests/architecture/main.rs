@@ -11,6 +11,7 @@ mod modules;
 mod names;
 mod sources;
 mod storage_access;
+mod wording;
 
 use std::path::{Path, PathBuf};
 

@@ -100,13 +100,13 @@ impl Cluster {
         let id: u64 = name.trim_start_matches('n').parse().unwrap();
         match verb {
             "elect" => self.elect(id),
-            "led-by" => {
+            "elect-silently" => {
                 self.elect(id);
                 self.transcript.clear();
             }
             "write" => self.write(id),
-            "cut-off" => drop(self.partitioned.insert(id)),
-            "reconnect" => drop(self.partitioned.remove(&id)),
+            "partition" => drop(self.partitioned.insert(id)),
+            "heal" => drop(self.partitioned.remove(&id)),
             "compact" => {
                 self.nodes[&id].documents.flush().unwrap();
                 self.node(id).member.compact();
@@ -187,7 +187,7 @@ impl Cluster {
             self.record_outcomes();
             let Some((from, to, message)) = wire.0.lock().unwrap().pop_front() else { break };
             let lost = self.partitioned.contains(&from) || self.partitioned.contains(&to);
-            let end = if lost { ", which is lost" } else { "" };
+            let end = if lost { " (dropped)" } else { "" };
             writeln!(self.transcript, "n{from} -> n{to} {}{end}", format_message(&message))
                 .unwrap();
             if !lost {
@@ -202,12 +202,12 @@ impl Cluster {
         self.waiting.retain_mut(|(index, ticket)| {
             let answer = match ticket.outcome() {
                 None => return true,
-                Some(Ok(committed)) => format!("entry {} took effect", committed.index),
+                Some(Ok(committed)) => format!("entry {} committed", committed.index),
                 Some(Err(lost)) => {
-                    format!("what becomes of entry {index} is unknown: {:?}", lost.cause)
+                    format!("outcome of entry {index} is unknown: {:?}", lost.cause)
                 }
             };
-            writeln!(transcript, "the client hears: {answer}").unwrap();
+            writeln!(transcript, "reply to client: {answer}").unwrap();
             false
         });
     }
@@ -218,11 +218,11 @@ impl Cluster {
             let (first, last) = (log.first_index(), log.last_index());
             let log = match first <= last {
                 true => format!("log {first} to {last}"),
-                false => format!("log empty behind {last}"),
+                false => format!("log empty after {last}"),
             };
             let (committed, applied) = (member.committed(), documents.applied().index);
             let position = format!("{log}, committed {committed}, applied {applied}");
-            writeln!(self.transcript, "n{id} {role:?} of term {term}, {position}").unwrap();
+            writeln!(self.transcript, "n{id} {role:?} in term {term}, {position}").unwrap();
         }
     }
 }
@@ -231,46 +231,48 @@ fn format_message(message: &Message) -> String {
     match message {
         Message::Consensus(consensus) => format_consensus(consensus),
         Message::Progress { applied } => format!("Progress: applied {applied}"),
-        Message::SnapshotFetch { sequence, .. } => format!("CopyFetch of chunk {sequence}"),
+        Message::SnapshotFetch { sequence, .. } => format!("SnapshotFetch: chunk {sequence}"),
         Message::SnapshotChunk { sequence, last: true, .. } => {
-            format!("CopyChunk {sequence}, the end")
+            format!("SnapshotChunk {sequence} (last)")
         }
-        Message::SnapshotChunk { sequence, .. } => format!("CopyChunk {sequence}"),
-        Message::SnapshotDone { .. } => "CopyDone".to_owned(),
+        Message::SnapshotChunk { sequence, .. } => format!("SnapshotChunk {sequence}"),
+        Message::SnapshotDone { .. } => "SnapshotDone".to_owned(),
         other => format!("{other:?}"),
     }
 }
 
 fn format_consensus(message: &Consensus) -> String {
     let Consensus { kind, term, index, log_term, commit, reject, .. } = message;
-    let what = match kind {
+    let detail = match kind {
         ConsensusKind::PreVote | ConsensusKind::Vote => {
-            format!("my log ends with entry {index} of term {log_term}")
+            format!("last entry {index} of term {log_term}")
         }
-        ConsensusKind::PreVoteResponse | ConsensusKind::VoteResponse if *reject => "no".to_owned(),
-        ConsensusKind::PreVoteResponse | ConsensusKind::VoteResponse => "yes".to_owned(),
+        ConsensusKind::PreVoteResponse | ConsensusKind::VoteResponse if *reject => {
+            "rejected".to_owned()
+        }
+        ConsensusKind::PreVoteResponse | ConsensusKind::VoteResponse => "granted".to_owned(),
         ConsensusKind::Append => {
             let entries = message.entries.iter().map(|entry| match entry.kind {
-                EntryKind::TermStart => format!(", entry {} begins the term", entry.index),
+                EntryKind::TermStart => format!(", entry {} (term start)", entry.index),
                 EntryKind::Effects => format!(", entry {}", entry.index),
-                EntryKind::Configuration => format!(", entry {} names the members", entry.index),
+                EntryKind::Configuration => format!(", entry {} (configuration)", entry.index),
             });
             let entries: String = entries.collect();
             format!("after entry {index} of term {log_term}{entries}; committed {commit}")
         }
         ConsensusKind::AppendResponse if *reject => {
-            format!("no entry {index} of that term here; try {}", message.reject_hint)
+            format!("rejected at entry {index}; hint {}", message.reject_hint)
         }
         ConsensusKind::AppendResponse if *index == LogIndex::ZERO => {
-            "that is the term now".to_owned()
+            "stale term rejected".to_owned()
         }
         ConsensusKind::AppendResponse => format!("synced up to {index}"),
         ConsensusKind::Heartbeat => format!("committed {commit}"),
         ConsensusKind::SnapshotOffer => {
-            format!("the log begins later; there is a copy up to {index}")
+            format!("snapshot up to entry {index}")
         }
         ConsensusKind::HeartbeatResponse | ConsensusKind::TimeoutNow => String::new(),
     };
-    let colon = if what.is_empty() { "" } else { ": " };
-    format!("{kind:?} in term {term}{colon}{what}")
+    let colon = if detail.is_empty() { "" } else { ": " };
+    format!("{kind:?} in term {term}{colon}{detail}")
 }

@@ -102,7 +102,7 @@ impl Store {
         match verb {
             "create" => return self.create(name, rest),
             "record" => return record(name, rest, revision),
-            "forget" => return Effect::RemoveSession { session: session(name), revision },
+            "remove-session" => return Effect::RemoveSession { session: session(name), revision },
             "stage" => return stage(name, rest),
             "publish" => return Effect::PublishParts { parts: name.parse().unwrap() },
             _ => {}
@@ -122,7 +122,7 @@ impl Store {
             }
             "index-ready" => Effect::IndexReady { collection, index: index(rest) },
             "drop-index" => Effect::DropIndex { collection, index: index(rest) },
-            "note-arrivals" => {
+            "index-insertion-order" => {
                 let since = Timestamp(self.time - 1);
                 Effect::IndexInsertionOrder {
                     collection,
@@ -163,26 +163,26 @@ impl Store {
     fn update(&mut self, target: &Collection, revision: Timestamp, json: &str) -> Effect {
         let doc = self.document(json);
         let row_key = target.row_key(doc.as_raw(), revision);
-        let mut made = None;
+        let mut update = None;
         let mut visit = |row: quire_documents::Row<'_>| {
-            made = Some((row.revision, difference::between(row.doc, doc.as_raw())));
+            update = Some((row.revision, difference::between(row.doc, doc.as_raw())));
         };
         self.documents.view().get_row(target.id, &row_key, &mut visit).unwrap();
-        let (seen, difference) = made.unwrap_or_else(|| panic!("row not found: {json}"));
+        let (seen, difference) = update.unwrap_or_else(|| panic!("row not found: {json}"));
         let (bytes, id) = (doc.as_bytes().len(), id_document(doc.as_raw()).unwrap());
         let row = UpdatedRow::Patched { seen, bytes, id, result: None };
         let (collection, partial) = (target.id, Vec::new());
         Effect::UpdateRow { collection, row_key, revision, difference, partial, row }
     }
 
-    fn create(&self, name: &str, how: &str) -> Effect {
+    fn create(&self, name: &str, layout: &str) -> Effect {
         let ids = self.documents.catalog().next_ids();
         Effect::CreateCollection {
             id: ids.collection,
             namespace: Namespace::parse(name).unwrap(),
             uuid: [0; 16],
             options: DocBuf::new(),
-            layout: if how == "by arrival" { Layout::ByRevision } else { Layout::ById },
+            layout: if layout == "by revision" { Layout::ByRevision } else { Layout::ById },
             id_index: IndexId(ids.index.0),
         }
     }

@@ -161,7 +161,7 @@ fn unprivileged_commands_match_allowlist() {
     let for_anyone = |one: &CommandProperties| matches!(one.authorization, Authorization::Anyone);
     assert_eq!(named(for_anyone), UNAUTHENTICATED_COMMANDS);
     let for_any_user = |one: &CommandProperties| {
-        matches!(one.authorization, Authorization::AnyUser) && one.audience == Audience::Everybody
+        matches!(one.authorization, Authorization::AnyUser) && one.audience == Audience::Public
     };
     assert_eq!(named(for_any_user), ANY_USER_COMMANDS);
 }
@@ -169,7 +169,7 @@ fn unprivileged_commands_match_allowlist() {
 #[test]
 fn data_access_requires_privilege() {
     use PrivilegeAction::{Find, Insert, Remove, Update};
-    for command in commands().filter(|command| command.audience == Audience::Everybody) {
+    for command in commands().filter(|command| command.audience == Audience::Public) {
         let taken = actions(command);
         let takes_one_of =
             |wanted: &[PrivilegeAction]| taken.iter().any(|(_, action)| wanted.contains(action));

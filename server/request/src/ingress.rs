@@ -235,7 +235,7 @@ mod tests {
     use quire_compat::parameters::Parameters;
     use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
-    const SOMEBODY: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
+    const CLIENT_IP: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
 
     fn parameters(given: &[(&str, &str)]) -> Parameters {
         let owned = |(name, value): &(&str, &str)| ((*name).to_owned(), (*value).to_owned());
@@ -256,7 +256,7 @@ mod tests {
     #[test]
     fn excess_connections_queue_then_are_rejected() {
         let (ingress, parameters) = (Ingress::default(), limited());
-        let connect = || ingress.connect(&parameters, Some(SOMEBODY));
+        let connect = || ingress.connect(&parameters, Some(CLIENT_IP));
         assert!(matches!(connect(), ConnectionVerdict::Open));
         assert!(matches!(connect(), ConnectionVerdict::Open));
         let ConnectionVerdict::Queued(turn) = connect() else { panic!("not queued") };
@@ -281,7 +281,7 @@ mod tests {
     fn connections_are_unlimited_by_default() {
         let (ingress, parameters) = (Ingress::default(), Parameters::default());
         assert!((0..1_000).all(|_| {
-            matches!(ingress.connect(&parameters, Some(SOMEBODY)), ConnectionVerdict::Open)
+            matches!(ingress.connect(&parameters, Some(CLIENT_IP)), ConnectionVerdict::Open)
         }));
     }
 
@@ -289,7 +289,7 @@ mod tests {
     fn in_flight_requests_are_limited() {
         let parameters = parameters(&[("quireRequestsInFlightMax", "2")]);
         let ingress = Ingress::default();
-        let client = Client::new(1, Some(SocketAddr::new(SOMEBODY, 40_000)));
+        let client = Client::new(1, Some(SocketAddr::new(CLIENT_IP, 40_000)));
         let admit = || ingress.admit(&parameters, &client);
         let first = admit().unwrap();
         let second = admit().unwrap();

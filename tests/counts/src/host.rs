@@ -72,7 +72,7 @@ impl Host for StillHost {
     }
 
     fn fetch(&self, address: String) -> BoxedFuture<'static, Result<Vec<u8>, String>> {
-        Box::pin(async move { Err(format!("nobody answers at {address}")) })
+        Box::pin(async move { Err(format!("no server is listening at {address}")) })
     }
 
     fn shut_down(&self, _: ShutdownRequest) {}

@@ -20,11 +20,11 @@ mod memory;
 mod message;
 mod pipeline;
 mod plan;
+mod pre_auth;
 mod request;
 mod script;
 mod settings;
 mod state;
-mod stranger;
 mod update;
 
 /// A fuzz target. Panics if the input violates a property.
@@ -44,10 +44,10 @@ pub const TARGETS: &[(&str, FuzzTarget)] = &[
     ("message", message::check),
     ("pipeline", pipeline::check),
     ("plan", plan::check),
+    ("pre_auth", pre_auth::check),
     ("request", request::check),
     ("script", script::check),
     ("settings", settings::check),
-    ("stranger", stranger::check),
     ("update", update::check),
 ];
 

@@ -73,7 +73,7 @@ impl KeyFormatter<'_> {
             Key::Collection { collection } => {
                 let after = self.after.catalog().collection(CollectionId(collection));
                 let text = after.map_or_else(String::new, |after| catalog_record(after));
-                (format!("catalogue {}", self.collection(collection).namespace), text)
+                (format!("catalog {}", self.collection(collection).namespace), text)
             }
             Key::Counts { collection } => {
                 let counts = self.after.counts(CollectionId(collection)).unwrap();
@@ -86,7 +86,7 @@ impl KeyFormatter<'_> {
             Key::SessionPart { session, part } => {
                 (format!("session {} part {part}", session[0]), " = more statements".to_owned())
             }
-            Key::StagedEntry { index } => (format!("entry {index}, which waits"), String::new()),
+            Key::StagedEntry { index } => (format!("staged entry {index}"), String::new()),
             other => (format!("{other:?}"), String::new()),
         }
     }
@@ -113,7 +113,7 @@ impl KeyFormatter<'_> {
         let mut visit = |row: quire_documents::Row<'_>| {
             write!(text, " = {} written @{}", shell_text(row.doc), row.revision.0).unwrap();
             if row.inserted_at != row.revision {
-                write!(text, ", arrived @{}", row.inserted_at.0).unwrap();
+                write!(text, ", inserted @{}", row.inserted_at.0).unwrap();
             }
         };
         self.after.get_row(collection.id, row_key, &mut visit).unwrap();
@@ -135,7 +135,7 @@ impl KeyFormatter<'_> {
         let mut name = match index.storage {
             // The `_id` index is the rows themselves, so its id is reused for the insertion-order
             // index.
-            IndexStorage::Rows => format!("arrival {}", collection.namespace),
+            IndexStorage::Rows => format!("insertion order {}", collection.namespace),
             _ => format!("index {} {}", collection.namespace, index.spec.name),
         };
         if index.storage != IndexStorage::Rows {
@@ -143,8 +143,8 @@ impl KeyFormatter<'_> {
                 write!(name, " {}", self.values.next(&mut entry)).unwrap();
             }
         }
-        if let Some(arrival) = insertion_timestamp_at(entry) {
-            write!(name, " @{}", arrival.0).unwrap();
+        if let Some(inserted_at) = insertion_timestamp_at(entry) {
+            write!(name, " @{}", inserted_at.0).unwrap();
             entry = &entry[9..];
         }
         format!("{name} -> {}", self.row_key(&collection, entry))
@@ -155,11 +155,11 @@ impl KeyFormatter<'_> {
         let session = SessionKey { id: [number; 16], user: [0; 32] };
         let header = self.after.session_header(&session).unwrap();
         let text = header.map_or_else(String::new, |header| {
-            let (of, revision) = (header.txn_number, header.revision.0);
+            let (txn_number, revision) = (header.txn_number, header.revision.0);
             let record = self.after.session_record(&session, header).unwrap();
             let done = (0..9).filter_map(|id| Some(format!("{id} {:?}", record.result(id)?)));
             let done = done.collect::<Vec<_>>().join(", ");
-            format!(" = command {of}, last write @{revision}; statements {done}")
+            format!(" = txnNumber {txn_number}, last write @{revision}; statements {done}")
         });
         (format!("session {number}"), text)
     }
@@ -168,20 +168,20 @@ impl KeyFormatter<'_> {
 fn catalog_record(collection: &Collection) -> String {
     let mut text = format!(" = version {}", collection.version);
     for index in &collection.indexes {
-        let how = match (index.storage, index.state) {
-            (IndexStorage::Rows, _) => "is the rows",
-            (_, IndexState::Building) => "is being built",
-            (_, IndexState::Ready) => "is ready",
+        let state = match (index.storage, index.state) {
+            (IndexStorage::Rows, _) => "clustered",
+            (_, IndexState::Building) => "building",
+            (_, IndexState::Ready) => "ready",
         };
-        write!(text, "; {} {how}", index.spec.name).unwrap();
+        write!(text, "; {} {state}", index.spec.name).unwrap();
         for (n, field) in index.spec.fields.iter().enumerate() {
             if index.is_field_multikey(n) {
-                write!(text, ", has arrays on {}", field.path).unwrap();
+                write!(text, ", multikey on {}", field.path).unwrap();
             }
         }
     }
     if collection.insertion_order.is_some() {
-        text.push_str("; arrivals are noted");
+        text.push_str("; insertion order indexed");
     }
     text
 }

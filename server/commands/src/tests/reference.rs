@@ -1,4 +1,4 @@
-//! Generates and checks `REFERENCE.md`, the list of all supported commands, operators and index
+//! Generates and checks `commands.md`, the list of all supported commands, operators and index
 //! types.
 //!
 //! The lists come from the server's dispatch tables. Those also contain names that are recognised
@@ -120,8 +120,8 @@ fn section<'a>(rig: &Rig, of_family: &'a str, command: &CommandProperties) -> &'
         command.is_offered(rig.server.facts().emulated_version, rig.server.parameters());
     match command.audience {
         Audience::Tests => FOR_TESTS,
-        Audience::Everybody if !is_offered => LEGACY,
-        Audience::Everybody => of_family,
+        Audience::Public if !is_offered => LEGACY,
+        Audience::Public => of_family,
     }
 }
 
@@ -250,7 +250,7 @@ fn indexed_data(kind: &IndexKind) -> &'static str {
     match kind {
         IndexKind::Plain => "values",
         IndexKind::Wildcard(_) => "values of arbitrary fields",
-        IndexKind::Text(_) => "words",
+        IndexKind::Text(_) => "full-text search",
         IndexKind::Sphere => "geometries on a sphere",
         IndexKind::Plane(_) => "points on a plane",
         IndexKind::Unknown => "nothing",

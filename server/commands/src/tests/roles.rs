@@ -85,13 +85,13 @@ fn command_roles_match_table() {
     let roles: Vec<&RoleName> = of_databases.iter().chain(&of_admin).collect();
     let commands = FAMILIES.iter().flat_map(|family| family.iter()).map(|one| &one.properties);
     let mut lines: Vec<String> = commands
-        .filter(|one| one.audience == Audience::Everybody)
+        .filter(|one| one.audience == Audience::Public)
         .filter(|one| !matches!(one.authorization, Authorization::Anyone))
         .map(|command| {
             let enough = roles.iter().filter(|role| suffices(role, command));
             let enough: Vec<&str> = enough.map(|role| role.role.as_str()).collect();
             let enough = match enough.len() == roles.len() {
-                true => "everybody".to_owned(),
+                true => "(all roles)".to_owned(),
                 false => enough.join(" "),
             };
             format!("{}: {enough}", command.name)

@@ -166,8 +166,12 @@ impl Metrics {
             "Connections that are executing a request.",
             counts.active,
         );
-        page.counter("quire_connections_created_total", "Accepted.", counts.total_created);
-        page.counter("quire_connections_rejected_total", "Refused.", counts.rejected);
+        page.counter(
+            "quire_connections_created_total",
+            "Connections accepted.",
+            counts.total_created,
+        );
+        page.counter("quire_connections_rejected_total", "Connections rejected.", counts.rejected);
         let ingress = self.server.ingress();
         page.counter(
             "quire_connections_rate_refused_total",
@@ -189,7 +193,7 @@ impl Metrics {
             "Bytes sent to the network.",
             network.physical_bytes_out,
         );
-        page.counter("quire_network_requests_total", "Requests.", network.requests);
+        page.counter("quire_network_requests_total", "Requests received.", network.requests);
         if let Some(tls) = self.server.host().tls() {
             encryption(page, &tls.status());
         }
@@ -274,8 +278,12 @@ impl Metrics {
             stats.queued,
         );
         page.counter("quire_log_syncs_total", "Log syncs to disk.", stats.log.syncs);
-        page.counter("quire_log_appended_bytes_total", "Bytes.", stats.log.appended_bytes);
-        page.counter("quire_log_groups_total", "Commits.", stats.groups);
+        page.counter(
+            "quire_log_appended_bytes_total",
+            "Bytes appended to the log.",
+            stats.log.appended_bytes,
+        );
+        page.counter("quire_log_groups_total", "Group commits.", stats.groups);
         page.counter("quire_log_entries_total", "Committed log entries.", stats.committed_entries);
     }
 }

@@ -39,7 +39,7 @@ pub enum Admission {
 /// Who a command is available to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Audience {
-    Everybody,
+    Public,
     /// Available only with `enableTestCommands`.
     Tests,
 }
@@ -86,7 +86,7 @@ impl CommandProperties {
             check_read_level: None,
             api: Api::NONE,
             admission: Admission::Ordinary,
-            audience: Audience::Everybody,
+            audience: Audience::Public,
             required_behaviour: None,
             in_transactions: false,
         }
@@ -99,7 +99,7 @@ impl CommandProperties {
     /// Returns whether the command is available with this emulated version and these server
     /// parameters.
     pub fn is_offered(&self, version: EmulatedVersion, parameters: &Parameters) -> bool {
-        (self.audience == Audience::Everybody || parameters.test_commands_enabled())
+        (self.audience == Audience::Public || parameters.test_commands_enabled())
             && self.required_behaviour.is_none_or(|behaviour| version.has(behaviour))
     }
 }

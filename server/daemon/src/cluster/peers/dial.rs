@@ -58,7 +58,7 @@ impl DialError {
             DialError::Unreachable(_) => "unreachable",
             DialError::Broken(_) => "broken",
             DialError::Rejected { .. } => "rejected",
-            DialError::Unverified(_) => "stranger",
+            DialError::Unverified(_) => "unverified",
         }
     }
 }

@@ -27,7 +27,7 @@ pub(super) fn write_metrics(page: &mut MetricsPage<'_>, server: &Server) {
         "Total user and system CPU time, in seconds.",
         seconds,
     );
-    page.gauge("process_threads", "Threads.", used.threads);
+    page.gauge("process_threads", "Number of OS threads.", used.threads);
     let memory = server.host().memory();
     page.gauge("process_resident_memory_bytes", "Resident memory size in bytes.", memory.resident);
     page.gauge(

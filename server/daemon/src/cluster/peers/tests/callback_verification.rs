@@ -84,11 +84,11 @@ async fn new_member_is_trusted_when_peer_confirms() {
 
 #[tokio::test]
 async fn unknown_node_can_only_send_pre_votes() {
-    let (node, stranger) = (member(5).await, member(7).await);
-    stranger.set_peer(&node);
+    let (node, impostor) = (member(5).await, member(7).await);
+    impostor.set_peer(&node);
     eventually("the pre-vote arrives", || {
         for kind in [ConsensusKind::Vote, ConsensusKind::PreVote] {
-            quire_consensus::Transport::send(stranger.links.as_ref(), 5, vote(kind));
+            quire_consensus::Transport::send(impostor.links.as_ref(), 5, vote(kind));
         }
         !node.received.messages.lock().is_empty()
     })
