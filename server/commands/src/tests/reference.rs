@@ -250,7 +250,7 @@ fn indexed_data(kind: &IndexKind) -> &'static str {
     match kind {
         IndexKind::Plain => "values",
         IndexKind::Wildcard(_) => "values of arbitrary fields",
-        IndexKind::Text(_) => "full-text search",
+        IndexKind::Text(_) => "terms for full-text search",
         IndexKind::Sphere => "geometries on a sphere",
         IndexKind::Plane(_) => "points on a plane",
         IndexKind::Unknown => "nothing",

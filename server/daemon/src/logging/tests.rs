@@ -109,7 +109,7 @@ fn all_value_types_become_json() {
             debugged = ?Some(1),
             error = &error as &(dyn std::error::Error + 'static),
             json.nested = "{\"a\":\n[1,{}]}",
-            json.atomicity_anomaly = "{\"a\":",
+            json.broken = "{\"a\":",
             json.two = "1 2",
             fatal = true,
             "message"

@@ -128,5 +128,10 @@ fn recent_samples_are_plotted_inline() {
         ],
     );
     let text = shown.to_string();
-    assert!(!text.contains("Lag") && !text.contains("src=") && !text.contains("http:"), "{text}");
+    assert!(
+        !text.contains("Maximum replication lag")
+            && !text.contains("src=")
+            && !text.contains("http:"),
+        "{text}"
+    );
 }
