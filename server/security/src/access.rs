@@ -1,23 +1,7 @@
-//! Who is there, and what he may do.
+//! Authentication, and the privilege check before a command runs ([`authorize`]).
 //!
-//! Authentication, and the privilege check before a command runs ([`authorize`]). `quire-access` defines users, roles
-//! and privileges, and `quire-auth` the authentication protocols.
-//!
-//! | module | what it owns |
-//! |---|---|
-//! | `rights` | what a user may do now, as the documents of `admin` say |
-//! | `first_user` | who may log in before a new set can have his document |
-//! | `attempts` | delaying the replies to repeated failed logins |
-//! | `control` | all of that together, as a server has it |
-//! | `sasl` | the conversation by which a client logs in |
-//! | `tokens` | what is said there of identity providers, and whom their tokens let in |
-//! | `provider_keys` | the keys by which providers sign, and when they are asked for them |
-//! | `certificate` | letting in who came with a certificate |
-//! | `readers` | who may read the status page, and shows his password for it |
-//! | `authorizing` | holding a request against the rights of its client |
-//! | `impersonation` | running a forwarded command as its user |
-//! | `own` | what belongs to whom: sessions, cursors, operations |
-//! | `cluster_time` | who sets the time that a set goes by |
+//! `quire-access` defines users, roles and privileges, and `quire-auth` the authentication
+//! protocols.
 
 mod attempts;
 mod authorization;

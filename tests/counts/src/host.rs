@@ -1,6 +1,4 @@
-//! A process whose clock stands still and that nobody asks anything.
-//!
-//! Owns what `commands` wants of its surroundings, as constants: the same instructions every time.
+//! A stub host with a frozen clock and no network, so that instruction counts are reproducible.
 
 use quire_bson::{DocBuf, Document};
 use quire_consensus::Retention;

@@ -1,8 +1,7 @@
-//! The op codes from before OP_MSG, as the commands that took their place.
+//! Translates the legacy op codes, which predate OP_MSG, into the equivalent commands.
 //!
-//! Owns their layouts. Such a message is written out again as what a client of today would have sent
-//! instead, so that nobody behind knows of them; [`crate::op_reply`] gives what comes back its old form. Only a
-//! server that is to be one of old takes them.
+//! The rest of the server sees only OP_MSG; [`crate::op_reply`] converts the reply back. These op
+//! codes are accepted only when the server emulates an old MongoDB version.
 //!
 //! | op code | after the header, integers being int32 |
 //! |---|---|

@@ -1,7 +1,6 @@
-//! Documents that are made of what the entries of an index tell of them.
+//! Covered index scans: build results from index entries without fetching rows.
 //!
-//! Owns the step from an entry to the part of its document that somebody looks at. An entry that does not tell
-//! it, such as one of a decimal, leads to its document.
+//! If an entry cannot reproduce a requested field, as for a decimal, the scan fetches the row.
 
 use super::step::ScanContext;
 use super::{Hit, VisitHit};

@@ -11,8 +11,8 @@ use crate::sort::SortPattern;
 use quire_bson::{DocBuilder, RawValue, ScratchBuffer};
 use quire_errors::Result;
 
-/// A stage that nobody writes: it tells of each document by what it was sorted. It keeps the default
-/// [`StageDefinition::writes`], so that no filter that reads the key moves in front of it.
+/// An internal stage that attaches the sort key to each document. It keeps the default
+/// [`StageDefinition::writes`], so that a filter that reads the key is not moved before it.
 #[derive(Debug)]
 struct AttachSortKey(SortPattern);
 
