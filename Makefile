@@ -147,7 +147,7 @@ sim: rocksdb ## Simulate a replica set with fresh seeds (SIM_SECONDS=), one SEED
 chaos: build ## Kill, pause and partition members under load (CHAOS_SECONDS=, CHAOS_SEED=, SECURED=yes, SHORT_LOG=yes)
 	$(TEST_PROGRAM) quire-chaos
 	"$(CARGO_TARGET_DIR)/debug/quire-chaos" chaos --quired "$(QUIRED)" --directory "$(QUIRE_CACHE)/chaos" \
-		--seconds $(CHAOS_SECONDS) $(CHAOS_SEED:%=--seed %) $(if $(SHORT_LOG),--forgetful) $(if $(SECURED),--secured)
+		--seconds $(CHAOS_SECONDS) $(CHAOS_SEED:%=--seed %) $(if $(SHORT_LOG),--short-log) $(if $(SECURED),--secured)
 
 fuzz: prepare-build ## Run each fuzz target for FUZZ_SECONDS=
 	tests/fuzz/run $(FUZZ_SECONDS)
@@ -155,7 +155,7 @@ fuzz: prepare-build ## Run each fuzz target for FUZZ_SECONDS=
 kill-loop: build ## Kill a server under load KILL_ROUNDS= times, and check for lost writes
 	QUIRE_BIN="$(QUIRED)" QUIRE_KILL_ROUNDS=$(KILL_ROUNDS) cargo test --locked --workspace --test system -- crash --nocapture
 
-# ---- Measurements. PostgreSQL and etcd serve as baselines if they are installed (Debian: postgresql, etcd-server).
+# ---- Measurements
 
 bench: build ## Run the benchmarks (WORKLOAD=find-by-id, BENCH_ARGS=--help)
 	cargo run --release --locked -p quire-bench -- --quired "$(QUIRED)" --directory "$(QUIRE_CACHE)/bench" \

@@ -352,11 +352,8 @@ const HEAVY_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("stop-words", &["quire-text"]),
     ("s2rst", &["quire-geometry"]),
     ("config", &["quire-config"]),
-    // Clients for MongoDB and the baseline databases; only the benchmark and chaos tools may use
-    // them.
+    // Only the benchmark and chaos tools may use the MongoDB driver.
     ("mongodb", &["quire-bench", "quire-chaos"]),
-    ("postgres-protocol", &["quire-bench"]),
-    ("h2", &["quire-bench"]),
     ("tokio", &["quired"]),
     ("hyper", &["quired"]),
     ("hyper-util", &["quired"]),

@@ -1,4 +1,4 @@
-//! Seeded random generator for tests with real processes.
+//! Seeded random generator for benchmarks and for tests with real processes.
 //!
 //! A seed reproduces the injected faults, but not the timing of processes and the network.
 
@@ -30,8 +30,11 @@ impl Random {
 
     /// Returns a number in `0..bound`, or zero if `bound` is zero.
     pub fn below(&mut self, bound: usize) -> usize {
-        let bound = u64::try_from(bound).unwrap_or(u64::MAX).max(1);
-        usize::try_from(self.number() % bound).unwrap_or(0)
+        self.below_u64(bound as u64) as usize
+    }
+
+    pub fn below_u64(&mut self, bound: u64) -> u64 {
+        self.number() % bound.max(1)
     }
 
     /// Returns true with the given probability in percent.

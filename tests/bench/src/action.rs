@@ -1,10 +1,9 @@
-//! The operations that benchmark workloads consist of, independent of the protocol.
-//!
-//! Each has an OP_MSG form and, where PostgreSQL is a baseline, an equivalent SQL form.
+//! The operations that benchmark workloads consist of.
 
 use crate::dataset::Dataset;
 use crate::geo_points::QueryCircle;
-use quire_bson::DocBuilder;
+use quire_bson::DocBuf;
+use std::sync::LazyLock;
 
 /// Number of documents that share one value of the indexed field.
 pub(crate) const GROUP_DOCUMENTS: u64 = 100;
@@ -72,14 +71,13 @@ pub(crate) enum Ids {
     Numbers,
 }
 
-/// An analytical query over a whole collection, as a MongoDB command and as SQL.
+/// An analytical query over a whole collection.
 pub(crate) struct Analysis {
     pub(crate) dataset: Dataset,
     /// `find` or `aggregate`.
     pub(crate) command: &'static str,
-    /// Appends the command's fields after its name.
-    pub(crate) fill: fn(&mut DocBuilder),
-    pub(crate) sql: &'static str,
+    /// The command's fields after its name, encoded once.
+    pub(crate) fields: LazyLock<DocBuf>,
     /// The minimum number of documents in a correct result.
     pub(crate) documents_min: usize,
 }

@@ -21,28 +21,32 @@ pub(crate) enum BenchInvocation {
 
 pub(crate) fn help() -> String {
     let mut text = String::from(
-        "quire-bench: measures quired beside what this machine's wire and disk allow, and its peers
+        "Benchmarks quired against baselines that are measured in the same run.
 
-  --quired PATH        the server's binary; or QUIRE_BIN
-  --workload NAME      one of those below, may be repeated; otherwise all
-  --connections LIST   numbers of connections, instead of those of each workload
-  --rounds N           rounds, each with every yardstick (5 for named workloads, 3 for all)
-  --seconds S          length of a window (1.2 or 0.6); 60 shows what a server sustains
-  --records N          documents of each loaded collection (200000)
-  --cache-gib N        memory for blocks, of all that have such a setting (2)
-  --directory PATH     where data is written; must be a real disk (the temporary directory)
-  --other PATH         another build of the server, measured in turns with the first
-  --fail-points        also a server that has them, all of them off
-  --driver             also the same commands through the stock Rust driver
-  --no-yardsticks      nothing but the server, as for a quick look at two builds
+Usage: quire-bench [OPTIONS]
 
-workloads:
+Options:
+  --quired PATH        Server binary [default: $QUIRE_BIN]
+  --workload NAME      Workload or measurement to run; may be repeated [default: all]
+  --connections LIST   Comma-separated connection counts [default: depends on the workload]
+  --rounds N           Number of rounds [default: 5 with --workload, otherwise 3]
+  --seconds S          Length of each measurement; use 60 for sustained load
+                       [default: 1.2 with --workload, otherwise 0.6]
+  --records N          Number of documents in each preloaded collection [default: 200000]
+  --cache-gib N        Block cache size in GiB [default: 2]
+  --directory PATH     Data directory; must not be a tmpfs [default: the temporary directory]
+  --other PATH         Also measure a second server binary, alternating with the first
+  --fail-points        Also measure a server with fail points available but inactive
+  --driver             Also send the same commands through the official Rust driver
+  --no-baselines       Skip the baselines, for example when comparing two binaries
+
+Workloads:
 ",
     );
     for workload in workloads::ALL {
         text.push_str(&format!("  {:<20} {}\n", workload.name, workload.summary));
     }
-    text.push_str("\nother measurements (not load tests):\n");
+    text.push_str("\nOther measurements (not load tests):\n");
     for measure in measures::ALL {
         text.push_str(&format!("  {:<20} {}\n", measure.name(), measure.summary()));
     }
@@ -79,7 +83,7 @@ pub(crate) fn parse(arguments: impl Iterator<Item = String>) -> TestResult<Bench
             "--help" | "-h" => return Ok(BenchInvocation::Help),
             "--fail-points" => options.with_fail_points = true,
             "--driver" => options.through_driver = true,
-            "--no-yardsticks" => options.without_baselines = true,
+            "--no-baselines" => options.without_baselines = true,
             _ => {
                 let value = arguments
                     .next()

@@ -3,8 +3,8 @@
 //! Every term has nine letters and no suffix that a stemmer removes, so all databases match the
 //! same documents.
 
-use crate::random::LoadRandom;
 use quire_bson::{DocBuf, DocBuilder};
+use quire_tests::Random;
 
 /// The size of every document.
 pub(crate) const DOCUMENT_BYTES: usize = 108;
@@ -21,7 +21,7 @@ const VOWELS: &[u8; 4] = b"aiou";
 
 /// Generates document `id` of a dataset with `records` documents.
 pub(crate) fn document(id: i64, records: u64) -> DocBuf {
-    let mut random = LoadRandom::new(id.cast_unsigned().wrapping_add(501));
+    let mut random = Random::new(id.cast_unsigned().wrapping_add(501));
     let words: Vec<String> = (0..TERMS).map(|_| random_term(&mut random, records)).collect();
     let mut builder = DocBuilder::new();
     builder.append_i64("_id", id).append_str("text", &words.join(" "));
@@ -29,13 +29,13 @@ pub(crate) fn document(id: i64, records: u64) -> DocBuf {
 }
 
 /// Returns a random term from the vocabulary of a dataset with `records` documents.
-fn random_term(random: &mut LoadRandom, records: u64) -> String {
-    word(random.below((records * TERMS / DOCUMENTS_PER_TERM).max(1)))
+fn random_term(random: &mut Random, records: u64) -> String {
+    word(random.below_u64((records * TERMS / DOCUMENTS_PER_TERM).max(1)))
 }
 
 /// Returns two random search terms.
 pub(crate) fn two_terms(seed: u64, records: u64) -> [String; 2] {
-    let mut random = LoadRandom::new(seed);
+    let mut random = Random::new(seed);
     [random_term(&mut random, records), random_term(&mut random, records)]
 }
 
@@ -60,7 +60,7 @@ mod tests {
 
     #[test]
     fn documents_have_fixed_size_and_searchable_terms() {
-        let mut random = LoadRandom::new(1);
+        let mut random = Random::new(1);
         let vocabulary: HashSet<String> =
             (0..5000).map(|_| random_term(&mut random, 1000)).collect();
         for id in 0..200 {

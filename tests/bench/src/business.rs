@@ -2,8 +2,8 @@
 //!
 //! Unlike the YCSB-style documents, these compress well, as business data does.
 
-use crate::random::LoadRandom;
 use quire_bson::{DocBuf, DocBuilder};
+use quire_tests::Random;
 
 /// The size of every document.
 pub(crate) const DOCUMENT_BYTES: usize = 254;
@@ -22,8 +22,8 @@ const YEAR_MILLIS: u64 = 365 * 86_400_000;
 
 /// Generates document `id` of a dataset with `records` documents.
 pub(crate) fn document(id: i64, records: u64) -> DocBuf {
-    let mut random = LoadRandom::new(id.cast_unsigned().wrapping_add(77));
-    let mut pick = |bound: u64| random.below(bound);
+    let mut random = Random::new(id.cast_unsigned().wrapping_add(77));
+    let mut pick = |bound: u64| random.below_u64(bound);
     let users = (records / DOCUMENTS_PER_USER).max(1);
     let mut builder = DocBuilder::new();
     builder.append_i64("_id", id);

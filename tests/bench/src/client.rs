@@ -2,9 +2,9 @@
 //!
 //! Any unsuccessful reply is returned as an error.
 
-use crate::dataset::{BenchIndexKind, Dataset};
+use crate::dataset::Dataset;
 use crate::op_msg::DATABASE;
-use quire_bson::{Bson, DocBuf, Document, RawDoc, as_exact_i64, doc};
+use quire_bson::{DocBuf, Document, RawDoc, as_exact_i64, doc};
 use quire_protocol::{
     ClientReply, DecodeLimits, FrameBuffer, MESSAGE_BYTES_MAX, MessageFlags, MsgRequest,
 };
@@ -92,11 +92,7 @@ impl BenchClient {
         if !batch.is_empty() {
             self.insert(DATABASE, dataset.name(), &batch)?;
         }
-        let indexes = dataset.indexes().iter().map(|index| {
-            let field = index.field;
-            doc! { "key": { field: key_pattern_value(index.kind) }, "name": field }
-        });
-        let indexes: Vec<Document> = indexes.collect();
+        let indexes = dataset.indexes();
         if !indexes.is_empty() {
             let command = doc! { "createIndexes": dataset.name(), "indexes": indexes };
             self.command(DATABASE, command)?;
@@ -130,15 +126,5 @@ impl BenchClient {
             }
             self.frames.read_buffer().extend_from_slice(received.get(..length).unwrap_or_default());
         }
-    }
-}
-
-/// Returns the value that denotes an index type in a key pattern.
-fn key_pattern_value(kind: BenchIndexKind) -> Bson {
-    match kind {
-        BenchIndexKind::Ascending => Bson::Int32(1),
-        BenchIndexKind::Text => "text".into(),
-        BenchIndexKind::Plane => "2d".into(),
-        BenchIndexKind::Sphere => "2dsphere".into(),
     }
 }

@@ -2,10 +2,9 @@
 
 use crate::action::GROUP_DOCUMENTS;
 use crate::documents::{BenchDocuments, DOCUMENT_BYTES};
-use crate::random::LoadRandom;
 use crate::{articles, business, geo_points};
-use quire_bson::RawDoc;
-use quire_tests::TestResult;
+use quire_bson::{Document, RawDoc, doc};
+use quire_tests::{Random, TestResult};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Dataset {
@@ -32,30 +31,8 @@ pub(crate) enum Dataset {
     Points2dSphere,
 }
 
-/// A secondary index of a dataset.
-pub(crate) struct DatasetIndex {
-    pub(crate) field: &'static str,
-    pub(crate) kind: BenchIndexKind,
-    /// The part of PostgreSQL's equivalent `CREATE INDEX` that follows the table name.
-    pub(crate) sql: &'static str,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum BenchIndexKind {
-    Ascending,
-    Text,
-    Plane,
-    Sphere,
-}
-
-const fn ascending(field: &'static str, sql: &'static str) -> DatasetIndex {
-    DatasetIndex { field, kind: BenchIndexKind::Ascending, sql }
-}
-
-const GEO_INDEX_SQL: &str = "using gist (point((d->'at'->>0)::float8, (d->'at'->>1)::float8))";
-
 impl Dataset {
-    /// Returns the collection or table name.
+    /// Returns the collection name.
     pub(crate) fn name(self) -> &'static str {
         match self {
             Dataset::Numbered | Dataset::SmallNumbered => "documents",
@@ -82,34 +59,22 @@ impl Dataset {
         }
     }
 
-    pub(crate) fn indexes(self) -> &'static [DatasetIndex] {
-        const INDEXED: &[DatasetIndex] = &[ascending("n", "(((d->>'n')::bigint))")];
-        const BY_DATE: &[DatasetIndex] = &[ascending("created", "(((d->>'created')::bigint))")];
-        const ORDERS: &[DatasetIndex] = &[
-            ascending("user", "((d->>'user'))"),
-            ascending("created", "(((d->>'created')::bigint))"),
-            ascending("price", "(((d->>'price')::float8))"),
-            ascending("email", "((d->>'email'))"),
-            ascending("city", "((d->>'city'))"),
-        ];
-        const TEXT_INDEX: &[DatasetIndex] = &[DatasetIndex {
-            field: "text",
-            kind: BenchIndexKind::Text,
-            sql: "using gin (to_tsvector('english', d->>'text'))",
-        }];
-        const PLANE: &[DatasetIndex] =
-            &[DatasetIndex { field: "at", kind: BenchIndexKind::Plane, sql: GEO_INDEX_SQL }];
-        const SPHERE: &[DatasetIndex] =
-            &[DatasetIndex { field: "at", kind: BenchIndexKind::Sphere, sql: GEO_INDEX_SQL }];
+    /// Returns the specifications of the secondary indexes, for `createIndexes`.
+    pub(crate) fn indexes(self) -> Vec<Document> {
+        let ascending = |field: &str| doc! { "key": { field: 1 }, "name": field };
+        let typed = |field: &str, kind: &str| doc! { "key": { field: kind }, "name": field };
         match self {
-            Dataset::Numbered | Dataset::Second => &[],
-            Dataset::SmallNumbered | Dataset::Business => &[],
-            Dataset::Indexed => INDEXED,
-            Dataset::BusinessByDate => BY_DATE,
-            Dataset::Orders => ORDERS,
-            Dataset::Articles => TEXT_INDEX,
-            Dataset::Points2d => PLANE,
-            Dataset::Points2dSphere => SPHERE,
+            Dataset::Numbered | Dataset::Second | Dataset::SmallNumbered | Dataset::Business => {
+                Vec::new()
+            }
+            Dataset::Indexed => vec![ascending("n")],
+            Dataset::BusinessByDate => vec![ascending("created")],
+            Dataset::Orders => {
+                ["user", "created", "price", "email", "city"].map(ascending).to_vec()
+            }
+            Dataset::Articles => vec![typed("text", "text")],
+            Dataset::Points2d => vec![typed("at", "2d")],
+            Dataset::Points2dSphere => vec![typed("at", "2dsphere")],
         }
     }
 
@@ -120,7 +85,7 @@ impl Dataset {
         visit: &mut dyn FnMut(i64, RawDoc<'_>) -> TestResult<()>,
     ) -> TestResult<()> {
         let documents = BenchDocuments::numbered();
-        let mut random = LoadRandom::new(4096);
+        let mut random = Random::new(4096);
         let mut bytes = Vec::new();
         for id in 0..records.cast_signed() {
             match self {

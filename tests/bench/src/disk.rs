@@ -24,13 +24,13 @@ pub(crate) enum WritePattern {
 /// Writes and syncs `bytes` at a time for `duration`. Returns the latencies and the elapsed time.
 pub(crate) fn measure(
     parent: &Path,
-    manner: WritePattern,
+    pattern: WritePattern,
     bytes: usize,
     duration: Duration,
 ) -> TestResult<(Histogram, Duration)> {
     let scratch = ScratchDirectory::new(parent, "disk")?;
     let file = File::create(scratch.path().join("file"))?;
-    let capacity = match manner {
+    let capacity = match pattern {
         WritePattern::Append => u64::MAX,
         WritePattern::Overwrite => preallocate(&file, bytes)?,
     };
@@ -69,11 +69,11 @@ mod tests {
     #[test]
     fn both_patterns_write_and_clean_up() {
         let parent = std::env::temp_dir().join(format!("quire-disk-test-{}", std::process::id()));
-        for manner in [WritePattern::Append, WritePattern::Overwrite] {
+        for pattern in [WritePattern::Append, WritePattern::Overwrite] {
             let (latencies, took) =
-                measure(&parent, manner, 1024, Duration::from_millis(20)).unwrap();
-            assert!(latencies.total() > 0, "{manner:?}");
-            assert!(took >= Duration::from_millis(20), "{manner:?}");
+                measure(&parent, pattern, 1024, Duration::from_millis(20)).unwrap();
+            assert!(latencies.total() > 0, "{pattern:?}");
+            assert!(took >= Duration::from_millis(20), "{pattern:?}");
         }
         assert_eq!(std::fs::read_dir(&parent).unwrap().count(), 0);
         std::fs::remove_dir(&parent).unwrap();

@@ -3,8 +3,8 @@
 //! A few dozen templates are built once and copied with a new `_id`, so generating a document is
 //! cheap. The text is almost incompressible, so no store benefits from compression.
 
-use crate::random::LoadRandom;
 use quire_bson::{DocBuilder, ObjectId, RawDoc, RawValue};
+use quire_tests::Random;
 
 /// The size of every document.
 pub(crate) const DOCUMENT_BYTES: usize = 1024;
@@ -15,7 +15,7 @@ const ID_OFFSET: usize = 9;
 /// Distance from the end of the `_id` value to the value of `n`: its type byte and name.
 const N_OFFSET_AFTER_ID: usize = 1 + "n\0".len();
 
-const TEMPLATES: u64 = 64;
+const TEMPLATES: usize = 64;
 const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
 pub(crate) struct BenchDocuments {
@@ -34,25 +34,19 @@ impl BenchDocuments {
     }
 
     fn new(id: RawValue<'_>) -> BenchDocuments {
-        let mut random = LoadRandom::new(1024);
+        let mut random = Random::new(1024);
         BenchDocuments { templates: (0..TEMPLATES).map(|_| template(id, &mut random)).collect() }
     }
 
     /// Appends a document whose `_id` value has the given bytes.
-    pub(crate) fn append(&self, out: &mut Vec<u8>, random: &mut LoadRandom, id: &[u8]) {
+    pub(crate) fn append(&self, out: &mut Vec<u8>, random: &mut Random, id: &[u8]) {
         self.append_with(out, random, id, 0);
     }
 
     /// Appends a document with the given `_id` and value of `n`.
-    pub(crate) fn append_with(
-        &self,
-        out: &mut Vec<u8>,
-        random: &mut LoadRandom,
-        id: &[u8],
-        n: i64,
-    ) {
+    pub(crate) fn append_with(&self, out: &mut Vec<u8>, random: &mut Random, id: &[u8], n: i64) {
         let start = out.len();
-        let which = usize::try_from(random.below(TEMPLATES)).unwrap_or(0);
+        let which = random.below(TEMPLATES);
         out.extend_from_slice(self.templates.get(which).map_or(&[], Vec::as_slice));
         let at = start + ID_OFFSET;
         if let Some(slot) = out.get_mut(at..at + id.len()) {
@@ -65,41 +59,9 @@ impl BenchDocuments {
     }
 }
 
-/// Appends a document as JSON for PostgreSQL, without the `_id`, which is a separate column.
-pub(crate) fn append_json(out: &mut Vec<u8>, document: RawDoc<'_>) {
-    let mut before = b'{';
-    for element in document {
-        if element.key() == "_id" {
-            continue;
-        }
-        out.push(before);
-        before = b',';
-        out.push(b'"');
-        out.extend_from_slice(element.key_bytes());
-        out.extend_from_slice(b"\":");
-        out.extend_from_slice(json(element.value()).as_bytes());
-    }
-    out.push(b'}');
-}
-
-/// Formats a value as JSON. Benchmark strings never need escaping.
-fn json(value: RawValue<'_>) -> String {
-    match value {
-        RawValue::String(text) => format!("\"{text}\""),
-        RawValue::Int32(number) => number.to_string(),
-        RawValue::Int64(number) => number.to_string(),
-        RawValue::Double(number) => number.to_string(),
-        RawValue::Array(items) => {
-            let items: Vec<String> = items.iter().map(|item| json(item.value())).collect();
-            format!("[{}]", items.join(","))
-        }
-        _ => "null".to_owned(),
-    }
-}
-
 /// Returns random text of letters, digits, `-` and `_`.
-pub(crate) fn text(random: &mut LoadRandom, letters: usize) -> String {
-    (0..letters).map(|_| char::from(LETTERS[(random.next() % 64) as usize])).collect()
+pub(crate) fn text(random: &mut Random, letters: usize) -> String {
+    (0..letters).map(|_| char::from(LETTERS[random.below(LETTERS.len())])).collect()
 }
 
 /// Splits concatenated benchmark documents.
@@ -107,7 +69,7 @@ pub(crate) fn split(bytes: &[u8]) -> Vec<RawDoc<'_>> {
     bytes.chunks_exact(DOCUMENT_BYTES).map(RawDoc::from_validated).collect()
 }
 
-fn template(id: RawValue<'_>, random: &mut LoadRandom) -> Vec<u8> {
+fn template(id: RawValue<'_>, random: &mut Random) -> Vec<u8> {
     let mut builder = DocBuilder::new();
     builder.append("_id", id).append_i64("n", 0);
     for field in 0..9 {
@@ -127,7 +89,7 @@ mod tests {
 
     #[test]
     fn documents_have_fixed_size_and_given_id() {
-        let mut random = LoadRandom::new(3);
+        let mut random = Random::new(3);
         let mut out = b"before".to_vec();
         let id = [7; 12];
         BenchDocuments::with_object_ids().append(&mut out, &mut random, &id);
@@ -139,7 +101,7 @@ mod tests {
 
     #[test]
     fn field_n_is_set_for_both_id_types() {
-        let mut random = LoadRandom::new(3);
+        let mut random = Random::new(3);
         let mut out = Vec::new();
         BenchDocuments::with_object_ids().append_with(&mut out, &mut random, &[7; 12], 5);
         BenchDocuments::numbered().append_with(&mut out, &mut random, &9i64.to_le_bytes(), 6);
@@ -149,21 +111,9 @@ mod tests {
     }
 
     #[test]
-    fn json_omits_id() {
-        let mut builder = DocBuilder::new();
-        builder.append_i64("_id", 1).append_i32("a", 2).append_f64("b", 0.5).append_str("c", "d");
-        builder.append_array("e", |e| {
-            e.push(RawValue::Double(-0.25)).push(RawValue::Int32(1));
-        });
-        let mut json = Vec::new();
-        append_json(&mut json, builder.finish().as_raw());
-        assert_eq!(String::from_utf8(json).unwrap(), r#"{"a":2,"b":0.5,"c":"d","e":[-0.25,1]}"#);
-    }
-
-    #[test]
     fn concatenated_documents_split_correctly() {
         let documents = BenchDocuments::numbered();
-        let mut random = LoadRandom::new(3);
+        let mut random = Random::new(3);
         let mut out = Vec::new();
         for id in 0..3i64 {
             documents.append(&mut out, &mut random, &id.to_le_bytes());

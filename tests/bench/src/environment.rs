@@ -9,14 +9,12 @@ use crate::histogram::Histogram;
 use crate::in_process::{InProcess, MeasuredWork};
 use crate::options::BenchOptions;
 use crate::servers::canned::CannedServer;
-use crate::servers::etcd::{self, Etcd};
-use crate::servers::postgres::{self, Postgres};
 use crate::servers::quired::{Quired, ServerLaunch};
 use crate::servers::replica_set::Members;
 use crate::servers::settle;
 use crate::stream::Store;
-use crate::target::{BenchTarget, TargetProcesses, TargetProtocol};
-use crate::workloads::{BenchBaseline, BenchWorkload};
+use crate::target::{BenchTarget, TargetProtocol};
+use crate::workloads::BenchWorkload;
 use crate::zipf::Zipf;
 use quire_bson::doc;
 use quire_tests::{TestCertificates, TestResult};
@@ -38,14 +36,12 @@ pub(crate) struct BenchEnvironment<'a> {
     certificates: TestCertificates,
     /// The canned-reply server for the current workload.
     wire: Option<CannedServer>,
-    postgres: Option<Peer<Postgres>>,
-    etcd: Option<Peer<Etcd>>,
     in_process: InProcess<'a>,
 }
 
 struct Subject {
     server: Server,
-    language: TargetProtocol,
+    protocol: TargetProtocol,
     store: Arc<Store>,
     loaded: Vec<Dataset>,
 }
@@ -53,12 +49,6 @@ struct Subject {
 enum Server {
     One(Quired),
     Set(Members),
-}
-
-struct Peer<P> {
-    peer: P,
-    store: Arc<Store>,
-    loaded: Vec<Dataset>,
 }
 
 /// The kind of deployment that a workload needs.
@@ -108,19 +98,13 @@ impl<'a> BenchEnvironment<'a> {
             encrypted: Vec::new(),
             certificates: TestCertificates::default(),
             wire: None,
-            postgres: None,
-            etcd: None,
             in_process: InProcess::new(&options.directory, options.records, cache_bytes),
         }
     }
 
     /// Removes the data that earlier rounds inserted.
-    pub(crate) fn begin_round(&mut self, workload: &BenchWorkload) -> TestResult<()> {
+    pub(crate) fn begin_round(&mut self) {
         self.growing.clear();
-        if let (true, Some(postgres)) = (workload.grows(), &mut self.postgres) {
-            postgres.peer.empty()?;
-        }
-        Ok(())
     }
 
     /// Stops the servers that are specific to the finished workload.
@@ -129,26 +113,10 @@ impl<'a> BenchEnvironment<'a> {
         self.sets.clear();
         self.encrypted.clear();
         self.wire = None;
-        self.etcd = None;
-    }
-
-    /// Returns the workload's baselines that are not installed.
-    pub(crate) fn absent(&self, workload: &BenchWorkload) -> Vec<(&'static str, &'static str)> {
-        let wants = |wanted: fn(&BenchBaseline) -> bool| workload.baselines.iter().any(wanted);
-        let mut absent = Vec::new();
-        if wants(|baseline| matches!(baseline, BenchBaseline::Postgres))
-            && !postgres::is_installed()
-        {
-            absent.push(("postgresql", "not installed"));
-        }
-        if wants(|baseline| matches!(baseline, BenchBaseline::Etcd)) && !etcd::is_installed() {
-            absent.push(("etcd", "not installed"));
-        }
-        absent
     }
 
     /// Returns a target for each server variant, started and loaded for the workload.
-    pub(crate) fn contenders(
+    pub(crate) fn variants(
         &mut self,
         workload: &BenchWorkload,
     ) -> TestResult<Vec<(&'static str, BenchTarget)>> {
@@ -213,18 +181,15 @@ impl<'a> BenchEnvironment<'a> {
                 Server::Set(Members::start(launch, parent, &format!("{name}-member"), members)?)
             }
             Deployment::Encrypted => {
-                let flags = self.certificates.server_args("allowTLS");
-                let mut flags: Vec<&str> = flags.iter().map(String::as_str).collect();
-                flags.push("--tlsAllowConnectionsWithoutCertificates");
-                let launch = launch.with(&flags);
-                Server::One(Quired::start(&launch, parent, &format!("{name}-encrypts"))?)
+                let launch = launch.with_tls(&self.certificates);
+                Server::One(Quired::start(&launch, parent, &format!("{name}-tls"))?)
             }
         };
-        let language = match deployment {
+        let protocol = match deployment {
             Deployment::Encrypted => TargetProtocol::Encrypted(self.certificates.client(None)),
             _ => TargetProtocol::OpMsg,
         };
-        Ok(Subject { server, language, store: self.store(), loaded: Vec::new() })
+        Ok(Subject { server, protocol, store: self.store(), loaded: Vec::new() })
     }
 
     fn store(&self) -> Arc<Store> {
@@ -239,64 +204,12 @@ impl<'a> BenchEnvironment<'a> {
         };
         let target = BenchTarget {
             address: running.address,
-            processes: TargetProcesses::Fixed(vec![running.process_id()]),
+            processes: vec![running.process_id()],
             protocol: TargetProtocol::OpMsg,
             store: self.store(),
-            is_pinnable: true,
         };
         self.wire = Some(running);
         Ok(target)
-    }
-
-    pub(crate) fn postgres(&mut self, workload: &BenchWorkload) -> TestResult<Option<BenchTarget>> {
-        if !postgres::is_installed() {
-            return Ok(None);
-        }
-        let mut running = match self.postgres.take() {
-            Some(running) => running,
-            None => {
-                let peer = Postgres::start(&self.options.directory, self.options.cache_gib)?;
-                Peer { peer, store: self.store(), loaded: Vec::new() }
-            }
-        };
-        for dataset in workload.datasets() {
-            if !running.loaded.contains(&dataset) {
-                running.peer.load(dataset, self.options.records)?;
-                running.loaded.push(dataset);
-                settle(&TargetProcesses::Tree(running.peer.process_id()))?;
-            }
-        }
-        let target = BenchTarget {
-            address: running.peer.address,
-            processes: TargetProcesses::Tree(running.peer.process_id()),
-            protocol: TargetProtocol::Postgres,
-            store: running.store.clone(),
-            is_pinnable: true,
-        };
-        self.postgres = Some(running);
-        Ok(Some(target))
-    }
-
-    pub(crate) fn etcd(&mut self) -> TestResult<Option<BenchTarget>> {
-        if !etcd::is_installed() {
-            return Ok(None);
-        }
-        let running = match self.etcd.take() {
-            Some(running) => running,
-            None => {
-                let peer = Etcd::start(&self.options.directory)?;
-                Peer { peer, store: self.store(), loaded: Vec::new() }
-            }
-        };
-        let target = BenchTarget {
-            address: running.peer.leader()?,
-            processes: TargetProcesses::Fixed(running.peer.process_ids()),
-            protocol: TargetProtocol::Etcd,
-            store: running.store.clone(),
-            is_pinnable: false,
-        };
-        self.etcd = Some(running);
-        Ok(Some(target))
     }
 
     pub(crate) fn in_process(
@@ -321,9 +234,8 @@ impl Subject {
         };
         Ok(BenchTarget {
             address,
-            is_pinnable: processes.len() == 1,
-            processes: TargetProcesses::Fixed(processes),
-            protocol: self.language.clone(),
+            processes,
+            protocol: self.protocol.clone(),
             store: self.store.clone(),
         })
     }
@@ -333,8 +245,7 @@ impl Subject {
             let target = self.target()?;
             let mut client = BenchClient::connect(target.address)?;
             client.load(dataset, records)?;
-            // Flush, like PostgreSQL's checkpoint, so that the workload does not pay for writing
-            // the loaded data.
+            // Flush, so that the workload does not pay for writing the loaded data.
             client.command("admin", doc! { "fsync": 1 })?;
             settle(&target.processes)?;
             self.loaded.push(dataset);

@@ -4,8 +4,8 @@
 //! Query circles contain about a hundred points. This close to the equator, planar and spherical
 //! circles contain almost the same ones.
 
-use crate::random::LoadRandom;
 use quire_bson::{DocBuf, DocBuilder, RawValue};
+use quire_tests::Random;
 
 /// The size of every document.
 pub(crate) const DOCUMENT_BYTES: usize = 76;
@@ -26,7 +26,7 @@ pub(crate) struct QueryCircle {
 
 /// Generates document `id`.
 pub(crate) fn document(id: i64) -> DocBuf {
-    let mut random = LoadRandom::new(id.cast_unsigned().wrapping_add(907));
+    let mut random = Random::new(id.cast_unsigned().wrapping_add(907));
     let (x, y) = (coordinate(&mut random), coordinate(&mut random));
     let mut builder = DocBuilder::new();
     builder.append_i64("_id", id);
@@ -38,15 +38,15 @@ pub(crate) fn document(id: i64) -> DocBuf {
 }
 
 /// Returns a random query circle for a dataset with `records` points.
-pub(crate) fn random_circle(random: &mut LoadRandom, records: u64) -> QueryCircle {
+pub(crate) fn random_circle(random: &mut Random, records: u64) -> QueryCircle {
     let area = 4.0 * EXTENT_DEGREES * EXTENT_DEGREES;
     let radius = (POINTS_PER_CIRCLE / records as f64 * area / std::f64::consts::PI).sqrt();
     QueryCircle { x: coordinate(random), y: coordinate(random), radius }
 }
 
-fn coordinate(random: &mut LoadRandom) -> f64 {
+fn coordinate(random: &mut Random) -> f64 {
     const STEPS: u64 = 1 << 40;
-    (random.below(STEPS) as f64 / STEPS as f64 * 2.0 - 1.0) * EXTENT_DEGREES
+    (random.below_u64(STEPS) as f64 / STEPS as f64 * 2.0 - 1.0) * EXTENT_DEGREES
 }
 
 #[cfg(test)]
@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn circle_contains_about_hundred_points() {
-        let mut random = LoadRandom::new(7);
+        let mut random = Random::new(7);
         let records: i64 = 20_000;
         let points: Vec<(f64, f64)> = (0..records)
             .map(|id| {

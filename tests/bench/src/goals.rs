@@ -17,8 +17,6 @@ pub(crate) struct Goal {
 pub(crate) enum GoalMetric {
     /// Ratio of operations per second; higher is better.
     Throughput,
-    /// Ratio to the baseline's best throughput at any connection count.
-    BestThroughput,
     /// Ratio of server CPU time per operation; lower is better.
     Cpu,
     /// Median latency above the baseline's, in microseconds; lower is better.
@@ -29,7 +27,6 @@ impl GoalMetric {
     pub(crate) fn name(self) -> &'static str {
         match self {
             GoalMetric::Throughput => "throughput",
-            GoalMetric::BestThroughput => "throughput vs. its best",
             GoalMetric::Cpu => "CPU per operation",
             GoalMetric::Median => "added p50 latency, us",
         }
@@ -37,7 +34,7 @@ impl GoalMetric {
 
     pub(crate) fn sign(self) -> &'static str {
         match self {
-            GoalMetric::Throughput | GoalMetric::BestThroughput => ">=",
+            GoalMetric::Throughput => ">=",
             GoalMetric::Cpu | GoalMetric::Median => "<=",
         }
     }
@@ -73,19 +70,11 @@ pub(crate) fn evaluate<'a>(
 
 fn measured_value(goal: &Goal, measured: &[(u16, WorkloadStats)]) -> Option<f64> {
     let (_, stats) = measured.iter().find(|(connections, _)| *connections == goal.connections)?;
-    let of = |stats: &WorkloadStats| {
-        stats.baselines.iter().find(|baseline| baseline.name == goal.of).cloned()
-    };
-    let baseline = of(stats)?;
+    let baseline = stats.baselines.iter().find(|baseline| baseline.name == goal.of)?;
     match goal.metric {
         GoalMetric::Throughput => Some(baseline.throughput_ratio),
         GoalMetric::Cpu => baseline.cpu_ratio,
         GoalMetric::Median => Some(stats.subject.p50_us - baseline.window.p50_us),
-        GoalMetric::BestThroughput => {
-            let each = measured.iter().filter_map(|(_, stats)| of(stats));
-            let best = each.map(|baseline| baseline.window.per_second).fold(0.0, f64::max);
-            Some(stats.subject.per_second / best)
-        }
     }
 }
 
@@ -105,14 +94,14 @@ mod tests {
     }
 
     #[test]
-    fn best_throughput_spans_connection_counts() {
+    fn throughput_goal_uses_its_connection_count() {
         let measured = [(8, stats(50.0, 40.0)), (64, stats(60.0, 20.0))];
         let goal = |metric, threshold| Goal { connections: 64, of: "peer", metric, threshold };
-        let goals = [goal(GoalMetric::Throughput, 2.0), goal(GoalMetric::BestThroughput, 2.0)];
+        let goals = [goal(GoalMetric::Throughput, 2.0), goal(GoalMetric::Throughput, 4.0)];
         let results = evaluate(&goals, &measured);
         assert_eq!(
             results.iter().map(|j| j.measured_value).collect::<Vec<_>>(),
-            [Some(3.0), Some(1.5)]
+            [Some(3.0), Some(3.0)]
         );
         assert_eq!(results[0].is_reached(), Some(true));
         assert_eq!(results[1].is_reached(), Some(false));

@@ -5,7 +5,6 @@ use crate::action::GROUP_DOCUMENTS;
 use crate::dataset::{Dataset, groups};
 use crate::documents::{BenchDocuments, DOCUMENT_BYTES};
 use crate::histogram::Histogram;
-use crate::random::LoadRandom;
 use crate::scratch::ScratchDirectory;
 use quire_bson::{RawDoc, RawValue};
 use quire_engine::{Batch, Direction, Durability, Engine, KeyRange, Read, RocksEngine};
@@ -14,7 +13,7 @@ use quire_keys::{Key, KeySpace, encode_value};
 use quire_log::{
     DiskFiles, Entry, EntryKind, LogIndex, LogStore, SEGMENT_BYTES, SegmentLog, Term, Timestamp,
 };
-use quire_tests::{TestFailure, TestResult};
+use quire_tests::{Random, TestFailure, TestResult};
 use std::collections::HashMap;
 use std::ops::ControlFlow;
 use std::path::Path;
@@ -102,7 +101,7 @@ impl<'a> InProcess<'a> {
         let Some((_, filled)) = filled else {
             return Err(TestFailure::new("the dataset was not loaded"));
         };
-        let mut random = LoadRandom::new(seed);
+        let mut random = Random::new(seed);
         let mut keys = Vec::new();
         repeat(duration, || {
             let seen = run_once(&filled.engine, work, self.records, &mut random, &mut keys)?;
@@ -116,20 +115,20 @@ fn run_once(
     engine: &RocksEngine,
     work: MeasuredWork,
     records: u64,
-    random: &mut LoadRandom,
+    random: &mut Random,
     keys: &mut Vec<Vec<u8>>,
 ) -> TestResult<u64> {
     let mut seen = 0u64;
     let mut look = |value: &[u8]| seen += u64::from(!value.is_empty());
     match work {
         MeasuredWork::Get => {
-            let key = row_key(RawValue::Int64(random.below(records).cast_signed()));
+            let key = row_key(RawValue::Int64(random.below_u64(records).cast_signed()));
             engine.get_with(ROWS, &key, &mut look).map_err(failure)?;
         }
         MeasuredWork::MultiGet => {
             keys.clear();
             let step = groups(records);
-            let group = random.below(step);
+            let group = random.below_u64(step);
             let ids = (0..GROUP_DOCUMENTS).map(|position| position * step + group);
             keys.extend(ids.map(|id| row_key(RawValue::Int64(id.cast_signed()))));
             let views: Vec<&[u8]> = keys.iter().map(Vec::as_slice).collect();
@@ -137,7 +136,7 @@ fn run_once(
             engine.get_many(ROWS, &views, &mut each).map_err(failure)?;
         }
         MeasuredWork::Range => {
-            let from = row_key(RawValue::Int64(random.below(records).cast_signed()));
+            let from = row_key(RawValue::Int64(random.below_u64(records).cast_signed()));
             let until = (COLLECTION + 1).to_be_bytes();
             let mut left = GROUP_DOCUMENTS;
             scan(engine, KeyRange::between(&from, &until), &mut |value| {
@@ -197,7 +196,7 @@ fn commits(
     let files = DiskFiles::open(&directory.path().join("log")).map_err(failure)?;
     let log = SegmentLog::open(Arc::new(files), SEGMENT_BYTES).map_err(failure)?;
     let documents = BenchDocuments::with_object_ids();
-    let mut random = LoadRandom::new(1);
+    let mut random = Random::new(1);
     let mut next = 0u64;
     let measured = repeat(duration, || {
         let mut payload = Vec::with_capacity(usize::from(count) * DOCUMENT_BYTES);
@@ -282,8 +281,7 @@ mod tests {
             (Dataset::Business, MeasuredWork::Scan, 500),
             (Dataset::Business, MeasuredWork::ScanAndGroup("status"), 500),
         ] {
-            let seen =
-                run_once(engine(dataset), work, 500, &mut LoadRandom::new(1), &mut Vec::new());
+            let seen = run_once(engine(dataset), work, 500, &mut Random::new(1), &mut Vec::new());
             assert_eq!(seen.unwrap(), wanted, "{work:?}");
         }
         let short = Duration::from_millis(20);

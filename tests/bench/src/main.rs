@@ -7,8 +7,6 @@
 //! generator (threads here) --OP_MSG--> quired          the subject: one process, or a set of three
 //!                          --OP_MSG--> another quired  another build, or other startup options
 //!                          --OP_MSG--> canned server   the network upper bound; a separate process
-//!                          --SQL-----> PostgreSQL      if installed
-//!                          --gRPC----> etcd            three nodes, if installed
 //! one thread here          ----------> the engine and the log, called without a server
 //!                          ----------> fdatasync in the same directory: the disk upper bound
 //! ```
@@ -33,12 +31,10 @@ mod measures;
 mod op_msg;
 mod options;
 mod process;
-mod random;
 mod report;
 mod run;
 mod scratch;
 mod servers;
-mod sql;
 mod stats;
 mod stream;
 mod target;

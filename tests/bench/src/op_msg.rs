@@ -10,11 +10,11 @@ use crate::action::{
 use crate::dataset::Dataset;
 use crate::documents::{BenchDocuments, split, text};
 use crate::geo_points::QueryCircle;
-use crate::random::LoadRandom;
 use crate::stream::Stream;
 use crate::{articles, business};
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, doc};
 use quire_protocol::{MessageFlags, MsgRequest};
+use quire_tests::Random;
 
 pub(crate) const DATABASE: &str = "bench";
 
@@ -34,7 +34,7 @@ pub(crate) enum Concern {
 pub(crate) struct RequestWriter {
     stream: Stream,
     concern: Concern,
-    random: LoadRandom,
+    random: Random,
     numbered: BenchDocuments,
     with_object_ids: BenchDocuments,
     batch: Vec<u8>,
@@ -200,7 +200,11 @@ impl RequestWriter {
     }
 
     fn analysis(&self, analysis: &Analysis) -> DocBuf {
-        self.command(analysis.command, analysis.dataset, analysis.fill)
+        self.command(analysis.command, analysis.dataset, |builder| {
+            for element in analysis.fields.as_raw() {
+                builder.append_element(element);
+            }
+        })
     }
 
     /// Builds a collection command with a session id. `fill` appends the fields after the command
@@ -334,7 +338,7 @@ pub(crate) fn canned_reply(action: BenchAction) -> DocBuf {
 fn canned_batch(count: u16) -> DocBuf {
     debug_assert!(count <= BATCH_DOCUMENTS);
     let mut documents = Vec::new();
-    let mut random = LoadRandom::new(1);
+    let mut random = Random::new(1);
     for id in 0..i64::from(count) {
         BenchDocuments::numbered().append(&mut documents, &mut random, &id.to_le_bytes());
     }

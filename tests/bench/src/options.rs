@@ -15,7 +15,7 @@ pub(crate) struct BenchOptions {
     pub(crate) window: Duration,
     /// Number of documents in each loaded collection.
     pub(crate) records: u64,
-    /// The block cache size of the server and of every baseline.
+    /// The block cache size of the server and of the in-process baseline.
     pub(crate) cache_gib: u8,
     /// The directory for the server's data and the disk baselines.
     pub(crate) directory: PathBuf,

@@ -12,8 +12,6 @@ pub(crate) struct ProcessUsage {
     /// User and system CPU time since the process started.
     pub(crate) cpu: Duration,
     pub(crate) rss_bytes: u64,
-    /// The part of the resident memory that is file-backed or shared.
-    pub(crate) shared_bytes: u64,
 }
 
 /// The CPU time of all cores since boot, in clock ticks.
@@ -40,15 +38,16 @@ pub(crate) fn usage(process_id: u32) -> TestResult<ProcessUsage> {
     let statm = fs::read_to_string(&path).map_err(TestFailure::during(&path))?;
     let ticks = cpu_ticks(&stat)
         .ok_or_else(|| TestFailure::new("cannot parse the CPU times in /proc/PID/stat"))?;
-    let mut pages = statm.split(' ').skip(1).map_while(|pages| pages.parse::<u64>().ok());
-    let (Some(resident), Some(shared)) = (pages.next(), pages.next()) else {
-        return Err(TestFailure::new("cannot parse /proc/PID/statm"));
-    };
-    let bytes = |pages: u64| pages.saturating_mul(rustix::param::page_size() as u64);
-    Ok(ProcessUsage {
-        cpu: duration_of(ticks),
-        rss_bytes: bytes(resident),
-        shared_bytes: bytes(shared),
+    let pages = statm.split(' ').nth(1).and_then(|pages| pages.parse::<u64>().ok());
+    let pages = pages.ok_or_else(|| TestFailure::new("cannot parse /proc/PID/statm"))?;
+    let rss_bytes = pages.saturating_mul(rustix::param::page_size() as u64);
+    Ok(ProcessUsage { cpu: duration_of(ticks), rss_bytes })
+}
+
+pub(crate) fn total_usage(process_ids: &[u32]) -> TestResult<ProcessUsage> {
+    process_ids.iter().try_fold(ProcessUsage::default(), |total, id| {
+        let ProcessUsage { cpu, rss_bytes } = usage(*id)?;
+        Ok(ProcessUsage { cpu: total.cpu + cpu, rss_bytes: total.rss_bytes + rss_bytes })
     })
 }
 
@@ -64,13 +63,6 @@ fn proportional_bytes(smaps_rollup: &str) -> Option<u64> {
     let line = smaps_rollup.lines().find_map(|line| line.strip_prefix("Pss:"))?;
     let kib: u64 = line.trim().strip_suffix("kB")?.trim().parse().ok()?;
     kib.checked_mul(1024)
-}
-
-/// Returns the CPU time of a single-threaded process in nanoseconds. Clock ticks are too coarse for
-/// many mostly idle processes.
-pub(crate) fn precise_cpu_time(process_id: u32) -> Option<Duration> {
-    let schedstat = fs::read_to_string(format!("/proc/{process_id}/schedstat")).ok()?;
-    schedstat.split_whitespace().next()?.parse().ok().map(Duration::from_nanos)
 }
 
 /// Returns the bytes written to all disks since boot. The per-process counter reports dirtied pages
@@ -95,22 +87,6 @@ fn written_by(diskstats: &str, is_disk: impl Fn(&str) -> bool) -> u64 {
         sectors.filter(|_| !name.is_empty())
     });
     sectors.sum::<u64>().saturating_mul(512)
-}
-
-/// Returns the running child processes of `parent`.
-pub(crate) fn children(parent: u32) -> TestResult<Vec<u32>> {
-    let mut found = Vec::new();
-    for entry in fs::read_dir("/proc")? {
-        let name = entry?.file_name();
-        let Some(id) = name.to_str().and_then(|name| name.parse::<u32>().ok()) else { continue };
-        // The process may have exited in the meantime.
-        let Ok(stat) = fs::read_to_string(format!("/proc/{id}/stat")) else { continue };
-        let its_parent = stat.rsplit_once(')').and_then(|(_, rest)| rest.split_whitespace().nth(1));
-        if its_parent.and_then(|its_parent| its_parent.parse().ok()) == Some(parent) {
-            found.push(id);
-        }
-    }
-    Ok(found)
 }
 
 /// Returns the user and system ticks from `/proc/PID/stat`. The name in parentheses may contain any
@@ -188,10 +164,8 @@ mod tests {
     }
 
     #[test]
-    fn own_process_reports_memory_and_parent() {
+    fn own_process_reports_memory() {
         assert!(usage(std::process::id()).unwrap().rss_bytes > 100_000);
-        let parent = std::os::unix::process::parent_id();
-        assert!(children(parent).unwrap().contains(&std::process::id()));
     }
 
     #[test]
@@ -205,12 +179,5 @@ mod tests {
     fn partition_sectors_are_not_counted() {
         let stats = "254 0 vda 9 9 9 9 9 9 100 9 9 9 9\n254 1 vda1 9 9 9 9 9 9 60 9 9 9 9\n";
         assert_eq!(written_by(stats, |name| name == "vda"), 51_200);
-    }
-
-    #[test]
-    fn schedstat_reports_nonzero_cpu_time() {
-        if let Some(cpu) = precise_cpu_time(std::process::id()) {
-            assert!(cpu > Duration::ZERO);
-        }
     }
 }

@@ -5,7 +5,6 @@
 use crate::goals::{GoalResult, evaluate};
 use crate::measures::{Measure, MeasuredValue};
 use crate::options::BenchOptions;
-use crate::run::Measured;
 use crate::stats::{BaselineStats, Window, WorkloadStats};
 use crate::workloads::BenchWorkload;
 use quire_tests::TestResult;
@@ -40,14 +39,17 @@ pub(crate) fn end() -> TestResult<()> {
     Ok(std::io::stdout().lock().flush()?)
 }
 
-pub(crate) fn workload(workload: &BenchWorkload, measured: &Measured) -> TestResult<()> {
+pub(crate) fn workload(
+    workload: &BenchWorkload,
+    measured: &[(u16, WorkloadStats)],
+) -> TestResult<()> {
     let mut out = std::io::stdout().lock();
     writeln!(out, "\n{}: {}", workload.name, workload.summary)?;
     writeln!(
         out,
         "{:>5}  {:<20} {:>10} {:>9} {:>9} {:>9} {:>8} {:>8} {:>8} {:>8}  quired / baseline: ops/s, CPU",
         "conns",
-        "of",
+        "target",
         "ops/s",
         "p50 us",
         "p99 us",
@@ -57,7 +59,7 @@ pub(crate) fn workload(workload: &BenchWorkload, measured: &Measured) -> TestRes
         "RSS MiB",
         "written",
     )?;
-    for (connections, stats) in &measured.by_connections {
+    for (connections, stats) in measured {
         row(&mut out, *connections, "quired", &stats.subject, None)?;
         for baseline in &stats.baselines {
             row(&mut out, *connections, baseline.name, &baseline.window, Some(baseline))?;
@@ -71,14 +73,11 @@ pub(crate) fn workload(workload: &BenchWorkload, measured: &Measured) -> TestRes
             )?;
         }
     }
-    for (name, why) in &measured.absent {
-        writeln!(out, "       {name:<20} {why}")?;
-    }
-    let evaluated = evaluate(workload.goals, &measured.by_connections);
+    let evaluated = evaluate(workload.goals, measured);
     for evaluated in &evaluated {
         goal(&mut out, evaluated)?;
     }
-    for (connections, stats) in &measured.by_connections {
+    for (connections, stats) in measured {
         json_lines(&mut out, workload.name, *connections, stats)?;
     }
     for evaluated in &evaluated {
@@ -91,11 +90,11 @@ pub(crate) fn workload(workload: &BenchWorkload, measured: &Measured) -> TestRes
 pub(crate) fn measure(measure: &dyn Measure, values: &[MeasuredValue]) -> TestResult<()> {
     let mut out = std::io::stdout().lock();
     writeln!(out, "\n{}: {}", measure.name(), measure.summary())?;
-    for MeasuredValue { label: what, value, unit, goal: reach } in values {
-        let verdict = reach.map_or(String::new(), |reach| {
-            format!("goal {} {}: {}", reach.sign(), reach.bound(), verdict(reach.is_met_by(*value)))
+    for MeasuredValue { label, value, unit, goal } in values {
+        let verdict = goal.map_or(String::new(), |goal| {
+            format!("goal {} {}: {}", goal.sign(), goal.bound(), verdict(goal.is_met_by(*value)))
         });
-        writeln!(out, "       {what:<56} {value:>12.2} {unit:<16} {verdict}")?;
+        writeln!(out, "       {label:<56} {value:>12.2} {unit:<16} {verdict}")?;
     }
     for MeasuredValue { label, value, unit, goal } in values {
         let line = json!({
@@ -103,8 +102,8 @@ pub(crate) fn measure(measure: &dyn Measure, values: &[MeasuredValue]) -> TestRe
             "figure": label,
             "value": value,
             "unit": unit,
-            "goal": goal.map(|reach| reach.bound()),
-            "reached": goal.map(|reach| reach.is_met_by(*value)),
+            "goal": goal.map(|goal| goal.bound()),
+            "reached": goal.map(|goal| goal.is_met_by(*value)),
         });
         writeln!(out, "{line}")?;
     }
@@ -150,10 +149,10 @@ fn goal(out: &mut StdoutLock<'_>, evaluated: &GoalResult<'_>) -> TestResult<()> 
         _ => "not measured".to_owned(),
     };
     let (connections, of, name) = (goal.connections, goal.of, goal.metric.name());
-    let (sign, reach) = (goal.metric.sign(), goal.threshold);
+    let (sign, threshold) = (goal.metric.sign(), goal.threshold);
     writeln!(
         out,
-        "       goal at {connections} connections vs. {of}: {name} {sign} {reach}: {seen}"
+        "       goal at {connections} connections vs. {of}: {name} {sign} {threshold}: {seen}"
     )?;
     Ok(())
 }

@@ -10,7 +10,7 @@ use crate::process::{self, Disturbance, MachineTicks, ProcessUsage};
 use crate::report;
 use crate::servers::settle;
 use crate::stats::{MeasuredRound, ProcessStats, Window, WorkloadStats};
-use crate::target::{BenchTarget, TargetProtocol, TargetUsage};
+use crate::target::{BenchTarget, TargetProtocol};
 use crate::workloads::{BenchBaseline, BenchWorkload};
 use quire_tests::{TestFailure, TestResult};
 use std::time::Duration;
@@ -18,16 +18,9 @@ use std::time::Duration;
 /// The warm-up time before each window.
 const WARM_UP: Duration = Duration::from_millis(300);
 
-/// The results of one workload.
-pub(crate) struct Measured {
-    pub(crate) by_connections: Vec<(u16, WorkloadStats)>,
-    /// The baselines that are unavailable, with the reason.
-    pub(crate) absent: Vec<(&'static str, &'static str)>,
-}
-
 pub(crate) fn run(options: &BenchOptions) -> TestResult<()> {
     report::begin(options)?;
-    let mut run = Run { options, stage: BenchEnvironment::new(options), windows: 0 };
+    let mut run = Run { options, environment: BenchEnvironment::new(options), windows: 0 };
     for workload in &options.workloads {
         let measured = run
             .measure(workload)
@@ -47,7 +40,7 @@ pub(crate) fn run(options: &BenchOptions) -> TestResult<()> {
 
 struct Run<'a> {
     options: &'a BenchOptions,
-    stage: BenchEnvironment<'a>,
+    environment: BenchEnvironment<'a>,
     /// Number of windows so far. It seeds the requests, so that no two windows send the same ones.
     windows: u32,
 }
@@ -61,7 +54,7 @@ struct Runner {
 
 /// The resource counters that are sampled at the start and end of a window.
 struct Sample {
-    server: TargetUsage,
+    server: ProcessUsage,
     own: ProcessUsage,
     written_bytes: u64,
     machine: MachineTicks,
@@ -69,24 +62,26 @@ struct Sample {
 
 impl Run<'_> {
     /// Measures one workload at each connection count.
-    fn measure(&mut self, workload: &'static BenchWorkload) -> TestResult<Measured> {
+    fn measure(
+        &mut self,
+        workload: &'static BenchWorkload,
+    ) -> TestResult<Vec<(u16, WorkloadStats)>> {
         let connections = match self.options.connections.as_slice() {
             [] => workload.connections.to_vec(),
             chosen => chosen.to_vec(),
         };
         let mut rounds: Vec<Vec<MeasuredRound>> = connections.iter().map(|_| Vec::new()).collect();
         for round in 0..self.options.rounds {
-            self.stage.begin_round(workload)?;
+            self.environment.begin_round();
             let runners = self.runners(workload)?;
-            let once = self.once_a_round(workload, u64::from(round))?;
+            let once = self.single_threaded_baselines(workload, u64::from(round))?;
             for (connections, rounds) in connections.iter().zip(&mut rounds) {
                 rounds.push(self.round(workload, &runners, *connections, &once)?);
             }
         }
-        self.stage.end_workload();
+        self.environment.end_workload();
         let stats = rounds.iter().map(|rounds| WorkloadStats::of(rounds));
-        let by_connections = connections.iter().copied().zip(stats).collect();
-        Ok(Measured { by_connections, absent: self.stage.absent(workload) })
+        Ok(connections.iter().copied().zip(stats).collect())
     }
 
     /// Returns a workload's baselines, or none if baselines are disabled.
@@ -97,7 +92,7 @@ impl Run<'_> {
     /// Returns the targets to measure in turn, the subject first.
     fn runners(&mut self, workload: &'static BenchWorkload) -> TestResult<Vec<Runner>> {
         let mut runners: Vec<Runner> = Vec::new();
-        for (name, target) in self.stage.contenders(workload)? {
+        for (name, target) in self.environment.variants(workload)? {
             runners.push(Runner { name, target, workload });
         }
         // Transactions are excluded, because the driver would use its own session.
@@ -109,15 +104,13 @@ impl Run<'_> {
             let target = BenchTarget { protocol: TargetProtocol::Driver, ..subject.target.clone() };
             runners.push(Runner { name: "through-driver", target, workload });
         }
-        for baselines in self.baselines(workload) {
-            let (target, other) = match baselines {
-                BenchBaseline::Wire => (Some(self.stage.wire(workload)?), workload),
-                BenchBaseline::Postgres => (self.stage.postgres(workload)?, workload),
-                BenchBaseline::Etcd => (self.stage.etcd()?, workload),
-                BenchBaseline::Own(other) => (self.stage.subject(other)?, *other),
+        for baseline in self.baselines(workload) {
+            let (target, other) = match baseline {
+                BenchBaseline::Wire => (Some(self.environment.wire(workload)?), workload),
+                BenchBaseline::Own(other) => (self.environment.subject(other)?, *other),
                 BenchBaseline::InProcess(_) | BenchBaseline::Disk => continue,
             };
-            let name = baselines.names().first().copied().unwrap_or_default();
+            let name = baseline.names().first().copied().unwrap_or_default();
             runners.extend(target.map(|target| Runner { name, target, workload: other }));
         }
         Ok(runners)
@@ -125,7 +118,7 @@ impl Run<'_> {
 
     /// Measures the single-threaded baselines once per round. Their results apply to every
     /// connection count.
-    fn once_a_round(
+    fn single_threaded_baselines(
         &mut self,
         workload: &BenchWorkload,
         seed: u64,
@@ -133,31 +126,26 @@ impl Run<'_> {
         let mut windows = Vec::new();
         let documents = workload.documents_per_operation(self.options.records);
         let duration = self.options.window / 2;
-        for baselines in self.baselines(workload) {
+        for baseline in self.baselines(workload) {
             let mut add = |name: Option<&&'static str>, (latencies, took): (_, _)| {
                 let window = Window::new(&latencies, took, documents);
                 windows.extend(name.map(|name| (*name, window)));
             };
-            match baselines {
+            match baseline {
                 BenchBaseline::InProcess(work) => {
-                    let measured = self.stage.in_process(workload, *work, seed, duration)?;
-                    add(baselines.names().first(), measured);
+                    let measured = self.environment.in_process(workload, *work, seed, duration)?;
+                    add(baseline.names().first(), measured);
                 }
                 BenchBaseline::Disk => {
                     let bytes = workload.durable_bytes;
-                    for (name, manner) in baselines
-                        .names()
-                        .iter()
-                        .zip([WritePattern::Append, WritePattern::Overwrite])
+                    for (name, pattern) in
+                        baseline.names().iter().zip([WritePattern::Append, WritePattern::Overwrite])
                     {
                         let directory = &self.options.directory;
-                        add(Some(name), disk::measure(directory, manner, bytes, duration)?);
+                        add(Some(name), disk::measure(directory, pattern, bytes, duration)?);
                     }
                 }
-                BenchBaseline::Wire
-                | BenchBaseline::Postgres
-                | BenchBaseline::Etcd
-                | BenchBaseline::Own(_) => {}
+                BenchBaseline::Wire | BenchBaseline::Own(_) => {}
             }
         }
         Ok(windows)
@@ -194,8 +182,8 @@ impl Run<'_> {
     fn window(&self, runner: &Runner, connections: u16) -> TestResult<(Window, Disturbance)> {
         let Runner { target, workload, .. } = runner;
         let processes = &target.processes;
-        let is_pinned = connections == 1 && target.is_pinnable;
-        let pinned = is_pinned.then(|| Pinned::new(processes.ids()?)).transpose()?;
+        let is_pinned = connections == 1 && processes.len() == 1;
+        let pinned = is_pinned.then(|| Pinned::new(processes.clone())).transpose()?;
         let plan = LoadPlan {
             target: target.clone(),
             workload,
@@ -206,12 +194,13 @@ impl Run<'_> {
             cpus: pinned.as_ref().map(Pinned::cpu),
         };
         let sample = || {
-            let (server, own) = (processes.usage()?, process::usage(std::process::id())?);
+            let (server, own) =
+                (process::total_usage(processes)?, process::usage(std::process::id())?);
             let written_bytes = process::disk_written_bytes()?;
             Ok(Sample { server, own, written_bytes, machine: MachineTicks::now()? })
         };
         let driven = generator::drive(&plan, sample)?;
-        let server_cpu = driven.after.server.cpu_since(&driven.before.server);
+        let server_cpu = driven.after.server.cpu.saturating_sub(driven.before.server.cpu);
         let own_cpu = driven.after.own.cpu.saturating_sub(driven.before.own.cpu);
         let window = self.stats(workload, &driven, server_cpu, own_cpu)?;
         let LoadResult { before, after, .. } = driven;
@@ -243,7 +232,7 @@ impl Run<'_> {
         window.process = Some(ProcessStats {
             cpu_us: per_document(server_cpu),
             generator_cpu_us: per_document(own_cpu),
-            rss_mib: after.server.rss_bytes() as f64 / f64::from(1 << 20),
+            rss_mib: after.server.rss_bytes as f64 / f64::from(1 << 20),
             written_per_byte: (document_bytes > 0.0)
                 .then(|| written as f64 * longer / document_bytes),
         });

@@ -3,8 +3,8 @@
 //!
 //! `_id`s are allocated so that no two streams insert the same one.
 
-use crate::random::LoadRandom;
 use crate::zipf::Zipf;
+use quire_tests::Random;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -48,13 +48,13 @@ impl Store {
     }
 
     /// Returns a uniformly chosen loaded `_id`.
-    pub(crate) fn uniform(&self, random: &mut LoadRandom) -> i64 {
-        random.below(self.records).cast_signed()
+    pub(crate) fn uniform(&self, random: &mut Random) -> i64 {
+        random.below_u64(self.records).cast_signed()
     }
 
     /// Returns a loaded `_id` from a scrambled Zipfian distribution, in which the hot keys are far
     /// apart.
-    pub(crate) fn popular(&self, random: &mut LoadRandom) -> i64 {
+    pub(crate) fn popular(&self, random: &mut Random) -> i64 {
         let rank = self.zipf.rank(random);
         let spread = rank.wrapping_mul(0x9E37_79B9_7F4A_7C15);
         let mixed = (spread ^ (spread >> 31)).wrapping_mul(0xBF58_476D_1CE4_E5B9);
@@ -62,15 +62,15 @@ impl Store {
     }
 
     /// Returns an `_id` from a Zipfian distribution that favours the latest inserts.
-    pub(crate) fn recent(&self, random: &mut LoadRandom) -> i64 {
+    pub(crate) fn recent(&self, random: &mut Random) -> i64 {
         let newest = self.tail.load(Ordering::Relaxed).saturating_sub(IN_FLIGHT_MAX);
         newest.saturating_sub(self.zipf.rank(random).saturating_add(1)).cast_signed()
     }
 }
 
 impl Stream {
-    pub(crate) fn random(&self) -> LoadRandom {
-        LoadRandom::new(u64::from(self.window) << 16 | u64::from(self.connection))
+    pub(crate) fn random(&self) -> Random {
+        Random::new(u64::from(self.window) << 16 | u64::from(self.connection))
     }
 }
 
@@ -81,7 +81,7 @@ mod tests {
     #[test]
     fn key_distributions_return_existing_ids() {
         let store = Store::new(5000, Arc::new(Zipf::new(5000)));
-        let mut random = LoadRandom::new(1);
+        let mut random = Random::new(1);
         for _ in 0..1000 {
             store.next_number();
             store.next_order();

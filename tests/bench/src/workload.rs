@@ -1,6 +1,6 @@
 //! The definition of a benchmark workload: its actions, dataset, baselines and goals.
 
-use crate::action::Actions;
+use crate::action::{Actions, BenchAction};
 use crate::dataset::Dataset;
 use crate::goals::{Goal, GoalMetric};
 use crate::in_process::MeasuredWork;
@@ -43,9 +43,6 @@ pub(crate) enum CountingUnit {
 pub(crate) enum BenchBaseline {
     /// The canned-reply server: the network upper bound.
     Wire,
-    Postgres,
-    /// A three-node etcd cluster.
-    Etcd,
     /// The storage engine, and for writes the log, called directly from one thread.
     InProcess(MeasuredWork),
     /// `fdatasync` of the same number of bytes.
@@ -55,9 +52,20 @@ pub(crate) enum BenchBaseline {
 }
 
 impl BenchWorkload {
-    pub(crate) fn grows(&self) -> bool {
-        self.dataset.is_none()
-    }
+    /// The defaults for workload definitions: reads from a single node over one plain connection.
+    pub(crate) const DEFAULT: BenchWorkload = BenchWorkload {
+        name: "",
+        summary: "",
+        connections: &[1],
+        members: 1,
+        uses_tls: false,
+        dataset: None,
+        actions: |_| Box::new(|| BenchAction::Find(0)),
+        counted: CountingUnit::Request,
+        durable_bytes: 0,
+        baselines: &[],
+        goals: &[],
+    };
 
     /// Returns the datasets to load. Transactions also write to a second collection.
     pub(crate) fn datasets(&self) -> impl Iterator<Item = Dataset> {
@@ -83,8 +91,6 @@ impl BenchBaseline {
     pub(crate) fn names(&self) -> &'static [&'static str] {
         match self {
             BenchBaseline::Wire => &["wire"],
-            BenchBaseline::Postgres => &["postgresql"],
-            BenchBaseline::Etcd => &["etcd"],
             BenchBaseline::InProcess(_) => &["in-process"],
             BenchBaseline::Disk => &["fdatasync-append", "fdatasync-overwrite"],
             BenchBaseline::Own(workload) => std::slice::from_ref(&workload.name),
@@ -94,8 +100,4 @@ impl BenchBaseline {
 
 pub(crate) const fn throughput(connections: u16, of: &'static str, threshold: f64) -> Goal {
     Goal { connections, of, metric: GoalMetric::Throughput, threshold }
-}
-
-pub(crate) const fn best(connections: u16, of: &'static str, threshold: f64) -> Goal {
-    Goal { connections, of, metric: GoalMetric::BestThroughput, threshold }
 }

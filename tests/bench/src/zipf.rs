@@ -2,7 +2,7 @@
 //!
 //! Uses the method of Gray et al., "Quickly generating billion-record synthetic databases" (1994).
 
-use crate::random::LoadRandom;
+use quire_tests::Random;
 
 const EXPONENT: f64 = 0.99;
 
@@ -22,9 +22,9 @@ impl Zipf {
     }
 
     /// Draws a zero-based rank.
-    pub(crate) fn rank(&self, random: &mut LoadRandom) -> u64 {
+    pub(crate) fn rank(&self, random: &mut Random) -> u64 {
         // Use 53 bits, the precision of a double.
-        let uniform = (random.next() >> 11) as f64 / (1u64 << 53) as f64;
+        let uniform = (random.number() >> 11) as f64 / (1u64 << 53) as f64;
         let scaled = uniform * self.zeta;
         if scaled < 1.0 {
             return 0;
@@ -44,7 +44,7 @@ mod tests {
     #[test]
     fn top_ranks_have_expected_share() {
         let zipf = Zipf::new(1000);
-        let mut random = LoadRandom::new(5);
+        let mut random = Random::new(5);
         let mut first_ten = 0;
         for _ in 0..100_000 {
             let rank = zipf.rank(&mut random);

@@ -10,24 +10,31 @@ pub(crate) enum ChaosInvocation {
     Failover(Failover),
 }
 
-pub(crate) const HELP: &str = "quire-chaos PROGRAMME: a replica set of three processes under faults
+pub(crate) const HELP: &str =
+    "Runs fault injection tests on a replica set of three quired processes.
 
-programmes:
-  chaos              inflicts faults under load, then looks for lost, doubled and misread writes
-  failover           measures how long nobody can write
+Usage: quire-chaos COMMAND [OPTIONS]
 
-  --quired PATH      the server's binary; or QUIRE_BIN
-  --directory PATH   where data is written; must be a real disk (the temporary directory)
-  --seconds S        chaos: how long (900)
-  --seed N           chaos: which faults, and what clients do (from the clock)
-  --forgetful        chaos: logs forget at once, and change streams catch up
-  --secured          chaos: run with a key file, users and TLS
-  --rounds N         failover: how often each kind (50)
-  --without-etcd     failover: do not measure etcd beside it
+Commands:
+  chaos              Inject faults under load, then check the history for consistency violations
+  failover           Measure how long writes are unavailable after the primary fails
+
+Options:
+  --quired PATH      Server binary [default: $QUIRE_BIN]
+  --directory PATH   Data directory; must not be a tmpfs [default: the temporary directory]
+
+Options for chaos:
+  --seconds S        Duration of the run [default: 900]
+  --seed N           Seed for the faults and the client operations [default: the current time]
+  --short-log        Truncate the Raft log aggressively, and test change streams that catch up
+  --secured          Run with a key file, authentication and TLS
+
+Options for failover:
+  --rounds N         Number of rounds for each kind of failure [default: 50]
 ";
 
 pub(crate) fn parse(mut arguments: impl Iterator<Item = String>) -> TestResult<ChaosInvocation> {
-    let programme = arguments.next().unwrap_or_default();
+    let command = arguments.next().unwrap_or_default();
     let mut chaos = Chaos {
         quired: std::env::var_os("QUIRE_BIN").map(PathBuf::from).unwrap_or_default(),
         directory: std::env::temp_dir(),
@@ -37,14 +44,9 @@ pub(crate) fn parse(mut arguments: impl Iterator<Item = String>) -> TestResult<C
         secured: false,
     };
     let mut rounds = 50;
-    let mut with_etcd = true;
     while let Some(flag) = arguments.next() {
         match flag.as_str() {
-            "--without-etcd" => {
-                with_etcd = false;
-                continue;
-            }
-            "--forgetful" => {
+            "--short-log" => {
                 chaos.truncates_log = true;
                 continue;
             }
@@ -74,13 +76,13 @@ pub(crate) fn parse(mut arguments: impl Iterator<Item = String>) -> TestResult<C
         }
     }
     let Chaos { quired, directory, .. } = chaos.clone();
-    let invocation = match programme.as_str() {
+    let invocation = match command.as_str() {
         "chaos" => ChaosInvocation::Chaos(chaos),
-        "failover" => ChaosInvocation::Failover(Failover { quired, directory, rounds, with_etcd }),
+        "failover" => ChaosInvocation::Failover(Failover { quired, directory, rounds }),
         "--help" | "-h" | "help" => return Ok(ChaosInvocation::Help),
         _ => {
             return Err(TestFailure::new(format!(
-                "unknown programme '{programme}'; expected 'chaos' or 'failover'"
+                "unknown command '{command}'; expected 'chaos' or 'failover'"
             )));
         }
     };
@@ -98,7 +100,7 @@ mod tests {
     #[test]
     fn flags_are_parsed() {
         let Ok(ChaosInvocation::Chaos(chaos)) =
-            parsed("chaos --forgetful --quired q --seconds 60 --seed 7")
+            parsed("chaos --short-log --quired q --seconds 60 --seed 7")
         else {
             panic!()
         };
@@ -106,11 +108,10 @@ mod tests {
             (chaos.time, chaos.seed, chaos.truncates_log),
             (Duration::from_secs(60), 7, true)
         );
-        let Ok(ChaosInvocation::Failover(failover)) = parsed("failover --rounds 3 --without-etcd")
-        else {
+        let Ok(ChaosInvocation::Failover(failover)) = parsed("failover --rounds 3") else {
             panic!()
         };
-        assert_eq!((failover.rounds, failover.with_etcd), (3, false));
+        assert_eq!(failover.rounds, 3);
     }
 
     #[test]

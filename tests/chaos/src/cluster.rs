@@ -185,10 +185,10 @@ impl Cluster {
             match healthy {
                 Ok(primary) => return Ok(primary),
                 Err(failure) if Instant::now() > deadline => {
-                    let told = self.statuses().await;
+                    let statuses = self.statuses().await;
                     let what = format!(
                         "timed out waiting for the replica set to become healthy: \
-                         {failure}\n{told}"
+                         {failure}\n{statuses}"
                     );
                     return Err(TestFailure::new(what));
                 }
@@ -199,14 +199,14 @@ impl Cluster {
 
     /// Returns each member's `replSetGetStatus` output.
     async fn statuses(&self) -> String {
-        let mut told = Vec::new();
+        let mut statuses = Vec::new();
         for member in &self.members {
-            told.push(match member.run("admin", doc! { "replSetGetStatus": 1 }).await {
+            statuses.push(match member.run("admin", doc! { "replSetGetStatus": 1 }).await {
                 Ok(status) => status.to_string(),
                 Err(failure) => failure.to_string(),
             });
         }
-        told.join("\n")
+        statuses.join("\n")
     }
 
     async fn write_to_all(&self, primary: usize) -> TestResult<usize> {

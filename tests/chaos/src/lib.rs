@@ -25,13 +25,13 @@ pub use chaos::{Chaos, ChaosReport};
 pub use failover::{Failover, FailoverStats};
 pub use quire_tests::{TestFailure, TestResult};
 
-/// Runs a test programme to completion on a new runtime.
-pub fn block_on<T>(programme: impl Future<Output = TestResult<T>>) -> TestResult<T> {
+/// Runs a test to completion on a new runtime.
+pub fn block_on<T>(test: impl Future<Output = TestResult<T>>) -> TestResult<T> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let outcome = runtime.block_on(async {
         tokio::select! {
-            outcome = programme => outcome,
-            // On Ctrl-C, drop the programme so that its processes are killed.
+            outcome = test => outcome,
+            // On Ctrl-C, drop the test so that its processes are killed.
             _ = tokio::signal::ctrl_c() => Err(TestFailure::new("interrupted")),
         }
     });

@@ -11,9 +11,9 @@ use std::io::Write;
 use std::process::ExitCode;
 use std::time::Duration;
 
-const FOUND: u8 = 1;
-const HARNESS: u8 = 2;
-const TOO_SMALL: u8 = 3;
+const EXIT_PROBLEM_FOUND: u8 = 1;
+const EXIT_HARNESS_FAILED: u8 = 2;
+const EXIT_LOW_COVERAGE: u8 = 3;
 
 /// Runs at least this long must meet the higher coverage requirements below.
 const FULL_LENGTH: Duration = Duration::from_secs(600);
@@ -26,7 +26,7 @@ fn main() -> ExitCode {
         Err(failure) => {
             // Standard error may be closed; the exit code still reports the failure.
             let _ = writeln!(std::io::stderr().lock(), "quire-chaos: {failure}");
-            ExitCode::from(HARNESS)
+            ExitCode::from(EXIT_HARNESS_FAILED)
         }
     }
 }
@@ -39,22 +39,26 @@ fn run() -> TestResult<ExitCode> {
             Ok(ExitCode::SUCCESS)
         }
         ChaosInvocation::Failover(failover) => {
-            let figures = block_on(failover.run())?;
-            write!(out, "{figures}")?;
-            Ok(if figures.missed().is_empty() { ExitCode::SUCCESS } else { ExitCode::from(FOUND) })
+            let stats = block_on(failover.run())?;
+            write!(out, "{stats}")?;
+            Ok(if stats.missed().is_empty() {
+                ExitCode::SUCCESS
+            } else {
+                ExitCode::from(EXIT_PROBLEM_FOUND)
+            })
         }
         ChaosInvocation::Chaos(chaos) => {
             let report = block_on(chaos.run())?;
             writeln!(out, "{report}")?;
             if !report.findings.is_empty() {
-                return Ok(ExitCode::from(FOUND));
+                return Ok(ExitCode::from(EXIT_PROBLEM_FOUND));
             }
             let (times, operations) =
                 if chaos.time >= FULL_LENGTH { (TIMES_EACH, OPERATIONS) } else { (1, 100) };
             match report.shortfall(times, operations) {
                 Some(shortfall) => {
                     writeln!(out, "INSUFFICIENT COVERAGE: {shortfall}")?;
-                    Ok(ExitCode::from(TOO_SMALL))
+                    Ok(ExitCode::from(EXIT_LOW_COVERAGE))
                 }
                 None => Ok(ExitCode::SUCCESS),
             }

@@ -68,7 +68,7 @@ impl ChaosNode {
             return Ok(());
         }
         let mut log = OpenOptions::new().create(true).append(true).open(&self.log)?;
-        let begun_at = log.seek(SeekFrom::End(0))?;
+        let log_offset = log.seek(SeekFrom::End(0))?;
         let child = Command::new(&self.launch.binary)
             .args(&self.launch.flags)
             .args(["--port", &self.port.to_string(), "--dbpath"])
@@ -79,23 +79,23 @@ impl ChaosNode {
             .spawn()
             .map_err(TestFailure::during(format!("starting {}", self.launch.binary.display())))?;
         self.child = Some(child);
-        self.wait_until_it_listens(begun_at).await
+        self.wait_until_listening(log_offset).await
     }
 
-    async fn wait_until_it_listens(&mut self, begun_at: u64) -> TestResult<()> {
+    async fn wait_until_listening(&mut self, log_offset: u64) -> TestResult<()> {
         let deadline = Instant::now() + TIMEOUT;
         loop {
-            let said = self.log_since(begun_at)?;
-            if said.contains(READY_MARKER) {
+            let output = self.log_since(log_offset)?;
+            if output.contains(READY_MARKER) {
                 return Ok(());
             }
             if let Some(status) = self.try_exit_status()? {
                 let what = format!("{} exited during startup with {status}", self.name());
-                return Err(TestFailure::new(format!("{what}:\n{said}")));
+                return Err(TestFailure::new(format!("{what}:\n{output}")));
             }
             if Instant::now() > deadline {
                 return Err(TestFailure::new(format!(
-                    "timed out waiting for {} to start:\n{said}",
+                    "timed out waiting for {} to start:\n{output}",
                     self.name()
                 )));
             }
@@ -169,8 +169,8 @@ impl ChaosNode {
 
     /// Returns the errors in the node's log, from all its runs, that no injected fault explains.
     pub(crate) fn unexpected_errors(&self) -> TestResult<Vec<String>> {
-        let said = self.log_since(0)?;
-        Ok(said
+        let output = self.log_since(0)?;
+        Ok(output
             .lines()
             .filter(|line| is_unexpected_error(line))
             .map(|line| format!("{}: {line}", self.name()))
@@ -180,9 +180,9 @@ impl ChaosNode {
     fn log_since(&self, position: u64) -> TestResult<String> {
         let mut log = File::open(&self.log)?;
         log.seek(SeekFrom::Start(position))?;
-        let mut said = Vec::new();
-        log.read_to_end(&mut said)?;
-        Ok(String::from_utf8_lossy(&said).into_owned())
+        let mut output = Vec::new();
+        log.read_to_end(&mut output)?;
+        Ok(String::from_utf8_lossy(&output).into_owned())
     }
 
     pub(crate) fn name(&self) -> String {

@@ -7,9 +7,7 @@
 //! section.
 
 mod driver;
-mod etcd;
 mod op_msg;
-pub(crate) mod postgres;
 
 use crate::action::{Actions, BenchAction};
 use crate::cpu_affinity;
@@ -104,8 +102,7 @@ pub(crate) fn drive<S>(
             sleep_until(span.until);
             Ok((before, observe()?))
         });
-        // Only now let the connections close: a per-connection server process would exit before it
-        // was observed.
+        // Close the connections only now, so that closing them is not part of the final sample.
         drop(starts);
         let mut latencies = Histogram::new();
         let mut last_answer = span.until;
@@ -193,8 +190,6 @@ fn run_thread(
 enum Link {
     OpMsg(op_msg::OpMsgLink),
     Driver(driver::DriverLink),
-    Postgres(Box<postgres::PostgresLink>),
-    Etcd(etcd::EtcdLink),
 }
 
 struct Connection {
@@ -212,15 +207,11 @@ impl Connection {
         let actions = (plan.workload.actions)(stream.clone());
         let address = plan.target.address;
         let link = match (&plan.target.protocol, client) {
-            (TargetProtocol::Postgres, _) => {
-                Link::Postgres(Box::new(postgres::PostgresLink::open(address, stream).await?))
-            }
-            (TargetProtocol::Etcd, _) => Link::Etcd(etcd::EtcdLink::open(address, stream).await?),
             (TargetProtocol::Driver, Some(client)) => {
                 Link::Driver(driver::DriverLink::new(client, stream, plan.concern()))
             }
-            (language, _) => {
-                let tls = match language {
+            (protocol, _) => {
+                let tls = match protocol {
                     TargetProtocol::Encrypted(config) => Some(config),
                     _ => None,
                 };
@@ -245,7 +236,7 @@ impl Connection {
                 return Ok(self);
             }
             let action = self.actions.next();
-            self.prepare(action).await?;
+            self.prepare(action)?;
             let sent = *begun.get_or_insert_with(Instant::now);
             self.exchange().await?;
             let answered = Instant::now();
@@ -263,12 +254,10 @@ impl Connection {
         }
     }
 
-    async fn prepare(&mut self, action: BenchAction) -> TestResult<()> {
+    fn prepare(&mut self, action: BenchAction) -> TestResult<()> {
         match &mut self.link {
             Link::OpMsg(link) => link.prepare(action),
             Link::Driver(link) => link.prepare(action)?,
-            Link::Postgres(link) => link.prepare(action).await?,
-            Link::Etcd(link) => link.prepare(action)?,
         }
         Ok(())
     }
@@ -277,8 +266,6 @@ impl Connection {
         match &mut self.link {
             Link::OpMsg(link) => link.exchange().await,
             Link::Driver(link) => link.exchange().await,
-            Link::Postgres(link) => link.exchange().await,
-            Link::Etcd(link) => link.exchange().await,
         }
     }
 
@@ -286,9 +273,6 @@ impl Connection {
         match &mut self.link {
             Link::OpMsg(link) => link.check(action),
             Link::Driver(link) => link.check(action),
-            Link::Postgres(link) => link.check(action),
-            // etcd replies are checked in `exchange`.
-            Link::Etcd(_) => Ok(()),
         }
     }
 }

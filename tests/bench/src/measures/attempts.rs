@@ -9,12 +9,8 @@ use crate::options::BenchOptions;
 use crate::process::usage;
 use crate::servers::quired::{Quired, ServerLaunch};
 use crate::servers::settle;
-use crate::stream::Store;
-use crate::target::{BenchTarget, TargetProcesses, TargetProtocol};
-use crate::zipf::Zipf;
 use quire_tests::{Connection, TestCertificates, TestResult};
 use std::net::{SocketAddr, TcpStream};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
@@ -39,27 +35,17 @@ impl Measure for ConnectionAttempts {
 
     fn run(&self, options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
         let certificates = TestCertificates::default();
-        let flags = certificates.server_args("allowTLS");
-        let mut flags: Vec<&str> = flags.iter().map(String::as_str).collect();
-        flags.push("--tlsAllowConnectionsWithoutCertificates");
-        let launch = ServerLaunch::new(&options.quired).with(&flags);
+        let launch = ServerLaunch::new(&options.quired).with_tls(&certificates);
         let quired = Quired::start(&launch, &options.directory, "attempts")?;
         BenchClient::connect(quired.address)?.load(Dataset::Numbered, RECORDS)?;
-        let processes = TargetProcesses::Fixed(vec![quired.process_id()]);
-        settle(&processes)?;
+        settle(&[quired.process_id()])?;
         let before = usage(quired.process_id())?.cpu;
         for _ in 0..HANDSHAKES {
             // Use a new client each time, so that no session is resumed.
             Connection::open_with(quired.address.port(), Some(&certificates.client(None)))?;
         }
         let took = usage(quired.process_id())?.cpu.saturating_sub(before);
-        let target = BenchTarget {
-            address: quired.address,
-            processes,
-            protocol: TargetProtocol::OpMsg,
-            store: Store::new(RECORDS, Arc::new(Zipf::new(RECORDS))),
-            is_pinnable: false,
-        };
+        let target = quired.target(RECORDS);
         let (mut without, mut with) = (0.0, 0.0);
         for round in 0..options.rounds {
             without += per_second(options, &target, "find-by-id", 2 * round)?;

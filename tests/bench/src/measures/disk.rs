@@ -4,10 +4,8 @@ use super::{GoalBound, Measure, MeasuredValue};
 use crate::client::BenchClient;
 use crate::dataset::Dataset;
 use crate::options::BenchOptions;
-use crate::servers::postgres::{self, Postgres};
 use crate::servers::quired::{Quired, ServerLaunch};
 use crate::servers::settle;
-use crate::target::TargetProcesses;
 use quire_bson::doc;
 use quire_tests::TestResult;
 use std::fs;
@@ -27,10 +25,6 @@ impl Measure for DiskPerDocument {
 
     fn run(&self, options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
         let mut values = Vec::new();
-        let mut postgres = match postgres::is_installed() {
-            true => Some(Postgres::start(&options.directory, options.cache_gib)?),
-            false => None,
-        };
         for dataset in [Dataset::Numbered, Dataset::Business] {
             let bytes = dataset.document_bytes();
             let of_quired = stored(options, dataset)?;
@@ -42,21 +36,6 @@ impl Measure for DiskPerDocument {
                 Dataset::Numbered => value.with_goal(GoalBound::AtMost(1.06)),
                 _ => value,
             });
-            if let Some(postgres) = &mut postgres {
-                let table = dataset.name();
-                postgres.load(dataset, options.records)?;
-                let size = format!("select pg_total_relation_size('{table}')");
-                let of_postgres = postgres.number(&size)? as f64 / options.records as f64;
-                let what = format!("{bytes} bytes: PostgreSQL, with its primary key");
-                values.push(MeasuredValue::new(what, of_postgres, "bytes"));
-                let ratio = of_quired / of_postgres;
-                let what = format!("{bytes} bytes: quired vs. PostgreSQL");
-                let value = MeasuredValue::new(what, ratio, "x");
-                values.push(match dataset {
-                    Dataset::Business => value.with_goal(GoalBound::AtMost(0.3)),
-                    _ => value,
-                });
-            }
         }
         Ok(values)
     }
@@ -68,7 +47,7 @@ fn stored(options: &BenchOptions, dataset: Dataset) -> TestResult<f64> {
     let mut client = BenchClient::connect(quired.address)?;
     client.load(dataset, options.records)?;
     client.command("admin", doc! { "fsync": 1 })?;
-    settle(&TargetProcesses::Fixed(vec![quired.process_id()]))?;
+    settle(&[quired.process_id()])?;
     // A clean shutdown flushes the memtables.
     quired.stop()?;
     Ok(directory_size(&quired.data().join("data"))? as f64 / options.records as f64)

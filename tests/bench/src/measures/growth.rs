@@ -7,12 +7,9 @@ use crate::generator::{self, LoadPlan};
 use crate::options::BenchOptions;
 use crate::servers::quired::{Quired, ServerLaunch};
 use crate::servers::settle;
-use crate::stream::Store;
-use crate::target::{BenchTarget, TargetProcesses, TargetProtocol};
+use crate::target::BenchTarget;
 use crate::workloads;
-use crate::zipf::Zipf;
 use quire_tests::{TestFailure, TestResult};
-use std::sync::Arc;
 use std::time::Duration;
 
 /// The size ratio between the large and the small server.
@@ -44,8 +41,7 @@ impl Measure for SizeGrowth {
     fn run(&self, options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
         let small = LoadedServer::load(options, options.records / SIZE_RATIO)?;
         let large = LoadedServer::load(options, options.records)?;
-        let both =
-            TargetProcesses::Fixed(vec![small.quired.process_id(), large.quired.process_id()]);
+        let both = [small.quired.process_id(), large.quired.process_id()];
         let mut values = Vec::new();
         for (name, connections, minimum) in CASES {
             let mut ratios = Vec::new();
@@ -83,15 +79,8 @@ impl LoadedServer {
         for dataset in DATASETS {
             client.load(dataset, records)?;
         }
-        let processes = TargetProcesses::Fixed(vec![quired.process_id()]);
-        settle(&processes)?;
-        let target = BenchTarget {
-            address: quired.address,
-            processes,
-            protocol: TargetProtocol::OpMsg,
-            store: Store::new(records, Arc::new(Zipf::new(records))),
-            is_pinnable: false,
-        };
+        settle(&[quired.process_id()])?;
+        let target = quired.target(records);
         let server = LoadedServer { quired, target, records };
         // Warm the cache.
         for (name, connections, _) in CASES {

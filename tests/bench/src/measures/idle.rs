@@ -8,14 +8,11 @@ use crate::options::BenchOptions;
 use crate::process::usage;
 use crate::servers::quired::{Quired, ServerLaunch};
 use crate::servers::settle;
-use crate::stream::Store;
-use crate::target::{BenchTarget, TargetProcesses, TargetProtocol};
+use crate::target::BenchTarget;
 use crate::workloads;
-use crate::zipf::Zipf;
 use quire_bson::doc;
 use quire_tests::{TestFailure, TestResult};
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-use std::sync::Arc;
 use std::time::Duration;
 
 const IDLE: u32 = 10_000;
@@ -44,15 +41,8 @@ impl Measure for IdleConnections {
         let quired =
             Quired::start(&ServerLaunch::new(&options.quired), &options.directory, "idle")?;
         BenchClient::connect(quired.address)?.load(Dataset::Numbered, RECORDS)?;
-        let processes = TargetProcesses::Fixed(vec![quired.process_id()]);
-        settle(&processes)?;
-        let target = BenchTarget {
-            address: quired.address,
-            processes,
-            protocol: TargetProtocol::OpMsg,
-            store: Store::new(RECORDS, Arc::new(Zipf::new(RECORDS))),
-            is_pinnable: false,
-        };
+        settle(&[quired.process_id()])?;
+        let target = quired.target(RECORDS);
         // Warm up, so that the first measured window is not penalised.
         per_second(options, &target, "find-by-id", 1)?;
         let mut without = per_second(options, &target, "find-by-id", 2)?;

@@ -8,13 +8,10 @@ use crate::op_msg::DATABASE;
 use crate::options::BenchOptions;
 use crate::process::usage;
 use crate::servers::quired::{Quired, ServerLaunch};
-use crate::stream::Store;
-use crate::target::{BenchTarget, TargetProcesses, TargetProtocol};
-use crate::zipf::Zipf;
+use crate::target::BenchTarget;
 use quire_bson::doc;
 use quire_tests::{TestFailure, TestResult};
 use std::net::SocketAddr;
-use std::sync::Arc;
 use std::time::Duration;
 
 const IDLE: u32 = 10_000;
@@ -108,13 +105,7 @@ impl ServerWork {
 
 pub(super) fn start(options: &BenchOptions, name: &str) -> TestResult<(Quired, BenchTarget)> {
     let quired = Quired::start(&ServerLaunch::new(&options.quired), &options.directory, name)?;
-    let target = BenchTarget {
-        address: quired.address,
-        processes: TargetProcesses::Fixed(vec![quired.process_id()]),
-        protocol: TargetProtocol::OpMsg,
-        store: Store::new(RECORDS, Arc::new(Zipf::new(RECORDS))),
-        is_pinnable: false,
-    };
+    let target = quired.target(RECORDS);
     Ok((quired, target))
 }
 

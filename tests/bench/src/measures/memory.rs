@@ -7,12 +7,8 @@ use crate::generator::{self, LoadPlan};
 use crate::options::BenchOptions;
 use crate::process::usage;
 use crate::servers::quired::{Quired, ServerLaunch};
-use crate::stream::Store;
-use crate::target::{BenchTarget, TargetProcesses, TargetProtocol};
 use crate::workloads;
-use crate::zipf::Zipf;
 use quire_tests::{TestFailure, TestResult};
-use std::sync::Arc;
 use std::time::Duration;
 
 const MIB: f64 = (1 << 20) as f64;
@@ -63,13 +59,7 @@ impl Measure for NodeUnderLoad {
         BenchClient::connect(quired.address)?.load(Dataset::Numbered, RECORDS)?;
         let workload = workloads::by_name("ycsb-a");
         let plan = LoadPlan {
-            target: BenchTarget {
-                address: quired.address,
-                processes: TargetProcesses::Fixed(vec![quired.process_id()]),
-                protocol: TargetProtocol::OpMsg,
-                store: Store::new(RECORDS, Arc::new(Zipf::new(RECORDS))),
-                is_pinnable: false,
-            },
+            target: quired.target(RECORDS),
             workload: workload.ok_or_else(|| TestFailure::new("unknown workload ycsb-a"))?,
             connections: CONNECTIONS,
             window: 1,

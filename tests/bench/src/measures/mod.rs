@@ -5,11 +5,11 @@
 mod active_streams;
 mod attempts;
 mod disk;
-mod fixture_resets;
 mod growth;
 mod idle;
 mod idle_streams;
 mod memory;
+mod named_snapshots;
 mod start;
 mod test_servers;
 mod time_series;
@@ -28,8 +28,7 @@ pub(crate) static ALL: &[&dyn Measure] = &[
     &memory::NodeUnderLoad,
     &start::StartTime,
     &test_servers::TestServers,
-    &fixture_resets::NamedSnapshotTimes,
-    &fixture_resets::CollectionResets,
+    &named_snapshots::NamedSnapshotTimes,
     &growth::SizeGrowth,
     &disk::DiskPerDocument,
     &time_series::DiskPerMeasurement,

@@ -1,7 +1,7 @@
 //! Measures short-lived test servers: time to the first reply, time to form a replica set of three,
 //! and the memory of many instances.
 
-use super::fixture_resets::FOR_TESTS;
+use super::named_snapshots::FOR_TESTS;
 use super::start::median_millis;
 use super::{GoalBound, Measure, MeasuredValue};
 use crate::client::BenchClient;

@@ -8,7 +8,6 @@ use crate::op_msg::DATABASE;
 use crate::options::BenchOptions;
 use crate::servers::quired::{Quired, ServerLaunch};
 use crate::servers::settle;
-use crate::target::TargetProcesses;
 use quire_bson::{DateTime, Document, ObjectId, doc};
 use quire_tests::TestResult;
 
@@ -68,7 +67,7 @@ fn stored(options: &BenchOptions, kind: StorageKind) -> TestResult<u64> {
         client.command(DATABASE, doc! { "compact": "measured" })?;
     }
     client.command("admin", doc! { "fsync": 1 })?;
-    settle(&TargetProcesses::Fixed(vec![quired.process_id()]))?;
+    settle(&[quired.process_id()])?;
     quired.stop()?;
     directory_size(&quired.data().join("data"))
 }

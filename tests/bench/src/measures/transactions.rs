@@ -7,12 +7,8 @@ use crate::op_msg::DATABASE;
 use crate::options::BenchOptions;
 use crate::process::usage;
 use crate::servers::quired::{Quired, ServerLaunch};
-use crate::stream::Store;
-use crate::target::{BenchTarget, TargetProcesses, TargetProtocol};
-use crate::zipf::Zipf;
 use quire_bson::{Binary, BinarySubtype, Document, doc};
 use quire_tests::TestResult;
-use std::sync::Arc;
 
 /// Slightly below the server's limit on open transactions.
 const OPEN: u32 = 9_900;
@@ -38,13 +34,7 @@ impl Measure for IdleTransactions {
         let launch = ServerLaunch::new(&options.quired)
             .with(&["--setParameter", "transactionLifetimeLimitSeconds=3600"]);
         let quired = Quired::start(&launch, &options.directory, "idle-transactions")?;
-        let target = BenchTarget {
-            address: quired.address,
-            processes: TargetProcesses::Fixed(vec![quired.process_id()]),
-            protocol: TargetProtocol::OpMsg,
-            store: Store::new(RECORDS, Arc::new(Zipf::new(RECORDS))),
-            is_pinnable: false,
-        };
+        let target = quired.target(RECORDS);
         let mut client = BenchClient::connect(quired.address)?;
         client.command(DATABASE, doc! { "create": COLLECTION })?;
         // Warm up, so that the first measured window is not penalised.

@@ -1,13 +1,10 @@
-//! Starts, loads and stops the processes under test: `quired` and the baseline servers.
+//! Starts, loads and stops the processes under test: `quired` and the canned-reply server.
 
 pub(crate) mod canned;
-pub(crate) mod etcd;
-pub(crate) mod postgres;
 pub(crate) mod quired;
 pub(crate) mod replica_set;
 
-use crate::process::usage;
-use crate::target::TargetProcesses;
+use crate::process::total_usage;
 use quire_tests::TestResult;
 use std::process::Child;
 use std::time::{Duration, Instant};
@@ -20,11 +17,8 @@ const IDLE_CPU_MAX: Duration = Duration::from_millis(10);
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Waits until the processes are idle, for example until compactions have finished.
-pub(crate) fn settle(processes: &TargetProcesses) -> TestResult<()> {
-    let cpu = || -> TestResult<Duration> {
-        let ids = processes.ids()?;
-        Ok(ids.into_iter().filter_map(|id| usage(id).ok()).map(|usage| usage.cpu).sum())
-    };
+pub(crate) fn settle(processes: &[u32]) -> TestResult<()> {
+    let cpu = || total_usage(processes).map(|usage| usage.cpu);
     let begun = Instant::now();
     let mut before = cpu()?;
     let mut idle_polls = 0;

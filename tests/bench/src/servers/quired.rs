@@ -5,13 +5,17 @@
 use super::kill_child;
 use crate::client::BenchClient;
 use crate::scratch::ScratchDirectory;
+use crate::stream::Store;
+use crate::target::{BenchTarget, TargetProtocol};
+use crate::zipf::Zipf;
 use quire_bson::doc;
-use quire_tests::{TestFailure, TestResult, free_port};
+use quire_tests::{TestCertificates, TestFailure, TestResult, free_port};
 use rustix::process::{Pid, Signal, kill_process};
 use std::fs::{self, File};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
@@ -34,6 +38,13 @@ impl ServerLaunch {
     pub(crate) fn with(&self, arguments: &[&str]) -> ServerLaunch {
         let mut launch = self.clone();
         launch.arguments.extend(arguments.iter().map(|argument| (*argument).to_owned()));
+        launch
+    }
+
+    /// Accepts TLS connections, with or without a client certificate, as well as plain ones.
+    pub(crate) fn with_tls(&self, certificates: &TestCertificates) -> ServerLaunch {
+        let mut launch = self.with(&["--tlsAllowConnectionsWithoutCertificates"]);
+        launch.arguments.extend(certificates.server_args("allowTLS"));
         launch
     }
 }
@@ -60,6 +71,16 @@ impl Quired {
 
     pub(crate) fn process_id(&self) -> u32 {
         self.child.id()
+    }
+
+    /// Returns an OP_MSG target for this server, whose collections hold `records` documents.
+    pub(crate) fn target(&self, records: u64) -> BenchTarget {
+        BenchTarget {
+            address: self.address,
+            processes: vec![self.process_id()],
+            protocol: TargetProtocol::OpMsg,
+            store: Store::new(records, Arc::new(Zipf::new(records))),
+        }
     }
 
     pub(crate) fn data(&self) -> PathBuf {

@@ -1,6 +1,6 @@
 //! Durable single-document insert workloads, without secondary indexes and with five.
 
-use super::{BenchBaseline, BenchWorkload, CountingUnit, throughput};
+use super::{BenchBaseline, BenchWorkload, throughput};
 use crate::action::{BenchAction, Ids};
 use crate::business;
 use crate::dataset::Dataset;
@@ -9,39 +9,25 @@ use crate::in_process::MeasuredWork;
 
 pub(super) static ONE_NODE: BenchWorkload = BenchWorkload {
     name: "insert",
-    summary: "insertOne of 1 KiB; w: 1, j: true, synchronous_commit = on",
+    summary: "insertOne of 1 KiB; w: 1, j: true",
     connections: &[1, 8, 64],
-    members: 1,
-    uses_tls: false,
-    dataset: None,
     actions: |_| Box::new(|| BenchAction::Insert { ids: Ids::Objects, count: 1 }),
-    counted: CountingUnit::Request,
     durable_bytes: DOCUMENT_BYTES,
     baselines: &[
         BenchBaseline::Wire,
-        BenchBaseline::Postgres,
         BenchBaseline::InProcess(MeasuredWork::Commit(1)),
         BenchBaseline::Disk,
     ],
-    goals: &[
-        throughput(1, "fdatasync-overwrite", 0.65),
-        throughput(1, "postgresql", 1.0),
-        throughput(64, "postgresql", 4.0),
-        throughput(64, "wire", 0.5),
-    ],
+    goals: &[throughput(1, "fdatasync-overwrite", 0.65), throughput(64, "wire", 0.5)],
+    ..BenchWorkload::DEFAULT
 };
 
 pub(super) static WITH_INDEXES: BenchWorkload = BenchWorkload {
     name: "insert-indexed",
-    summary: "insertOne of 254 bytes into a preloaded collection with five indexes; w: 1, j: true, \
-         synchronous_commit = on",
+    summary: "insertOne of 254 bytes into a preloaded collection with five indexes; w: 1, j: true",
     connections: &[1, 8, 64],
-    members: 1,
-    uses_tls: false,
     dataset: Some(Dataset::Orders),
     actions: |_| Box::new(|| BenchAction::InsertOrder),
-    counted: CountingUnit::Request,
     durable_bytes: business::DOCUMENT_BYTES,
-    baselines: &[BenchBaseline::Postgres],
-    goals: &[throughput(1, "postgresql", 2.0), throughput(64, "postgresql", 2.0)],
+    ..BenchWorkload::DEFAULT
 };

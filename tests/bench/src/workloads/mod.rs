@@ -15,7 +15,7 @@ mod ycsb;
 
 pub(crate) use crate::workload::{BenchBaseline, BenchWorkload, CountingUnit};
 
-use crate::workload::{best, throughput};
+use crate::workload::throughput;
 
 /// All workloads, in the order in which they run.
 pub(crate) static ALL: &[&BenchWorkload] = &[

@@ -9,25 +9,19 @@ pub(super) static ONE: BenchWorkload = BenchWorkload {
     summary: "insertOne of 1 KiB on three nodes; w: majority, j: true",
     connections: &[1, 64, 256],
     members: 3,
-    uses_tls: false,
-    dataset: None,
     actions: |_| Box::new(|| BenchAction::Insert { ids: Ids::Objects, count: 1 }),
-    counted: CountingUnit::Request,
     durable_bytes: DOCUMENT_BYTES,
-    baselines: &[BenchBaseline::Etcd],
-    goals: &[throughput(1, "etcd", 2.0), throughput(64, "etcd", 5.0), throughput(256, "etcd", 6.0)],
+    ..BenchWorkload::DEFAULT
 };
 
 pub(super) static MANY: BenchWorkload = BenchWorkload {
     name: "insert-many-majority",
     summary: "insertMany of 1000 documents of 1 KiB on three nodes, per document; w: majority, j: true",
-    connections: &[1],
     members: 3,
-    uses_tls: false,
-    dataset: None,
     actions: |_| Box::new(|| BenchAction::Insert { ids: Ids::Objects, count: BATCH_DOCUMENTS }),
     counted: CountingUnit::Documents(BATCH_DOCUMENTS as u64),
     durable_bytes: BATCH_DOCUMENTS as usize * DOCUMENT_BYTES,
     baselines: &[BenchBaseline::Own(&bulk::ONE_NODE)],
     goals: &[throughput(1, "insert-many", 0.33)],
+    ..BenchWorkload::DEFAULT
 };

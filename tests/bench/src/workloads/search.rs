@@ -1,6 +1,6 @@
 //! Full-text search and geospatial query workloads.
 
-use super::{BenchBaseline, BenchWorkload, CountingUnit, throughput};
+use super::{BenchBaseline, BenchWorkload};
 use crate::action::{Actions, BenchAction, GeoSurface};
 use crate::dataset::Dataset;
 use crate::geo_points;
@@ -8,50 +8,35 @@ use crate::stream::Stream;
 
 pub(super) static TEXT: BenchWorkload = BenchWorkload {
     name: "text-search",
-    summary: "$text search for either of two terms, about 100 documents of 8 terms, in one batch, vs. \
-         a GIN index; read committed",
+    summary: "$text search for either of two terms, about 100 documents of 8 terms, in one batch; \
+              read committed",
     connections: &[1, 8],
-    members: 1,
-    uses_tls: false,
     dataset: Some(Dataset::Articles),
     actions: |stream| {
         let mut random = stream.random();
-        Box::new(move || BenchAction::TextSearch(random.next()))
+        Box::new(move || BenchAction::TextSearch(random.number()))
     },
-    counted: CountingUnit::Request,
-    durable_bytes: 0,
-    baselines: &[BenchBaseline::Wire, BenchBaseline::Postgres],
-    goals: &[throughput(1, "postgresql", 1.0), throughput(8, "postgresql", 1.0)],
+    baselines: &[BenchBaseline::Wire],
+    ..BenchWorkload::DEFAULT
 };
 
 pub(super) static CIRCLE: BenchWorkload = BenchWorkload {
     name: "geo-circle",
-    summary: "$geoWithin a circle with a 2d index, about 100 points, in one batch, vs. a GiST index; \
-         read committed",
+    summary: "$geoWithin a circle with a 2d index, about 100 points, in one batch; read committed",
     connections: &[1, 8],
-    members: 1,
-    uses_tls: false,
     dataset: Some(Dataset::Points2d),
     actions: |stream| circles(stream, GeoSurface::Plane),
-    counted: CountingUnit::Request,
-    durable_bytes: 0,
-    baselines: &[BenchBaseline::Wire, BenchBaseline::Postgres],
-    goals: &[throughput(1, "postgresql", 1.0), throughput(8, "postgresql", 1.0)],
+    baselines: &[BenchBaseline::Wire],
+    ..BenchWorkload::DEFAULT
 };
 
 pub(super) static CIRCLE_ON_SPHERE: BenchWorkload = BenchWorkload {
     name: "geo-circle-sphere",
-    summary: "$geoWithin a circle with a 2dsphere index, about 100 points; PostgreSQL uses planar \
-         distance",
+    summary: "$geoWithin a circle with a 2dsphere index, about 100 points; read committed",
     connections: &[1, 8],
-    members: 1,
-    uses_tls: false,
     dataset: Some(Dataset::Points2dSphere),
     actions: |stream| circles(stream, GeoSurface::Sphere),
-    counted: CountingUnit::Request,
-    durable_bytes: 0,
-    baselines: &[BenchBaseline::Postgres],
-    goals: &[throughput(1, "postgresql", 1.0), throughput(8, "postgresql", 1.0)],
+    ..BenchWorkload::DEFAULT
 };
 
 fn circles(stream: Stream, surface: GeoSurface) -> Box<dyn Actions> {

@@ -5,8 +5,8 @@ use super::{BenchBaseline, BenchWorkload, CountingUnit, throughput};
 use crate::action::{BenchAction, TransactionStep};
 use crate::dataset::Dataset;
 use crate::documents::DOCUMENT_BYTES;
-use crate::random::LoadRandom;
 use crate::stream::Stream;
+use quire_tests::Random;
 
 /// Documents are partitioned among this many connections, so that the transaction workload has no
 /// write conflicts.
@@ -14,42 +14,35 @@ const PARTITIONS: i64 = 1024;
 
 pub(super) static INCREMENT: BenchWorkload = BenchWorkload {
     name: "update-inc",
-    summary: "updateOne by _id with $inc, uniform keys, 1 KiB; w: 1, j: true, synchronous_commit = on",
+    summary: "updateOne by _id with $inc, uniform keys, 1 KiB; w: 1, j: true",
     connections: &[1, 64],
-    members: 1,
-    uses_tls: false,
     dataset: Some(Dataset::Numbered),
     actions: |stream| {
         let mut random = stream.random();
         Box::new(move || BenchAction::Increment(stream.store.uniform(&mut random)))
     },
-    counted: CountingUnit::Request,
     durable_bytes: DOCUMENT_BYTES,
-    baselines: &[BenchBaseline::Wire, BenchBaseline::Postgres, BenchBaseline::Disk],
-    goals: &[throughput(64, "postgresql", 2.5), throughput(1, "postgresql", 1.0)],
+    baselines: &[BenchBaseline::Wire, BenchBaseline::Disk],
+    ..BenchWorkload::DEFAULT
 };
 
 pub(super) static HOT: BenchWorkload = BenchWorkload {
     name: "update-hot",
-    summary: "updateOne with $inc on a single hot document; w: 1, j: true, synchronous_commit = on",
+    summary: "updateOne with $inc on a single hot document; w: 1, j: true",
     connections: &[64],
-    members: 1,
-    uses_tls: false,
     dataset: Some(Dataset::Numbered),
     actions: |_| Box::new(|| BenchAction::Increment(1)),
-    counted: CountingUnit::Request,
     durable_bytes: DOCUMENT_BYTES,
-    baselines: &[BenchBaseline::Postgres, BenchBaseline::Own(&INCREMENT)],
+    baselines: &[BenchBaseline::Own(&INCREMENT)],
     goals: &[throughput(64, "update-inc", 0.5)],
+    ..BenchWorkload::DEFAULT
 };
 
 pub(super) static IN_TRANSACTION: BenchWorkload = BenchWorkload {
     name: "transaction",
     summary: "a transaction of two updateOne by _id with $inc, in two collections, 1 KiB each; \
-              w: 1, j: true, synchronous_commit = on",
+              w: 1, j: true",
     connections: &[1, 64],
-    members: 1,
-    uses_tls: false,
     dataset: Some(Dataset::Numbered),
     actions: |stream| {
         let (mut random, mut step) = (stream.random(), TransactionStep::Commit);
@@ -64,14 +57,15 @@ pub(super) static IN_TRANSACTION: BenchWorkload = BenchWorkload {
     },
     counted: CountingUnit::Transaction,
     durable_bytes: 2 * DOCUMENT_BYTES,
-    baselines: &[BenchBaseline::Postgres, BenchBaseline::Own(&INCREMENT)],
+    baselines: &[BenchBaseline::Own(&INCREMENT)],
     // With no overhead, two updates would reach half the single-update rate. The goal allows 1.5
     // times that cost.
     goals: &[throughput(1, "update-inc", 0.33)],
+    ..BenchWorkload::DEFAULT
 };
 
 /// Returns a random `_id` from this connection's partition.
-fn own(stream: &Stream, random: &mut LoadRandom) -> i64 {
+fn own(stream: &Stream, random: &mut Random) -> i64 {
     let any = stream.store.uniform(random);
     let own = any - any % PARTITIONS + i64::from(stream.connection) % PARTITIONS;
     if own < stream.store.records.cast_signed() { own } else { own - PARTITIONS }

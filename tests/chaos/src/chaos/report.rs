@@ -90,8 +90,8 @@ impl fmt::Display for ChaosReport {
             "other operations: {} failed, {} with unknown outcome",
             self.counts.failed, self.counts.unknown
         )?;
-        for (told, count) in &self.counts.status {
-            writeln!(f, "  {count:>6}  {told}")?;
+        for (status, count) in &self.counts.status {
+            writeln!(f, "  {count:>6}  {status}")?;
         }
         writeln!(f, "events in the histories: {:?}", self.events)?;
         writeln!(f, "dbHash on every member: {}", self.hash)?;

@@ -2,10 +2,7 @@
 //! SIGTERM.
 //!
 //! It uses three nodes with default settings, no proxies, and the official driver with retries off.
-//! etcd, if installed, is measured in the same run as a baseline.
 
-mod etcd;
-mod http;
 mod stats;
 mod writer;
 
@@ -28,7 +25,6 @@ pub struct Failover {
     /// The directory for data and logs. Must be on a real disk.
     pub directory: PathBuf,
     pub rounds: u32,
-    pub with_etcd: bool,
 }
 
 /// How long writes run undisturbed before each round.
@@ -75,16 +71,7 @@ impl Failover {
             log_round("SIGTERM", round, gap);
         }
         let errors = writer.stop().await?;
-        drop(cluster);
-        let etcd = if self.with_etcd {
-            etcd::measure(scratch.path(), self.rounds, &mut |round, gap| {
-                log_round("etcd", round, gap)
-            })
-            .await?
-        } else {
-            None
-        };
-        Ok(FailoverStats { first_writes, crash_gaps, step_downs, terminations, etcd, errors })
+        Ok(FailoverStats { first_writes, crash_gaps, step_downs, terminations, errors })
     }
 }
 

@@ -59,14 +59,14 @@ impl FailoverWriter {
     pub(super) async fn first_after(
         &self,
         event: Instant,
-        patience: Duration,
+        timeout: Duration,
     ) -> TestResult<Duration> {
         loop {
             let writes = self.acknowledged();
             if let Some(first) = writes.iter().find(|write| write.begun >= event) {
                 return Ok(first.ended.duration_since(event));
             }
-            wait(event, patience).await?;
+            wait(event, timeout).await?;
         }
     }
 
@@ -75,13 +75,13 @@ impl FailoverWriter {
     pub(super) async fn gap_around(
         &self,
         event: Instant,
-        patience: Duration,
+        timeout: Duration,
     ) -> TestResult<Duration> {
         loop {
             if let Some(gap) = gap(&self.acknowledged(), event) {
                 return Ok(gap);
             }
-            wait(event, patience).await?;
+            wait(event, timeout).await?;
         }
     }
 
@@ -93,9 +93,9 @@ impl FailoverWriter {
     }
 }
 
-async fn wait(event: Instant, patience: Duration) -> TestResult<()> {
-    if event.elapsed() > patience {
-        return Err(TestFailure::new(format!("no write was acknowledged within {patience:?}")));
+async fn wait(event: Instant, timeout: Duration) -> TestResult<()> {
+    if event.elapsed() > timeout {
+        return Err(TestFailure::new(format!("no write was acknowledged within {timeout:?}")));
     }
     tokio::time::sleep(Duration::from_millis(5)).await;
     Ok(())

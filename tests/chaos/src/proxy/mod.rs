@@ -132,7 +132,7 @@ mod tests {
         serve(1, ports[0], ports[1], links.clone(), NodeProcesses::default()).await.unwrap();
         let mut stream = TcpStream::connect(("127.0.0.1", ports[1])).await.unwrap();
         let end = tokio::time::timeout(quire_tests::HANG_TIMEOUT, stream.read_u8()).await;
-        assert!(end.expect("told").is_err());
+        assert!(end.expect("the connection ends in time").is_err());
         links.set(Party::Clients, Party::Node(1), ProxyLink::CUT);
         let mut stream = TcpStream::connect(("127.0.0.1", ports[1])).await.unwrap();
         assert!(receives_nothing(&mut stream).await);

@@ -191,8 +191,8 @@ impl Workload for Names {
                     findings.push(format!("pair {pair} is too long to check"))
                 }
                 SearchVerdict::Violation(witness) => {
-                    let story = history_excerpt(&history, witness.stuck);
-                    findings.push(format!("pair {pair} is not linearizable:\n{story}"));
+                    let excerpt = history_excerpt(&history, witness.stuck);
+                    findings.push(format!("pair {pair} is not linearizable:\n{excerpt}"));
                 }
             }
         }
@@ -294,7 +294,7 @@ mod tests {
     fn non_linearizable_catalog_histories_are_detected() {
         let modify = |made| NameChange::Modify { at: 0, mark: 6, made: Some(made) };
         let drop = |made| NameChange::Drop { at: 0, made: Some(made) };
-        for (story, history, present) in [
+        for (case, history, present) in [
             ("created twice", vec![create(0, 5, true), create(0, 6, true)], [Some(6), None]),
             ("lost", vec![create(0, 5, true)], [None, None]),
             ("rejected without reason", vec![create(0, 5, false)], [None, None]),
@@ -317,7 +317,7 @@ mod tests {
             ("still there", vec![create(0, 5, true), drop(true)], [Some(5), None]),
             ("not found", vec![create(0, 5, true), drop(false)], [Some(5), None]),
         ] {
-            assert_eq!(findings(&history, present), 1, "{story}");
+            assert_eq!(findings(&history, present), 1, "{case}");
         }
     }
 }

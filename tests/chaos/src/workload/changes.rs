@@ -34,10 +34,10 @@ impl Workload for ChangesWorkload {
         let (mut writer, mut watcher) = (worker.helper(), worker.helper());
         let last = LastValue::new();
         let following = stream.follow(&mut watcher, id_in, &last);
-        let (mut history, told) = tokio::join!(insert(&mut writer, &last), following);
+        let (mut history, observed) = tokio::join!(insert(&mut writer, &last), following);
         worker.counts.add(&writer.counts);
         worker.counts.add(&watcher.counts);
-        history.push(StreamStep::Observed(told));
+        history.push(StreamStep::Observed(observed));
         history
     }
 
@@ -51,18 +51,19 @@ impl Workload for ChangesWorkload {
                 acknowledged.extend(ids);
             }
         }
-        let told = history.iter().filter_map(|step| match step {
-            StreamStep::Observed(told) => Some(told),
+        let observed = history.iter().filter_map(|step| match step {
+            StreamStep::Observed(observed) => Some(observed),
             StreamStep::Inserted(..) => None,
         });
-        told.filter_map(|told| finding(told, &present, &acknowledged)).collect()
+        observed.filter_map(|observed| finding(observed, &present, &acknowledged)).collect()
     }
 }
 
 /// Compares the stream's events with the final documents, and describes the first discrepancy.
-fn finding(told: &[i64], present: &[i64], acknowledged: &BTreeSet<i64>) -> Option<String> {
-    let right = told.iter().zip(present).take_while(|(told, present)| told == present).count();
-    if let Some(wrong) = told.get(right) {
+fn finding(observed: &[i64], present: &[i64], acknowledged: &BTreeSet<i64>) -> Option<String> {
+    let right =
+        observed.iter().zip(present).take_while(|(observed, present)| observed == present).count();
+    if let Some(wrong) = observed.get(right) {
         let expected = present.get(right);
         return Some(format!(
             "after {right} events the stream reported {wrong}, expected {expected:?}"
@@ -77,18 +78,18 @@ fn finding(told: &[i64], present: &[i64], acknowledged: &BTreeSet<i64>) -> Optio
 async fn insert(worker: &mut Worker, last: &LastValue) -> Vec<StreamStep> {
     let mut history = Vec::new();
     while !worker.shared.stopping() {
-        let (ids, told) = insert_several(worker).await;
-        history.push(StreamStep::Inserted(ids, told));
+        let (ids, status) = insert_several(worker).await;
+        history.push(StreamStep::Inserted(ids, status));
         worker.rest_between(20, 80).await;
     }
     let latest = Instant::now() + FINAL_WRITE_TIMEOUT;
     while last.get().is_none() {
-        let (ids, told) = insert_several(worker).await;
-        let is_acknowledged = told == ClientWriteStatus::Acknowledged;
+        let (ids, status) = insert_several(worker).await;
+        let is_acknowledged = status == ClientWriteStatus::Acknowledged;
         if is_acknowledged || Instant::now() > latest {
             last.get_or_init(|| ids.last().copied().filter(|_| is_acknowledged));
         }
-        history.push(StreamStep::Inserted(ids, told));
+        history.push(StreamStep::Inserted(ids, status));
         worker.rest(!is_acknowledged).await;
     }
     history
@@ -115,30 +116,30 @@ fn id_in(event: &ChangeStreamEvent<Document>) -> i64 {
 mod tests {
     use super::*;
 
-    fn findings(told: &[i64], present: &[i64]) -> Vec<String> {
+    fn findings(observed: &[i64], present: &[i64]) -> Vec<String> {
         let present = present.iter().map(|id| doc! { "_id": *id }).collect();
         let history = [
             StreamStep::Inserted(vec![1, 2, 3], ClientWriteStatus::Acknowledged),
             StreamStep::Inserted(vec![4], ClientWriteStatus::Unknown),
-            StreamStep::Observed(told.to_vec()),
+            StreamStep::Observed(observed.to_vec()),
         ];
         ChangesWorkload::findings(&history, &FinalState::with(ChangesWorkload::NAME, present))
     }
 
     #[test]
     fn complete_ordered_stream_passes() {
-        for (told, present) in [
+        for (observed, present) in [
             (&[1, 2, 3, 4][..], &[1, 2, 3, 4][..]),
             (&[1, 2, 3], &[1, 2, 3, 4]),
             (&[1, 4, 2, 3], &[1, 4, 2, 3]),
         ] {
-            assert_eq!(findings(told, present), [""; 0], "{told:?}");
+            assert_eq!(findings(observed, present), [""; 0], "{observed:?}");
         }
     }
 
     #[test]
     fn gaps_and_duplicates_are_detected() {
-        for (told, present, wanted) in [
+        for (observed, present, wanted) in [
             (&[1, 3][..], &[1, 2, 3][..], "after 1 events the stream reported 3, expected Some(2)"),
             (&[1, 2, 2, 3], &[1, 2, 3], "after 2 events the stream reported 2, expected Some(3)"),
             (&[1, 2, 3, 4], &[1, 2, 3], "after 3 events the stream reported 4, expected None"),
@@ -146,7 +147,7 @@ mod tests {
             (&[], &[1, 2, 3], "the stream missed the acknowledged insert of 1"),
             (&[1, 2], &[1, 2, 3], "the stream missed the acknowledged insert of 3"),
         ] {
-            assert_eq!(findings(told, present), [wanted]);
+            assert_eq!(findings(observed, present), [wanted]);
         }
     }
 }

@@ -70,9 +70,9 @@ impl Workload for SessionsWorkload {
         for SessionStep { document, action } in history {
             let (least, most) = bounds.entry(*document).or_default();
             match *action {
-                Action::Write(value, told) => {
+                Action::Write(value, status) => {
                     *most = value;
-                    if told == ClientWriteStatus::Acknowledged {
+                    if status == ClientWriteStatus::Acknowledged {
                         *least = value;
                     }
                 }
@@ -169,14 +169,14 @@ mod tests {
         let (one, two) =
             (Write(1, ClientWriteStatus::Acknowledged), Write(2, ClientWriteStatus::Acknowledged));
         let uncertain = Write(2, ClientWriteStatus::Unknown);
-        for (story, actions, left) in [
+        for (case, actions, left) in [
             ("own write not visible", vec![one, two, Read(1)], Some(2)),
             ("non-monotonic read", vec![one, uncertain, Read(2), Read(1)], Some(2)),
             ("value never written", vec![one, Read(7)], Some(1)),
             ("final write lost", vec![one, two], Some(1)),
             ("document lost", vec![one], None),
         ] {
-            assert_eq!(findings(&actions, left).len(), 1, "{story}");
+            assert_eq!(findings(&actions, left).len(), 1, "{case}");
         }
     }
 }

@@ -1,5 +1,4 @@
-//! Measures test fixture resets: saving, restoring and forking named snapshots, and dropping and
-//! recreating collections.
+//! Measures the time to save, restore and fork named snapshots.
 
 use super::start::median_millis;
 use super::{GoalBound, Measure, MeasuredValue};
@@ -8,10 +7,8 @@ use crate::client::BenchClient;
 use crate::options::BenchOptions;
 use crate::servers::quired::{Quired, ServerLaunch};
 use crate::servers::settle;
-use crate::target::TargetProcesses;
 use quire_bson::{DocBuf, Document, as_exact_i64, doc};
 use quire_tests::{TestFailure, TestResult};
-use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 /// The options with which the test helper packages start the server.
@@ -51,7 +48,7 @@ impl Measure for NamedSnapshotTimes {
             let quired = Quired::start(&launch.with(flags), &options.directory, "states")?;
             let mut client = BenchClient::connect(quired.address)?;
             load(&mut client, options.records)?;
-            settle(&TargetProcesses::Fixed(vec![quired.process_id()]))?;
+            settle(&[quired.process_id()])?;
             let Timings { saved, restored, forked } = take(&mut client, options.records)?;
             for (what, taken) in [("saved", saved), ("restored", restored), ("forked", forked)] {
                 let value =
@@ -131,98 +128,4 @@ fn check_count(reply: &Document, field: &str, wanted: u64) -> TestResult<()> {
         true => Ok(()),
         false => Err(TestFailure::new(format!("{field} is {seen:?}, less than {wanted}"))),
     }
-}
-
-const DROPPED: u64 = 25;
-const DROPPED_FIELDS: [&str; 4] = ["user", "created", "city", "email"];
-const DROPPED_TIMES: u32 = 1000;
-
-pub(super) struct CollectionResets;
-
-impl Measure for CollectionResets {
-    fn name(&self) -> &'static str {
-        "resets"
-    }
-
-    fn summary(&self) -> &'static str {
-        "time to drop 25 collections and recreate them with 4 indexes each, 1,000 times; dropping \
-         each collection or the whole database, from one connection or from 25 concurrently"
-    }
-
-    fn run(&self, options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
-        let launch = ServerLaunch::new(&options.quired);
-        let mut values = Vec::new();
-        for (place, flags) in [("in memory", &FOR_TESTS[..]), ("on disk", &ON_DISK[..])] {
-            let quired = Quired::start(&launch.with(flags), &options.directory, "resets")?;
-            for (how, reset) in [("each", drop_each as Reset), ("the database", drop_database)] {
-                let took = repeated(quired.address, reset)?.as_secs_f64();
-                let value = MeasuredValue::new(format!("{place}, by dropping {how}"), took, "s");
-                values.push(value);
-            }
-            let at_once = concurrent_resets(quired.address)?.as_secs_f64();
-            let value = MeasuredValue::new(
-                format!("{place}, by dropping each, concurrently"),
-                at_once,
-                "s",
-            );
-            values.push(value);
-        }
-        Ok(values)
-    }
-}
-
-/// The reset that a test suite runs between two tests.
-type Reset = fn(&mut BenchClient) -> TestResult<()>;
-
-fn repeated(address: SocketAddr, reset: Reset) -> TestResult<Duration> {
-    let mut client = BenchClient::connect(address)?;
-    create_collections(&mut client)?;
-    let begun = Instant::now();
-    for _ in 0..DROPPED_TIMES {
-        reset(&mut client)?;
-    }
-    Ok(begun.elapsed())
-}
-
-fn drop_each(client: &mut BenchClient) -> TestResult<()> {
-    for number in 0..DROPPED {
-        client.command(SHOP, drop_command(number))?;
-    }
-    create_collections(client)
-}
-
-fn drop_database(client: &mut BenchClient) -> TestResult<()> {
-    client.command(SHOP, doc! { "dropDatabase": 1 })?;
-    create_collections(client)
-}
-
-/// Resets concurrently, like a driver under `Promise.all`: one thread sends on a pool of
-/// connections, then awaits all replies.
-fn concurrent_resets(address: SocketAddr) -> TestResult<Duration> {
-    let pool = (0..DROPPED).map(|_| BenchClient::connect(address));
-    let mut pool = pool.collect::<TestResult<Vec<_>>>()?;
-    let mut for_all = |command: fn(u64) -> Document| {
-        (0..).zip(&mut pool).try_for_each(|(number, client)| client.send(SHOP, command(number)))?;
-        pool.iter_mut().try_for_each(|client| client.receive().map(drop))
-    };
-    for_all(create_command)?;
-    let begun = Instant::now();
-    for _ in 0..DROPPED_TIMES {
-        for_all(drop_command)?;
-        for_all(create_command)?;
-    }
-    Ok(begun.elapsed())
-}
-
-fn create_collections(client: &mut BenchClient) -> TestResult<()> {
-    (0..DROPPED).try_for_each(|number| client.command(SHOP, create_command(number)).map(drop))
-}
-
-fn drop_command(number: u64) -> Document {
-    doc! { "drop": collection(number) }
-}
-
-fn create_command(number: u64) -> Document {
-    let indexes = DROPPED_FIELDS.map(|field| doc! { "key": { field: 1 }, "name": field });
-    doc! { "createIndexes": collection(number), "indexes": indexes.to_vec() }
 }
