@@ -48,7 +48,7 @@ Workloads:
     }
     text.push_str("\nOther measurements (not load tests):\n");
     for measure in measures::ALL {
-        text.push_str(&format!("  {:<20} {}\n", measure.name(), measure.summary()));
+        text.push_str(&format!("  {:<20} {}\n", measure.name, measure.summary));
     }
     text
 }

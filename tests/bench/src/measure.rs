@@ -1,15 +1,13 @@
-//! The interface for measurements other than load tests, such as memory use or startup time.
+//! The definition of measurements other than load tests, such as memory use or startup time.
 
 use crate::options::BenchOptions;
 use quire_tests::TestResult;
 
-pub(crate) trait Measure: Sync {
-    fn name(&self) -> &'static str;
-
-    /// Returns a one-line description for the report.
-    fn summary(&self) -> &'static str;
-
-    fn run(&self, options: &BenchOptions) -> TestResult<Vec<MeasuredValue>>;
+pub(crate) struct Measure {
+    pub(crate) name: &'static str,
+    /// A one-line description for the report.
+    pub(crate) summary: &'static str,
+    pub(crate) run: fn(&BenchOptions) -> TestResult<Vec<MeasuredValue>>,
 }
 
 /// One measured value, with its unit and an optional goal.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 pub(crate) struct BenchOptions {
     pub(crate) workloads: Vec<&'static BenchWorkload>,
-    pub(crate) measures: Vec<&'static dyn Measure>,
+    pub(crate) measures: Vec<&'static Measure>,
     /// Connection counts that override each workload's own, unless empty.
     pub(crate) connections: Vec<u16>,
     pub(crate) rounds: u32,

@@ -87,9 +87,9 @@ pub(crate) fn workload(
 }
 
 /// Prints the results of a measurement other than a load test, with their goals.
-pub(crate) fn measure(measure: &dyn Measure, values: &[MeasuredValue]) -> TestResult<()> {
+pub(crate) fn measure(measure: &Measure, values: &[MeasuredValue]) -> TestResult<()> {
     let mut out = std::io::stdout().lock();
-    writeln!(out, "\n{}: {}", measure.name(), measure.summary())?;
+    writeln!(out, "\n{}: {}", measure.name, measure.summary)?;
     for MeasuredValue { label, value, unit, goal } in values {
         let verdict = goal.map_or(String::new(), |goal| {
             format!("goal {} {}: {}", goal.sign(), goal.bound(), verdict(goal.is_met_by(*value)))
@@ -98,7 +98,7 @@ pub(crate) fn measure(measure: &dyn Measure, values: &[MeasuredValue]) -> TestRe
     }
     for MeasuredValue { label, value, unit, goal } in values {
         let line = json!({
-            "workload": measure.name(),
+            "workload": measure.name,
             "figure": label,
             "value": value,
             "unit": unit,

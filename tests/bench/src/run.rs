@@ -30,10 +30,9 @@ pub(crate) fn run(options: &BenchOptions) -> TestResult<()> {
     // Stop the idle servers, which would disturb the remaining measurements.
     drop(run);
     for measure in &options.measures {
-        let values = measure
-            .run(options)
-            .map_err(|failure| TestFailure::new(format!("{}: {failure}", measure.name())))?;
-        report::measure(*measure, &values)?;
+        let values = (measure.run)(options)
+            .map_err(|failure| TestFailure::new(format!("{}: {failure}", measure.name)))?;
+        report::measure(measure, &values)?;
     }
     report::end()
 }

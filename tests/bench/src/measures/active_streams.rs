@@ -32,72 +32,61 @@ const CLIENTS: u32 = 1000;
 /// The interval between inserts. Each insert causes a reply on every stream.
 const PACE: Duration = Duration::from_millis(50);
 
-pub(super) struct ListeningStreams;
+pub(super) static LISTENING_STREAMS: Measure = Measure {
+    name: "listening-streams",
+    summary: "1,000 change streams that receive up to 20 events per second; inserts into the \
+              watched collection and into another one, with and without the streams",
+    run: listening_streams,
+};
 
-impl Measure for ListeningStreams {
-    fn name(&self) -> &'static str {
-        "listening-streams"
-    }
-
-    fn summary(&self) -> &'static str {
-        "1,000 change streams that receive up to 20 events per second; inserts into the watched \
-         collection and into another one, with and without the streams"
-    }
-
-    fn run(&self, options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
-        allow_descriptors(u64::from(CLIENTS) + 1000)?;
-        let (quired, target) = start(options, "listening-streams")?;
-        let first =
-            doc! { "insert": WATCHED, "documents": [{ "_id": 0, "text": "x".repeat(100) }] };
-        BenchClient::connect(quired.address)?.command(DATABASE, first)?;
-        per_second(options, &target, "insert", 0)?;
-        let audiences =
-            [BackgroundClients::Absent, BackgroundClients::Streams, BackgroundClients::Finds];
-        let mut seen = audiences.map(|audience| (audience, BackgroundRun::new()));
-        for round in 0..options.rounds {
-            for (window, (audience, sum)) in (1..).zip(&mut seen) {
-                let inserts = || per_second(options, &target, "insert", window + 3 * round);
-                sum.add(&run_with_background(quired.address, *audience, inserts)?);
-            }
+fn listening_streams(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
+    allow_descriptors(u64::from(CLIENTS) + 1000)?;
+    let (quired, target) = start(options, "listening-streams")?;
+    let first = doc! { "insert": WATCHED, "documents": [{ "_id": 0, "text": "x".repeat(100) }] };
+    BenchClient::connect(quired.address)?.command(DATABASE, first)?;
+    per_second(options, &target, "insert", 0)?;
+    let audiences =
+        [BackgroundClients::Absent, BackgroundClients::Streams, BackgroundClients::Finds];
+    let mut seen = audiences.map(|audience| (audience, BackgroundRun::new()));
+    for round in 0..options.rounds {
+        for (window, (audience, sum)) in (1..).zip(&mut seen) {
+            let inserts = || per_second(options, &target, "insert", window + 3 * round);
+            sum.add(&run_with_background(quired.address, *audience, inserts)?);
         }
-        let [(_, without), (_, with), (_, finds)] = &seen;
-        let median = |histogram: &Histogram| histogram.quantile(0.5).as_secs_f64() * 1e3;
-        let elsewhere = |some: &BackgroundRun| some.per_second / without.per_second;
-        let own = with.pace() / without.pace();
-        Ok(vec![
-            MeasuredValue::new(
-                "median event delivery latency",
-                median(&with.received.latencies),
-                "ms",
-            )
-            .with_goal(GoalBound::AtMost(50.0)),
-            MeasuredValue::new(
-                "unwatched insert throughput with vs. without streams",
-                elsewhere(with),
-                "x",
-            )
-            .with_goal(GoalBound::AtLeast(0.7)),
-            MeasuredValue::new("watched insert rate with vs. without streams", own, "x")
-                .with_goal(GoalBound::AtLeast(0.7)),
-            MeasuredValue::new(
-                "median watched insert latency with streams",
-                median(&with.written),
-                "ms",
-            ),
-            MeasuredValue::new(
-                "median watched insert latency without streams",
-                median(&without.written),
-                "ms",
-            ),
-            MeasuredValue::new("replies to the streams", with.replies(), "/s"),
-            MeasuredValue::new("replies to the same number of find clients", finds.replies(), "/s"),
-            MeasuredValue::new(
-                "unwatched insert throughput with vs. without find clients",
-                elsewhere(finds),
-                "x",
-            ),
-        ])
     }
+    let [(_, without), (_, with), (_, finds)] = &seen;
+    let median = |histogram: &Histogram| histogram.quantile(0.5).as_secs_f64() * 1e3;
+    let elsewhere = |some: &BackgroundRun| some.per_second / without.per_second;
+    let own = with.pace() / without.pace();
+    Ok(vec![
+        MeasuredValue::new("median event delivery latency", median(&with.received.latencies), "ms")
+            .with_goal(GoalBound::AtMost(50.0)),
+        MeasuredValue::new(
+            "unwatched insert throughput with vs. without streams",
+            elsewhere(with),
+            "x",
+        )
+        .with_goal(GoalBound::AtLeast(0.7)),
+        MeasuredValue::new("watched insert rate with vs. without streams", own, "x")
+            .with_goal(GoalBound::AtLeast(0.7)),
+        MeasuredValue::new(
+            "median watched insert latency with streams",
+            median(&with.written),
+            "ms",
+        ),
+        MeasuredValue::new(
+            "median watched insert latency without streams",
+            median(&without.written),
+            "ms",
+        ),
+        MeasuredValue::new("replies to the streams", with.replies(), "/s"),
+        MeasuredValue::new("replies to the same number of find clients", finds.replies(), "/s"),
+        MeasuredValue::new(
+            "unwatched insert throughput with vs. without find clients",
+            elsewhere(finds),
+            "x",
+        ),
+    ])
 }
 
 /// The background clients that run alongside the writers.

@@ -21,45 +21,39 @@ const RECORDS: u64 = 10_000;
 /// The interval that gives 100,000 connections per minute.
 const ATTEMPT_INTERVAL: Duration = Duration::from_micros(600);
 
-pub(super) struct ConnectionAttempts;
+pub(super) static CONNECTION_ATTEMPTS: Measure = Measure {
+    name: "connection-attempts",
+    summary: "cost of a TLS handshake (ECDSA P-256), and find throughput of 8 connections under a \
+              churn of 100,000 connections per minute",
+    run: connection_attempts,
+};
 
-impl Measure for ConnectionAttempts {
-    fn name(&self) -> &'static str {
-        "connection-attempts"
+fn connection_attempts(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
+    let certificates = TestCertificates::default();
+    let launch = ServerLaunch::new(&options.quired).with_tls(&certificates);
+    let quired = Quired::start(&launch, &options.directory, "attempts")?;
+    BenchClient::connect(quired.address)?.load(Dataset::Numbered, RECORDS)?;
+    settle(&[quired.process_id()])?;
+    let before = usage(quired.process_id())?.cpu;
+    for _ in 0..HANDSHAKES {
+        // Use a new client each time, so that no session is resumed.
+        Connection::open_with(quired.address.port(), Some(&certificates.client(None)))?;
     }
-
-    fn summary(&self) -> &'static str {
-        "cost of a TLS handshake (ECDSA P-256), and find throughput of 8 connections under a \
-         churn of 100,000 connections per minute"
+    let took = usage(quired.process_id())?.cpu.saturating_sub(before);
+    let target = quired.target(RECORDS);
+    let (mut without, mut with) = (0.0, 0.0);
+    for round in 0..options.rounds {
+        without += per_second(options, &target, "find-by-id", 2 * round)?;
+        let finds = || per_second(options, &target, "find-by-id", 2 * round + 1);
+        with += with_connection_churn(target.address, finds)?;
     }
-
-    fn run(&self, options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
-        let certificates = TestCertificates::default();
-        let launch = ServerLaunch::new(&options.quired).with_tls(&certificates);
-        let quired = Quired::start(&launch, &options.directory, "attempts")?;
-        BenchClient::connect(quired.address)?.load(Dataset::Numbered, RECORDS)?;
-        settle(&[quired.process_id()])?;
-        let before = usage(quired.process_id())?.cpu;
-        for _ in 0..HANDSHAKES {
-            // Use a new client each time, so that no session is resumed.
-            Connection::open_with(quired.address.port(), Some(&certificates.client(None)))?;
-        }
-        let took = usage(quired.process_id())?.cpu.saturating_sub(before);
-        let target = quired.target(RECORDS);
-        let (mut without, mut with) = (0.0, 0.0);
-        for round in 0..options.rounds {
-            without += per_second(options, &target, "find-by-id", 2 * round)?;
-            let finds = || per_second(options, &target, "find-by-id", 2 * round + 1);
-            with += with_connection_churn(target.address, finds)?;
-        }
-        let each = took.as_secs_f64() * 1000.0 / f64::from(HANDSHAKES);
-        Ok(vec![
-            MeasuredValue::new("server CPU time per handshake", each, "ms")
-                .with_goal(GoalBound::AtMost(1.0)),
-            MeasuredValue::new("find throughput with vs. without churn", with / without, "x")
-                .with_goal(GoalBound::AtLeast(0.5)),
-        ])
-    }
+    let each = took.as_secs_f64() * 1000.0 / f64::from(HANDSHAKES);
+    Ok(vec![
+        MeasuredValue::new("server CPU time per handshake", each, "ms")
+            .with_goal(GoalBound::AtMost(1.0)),
+        MeasuredValue::new("find throughput with vs. without churn", with / without, "x")
+            .with_goal(GoalBound::AtLeast(0.5)),
+    ])
 }
 
 /// Runs `work` while another thread keeps opening and closing connections.

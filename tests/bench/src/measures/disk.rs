@@ -11,34 +11,27 @@ use quire_tests::TestResult;
 use std::fs;
 use std::path::Path;
 
-pub(super) struct DiskPerDocument;
+pub(super) static DISK_PER_DOCUMENT: Measure = Measure {
+    name: "disk-per-document",
+    summary: "disk bytes per document after compaction, excluding the log; for 1 KiB random \
+              documents and 254-byte order documents",
+    run: disk_per_document,
+};
 
-impl Measure for DiskPerDocument {
-    fn name(&self) -> &'static str {
-        "disk-per-document"
+fn disk_per_document(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
+    let mut values = Vec::new();
+    for dataset in [Dataset::Numbered, Dataset::Business] {
+        let bytes = dataset.document_bytes();
+        let of_quired = stored(options, dataset)?;
+        let of_raw = of_quired / bytes as f64;
+        values.push(MeasuredValue::new(format!("{bytes} bytes: quired"), of_quired, "bytes"));
+        let value = MeasuredValue::new(format!("{bytes} bytes: quired vs. raw BSON"), of_raw, "x");
+        values.push(match dataset {
+            Dataset::Numbered => value.with_goal(GoalBound::AtMost(1.06)),
+            _ => value,
+        });
     }
-
-    fn summary(&self) -> &'static str {
-        "disk bytes per document after compaction, excluding the log; for 1 KiB random documents \
-         and 254-byte order documents"
-    }
-
-    fn run(&self, options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
-        let mut values = Vec::new();
-        for dataset in [Dataset::Numbered, Dataset::Business] {
-            let bytes = dataset.document_bytes();
-            let of_quired = stored(options, dataset)?;
-            let of_raw = of_quired / bytes as f64;
-            values.push(MeasuredValue::new(format!("{bytes} bytes: quired"), of_quired, "bytes"));
-            let value =
-                MeasuredValue::new(format!("{bytes} bytes: quired vs. raw BSON"), of_raw, "x");
-            values.push(match dataset {
-                Dataset::Numbered => value.with_goal(GoalBound::AtMost(1.06)),
-                _ => value,
-            });
-        }
-        Ok(values)
-    }
+    Ok(values)
 }
 
 fn stored(options: &BenchOptions, dataset: Dataset) -> TestResult<f64> {

@@ -26,40 +26,33 @@ const CASES: [(&str, u16, f64); 4] = [
     ("scan-filter", 1, 0.91),
 ];
 
-pub(super) struct SizeGrowth;
+pub(super) static SIZE_GROWTH: Measure = Measure {
+    name: "growth",
+    summary: "relative speed (from median latency) with all documents (254 bytes) vs. a tenth of \
+              them; for the scan, per document examined",
+    run: size_growth,
+};
 
-impl Measure for SizeGrowth {
-    fn name(&self) -> &'static str {
-        "growth"
-    }
-
-    fn summary(&self) -> &'static str {
-        "relative speed (from median latency) with all documents (254 bytes) vs. a tenth of them; \
-         for the scan, per document examined"
-    }
-
-    fn run(&self, options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
-        let small = LoadedServer::load(options, options.records / SIZE_RATIO)?;
-        let large = LoadedServer::load(options, options.records)?;
-        let both = [small.quired.process_id(), large.quired.process_id()];
-        let mut values = Vec::new();
-        for (name, connections, minimum) in CASES {
-            let mut ratios = Vec::new();
-            for round in 0..options.rounds {
-                // Wait for compactions: the larger server has more to do after updates.
-                settle(&both)?;
-                let before = small.documents_per_second(options, name, connections, round)?;
-                settle(&both)?;
-                let after = large.documents_per_second(options, name, connections, round)?;
-                ratios.push(after / before);
-            }
-            ratios.sort_by(f64::total_cmp);
-            let median = ratios.get(ratios.len() / 2).copied().unwrap_or(f64::NAN);
-            values
-                .push(MeasuredValue::new(name, median, "x").with_goal(GoalBound::AtLeast(minimum)));
+fn size_growth(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
+    let small = LoadedServer::load(options, options.records / SIZE_RATIO)?;
+    let large = LoadedServer::load(options, options.records)?;
+    let both = [small.quired.process_id(), large.quired.process_id()];
+    let mut values = Vec::new();
+    for (name, connections, minimum) in CASES {
+        let mut ratios = Vec::new();
+        for round in 0..options.rounds {
+            // Wait for compactions: the larger server has more to do after updates.
+            settle(&both)?;
+            let before = small.documents_per_second(options, name, connections, round)?;
+            settle(&both)?;
+            let after = large.documents_per_second(options, name, connections, round)?;
+            ratios.push(after / before);
         }
-        Ok(values)
+        ratios.sort_by(f64::total_cmp);
+        let median = ratios.get(ratios.len() / 2).copied().unwrap_or(f64::NAN);
+        values.push(MeasuredValue::new(name, median, "x").with_goal(GoalBound::AtLeast(minimum)));
     }
+    Ok(values)
 }
 
 /// A running server with its data loaded.

@@ -24,50 +24,42 @@ const CONNECTIONS: u16 = 8;
 /// How long an idle connection needs to release its buffers.
 const SETTLE_TIME: Duration = Duration::from_secs(3);
 
-pub(super) struct IdleConnections;
+pub(super) static IDLE_CONNECTIONS: Measure = Measure {
+    name: "idle-connections",
+    summary: "10,000 idle connections: memory per connection, and find throughput of 8 other \
+              connections with and without them",
+    run: idle_connections,
+};
 
-impl Measure for IdleConnections {
-    fn name(&self) -> &'static str {
-        "idle-connections"
-    }
-
-    fn summary(&self) -> &'static str {
-        "10,000 idle connections: memory per connection, and find throughput of 8 other \
-         connections with and without them"
-    }
-
-    fn run(&self, options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
-        allow_descriptors(u64::from(IDLE) + 1000)?;
-        let quired =
-            Quired::start(&ServerLaunch::new(&options.quired), &options.directory, "idle")?;
-        BenchClient::connect(quired.address)?.load(Dataset::Numbered, RECORDS)?;
-        settle(&[quired.process_id()])?;
-        let target = quired.target(RECORDS);
-        // Warm up, so that the first measured window is not penalised.
-        per_second(options, &target, "find-by-id", 1)?;
-        let mut without = per_second(options, &target, "find-by-id", 2)?;
+fn idle_connections(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
+    allow_descriptors(u64::from(IDLE) + 1000)?;
+    let quired = Quired::start(&ServerLaunch::new(&options.quired), &options.directory, "idle")?;
+    BenchClient::connect(quired.address)?.load(Dataset::Numbered, RECORDS)?;
+    settle(&[quired.process_id()])?;
+    let target = quired.target(RECORDS);
+    // Warm up, so that the first measured window is not penalised.
+    per_second(options, &target, "find-by-id", 1)?;
+    let mut without = per_second(options, &target, "find-by-id", 2)?;
+    std::thread::sleep(SETTLE_TIME);
+    let before = usage(quired.process_id())?.rss_bytes;
+    let mut connections = open(&quired)?;
+    std::thread::sleep(SETTLE_TIME);
+    let after = usage(quired.process_id())?.rss_bytes;
+    let mut with = per_second(options, &target, "find-by-id", 3)?;
+    // Alternate the measurements, so that one slow period does not decide the result.
+    for round in 0..options.rounds.saturating_sub(1) {
+        with += per_second(options, &target, "find-by-id", 4 + 2 * round)?;
+        connections.clear();
         std::thread::sleep(SETTLE_TIME);
-        let before = usage(quired.process_id())?.rss_bytes;
-        let mut connections = open(&quired)?;
-        std::thread::sleep(SETTLE_TIME);
-        let after = usage(quired.process_id())?.rss_bytes;
-        let mut with = per_second(options, &target, "find-by-id", 3)?;
-        // Alternate the measurements, so that one slow period does not decide the result.
-        for round in 0..options.rounds.saturating_sub(1) {
-            with += per_second(options, &target, "find-by-id", 4 + 2 * round)?;
-            connections.clear();
-            std::thread::sleep(SETTLE_TIME);
-            without += per_second(options, &target, "find-by-id", 5 + 2 * round)?;
-            connections = open(&quired)?;
-        }
-        let each = after.saturating_sub(before) as f64 / 1024.0 / f64::from(IDLE);
-        Ok(vec![
-            MeasuredValue::new("memory per connection", each, "KiB")
-                .with_goal(GoalBound::AtMost(4.0)),
-            MeasuredValue::new("find throughput with vs. without them", with / without, "x")
-                .with_goal(GoalBound::AtLeast(0.95)),
-        ])
+        without += per_second(options, &target, "find-by-id", 5 + 2 * round)?;
+        connections = open(&quired)?;
     }
+    let each = after.saturating_sub(before) as f64 / 1024.0 / f64::from(IDLE);
+    Ok(vec![
+        MeasuredValue::new("memory per connection", each, "KiB").with_goal(GoalBound::AtMost(4.0)),
+        MeasuredValue::new("find throughput with vs. without them", with / without, "x")
+            .with_goal(GoalBound::AtLeast(0.95)),
+    ])
 }
 
 fn open(quired: &Quired) -> TestResult<Vec<BenchClient>> {

@@ -28,58 +28,52 @@ const IDLE_INTERVAL: Duration = Duration::from_secs(3);
 /// A nominal dataset size; the workload only inserts.
 const RECORDS: u64 = 1000;
 
-pub(super) struct IdleStreams;
+pub(super) static IDLE_STREAMS: Measure = Measure {
+    name: "idle-streams",
+    summary: "10,000 idle change streams on one collection: memory, idle CPU use, and inserts \
+              into another collection with and without them",
+    run: idle_streams,
+};
 
-impl Measure for IdleStreams {
-    fn name(&self) -> &'static str {
-        "idle-streams"
-    }
-
-    fn summary(&self) -> &'static str {
-        "10,000 idle change streams on one collection: memory, idle CPU use, and inserts into \
-         another collection with and without them"
-    }
-
-    fn run(&self, options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
-        allow_descriptors(u64::from(IDLE) + 1000)?;
-        let (quired, target) = start(options, "idle-streams")?;
-        // Warm up, so that the first measured window is not penalised.
-        per_second(options, &target, "insert", 0)?;
-        let (mut with, mut without) = (ServerWork::default(), ServerWork::default());
-        let (mut bytes, mut at_rest) = (0, Duration::ZERO);
-        for round in 0..options.rounds {
-            without.add(&quired, || per_second(options, &target, "insert", 1 + 2 * round))?;
-            std::thread::sleep(SETTLE_TIME);
-            let before = usage(quired.process_id())?.rss_bytes;
-            let waiting = (0..IDLE)
-                .map(|_| open_waiting_stream(quired.address))
-                .collect::<TestResult<Vec<_>>>()?;
-            std::thread::sleep(SETTLE_TIME);
-            let settled = usage(quired.process_id())?;
-            if round == 0 {
-                bytes = settled.rss_bytes.saturating_sub(before);
-            }
-            std::thread::sleep(IDLE_INTERVAL);
-            at_rest += usage(quired.process_id())?.cpu.saturating_sub(settled.cpu);
-            with.add(&quired, || per_second(options, &target, "insert", 2 + 2 * round))?;
-            drop(waiting);
-            std::thread::sleep(SETTLE_TIME);
+fn idle_streams(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
+    allow_descriptors(u64::from(IDLE) + 1000)?;
+    let (quired, target) = start(options, "idle-streams")?;
+    // Warm up, so that the first measured window is not penalised.
+    per_second(options, &target, "insert", 0)?;
+    let (mut with, mut without) = (ServerWork::default(), ServerWork::default());
+    let (mut bytes, mut at_rest) = (0, Duration::ZERO);
+    for round in 0..options.rounds {
+        without.add(&quired, || per_second(options, &target, "insert", 1 + 2 * round))?;
+        std::thread::sleep(SETTLE_TIME);
+        let before = usage(quired.process_id())?.rss_bytes;
+        let waiting = (0..IDLE)
+            .map(|_| open_waiting_stream(quired.address))
+            .collect::<TestResult<Vec<_>>>()?;
+        std::thread::sleep(SETTLE_TIME);
+        let settled = usage(quired.process_id())?;
+        if round == 0 {
+            bytes = settled.rss_bytes.saturating_sub(before);
         }
-        let each = bytes as f64 / 1024.0 / f64::from(IDLE);
-        let rested = IDLE_INTERVAL.as_secs_f64() * f64::from(options.rounds);
-        let busy = at_rest.as_secs_f64() / rested * 100.0;
-        let (speed, cost) = (with.per_second / without.per_second, with.cost() / without.cost());
-        Ok(vec![
-            MeasuredValue::new("memory per stream, including its connection", each, "KiB")
-                .with_goal(GoalBound::AtMost(16.0)),
-            MeasuredValue::new("CPU use while idle, of one core", busy, "%")
-                .with_goal(GoalBound::AtMost(1.0)),
-            MeasuredValue::new("insert throughput with vs. without them", speed, "x")
-                .with_goal(GoalBound::AtLeast(0.95)),
-            MeasuredValue::new("CPU time per insert with vs. without them", cost, "x")
-                .with_goal(GoalBound::AtMost(1.1)),
-        ])
+        std::thread::sleep(IDLE_INTERVAL);
+        at_rest += usage(quired.process_id())?.cpu.saturating_sub(settled.cpu);
+        with.add(&quired, || per_second(options, &target, "insert", 2 + 2 * round))?;
+        drop(waiting);
+        std::thread::sleep(SETTLE_TIME);
     }
+    let each = bytes as f64 / 1024.0 / f64::from(IDLE);
+    let rested = IDLE_INTERVAL.as_secs_f64() * f64::from(options.rounds);
+    let busy = at_rest.as_secs_f64() / rested * 100.0;
+    let (speed, cost) = (with.per_second / without.per_second, with.cost() / without.cost());
+    Ok(vec![
+        MeasuredValue::new("memory per stream, including its connection", each, "KiB")
+            .with_goal(GoalBound::AtMost(16.0)),
+        MeasuredValue::new("CPU use while idle, of one core", busy, "%")
+            .with_goal(GoalBound::AtMost(1.0)),
+        MeasuredValue::new("insert throughput with vs. without them", speed, "x")
+            .with_goal(GoalBound::AtLeast(0.95)),
+        MeasuredValue::new("CPU time per insert with vs. without them", cost, "x")
+            .with_goal(GoalBound::AtMost(1.1)),
+    ])
 }
 
 /// The throughput and CPU time of a server, summed over equally long windows.

@@ -18,23 +18,23 @@ mod transactions;
 pub(crate) use crate::measure::{GoalBound, Measure, MeasuredValue};
 
 /// All measurements, in the order in which they run.
-pub(crate) static ALL: &[&dyn Measure] = &[
-    &idle::IdleConnections,
-    &idle_streams::IdleStreams,
-    &active_streams::ListeningStreams,
-    &transactions::IdleTransactions,
-    &attempts::ConnectionAttempts,
-    &memory::IdleNode,
-    &memory::NodeUnderLoad,
-    &start::StartTime,
-    &test_servers::TestServers,
-    &named_snapshots::NamedSnapshotTimes,
-    &growth::SizeGrowth,
-    &disk::DiskPerDocument,
-    &time_series::DiskPerMeasurement,
+pub(crate) static ALL: &[&Measure] = &[
+    &idle::IDLE_CONNECTIONS,
+    &idle_streams::IDLE_STREAMS,
+    &active_streams::LISTENING_STREAMS,
+    &transactions::IDLE_TRANSACTIONS,
+    &attempts::CONNECTION_ATTEMPTS,
+    &memory::IDLE_NODE,
+    &memory::NODE_UNDER_LOAD,
+    &start::START_TIME,
+    &test_servers::TEST_SERVERS,
+    &named_snapshots::NAMED_SNAPSHOT_TIMES,
+    &growth::SIZE_GROWTH,
+    &disk::DISK_PER_DOCUMENT,
+    &time_series::DISK_PER_MEASUREMENT,
 ];
 
 /// Looks up a measurement by name.
-pub(crate) fn by_name(name: &str) -> Option<&'static dyn Measure> {
-    ALL.iter().copied().find(|measure| measure.name() == name)
+pub(crate) fn by_name(name: &str) -> Option<&'static Measure> {
+    ALL.iter().copied().find(|measure| measure.name == name)
 }

@@ -29,35 +29,28 @@ const TIMES: usize = 21;
 
 const SHOP: &str = "shop";
 
-pub(super) struct NamedSnapshotTimes;
+pub(super) static NAMED_SNAPSHOT_TIMES: Measure = Measure {
+    name: "states",
+    summary: "median time to save, restore and fork a named snapshot of all documents (254 bytes) \
+              in 100 collections with 300 indexes",
+    run: named_snapshot_times,
+};
 
-impl Measure for NamedSnapshotTimes {
-    fn name(&self) -> &'static str {
-        "states"
-    }
-
-    fn summary(&self) -> &'static str {
-        "median time to save, restore and fork a named snapshot of all documents (254 bytes) in \
-         100 collections with 300 indexes"
-    }
-
-    fn run(&self, options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
-        let launch = ServerLaunch::new(&options.quired);
-        let mut values = Vec::new();
-        for (place, flags) in [("in memory", &FOR_TESTS[..]), ("on disk", &ON_DISK[..])] {
-            let quired = Quired::start(&launch.with(flags), &options.directory, "states")?;
-            let mut client = BenchClient::connect(quired.address)?;
-            load(&mut client, options.records)?;
-            settle(&[quired.process_id()])?;
-            let Timings { saved, restored, forked } = take(&mut client, options.records)?;
-            for (what, taken) in [("saved", saved), ("restored", restored), ("forked", forked)] {
-                let value =
-                    MeasuredValue::new(format!("{place}: {what}"), median_millis(taken), "ms");
-                values.push(value.with_goal(GoalBound::AtMost(10.0)));
-            }
+fn named_snapshot_times(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
+    let launch = ServerLaunch::new(&options.quired);
+    let mut values = Vec::new();
+    for (place, flags) in [("in memory", &FOR_TESTS[..]), ("on disk", &ON_DISK[..])] {
+        let quired = Quired::start(&launch.with(flags), &options.directory, "states")?;
+        let mut client = BenchClient::connect(quired.address)?;
+        load(&mut client, options.records)?;
+        settle(&[quired.process_id()])?;
+        let Timings { saved, restored, forked } = take(&mut client, options.records)?;
+        for (what, taken) in [("saved", saved), ("restored", restored), ("forked", forked)] {
+            let value = MeasuredValue::new(format!("{place}: {what}"), median_millis(taken), "ms");
+            values.push(value.with_goal(GoalBound::AtMost(10.0)));
         }
-        Ok(values)
     }
+    Ok(values)
 }
 
 #[derive(Default)]

@@ -14,36 +14,30 @@ const STARTS: usize = 5;
 /// The size ratio between the large and the small store.
 const SIZE_RATIO: u64 = 10;
 
-pub(super) struct StartTime;
+pub(super) static START_TIME: Measure = Measure {
+    name: "start",
+    summary: "time from process start to the first ping reply, after a clean shutdown and after \
+              kill -9, with all documents (254 bytes) and with a tenth of them; and to the first \
+              committed transaction on an empty directory",
+    run: start_time,
+};
 
-impl Measure for StartTime {
-    fn name(&self) -> &'static str {
-        "start"
-    }
-
-    fn summary(&self) -> &'static str {
-        "time from process start to the first ping reply, after a clean shutdown and after kill \
-         -9, with all documents (254 bytes) and with a tenth of them; and to the first committed \
-         transaction on an empty directory"
-    }
-
-    fn run(&self, options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
-        let (clean, killed) = starts(options, options.records)?;
-        let (clean_small, killed_small) = starts(options, options.records / SIZE_RATIO)?;
-        let ratio = clean / clean_small;
-        let committed = first_commit(options)?;
-        Ok(vec![
-            MeasuredValue::new("after a clean shutdown", clean, "ms")
-                .with_goal(GoalBound::AtMost(150.0)),
-            MeasuredValue::new("all documents vs. a tenth", ratio, "x")
-                .with_goal(GoalBound::AtMost(1.2)),
-            MeasuredValue::new("after kill -9, log replay included", killed, "ms")
-                .with_goal(GoalBound::AtMost(1000.0)),
-            MeasuredValue::new("after kill -9, with a tenth of the documents", killed_small, "ms"),
-            MeasuredValue::new("empty directory, until the first commit", committed, "ms")
-                .with_goal(GoalBound::AtMost(300.0)),
-        ])
-    }
+fn start_time(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
+    let (clean, killed) = starts(options, options.records)?;
+    let (clean_small, killed_small) = starts(options, options.records / SIZE_RATIO)?;
+    let ratio = clean / clean_small;
+    let committed = first_commit(options)?;
+    Ok(vec![
+        MeasuredValue::new("after a clean shutdown", clean, "ms")
+            .with_goal(GoalBound::AtMost(150.0)),
+        MeasuredValue::new("all documents vs. a tenth", ratio, "x")
+            .with_goal(GoalBound::AtMost(1.2)),
+        MeasuredValue::new("after kill -9, log replay included", killed, "ms")
+            .with_goal(GoalBound::AtMost(1000.0)),
+        MeasuredValue::new("after kill -9, with a tenth of the documents", killed_small, "ms"),
+        MeasuredValue::new("empty directory, until the first commit", committed, "ms")
+            .with_goal(GoalBound::AtMost(300.0)),
+    ])
 }
 
 /// Returns the median startup times in milliseconds after a clean shutdown and after a kill.

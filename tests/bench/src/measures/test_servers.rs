@@ -22,39 +22,33 @@ const SETTLE_TIME: Duration = Duration::from_secs(2);
 /// Timeout for electing a primary.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
-pub(super) struct TestServers;
+pub(super) static TEST_SERVERS: Measure = Measure {
+    name: "test-servers",
+    summary: "in-memory servers as the test helper packages start them: median time to the first \
+              ping reply and to the first majority write in a replica set of three, and the \
+              memory of 50 idle servers",
+    run: test_servers,
+};
 
-impl Measure for TestServers {
-    fn name(&self) -> &'static str {
-        "test-servers"
+fn test_servers(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
+    let launch = ServerLaunch::new(&options.quired).with(&FOR_TESTS);
+    let (mut alone, mut sets) = (Vec::new(), Vec::new());
+    for _ in 0..STARTS {
+        let begun = Instant::now();
+        let quired = Quired::start(&launch, &options.directory, "first")?;
+        alone.push(begun.elapsed());
+        drop(quired);
+        sets.push(start_set(&launch, options)?);
     }
-
-    fn summary(&self) -> &'static str {
-        "in-memory servers as the test helper packages start them: median time to the first ping \
-         reply and to the first majority write in a replica set of three, and the memory of 50 \
-         idle servers"
-    }
-
-    fn run(&self, options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
-        let launch = ServerLaunch::new(&options.quired).with(&FOR_TESTS);
-        let (mut alone, mut sets) = (Vec::new(), Vec::new());
-        for _ in 0..STARTS {
-            let begun = Instant::now();
-            let quired = Quired::start(&launch, &options.directory, "first")?;
-            alone.push(begun.elapsed());
-            drop(quired);
-            sets.push(start_set(&launch, options)?);
-        }
-        let bytes = memory_of_many(&launch, options)? as f64;
-        Ok(vec![
-            MeasuredValue::new("first reply", median_millis(alone), "ms")
-                .with_goal(GoalBound::AtMost(100.0)),
-            MeasuredValue::new("first write in a replica set of three", median_millis(sets), "ms")
-                .with_goal(GoalBound::AtMost(250.0)),
-            MeasuredValue::new("memory of 50 servers", bytes / 1e6, "MB")
-                .with_goal(GoalBound::AtMost(1000.0)),
-        ])
-    }
+    let bytes = memory_of_many(&launch, options)? as f64;
+    Ok(vec![
+        MeasuredValue::new("first reply", median_millis(alone), "ms")
+            .with_goal(GoalBound::AtMost(100.0)),
+        MeasuredValue::new("first write in a replica set of three", median_millis(sets), "ms")
+            .with_goal(GoalBound::AtMost(250.0)),
+        MeasuredValue::new("memory of 50 servers", bytes / 1e6, "MB")
+            .with_goal(GoalBound::AtMost(1000.0)),
+    ])
 }
 
 /// Starts several servers concurrently.

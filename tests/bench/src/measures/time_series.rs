@@ -15,8 +15,6 @@ use quire_tests::TestResult;
 const MEASUREMENTS: u32 = 24 * 60 * 60;
 const BATCH: usize = 1000;
 
-pub(super) struct DiskPerMeasurement;
-
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum StorageKind {
     Empty,
@@ -24,30 +22,26 @@ enum StorageKind {
     Ordinary,
 }
 
-impl Measure for DiskPerMeasurement {
-    fn name(&self) -> &'static str {
-        "disk-per-measurement"
-    }
+pub(super) static DISK_PER_MEASUREMENT: Measure = Measure {
+    name: "disk-per-measurement",
+    summary: "disk bytes per measurement for one day of per-second sensor data, in a time series \
+              collection with its index and in an ordinary collection without one; excludes the \
+              size of an empty store",
+    run: disk_per_measurement,
+};
 
-    fn summary(&self) -> &'static str {
-        "disk bytes per measurement for one day of per-second sensor data, in a time series \
-         collection with its index and in an ordinary collection without one; excludes the size \
-         of an empty store"
-    }
-
-    fn run(&self, options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
-        let empty = stored(options, StorageKind::Empty)?;
-        let each = |kind| -> TestResult<f64> {
-            Ok((stored(options, kind)? as f64 - empty as f64) / f64::from(MEASUREMENTS))
-        };
-        let (series, ordinary) = (each(StorageKind::TimeSeries)?, each(StorageKind::Ordinary)?);
-        Ok(vec![
-            MeasuredValue::new("time series", series, "bytes"),
-            MeasuredValue::new("ordinary collection", ordinary, "bytes"),
-            MeasuredValue::new("time series vs. ordinary collection", series / ordinary, "x")
-                .with_goal(GoalBound::AtMost(1.0 / 3.0)),
-        ])
-    }
+fn disk_per_measurement(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
+    let empty = stored(options, StorageKind::Empty)?;
+    let each = |kind| -> TestResult<f64> {
+        Ok((stored(options, kind)? as f64 - empty as f64) / f64::from(MEASUREMENTS))
+    };
+    let (series, ordinary) = (each(StorageKind::TimeSeries)?, each(StorageKind::Ordinary)?);
+    Ok(vec![
+        MeasuredValue::new("time series", series, "bytes"),
+        MeasuredValue::new("ordinary collection", ordinary, "bytes"),
+        MeasuredValue::new("time series vs. ordinary collection", series / ordinary, "x")
+            .with_goal(GoalBound::AtMost(1.0 / 3.0)),
+    ])
 }
 
 fn stored(options: &BenchOptions, kind: StorageKind) -> TestResult<u64> {

@@ -18,52 +18,46 @@ const RECORDS: u64 = 1000;
 
 const COLLECTION: &str = "kept";
 
-pub(super) struct IdleTransactions;
+pub(super) static IDLE_TRANSACTIONS: Measure = Measure {
+    name: "idle-transactions",
+    summary: "9,900 idle transactions with one insert each: memory, and insert throughput of \
+              other clients with and without them",
+    run: idle_transactions,
+};
 
-impl Measure for IdleTransactions {
-    fn name(&self) -> &'static str {
-        "idle-transactions"
-    }
-
-    fn summary(&self) -> &'static str {
-        "9,900 idle transactions with one insert each: memory, and insert throughput of other \
-         clients with and without them"
-    }
-
-    fn run(&self, options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
-        let launch = ServerLaunch::new(&options.quired)
-            .with(&["--setParameter", "transactionLifetimeLimitSeconds=3600"]);
-        let quired = Quired::start(&launch, &options.directory, "idle-transactions")?;
-        let target = quired.target(RECORDS);
-        let mut client = BenchClient::connect(quired.address)?;
-        client.command(DATABASE, doc! { "create": COLLECTION })?;
-        // Warm up, so that the first measured window is not penalised.
-        per_second(options, &target, "insert", 0)?;
-        let (mut with, mut without, mut bytes) = (0.0, 0.0, 0);
-        for round in 0..options.rounds {
-            without += per_second(options, &target, "insert", 1 + 2 * round)?;
-            let before = usage(quired.process_id())?.rss_bytes;
-            let txn_number = i64::from(round);
-            for session in 0..OPEN {
-                client.command(DATABASE, begin(session, txn_number))?;
-            }
-            if round == 0 {
-                bytes = usage(quired.process_id())?.rss_bytes.saturating_sub(before);
-            }
-            with += per_second(options, &target, "insert", 2 + 2 * round)?;
-            for session in 0..OPEN {
-                let abort = in_transaction(doc! { "abortTransaction": 1 }, session, txn_number);
-                client.command("admin", abort)?;
-            }
+fn idle_transactions(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
+    let launch = ServerLaunch::new(&options.quired)
+        .with(&["--setParameter", "transactionLifetimeLimitSeconds=3600"]);
+    let quired = Quired::start(&launch, &options.directory, "idle-transactions")?;
+    let target = quired.target(RECORDS);
+    let mut client = BenchClient::connect(quired.address)?;
+    client.command(DATABASE, doc! { "create": COLLECTION })?;
+    // Warm up, so that the first measured window is not penalised.
+    per_second(options, &target, "insert", 0)?;
+    let (mut with, mut without, mut bytes) = (0.0, 0.0, 0);
+    for round in 0..options.rounds {
+        without += per_second(options, &target, "insert", 1 + 2 * round)?;
+        let before = usage(quired.process_id())?.rss_bytes;
+        let txn_number = i64::from(round);
+        for session in 0..OPEN {
+            client.command(DATABASE, begin(session, txn_number))?;
         }
-        let each = bytes as f64 / 1024.0 / f64::from(OPEN);
-        Ok(vec![
-            MeasuredValue::new("memory per transaction", each, "KiB")
-                .with_goal(GoalBound::AtMost(16.0)),
-            MeasuredValue::new("insert throughput with vs. without them", with / without, "x")
-                .with_goal(GoalBound::AtLeast(0.9)),
-        ])
+        if round == 0 {
+            bytes = usage(quired.process_id())?.rss_bytes.saturating_sub(before);
+        }
+        with += per_second(options, &target, "insert", 2 + 2 * round)?;
+        for session in 0..OPEN {
+            let abort = in_transaction(doc! { "abortTransaction": 1 }, session, txn_number);
+            client.command("admin", abort)?;
+        }
     }
+    let each = bytes as f64 / 1024.0 / f64::from(OPEN);
+    Ok(vec![
+        MeasuredValue::new("memory per transaction", each, "KiB")
+            .with_goal(GoalBound::AtMost(16.0)),
+        MeasuredValue::new("insert throughput with vs. without them", with / without, "x")
+            .with_goal(GoalBound::AtLeast(0.9)),
+    ])
 }
 
 /// Builds an insert that starts a transaction.
