@@ -2,10 +2,9 @@
 //! writes: one `port = 27017` per line, `#` for comments.
 
 use crate::error::InvalidConfig;
-use crate::flags;
 use crate::layer::Layer;
 use crate::setting::FlagValue;
-use crate::table;
+use crate::{flags, table};
 
 /// Returns whether the text is in INI format, judged by whether its first significant line assigns
 /// to a known flag.

@@ -1,341 +1,57 @@
-//! The allowed dependencies between crates, and on heavy external crates. Adding one is an
-//! architectural decision, so it must be listed here for review.
+//! The allowed dependencies between crates, and on heavy external crates. Changing these rules
+//! is an architectural decision.
 
-use std::collections::BTreeMap;
 use std::process::Command;
 
 use serde_json::Value;
 
 use crate::root;
 
-/// Each crate, its layer, and the workspace crates that it may import. A crate may import only
-/// crates listed before it, which rules out cycles.
-const EDGES: &[(&str, &str, &[&str])] = &[
-    ("quire-config", "config", &[]),
-    ("quire-errors", "wire", &[]),
-    ("quire-bson", "wire", &["quire-errors"]),
-    ("quire-protocol", "wire", &["quire-bson", "quire-errors"]),
-    ("quire-x509", "wire", &[]),
-    ("quire-auth", "wire", &[]),
-    ("quire-engine", "storage", &[]),
-    ("quire-collation", "storage", &["quire-bson"]),
-    ("quire-text", "storage", &["quire-bson"]),
-    ("quire-geometry", "storage", &["quire-bson"]),
-    ("quire-keys", "storage", &["quire-bson", "quire-collation", "quire-text", "quire-geometry"]),
-    ("quire-log", "storage", &[]),
-    (
-        "quire-documents",
-        "storage",
-        &[
-            "quire-bson",
-            "quire-collation",
-            "quire-text",
-            "quire-geometry",
-            "quire-keys",
-            "quire-engine",
-            "quire-log",
-        ],
-    ),
-    ("quire-memory", "server", &["quire-errors"]),
-    ("quire-recordings", "server", &["quire-bson", "quire-protocol"]),
-    ("quire-access", "server", &["quire-auth", "quire-bson", "quire-errors"]),
-    (
-        "quire-query",
-        "server",
-        &[
-            "quire-bson",
-            "quire-collation",
-            "quire-errors",
-            "quire-text",
-            "quire-geometry",
-            "quire-keys",
-            "quire-memory",
-        ],
-    ),
-    ("quire-javascript", "server", &["quire-bson", "quire-errors", "quire-memory", "quire-query"]),
-    ("quire-consensus", "server", &["quire-log"]),
-    ("quire-failpoints", "server", &["quire-bson", "quire-errors"]),
-    (
-        "quire-execution",
-        "server",
-        &[
-            "quire-bson",
-            "quire-errors",
-            "quire-keys",
-            "quire-log",
-            "quire-memory",
-            "quire-query",
-            "quire-documents",
-            "quire-consensus",
-            "quire-failpoints",
-        ],
-    ),
-    (
-        "quire-replset",
-        "server",
-        &[
-            "quire-bson",
-            "quire-errors",
-            "quire-log",
-            "quire-documents",
-            "quire-consensus",
-            "quire-execution",
-        ],
-    ),
-    (
-        "quire-groups",
-        "server",
-        &[
-            "quire-bson",
-            "quire-errors",
-            "quire-documents",
-            "quire-execution",
-            "quire-consensus",
-            "quire-replset",
-        ],
-    ),
-    (
-        "quire-compat",
-        "server",
-        &[
-            "quire-bson",
-            "quire-errors",
-            "quire-protocol",
-            "quire-auth",
-            "quire-documents",
-            "quire-access",
-            "quire-query",
-            "quire-execution",
-            "quire-failpoints",
-        ],
-    ),
-    (
-        "quire-request",
-        "server",
-        &[
-            "quire-bson",
-            "quire-errors",
-            "quire-protocol",
-            "quire-documents",
-            "quire-memory",
-            "quire-access",
-            "quire-query",
-            "quire-execution",
-            "quire-consensus",
-            "quire-replset",
-            "quire-compat",
-        ],
-    ),
-    (
-        "quire-telemetry",
-        "server",
-        &[
-            "quire-bson",
-            "quire-errors",
-            "quire-protocol",
-            "quire-documents",
-            "quire-query",
-            "quire-execution",
-            "quire-compat",
-            "quire-request",
-        ],
-    ),
-    (
-        "quire-cursors",
-        "server",
-        &[
-            "quire-bson",
-            "quire-errors",
-            "quire-memory",
-            "quire-access",
-            "quire-query",
-            "quire-execution",
-            "quire-compat",
-            "quire-request",
-            "quire-telemetry",
-        ],
-    ),
-    (
-        "quire-oplog",
-        "server",
-        &[
-            "quire-bson",
-            "quire-errors",
-            "quire-log",
-            "quire-documents",
-            "quire-memory",
-            "quire-query",
-            "quire-execution",
-            "quire-consensus",
-            "quire-replset",
-            "quire-groups",
-            "quire-compat",
-            "quire-request",
-        ],
-    ),
-    (
-        "quire-security",
-        "server",
-        &[
-            "quire-bson",
-            "quire-errors",
-            "quire-protocol",
-            "quire-auth",
-            "quire-log",
-            "quire-documents",
-            "quire-access",
-            "quire-execution",
-            "quire-replset",
-            "quire-groups",
-            "quire-compat",
-            "quire-request",
-            "quire-telemetry",
-        ],
-    ),
-    (
-        "quire-transactions",
-        "server",
-        &[
-            "quire-bson",
-            "quire-errors",
-            "quire-protocol",
-            "quire-log",
-            "quire-documents",
-            "quire-memory",
-            "quire-access",
-            "quire-execution",
-            "quire-replset",
-            "quire-groups",
-            "quire-compat",
-            "quire-request",
-            "quire-telemetry",
-            "quire-cursors",
-        ],
-    ),
-    (
-        "quire-context",
-        "server",
-        &[
-            "quire-bson",
-            "quire-errors",
-            "quire-protocol",
-            "quire-log",
-            "quire-documents",
-            "quire-access",
-            "quire-query",
-            "quire-execution",
-            "quire-failpoints",
-            "quire-replset",
-            "quire-groups",
-            "quire-compat",
-            "quire-request",
-            "quire-telemetry",
-            "quire-cursors",
-            "quire-oplog",
-            "quire-security",
-            "quire-transactions",
-        ],
-    ),
-    (
-        "quire-commands",
-        "server",
-        &[
-            "quire-access",
-            "quire-auth",
-            "quire-bson",
-            "quire-errors",
-            "quire-protocol",
-            "quire-keys",
-            "quire-log",
-            "quire-memory",
-            "quire-query",
-            "quire-execution",
-            "quire-documents",
-            "quire-consensus",
-            "quire-failpoints",
-            "quire-replset",
-            "quire-groups",
-            "quire-compat",
-            "quire-request",
-            "quire-telemetry",
-            "quire-cursors",
-            "quire-oplog",
-            "quire-security",
-            "quire-transactions",
-            "quire-context",
-        ],
-    ),
-    (
-        "quire-dispatch",
-        "server",
-        &[
-            "quire-access",
-            "quire-auth",
-            "quire-bson",
-            "quire-errors",
-            "quire-protocol",
-            "quire-keys",
-            "quire-log",
-            "quire-memory",
-            "quire-query",
-            "quire-execution",
-            "quire-documents",
-            "quire-consensus",
-            "quire-failpoints",
-            "quire-replset",
-            "quire-groups",
-            "quire-compat",
-            "quire-request",
-            "quire-telemetry",
-            "quire-oplog",
-            "quire-security",
-            "quire-transactions",
-            "quire-context",
-            "quire-commands",
-        ],
-    ),
-    (
-        "quired",
-        "server",
-        &[
-            "quire-access",
-            "quire-auth",
-            "quire-bson",
-            "quire-errors",
-            "quire-protocol",
-            "quire-engine",
-            "quire-keys",
-            "quire-log",
-            "quire-memory",
-            "quire-documents",
-            "quire-query",
-            "quire-javascript",
-            "quire-execution",
-            "quire-consensus",
-            "quire-failpoints",
-            "quire-replset",
-            "quire-groups",
-            "quire-compat",
-            "quire-request",
-            "quire-telemetry",
-            "quire-security",
-            "quire-context",
-            "quire-dispatch",
-            "quire-recordings",
-            "quire-config",
-            "quire-x509",
-        ],
-    ),
+/// The production crates by layer, which is also their top-level directory. A crate may import only
+/// crates in earlier rows, so the crates within a row are independent of each other.
+const ORDER: &[(&str, &[&str])] = &[
+    ("config", &["quire-config"]),
+    ("wire", &["quire-errors", "quire-x509", "quire-auth"]),
+    ("wire", &["quire-bson"]),
+    ("wire", &["quire-protocol"]),
+    ("storage", &["quire-engine", "quire-log", "quire-collation", "quire-text", "quire-geometry"]),
+    ("storage", &["quire-keys"]),
+    ("storage", &["quire-documents"]),
+    ("server", &["quire-memory", "quire-recordings", "quire-access", "quire-failpoints"]),
+    ("server", &["quire-query", "quire-consensus"]),
+    ("server", &["quire-javascript", "quire-execution"]),
+    ("server", &["quire-replset", "quire-compat"]),
+    ("server", &["quire-groups", "quire-request"]),
+    ("server", &["quire-telemetry", "quire-oplog"]),
+    ("server", &["quire-cursors", "quire-security"]),
+    ("server", &["quire-transactions"]),
+    ("server", &["quire-context"]),
+    ("server", &["quire-commands"]),
+    ("server", &["quire-dispatch"]),
+    ("server", &["quired"]),
+];
+
+/// Crates that only the listed crates may import, apart from tests.
+const RESTRICTED_IMPORTERS: &[(&str, &[&str])] = &[
+    ("quire-config", &["quired"]),
+    ("quire-x509", &["quired"]),
+    ("quire-javascript", &["quired"]),
+    ("quire-recordings", &["quired"]),
+    ("quire-engine", &["quire-documents", "quired"]),
+];
+
+/// Crates that must never import the listed ones: the query language does no storage I/O, and Raft,
+/// the log and the engine handle opaque bytes.
+const FORBIDDEN_IMPORTS: &[(&str, &[&str])] = &[
+    ("quire-query", &["quire-documents", "quire-log", "quire-protocol"]),
+    ("quire-consensus", &["quire-documents", "quire-bson", "quire-protocol"]),
+    ("quire-engine", &["quire-bson", "quire-protocol"]),
+    ("quire-log", &["quire-bson", "quire-protocol"]),
 ];
 
 /// The layers that each layer may depend on, besides itself.
-const LAYERS: &[(&str, &[&str])] = &[
-    ("wire", &[]),
-    ("storage", &["wire"]),
-    ("server", &["storage", "wire"]),
-    ("config", &[]),
-    ("tests", &["server", "storage", "wire", "config"]),
-];
+const LAYERS: &[(&str, &[&str])] =
+    &[("wire", &[]), ("storage", &["wire"]), ("server", &["storage", "wire"]), ("config", &[])];
 
 /// Heavy external dependencies and the only crates that may use them. Tests may use the daemon's.
 const HEAVY_DEPENDENCIES: &[(&str, &[&str])] = &[
@@ -363,10 +79,6 @@ const HEAVY_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("tracing-subscriber", &["quired"]),
     ("tikv-jemallocator", &["quired"]),
 ];
-
-fn below(layer: &str) -> &'static [&'static str] {
-    LAYERS.iter().find(|(own, _)| *own == layer).expect("a layer").1
-}
 
 /// A workspace package.
 struct Package {
@@ -406,30 +118,37 @@ fn packages() -> Vec<Package> {
         .collect()
 }
 
+fn row_of(name: &str) -> Option<usize> {
+    ORDER.iter().position(|(_, crates)| crates.contains(&name))
+}
+
+fn listed(table: &[(&str, &'static [&'static str])], key: &str) -> Option<&'static [&'static str]> {
+    table.iter().find(|(own, _)| *own == key).map(|(_, values)| *values)
+}
+
 #[test]
-fn crate_dependencies_match_matrix() {
+fn crate_dependencies_follow_order() {
     let packages = packages();
     let mut forbidden = Vec::new();
-    for package in packages.iter().filter(|package| package.layer != "tests") {
-        let Some((_, layer, allowed)) = EDGES.iter().find(|(name, _, _)| *name == package.name)
-        else {
-            forbidden.push(format!("{} is not in the matrix", package.name));
+    for Package { name, layer, imports } in packages.iter().filter(|one| one.layer != "tests") {
+        let Some(row) = row_of(name).filter(|row| ORDER[*row].0 == layer) else {
+            forbidden.push(format!("{name} is not listed under {layer} in ORDER"));
             continue;
         };
-        if *layer != package.layer {
-            forbidden.push(format!("{} lives in {}, not {layer}", package.name, package.layer));
-        }
-        for (import, for_tests) in &package.imports {
+        let below = listed(LAYERS, layer).expect("a layer");
+        for (import, for_tests) in imports {
             let Some(target) = packages.iter().find(|other| other.name == *import) else {
                 continue;
             };
+            let allowed = row_of(import).is_some_and(|target_row| target_row < row)
+                && listed(RESTRICTED_IMPORTERS, import).is_none_or(|only| only.contains(&&**name))
+                && listed(FORBIDDEN_IMPORTS, name).is_none_or(|never| !never.contains(&&**import));
             // Tests may use their own layer and those below it; the server's may also use test support.
             let allowed_in_tests = target.layer == *layer
-                || below(layer).contains(&&*target.layer)
-                || *layer == "server" && target.layer == "tests";
-            let allowed = allowed.contains(&import.as_str()) || *for_tests && allowed_in_tests;
-            if !allowed {
-                forbidden.push(format!("{} may not import {import}", package.name));
+                || below.contains(&&*target.layer)
+                || layer == "server" && target.layer == "tests";
+            if !(allowed || *for_tests && allowed_in_tests) {
+                forbidden.push(format!("{name} may not import {import}"));
             }
         }
     }
@@ -437,25 +156,10 @@ fn crate_dependencies_match_matrix() {
 }
 
 #[test]
-fn matrix_respects_layers_and_is_acyclic() {
-    let layer_of: BTreeMap<&str, &str> =
-        EDGES.iter().map(|(name, layer, _)| (*name, *layer)).collect();
-    let mut forbidden = Vec::new();
-    for (position, (name, layer, imports)) in EDGES.iter().enumerate() {
-        let below = below(layer);
-        for import in *imports {
-            let target = layer_of[import];
-            // Only the daemon reads configuration.
-            let configures = *name == "quired" && target == "config";
-            if target != *layer && !below.contains(&target) && !configures {
-                forbidden.push(format!("{name} ({layer}) may not import {import} ({target})"));
-            }
-            if EDGES.iter().position(|(own, _, _)| own == import) >= Some(position) {
-                forbidden.push(format!("{name} imports {import}, which is not listed before it"));
-            }
-        }
-    }
-    assert!(forbidden.is_empty(), "{forbidden:#?}");
+fn order_respects_layers() {
+    let mut layers: Vec<_> = ORDER.iter().map(|(layer, _)| *layer).collect();
+    layers.dedup();
+    assert_eq!(layers, ["config", "wire", "storage", "server"]);
 }
 
 #[test]

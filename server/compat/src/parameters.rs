@@ -23,7 +23,7 @@ pub use verbosity::Levels;
 use crate::emulated_version::EmulatedVersion;
 use parking_lot::RwLock;
 use quire_bson::{Bson, RawValue};
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use quire_execution::wait::Signal;
 use quire_failpoints::FailPoints;
 use std::collections::BTreeMap;
@@ -438,12 +438,11 @@ impl Parameters {
 }
 
 fn only_at_start(name: &str) -> CommandError {
-    CommandError::new(Code::IllegalOperation, format!("not allowed to change [{name}] at runtime"))
+    CommandError::illegal_operation(format!("not allowed to change [{name}] at runtime"))
 }
 
 fn unrecognized(name: &str) -> CommandError {
-    CommandError::new(
-        Code::InvalidOptions,
-        format!("attempted to set unrecognized parameter [{name}], use help:true to see options "),
-    )
+    CommandError::invalid_options(format!(
+        "attempted to set unrecognized parameter [{name}], use help:true to see options "
+    ))
 }

@@ -15,8 +15,10 @@ use quire_log::{
     AppliedPosition, Bytes, Entry, EntryKind, HardState, LogError, LogIndex, LogStore, Term,
     Timestamp,
 };
-use raft::eraftpb::{ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2};
-use raft::eraftpb::{Message as RaftMessage, MessageType};
+use raft::eraftpb::{
+    ConfChangeSingle, ConfChangeTransition, ConfChangeType, ConfChangeV2, Message as RaftMessage,
+    MessageType,
+};
 use raft::{NO_LIMIT, RawNode, ReadOnlyOption, SnapshotStatus, StateRole};
 use std::sync::Arc;
 use view::LogView;

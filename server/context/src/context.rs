@@ -3,7 +3,7 @@
 use crate::server::Server;
 use quire_bson::{FieldReader, RawDoc, RawValue};
 use quire_documents::{Catalog, Namespace, ReadView};
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use quire_execution::writes::WriteContext;
 use quire_failpoints::FailCommand;
 use quire_groups::RaftGroup;
@@ -101,7 +101,7 @@ impl<'a> Context<'a> {
         let target = self.target();
         target.as_str().ok_or_else(|| {
             let message = format!("collection name has invalid type {}", target.type_name());
-            CommandError::new(Code::InvalidNamespace, message)
+            CommandError::invalid_namespace(message)
         })
     }
 

@@ -169,7 +169,7 @@ fn check_target(command: &CommandProperties, request: &Request) -> Result<()> {
         return Ok(());
     }
     quire_documents::check_database(database)
-        .map_err(|error| CommandError::new(Code::InvalidNamespace, error.to_string()))
+        .map_err(|error| CommandError::invalid_namespace(error.to_string()))
 }
 
 fn new_operation(

@@ -8,7 +8,7 @@ mod txn_number;
 use quire_bson::RawDoc;
 use quire_compat::emulated_version::Behaviour;
 use quire_context::Server;
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use quire_groups::LOCAL;
 use quire_replset::read_preference::{MemberRequirement, check_may_serve};
 use quire_request::client::Client;
@@ -69,8 +69,7 @@ fn check_standalone(server: &Server, command: &CommandProperties, body: RawDoc<'
     if !server.facts().read_only || !command.data_use.is_write(body) {
         return Ok(());
     }
-    Err(CommandError::new(
-        Code::IllegalOperation,
+    Err(CommandError::illegal_operation(
         "Cannot execute a write operation in read-only mode: the data belongs to a member of a \
          replica set; start it with --replSet",
     ))

@@ -173,19 +173,15 @@ pub fn check_creatable(namespace: &Namespace) -> Result<()> {
         return Err(not_writable_error(namespace));
     }
     if namespace.collection().starts_with(BUCKETS) {
-        return Err(CommandError::new(
-            Code::IllegalOperation,
-            format!(
-                "cannot create {namespace}: time series collections do not use bucket collections \
+        return Err(CommandError::illegal_operation(format!(
+            "cannot create {namespace}: time series collections do not use bucket collections \
                  in Quire"
-            ),
-        ));
+        )));
     }
     if namespace.is_system() && !namespace.is_known_system() {
-        return Err(CommandError::new(
-            Code::InvalidNamespace,
-            format!("Invalid system namespace: {namespace}"),
-        ));
+        return Err(CommandError::invalid_namespace(format!(
+            "Invalid system namespace: {namespace}"
+        )));
     }
     Ok(())
 }
@@ -207,7 +203,7 @@ fn is_virtual(namespace: &Namespace) -> bool {
 }
 
 fn not_writable_error(namespace: &Namespace) -> CommandError {
-    CommandError::new(Code::InvalidNamespace, format!("cannot write to {namespace}"))
+    CommandError::invalid_namespace(format!("cannot write to {namespace}"))
 }
 
 /// Rejects namespaces that clients may not write to.

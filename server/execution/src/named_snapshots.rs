@@ -136,7 +136,7 @@ pub async fn fork_database(
             "cannot fork database '{from}' to '{to}': internal databases cannot be used, and a \
              database can only replace itself from a snapshot"
         );
-        return Err(CommandError::new(Code::IllegalOperation, message));
+        return Err(CommandError::illegal_operation(message));
     }
     sequencer
         .change_catalog(|catalog| {
@@ -200,7 +200,7 @@ impl<'c> Origin<'c> {
 }
 
 fn invalid(error: NamespaceError) -> CommandError {
-    CommandError::new(Code::InvalidNamespace, error.to_string())
+    CommandError::invalid_namespace(error.to_string())
 }
 
 fn is_internal(database: &str) -> bool {
@@ -229,13 +229,10 @@ fn save_effect<'c>(
             ));
         }
         if collection.depth() > DEPTH_MAX && catalog.retained_depth(collection) > DEPTH_MAX {
-            return Err(CommandError::new(
-                Code::IllegalOperation,
-                format!(
-                    "{namespace} has {DEPTH_MAX} different versions in snapshots and forks; \
+            return Err(CommandError::illegal_operation(format!(
+                "{namespace} has {DEPTH_MAX} different versions in snapshots and forks; \
                      drop some of them first"
-                ),
-            ));
+            )));
         }
         ids.push(collection.id);
     }

@@ -17,11 +17,10 @@ use crate::wait::Signal;
 use crate::writes::{self, InsertOptions, WriteContext};
 use crate::{IdentitySource, Sequencer};
 use parking_lot::Mutex;
-use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, shell_text};
+use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, hex_text, shell_text};
 use quire_documents::{Catalog, Collection, Effect, IndexId, Layout, Namespace, NextIds};
 use quire_errors::{Code, CommandError, Result};
 use std::collections::HashSet;
-use std::fmt::Write;
 use std::sync::Arc;
 
 /// Name prefix of temporary collections. Clients may use such names too, but their collections lack
@@ -134,7 +133,7 @@ impl<'a> Replacement<'a> {
     ) -> Result<Replacement<'a>> {
         let uuid = random_uuid(identities);
         let namespace = Namespace::new(target.database(), &temporary_name(uuid))
-            .map_err(|error| CommandError::new(Code::InvalidNamespace, error.to_string()))?;
+            .map_err(|error| CommandError::invalid_namespace(error.to_string()))?;
         // Register the collection before creating it, so that it is never mistaken for an orphan.
         let temporary = temporaries.register(uuid);
         let (before, options) = sequencer
@@ -230,12 +229,7 @@ impl<'a> Replacement<'a> {
 }
 
 fn temporary_name(uuid: [u8; 16]) -> String {
-    let mut name = PREFIX.to_owned();
-    for byte in uuid {
-        // Writing to a string cannot fail.
-        let _ = write!(name, "{byte:02x}");
-    }
-    name
+    format!("{PREFIX}{}", hex_text(&uuid))
 }
 
 /// Returns the effects that create the temporary collection. Its indexes are ready at once because

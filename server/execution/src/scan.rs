@@ -22,9 +22,8 @@ pub(crate) use interruptible::scan_index_ranges;
 pub use sort_merge::SortedPart;
 pub(crate) use target::find_again;
 
-use crate::local_failure;
 use crate::work_stats::{QueryWorkStats, StatsWatch};
-use crate::{TimeSlice, Watch};
+use crate::{TimeSlice, Watch, local_failure};
 use access::ScanLeaf;
 use hashbrown::HashSet;
 use natural::NaturalScanState;

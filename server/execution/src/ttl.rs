@@ -161,7 +161,7 @@ impl Pass<'_> {
             return Ok(false);
         }
         let Ok(keys) = keys_of(index, doc) else { return Ok(false) };
-        Ok(keys.iter().any(|key| contains(expired, key)))
+        Ok(keys.iter().any(|key| expired.contains(key)))
     }
 }
 
@@ -181,20 +181,6 @@ async fn delete(
         }
         Err(BatchRejection::Error(error)) => Err(error),
     }
-}
-
-fn contains(range: &Range, key: &[u8]) -> bool {
-    let above = match &range.lower {
-        Bound::Included(lower) => lower.as_slice() <= key,
-        Bound::Excluded(lower) => lower.as_slice() < key,
-        Bound::Unbounded => true,
-    };
-    let below = match &range.upper {
-        Bound::Included(upper) => key <= upper.as_slice(),
-        Bound::Excluded(upper) => key < upper.as_slice(),
-        Bound::Unbounded => true,
-    };
-    above && below
 }
 
 /// Returns the range of index keys that have expired.

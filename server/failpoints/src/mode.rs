@@ -1,7 +1,7 @@
 //! The `mode` of `configureFailPoint`, which decides when an enabled fail point is entered.
 
 use quire_bson::{RawDoc, RawValue};
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 
 /// The activation mode of a fail point.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -19,8 +19,7 @@ pub enum FailPointMode {
 impl FailPointMode {
     pub fn parse(mode: Option<RawValue<'_>>) -> Result<FailPointMode> {
         match mode {
-            None => Err(CommandError::new(
-                Code::IllegalOperation,
+            None => Err(CommandError::illegal_operation(
                 "When setting a failpoint, you must supply a 'mode'",
             )),
             Some(RawValue::String("off")) => Ok(FailPointMode::Off),

@@ -8,7 +8,6 @@ use parking_lot::Mutex;
 use quire_errors::{Code, CommandError};
 use quire_query::scripts::Check;
 use std::ffi::OsStr;
-use std::io;
 use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::net::UnixStream;
@@ -17,8 +16,8 @@ use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel, sync_channel};
-use std::thread;
 use std::time::Duration;
+use std::{io, thread};
 
 /// The first argument of a worker process. The program must then call [`crate::worker_main`].
 pub const WORKER_FLAG: &str = "--internalScriptWorker";

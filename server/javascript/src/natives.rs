@@ -3,7 +3,7 @@
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use md5::{Digest, Md5};
-use quire_bson::ObjectId;
+use quire_bson::{ObjectId, hex_text};
 use quire_query::scripts::Check;
 use rquickjs::prelude::Func;
 use rquickjs::{Ctx, Exception, Object, Result};
@@ -29,13 +29,15 @@ pub(crate) fn object<'js>(ctx: &Ctx<'js>, check: &Check, sink: PrintSink) -> Res
         sink(&text);
     };
     natives.set("print", Func::from(print))?;
-    natives.set("md5", Func::from(|text: String| hex(&Md5::digest(text))))?;
+    natives.set("md5", Func::from(|text: String| hex_text(&Md5::digest(text))))?;
     natives.set("objectId", Func::from(|| ObjectId::new().to_hex()))?;
     natives.set("uuid", Func::from(uuid))?;
     natives.set("decimal", Func::from(decimal))?;
     natives.set("base64", Func::from(checked_base64))?;
-    natives
-        .set("hex", Func::from(|text: String| hex(&STANDARD.decode(text).unwrap_or_default())))?;
+    natives.set(
+        "hex",
+        Func::from(|text: String| hex_text(&STANDARD.decode(text).unwrap_or_default())),
+    )?;
     natives.set("fromHex", Func::from(from_hex))?;
     Ok(natives)
 }
@@ -56,10 +58,6 @@ fn sleep(ctx: &Ctx<'_>, check: &Check, millis: f64) -> Result<()> {
     }
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
-}
-
 /// Returns a pseudo-random version 4 UUID in hex.
 fn uuid() -> String {
     let mut digest = Md5::new();
@@ -71,7 +69,7 @@ fn uuid() -> String {
             *byte = (*byte & keep) | mark;
         }
     }
-    hex(&bytes)
+    hex_text(&bytes)
 }
 
 fn decimal(ctx: Ctx<'_>, text: String) -> Result<String> {

@@ -66,10 +66,6 @@ impl Projection {
         self.kind == ProjectionKind::Exclusion && self.root.entries.is_empty()
     }
 
-    pub fn kind(&self) -> ProjectionKind {
-        self.kind
-    }
-
     /// Returns the top-level fields that the projection may modify or remove.
     pub(crate) fn writes(&self) -> FieldSet {
         let entries = self.root.entries.iter();

@@ -234,11 +234,6 @@ impl ReplicaSet {
         self.startup.node
     }
 
-    /// Returns this server's own listening address.
-    pub fn address(&self) -> &HostPort {
-        &self.startup.address
-    }
-
     /// Returns the current configuration with its node bindings.
     pub fn bound_config(&self) -> Option<Arc<BoundConfig>> {
         self.inner.lock().bound_config.clone()

@@ -107,11 +107,6 @@ impl WriteConcern {
         shown
     }
 
-    /// Returns whether this is an unacknowledged write: `w: 0` without `j`.
-    pub fn is_unacknowledged(&self) -> bool {
-        self.w == Some(W::Count(0)) && self.journal != Some(true)
-    }
-
     /// Returns whether a commit alone satisfies the write concern, so that no further waiting is
     /// needed.
     pub fn is_met_by_commit(&self) -> bool {

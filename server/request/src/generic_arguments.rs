@@ -7,7 +7,7 @@ use crate::arguments::{integer, is_true};
 use quire_bson::fields::is_absent;
 use quire_bson::{Bson, DocBuf, RawDoc, RawValue, Timestamp, as_exact_i64, fields};
 use quire_compat::stable_api::ApiParameters;
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use quire_replset::read_preference::ReadPreference;
 use std::time::Duration;
 
@@ -144,8 +144,7 @@ impl GenericArguments {
             }
         }
         if generic.transaction_number.is_some() && generic.lsid.is_none() {
-            return Err(CommandError::new(
-                Code::InvalidOptions,
+            return Err(CommandError::invalid_options(
                 "Transaction number requires a session ID to also be specified",
             ));
         }
@@ -154,7 +153,7 @@ impl GenericArguments {
     }
 
     fn read_transaction(&mut self, autocommit: Option<bool>, starts: Option<bool>) -> Result<()> {
-        let reject = |why: &str| Err(CommandError::new(Code::InvalidOptions, why));
+        let reject = |why: &str| Err(CommandError::invalid_options(why));
         match (autocommit, starts) {
             (Some(_), _) if self.transaction_number.is_none() => {
                 reject("'autocommit' field requires a transaction number to also be specified")

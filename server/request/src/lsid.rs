@@ -2,7 +2,7 @@
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use quire_bson::{Binary, BinarySubtype, Bson, Document, RawDoc, RawValue, doc, fields};
+use quire_bson::{Binary, BinarySubtype, Bson, Document, RawDoc, RawValue, doc, fields, uuid_text};
 use quire_documents::SessionKey;
 use quire_errors::{Code, CommandError, Result};
 
@@ -25,10 +25,9 @@ pub fn session_key(lsid: RawDoc<'_>) -> Result<SessionKey> {
             b"uid" => user = Some(digest(element.value())?),
             b"txnNumber" | b"txnUUID" => {
                 let name = element.key();
-                return Err(CommandError::new(
-                    Code::InvalidOptions,
-                    format!("internal sessions ('{name}' in lsid) are not supported"),
-                ));
+                return Err(CommandError::invalid_options(format!(
+                    "internal sessions ('{name}' in lsid) are not supported"
+                )));
             }
             _ => {
                 let unknown = element.key();
@@ -106,16 +105,4 @@ pub fn full_lsid(key: &SessionKey) -> Document {
 /// Formats a session id as MongoDB's errors do; the two empty parts are for internal sessions.
 pub fn format_session(key: &SessionKey) -> String {
     format!("{} - {} -  - ", uuid_text(&key.id), STANDARD.encode(key.user))
-}
-
-/// Formats a UUID in its hyphenated form.
-fn uuid_text(id: &[u8; 16]) -> String {
-    let mut text = String::with_capacity(36);
-    for (n, byte) in id.iter().enumerate() {
-        if matches!(n, 4 | 6 | 8 | 10) {
-            text.push('-');
-        }
-        text += &format!("{byte:02x}");
-    }
-    text
 }

@@ -1,7 +1,7 @@
 //! Validates the namespaces that clients name.
 
 use quire_documents::{Namespace, NamespaceError};
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 
 /// Validates a client-supplied namespace.
 pub fn namespace(database: &str, collection: &str) -> Result<Namespace> {
@@ -9,5 +9,5 @@ pub fn namespace(database: &str, collection: &str) -> Result<Namespace> {
 }
 
 pub fn invalid_namespace(error: NamespaceError) -> CommandError {
-    CommandError::new(Code::InvalidNamespace, error.to_string())
+    CommandError::invalid_namespace(error.to_string())
 }

@@ -1,7 +1,7 @@
 //! TLS as seen by commands: client handshake details, and the interface to change the TLS mode and
 //! rotate certificates.
 
-use quire_errors::{Code, CommandError};
+use quire_errors::CommandError;
 
 /// Client details from a TLS handshake.
 #[derive(Debug, Default)]
@@ -59,5 +59,5 @@ pub struct TlsStatus {
 
 /// Returns the error for a TLS command on a server without TLS.
 pub fn tls_not_enabled() -> CommandError {
-    CommandError::new(Code::IllegalOperation, "TLS is not enabled")
+    CommandError::illegal_operation("TLS is not enabled")
 }

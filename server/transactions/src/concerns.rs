@@ -17,7 +17,7 @@ use crate::error_labels::TransactionRole;
 use crate::{SessionContext, TransactionManager};
 use quire_bson::RawDoc;
 use quire_documents::ReadView;
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use quire_execution::{CommitDeadline, ReadSnapshot};
 use quire_groups::{GroupRouter, RaftGroup};
 use quire_replset::write_concern::WriteConcern;
@@ -50,10 +50,7 @@ impl Concerns {
             return transaction::read(manager, generic);
         }
         if generic.write_concern.is_some() && !command.data_use.takes_write_concern() {
-            return Err(CommandError::new(
-                Code::InvalidOptions,
-                "Command does not support writeConcern",
-            ));
+            return Err(CommandError::invalid_options("Command does not support writeConcern"));
         }
         let write = generic.write_concern.as_ref().map(|concern| concern.as_raw());
         let read = generic.read_concern.as_ref().map(|concern| concern.as_raw());
@@ -121,7 +118,7 @@ pub async fn wait_for_read_concern(context: &SessionContext<'_>) -> Result<()> {
         if context.manager.groups.is_unreplicated(context.request.database()) {
             let message = "readConcern level snapshot is not supported on the 'local' database, which is \
                  not replicated";
-            return Err(CommandError::new(Code::InvalidOptions, message));
+            return Err(CommandError::invalid_options(message));
         }
         let snapshot = snapshot::choose(context.manager, set, read.at()).await?;
         context.concerns.set_snapshot(Some(snapshot));

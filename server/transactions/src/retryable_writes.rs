@@ -16,7 +16,7 @@ use crate::checkouts::{self, CheckedOutSession, TxnNumberUse};
 use gate::RetryableWriteGate;
 use quire_bson::{DocBuilder, RawValue};
 use quire_documents::StatementResult;
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use quire_execution::writes::{RecordResult, RetryableCommand, RetryableStatement, WriteContext};
 use quire_execution::{CommitDeadline, local_failure};
 use quire_telemetry::counters::Counters;
@@ -135,8 +135,7 @@ pub fn reject_multi(writer: &WriteContext<'_>, option: &str) -> Result<()> {
     if writer.retryable.is_none() {
         return Ok(());
     }
-    Err(CommandError::new(
-        Code::InvalidOptions,
-        format!("Cannot use (or request) retryable writes with {option}"),
-    ))
+    Err(CommandError::invalid_options(format!(
+        "Cannot use (or request) retryable writes with {option}"
+    )))
 }

@@ -13,7 +13,7 @@ mod proposed;
 mod sizes;
 mod step;
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 mod uncommitted;
 
 pub use sizes::StoredBytes;

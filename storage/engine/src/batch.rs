@@ -132,10 +132,4 @@ impl Batch {
     pub fn bytes(&self) -> usize {
         self.arena.len()
     }
-
-    /// Empties the batch, keeping its allocations.
-    pub fn clear(&mut self) {
-        self.arena.clear();
-        self.records.clear();
-    }
 }

@@ -183,8 +183,6 @@ pub struct EngineStats {
     pub cache_bytes: u64,
     pub cache_capacity_bytes: u64,
     pub pending_compaction_bytes: u64,
-    pub running_compactions: u64,
-    pub running_flushes: u64,
     /// True while the engine stops or throttles writes so that flushes and compactions can catch
     /// up.
     pub write_stalled: bool,

@@ -1,8 +1,7 @@
 //! Simulates a power failure for on-disk stores, for recovery tests.
 
-use std::fs;
-use std::io;
 use std::path::Path;
+use std::{fs, io};
 
 /// Copies a consistent set of a running store's files to `to`, which must not exist yet.
 pub fn copy_power_cut(from: &Path, to: &Path) -> io::Result<()> {

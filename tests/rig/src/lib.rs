@@ -10,14 +10,14 @@ mod set;
 
 use parking_lot::Mutex;
 use quire_access::MemberKeys;
-use quire_bson::{DocBuf, Document, ObjectId, RawDoc};
+use quire_bson::{Binary, BinarySubtype, DocBuf, Document, ObjectId, RawDoc, doc};
 use quire_compat::emulated_version::EmulatedVersion;
 use quire_compat::parameters::Parameters;
 use quire_compat::server_info::ServerInfo;
 use quire_consensus::{Replica, ReplicaOptions, Retention};
 use quire_context::{Server, ServerParts};
 use quire_dispatch::Response;
-use quire_documents::{Documents, Effect, Layout, Namespace};
+use quire_documents::{Collection, Documents, Effect, Layout, Namespace};
 use quire_engine::MemoryEngine;
 use quire_execution::wait::{BoxedFuture, Signal};
 use quire_execution::{Clock, NewCollection, NotifyingStateMachine, Sequencer, create_collection};
@@ -180,6 +180,18 @@ impl Rig {
         self
     }
 
+    /// Returns the catalog entry of a replicated collection.
+    pub fn collection(&self, database: &str, name: &str) -> Option<Arc<Collection>> {
+        self.server.groups().replicated().documents.catalog().find_by_name(database, name).cloned()
+    }
+
+    /// Inserts the documents into `db.c`.
+    #[track_caller]
+    pub fn with_documents(self, documents: impl IntoIterator<Item = Document>) -> Rig {
+        self.ok("db", doc! {"insert": "c", "documents": Vec::from_iter(documents)});
+        self
+    }
+
     /// Runs a command and asserts that it succeeds without write errors.
     #[track_caller]
     pub fn ok(&self, database: &str, command: Document) -> Document {
@@ -261,6 +273,17 @@ impl Rig {
         }
         found
     }
+}
+
+/// Returns the logical session id whose UUID repeats the byte `n`.
+pub fn lsid(n: u8) -> Document {
+    doc! {"id": Binary { subtype: BinarySubtype::Uuid, bytes: vec![n; 16] }}
+}
+
+/// Adds a session id and `txnNumber` to a command.
+pub fn with_txn_number(mut command: Document, number: i64) -> Document {
+    command.extend(doc! {"lsid": lsid(1), "txnNumber": number});
+    command
 }
 
 /// Returns the documents of a reply's `firstBatch`.

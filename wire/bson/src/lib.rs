@@ -20,7 +20,7 @@ mod shell_text;
 pub mod validate;
 
 pub use bson::oid::ObjectId;
-pub use bson::spec::{BinarySubtype, ElementType};
+pub use bson::spec::BinarySubtype;
 pub use bson::{
     Binary, Bson, DateTime, DbPointer, Decimal128, Document, JavaScriptCodeWithScope, Regex,
     Timestamp, bson, doc,
@@ -35,5 +35,5 @@ pub use layout::key_word;
 pub use number::{Number, as_exact_i64};
 pub use raw::{Elements, RawDoc, RawElement, RawValue};
 pub use scratch::ScratchBuffer;
-pub use shell_text::{shell_text, shell_value};
+pub use shell_text::{hex_text, shell_text, shell_value, uuid_text};
 pub use validate::{DocumentLimits, InvalidBson, validate};

@@ -5,7 +5,6 @@
 
 use crate::layout::{i32_at, is_framed, is_whole_key, key_at, key_word, memchr_nul, value_length};
 use bson::oid::ObjectId;
-use bson::spec::ElementType;
 use bson::{Bson, Decimal128, Document};
 
 /// A borrowed, encoded document or array, including its length prefix and terminator.
@@ -330,11 +329,6 @@ impl<'a> RawValue<'a> {
             RawValue::MinKey => 0xFF,
             RawValue::MaxKey => 0x7F,
         }
-    }
-
-    /// Returns the element type, for error messages and `$type`.
-    pub fn element_type(self) -> ElementType {
-        ElementType::from(self.tag()).unwrap_or(ElementType::Null)
     }
 
     /// Returns MongoDB's name for the type, as used by `$type` and in error messages.

@@ -57,11 +57,10 @@ fn write_value(out: &mut String, value: RawValue<'_>) {
             Ok(())
         }
         RawValue::Binary { subtype: 4, bytes } if bytes.len() == 16 => {
-            write_uuid(out, bytes);
-            Ok(())
+            write!(out, "UUID(\"{}\")", uuid_text(bytes))
         }
         RawValue::Binary { subtype, bytes } => {
-            write!(out, "BinData({subtype}, {})", hex(bytes))
+            write!(out, "BinData({subtype}, {})", hex_text(bytes).to_ascii_uppercase())
         }
         RawValue::Undefined => write!(out, "undefined"),
         RawValue::ObjectId(id) => write!(out, "ObjectId('{id}')"),
@@ -88,17 +87,19 @@ fn write_value(out: &mut String, value: RawValue<'_>) {
     };
 }
 
-fn write_uuid(out: &mut String, bytes: &[u8]) {
-    out.push_str("UUID(\"");
+/// Formats a UUID in the standard hyphenated form.
+pub fn uuid_text(bytes: &[u8]) -> String {
+    let mut text = String::with_capacity(36);
     for (n, byte) in bytes.iter().enumerate() {
         let dash = if [4, 6, 8, 10].contains(&n) { "-" } else { "" };
-        let _ = write!(out, "{dash}{byte:02x}");
+        let _ = write!(text, "{dash}{byte:02x}");
     }
-    out.push_str("\")");
+    text
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02X}")).collect()
+/// Formats bytes as lowercase hexadecimal digits.
+pub fn hex_text(bytes: &[u8]) -> String {
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 #[cfg(test)]

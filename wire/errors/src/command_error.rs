@@ -81,6 +81,18 @@ impl CommandError {
         CommandError::new(Code::TypeMismatch, message)
     }
 
+    pub fn invalid_options(message: impl Into<String>) -> CommandError {
+        CommandError::new(Code::InvalidOptions, message)
+    }
+
+    pub fn invalid_namespace(message: impl Into<String>) -> CommandError {
+        CommandError::new(Code::InvalidNamespace, message)
+    }
+
+    pub fn illegal_operation(message: impl Into<String>) -> CommandError {
+        CommandError::new(Code::IllegalOperation, message)
+    }
+
     pub fn internal(message: impl Into<String>) -> CommandError {
         CommandError::new(Code::InternalError, message)
     }

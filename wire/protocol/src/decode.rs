@@ -2,7 +2,6 @@
 //!
 //! Checks run in this order: length, compression, op code, flags and checksum, sections, `$db`.
 
-use crate::compressed;
 use crate::compressed::Compression;
 use crate::compressor::Compressor;
 use crate::header::{Header, OpCode};
@@ -10,11 +9,11 @@ use crate::legacy::{self, Translated};
 use crate::limits::DecodeLimits;
 use crate::op_msg::{self, MessageFlags, SectionError, Sections};
 use crate::op_query::{self, LegacyQuery};
-use crate::op_reply;
 use crate::rejection::{MessageRejection, Rejected};
 use crate::reply::ReplyTo;
 use crate::request::{Request, RequestKind};
 use crate::violation::Violation;
+use crate::{compressed, op_reply};
 use quire_bson::{RawDoc, RawValue, fields};
 use quire_errors::{CommandError, Result as CommandResult};
 use std::ops::Range;
@@ -212,4 +211,4 @@ fn database(message: &[u8], sections: &Sections) -> CommandResult<Range<usize>> 
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

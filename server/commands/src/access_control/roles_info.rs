@@ -8,7 +8,7 @@ use quire_access::{
 };
 use quire_bson::{DocBuf, DocBuilder, RawValue};
 use quire_context::{Command, Context, Handler};
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use quire_request::arguments::{integer, is_true};
 use quire_request::command::{
     AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
@@ -61,7 +61,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     if let Some(RawValue::String("asUserFragment")) = show_privileges {
         let names = names.ok_or_else(|| {
             let message = "Cannot get user fragment for all roles in a database";
-            CommandError::new(Code::IllegalOperation, message)
+            CommandError::illegal_operation(message)
         })?;
         return fragment(context, &names);
     }

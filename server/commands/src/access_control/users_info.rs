@@ -7,7 +7,7 @@ use quire_access::{
 };
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_context::{Command, Context, Handler};
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use quire_query::ValueOrder;
 use quire_query::filter::Filter;
 use quire_request::arguments::{integer, is_true};
@@ -133,8 +133,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     arguments.finish()?;
     let is_exact = matches!(selection, UserSelection::Named(_)) && filter.is_none();
     if (options.privileges || options.restrictions) && !is_exact {
-        return Err(CommandError::new(
-            Code::IllegalOperation,
+        return Err(CommandError::illegal_operation(
             "Privilege or restriction details require exact-match usersInfo queries",
         ));
     }

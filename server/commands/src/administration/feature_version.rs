@@ -6,7 +6,7 @@
 use quire_bson::RawValue;
 use quire_compat::emulated_version::{Behaviour, EmulatedVersion};
 use quire_context::{Command, Context, Handler};
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 
@@ -46,13 +46,10 @@ fn check(version: EmulatedVersion, wanted: &str, confirmed: bool) -> Result<()> 
         ));
     }
     if wanted != own {
-        return Err(CommandError::new(
-            Code::IllegalOperation,
-            format!(
-                "cannot set featureCompatibilityVersion to '{wanted}': this server supports only \
+        return Err(CommandError::illegal_operation(format!(
+            "cannot set featureCompatibilityVersion to '{wanted}': this server supports only \
                  '{own}'"
-            ),
-        ));
+        )));
     }
     if !confirmed && version.has(Behaviour::ConfirmedFeatureVersion) {
         return Err(CommandError::location(

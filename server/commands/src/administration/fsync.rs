@@ -111,10 +111,7 @@ fn make_durable(context: &Context<'_>) -> Result<()> {
 
 fn unlock(context: &Context<'_>) -> Result<Reply> {
     let Some(left) = release(context.server) else {
-        return Err(CommandError::new(
-            Code::IllegalOperation,
-            "fsyncUnlock called when not locked",
-        ));
+        return Err(CommandError::illegal_operation("fsyncUnlock called when not locked"));
     };
     Ok(Reply::with(|b| {
         b.append_str("info", "fsyncUnlock completed");

@@ -3,7 +3,7 @@
 use quire_bson::Bson;
 use quire_compat::parameters::{Levels, tls_mode};
 use quire_context::{Command, Context, Handler};
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::generic_arguments::is_generic;
 use quire_request::reply::Reply;
@@ -43,18 +43,14 @@ fn accept<'a>(context: &Context<'a>) -> Result<Vec<(&'a str, Bson)>> {
             continue;
         }
         if accepted.iter().any(|(seen, _)| *seen == name) {
-            return Err(CommandError::new(
-                Code::InvalidOptions,
-                format!(
-                    "attempted to set parameter [{name}] twice in the same setParameter command"
-                ),
-            ));
+            return Err(CommandError::invalid_options(format!(
+                "attempted to set parameter [{name}] twice in the same setParameter command"
+            )));
         }
         accepted.push((name, context.server.parameters().accept(name, element.value())?));
     }
     if accepted.is_empty() {
-        return Err(CommandError::new(
-            Code::InvalidOptions,
+        return Err(CommandError::invalid_options(
             "no option found to set, use help:true to see options ",
         ));
     }

@@ -1,7 +1,7 @@
 //! `setUserWriteBlockMode`: blocks or unblocks writes to user databases.
 
 use quire_context::{Command, Context, Handler, write_block};
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 
@@ -16,8 +16,7 @@ pub const COMMAND: Command = Command::new(
 
 async fn run(context: &Context<'_>) -> Result<Reply> {
     if context.server.replica_set().is_none() {
-        return Err(CommandError::new(
-            Code::IllegalOperation,
+        return Err(CommandError::illegal_operation(
             "setUserWriteBlockMode cannot be run on standalones",
         ));
     }

@@ -107,7 +107,7 @@ fn is_on_internal_collection(command: RawDoc<'_>) -> bool {
 fn row(entry: RawDoc<'_>, kind: RowOperationKind) -> Result<RowOperation<'_>> {
     let name = text(entry, "ns")?;
     let namespace = Namespace::parse(name)
-        .map_err(|_| CommandError::new(Code::InvalidNamespace, format!("invalid ns: {name}")))?;
+        .map_err(|_| CommandError::invalid_namespace(format!("invalid ns: {name}")))?;
     let o = document(entry, "o")?;
     let names_id = if kind == RowOperationKind::Update { document(entry, "o2")? } else { o };
     let id = names_id.get("_id").ok_or_else(|| {

@@ -9,7 +9,7 @@ use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc};
 use quire_context::Context;
 use quire_context::views::{self, ResolvedNamespace};
 use quire_documents::{Collection, Layout, Namespace};
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use quire_execution::writes::WriteContext;
 use quire_execution::{CollectionShape, Replacement, Watch, local_failure};
 use quire_request::arguments::integer;
@@ -22,7 +22,7 @@ const DROPPED: [&str; 5] = ["capped", "size", "max", "clusteredIndex", "expireAf
 pub(super) fn take_size(arguments: &mut FieldReader<'_>) -> Result<i64> {
     let size = arguments.take("size").and_then(integer).filter(|size| *size > 0);
     capped_size(size.ok_or_else(|| {
-        CommandError::new(Code::InvalidOptions, "invalid command spec: 'size' has to be positive")
+        CommandError::invalid_options("invalid command spec: 'size' has to be positive")
     })?)
 }
 

@@ -5,6 +5,7 @@ use quire_bson::RawValue;
 use quire_context::{Command, Context, Handler};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::check_creatable;
+use quire_execution::writes::reject_view;
 use quire_request::command::{
     AccessRequest, Authorization, DataUse, PrivilegeAction, RequiredPrivileges, Resource,
 };
@@ -58,7 +59,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let reject_existing = |there: Option<&quire_documents::Collection>| match there {
         None => Ok(()),
         Some(there) => {
-            target::reject_view(there)?;
+            reject_view(there)?;
             Err(CommandError::new(
                 Code::NamespaceExists,
                 format!(

@@ -137,5 +137,5 @@ fn missing(namespace: &Namespace) -> CommandError {
 }
 
 fn invalid(message: impl Into<String>) -> CommandError {
-    CommandError::new(Code::InvalidOptions, message)
+    CommandError::invalid_options(message)
 }

@@ -1,12 +1,13 @@
 //! The `collStats` command and the `$collStats` stage.
 
+use super::collection_usage;
 use super::sizes::{self, Sizes};
-use super::{collection_usage, target};
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_context::views::DescribedNamespace;
 use quire_context::{Command, Context, Handler, Server};
 use quire_documents::{Collection, Namespace};
 use quire_errors::{Code, CommandError, Result};
+use quire_execution::writes;
 use quire_oplog::oplog_view;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
@@ -39,7 +40,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     let collection = view.catalog().find(&namespace).cloned();
     let sizes = match &collection {
         Some(collection) => {
-            target::reject_view(collection)?;
+            writes::reject_view(collection)?;
             Sizes::of(context.server, &view, collection)?
         }
         None => Sizes::default(),
@@ -144,7 +145,7 @@ fn append_sizes(
 
 /// Rejects a view, which has no storage or execution statistics of its own.
 fn reject_view(collection: Option<&Collection>, section: &str) -> Result<()> {
-    let checked = collection.map_or(Ok(()), target::reject_view);
+    let checked = collection.map_or(Ok(()), writes::reject_view);
     checked.map_err(|error| {
         error.context(&format!("Unable to retrieve {section} in $collStats stage"))
     })

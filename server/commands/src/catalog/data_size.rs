@@ -1,12 +1,12 @@
 //! The `dataSize` command: the size of a collection's documents, optionally within an index key
 //! range.
 
-use super::target;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, compare_docs};
 use quire_context::{Command, Context, Handler};
 use quire_documents::{Collection, CollectionCounts, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::local_failure;
+use quire_execution::writes::reject_view;
 use quire_request::command::{
     AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
     Resource,
@@ -48,7 +48,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         return Err(arguments.wrong_target(context.target(), "string"));
     };
     let namespace = Namespace::parse(name)
-        .map_err(|error| CommandError::new(Code::InvalidNamespace, error.to_string()))?;
+        .map_err(|error| CommandError::invalid_namespace(error.to_string()))?;
     let pattern = arguments.optional_doc("keyPattern")?;
     let (min, max) = (arguments.optional_doc("min")?, arguments.optional_doc("max")?);
     let estimate = arguments.flag("estimate")?;
@@ -64,7 +64,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let counts = match catalog.find(&namespace) {
         None => CollectionCounts::default(),
         Some(collection) => {
-            target::reject_view(collection)?;
+            reject_view(collection)?;
             match range {
                 None => documents.view().counts(collection.id).map_err(local_failure)?,
                 Some(range) => count_range(context, collection, &range).await?,

@@ -80,15 +80,11 @@ fn check_droppable(context: &Context<'_>, namespace: &Namespace) -> Result<()> {
     let name = namespace.collection();
     let is_oplog = (namespace.database(), name) == (oplog_view::DATABASE, oplog_view::NAME);
     if is_oplog && context.server.replica_set().is_some() {
-        return Err(CommandError::new(
-            Code::IllegalOperation,
-            "can't drop live oplog while replicating",
-        ));
+        return Err(CommandError::illegal_operation("can't drop live oplog while replicating"));
     }
     let profiled = context.server.profiling().settings(namespace.database()).level;
     if name == "system.profile" && profiled != ProfilingLevel::Off {
-        return Err(CommandError::new(
-            Code::IllegalOperation,
+        return Err(CommandError::illegal_operation(
             "turn off profiling before dropping system.profile collection",
         ));
     }
@@ -96,8 +92,5 @@ fn check_droppable(context: &Context<'_>, namespace: &Namespace) -> Result<()> {
     if !namespace.is_system() || allowed.contains(&name) || name.starts_with("system.buckets.") {
         return Ok(());
     }
-    Err(CommandError::new(
-        Code::IllegalOperation,
-        format!("can't drop system collection {namespace}"),
-    ))
+    Err(CommandError::illegal_operation(format!("can't drop system collection {namespace}")))
 }

@@ -4,7 +4,7 @@ use quire_compat::emulated_version::Behaviour;
 use quire_compat::stable_api::Api;
 use quire_context::{Command, Context, Handler};
 use quire_documents::Effect;
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use quire_request::arguments::number;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
@@ -25,10 +25,9 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         return Err(CommandError::location(5_255_100, "Have to pass 1 as 'drop' parameter"));
     }
     if ["admin", "local"].contains(&database) {
-        return Err(CommandError::new(
-            Code::IllegalOperation,
-            format!("Dropping the '{database}' database is prohibited."),
-        ));
+        return Err(CommandError::illegal_operation(format!(
+            "Dropping the '{database}' database is prohibited."
+        )));
     }
     let existed = context
         .database_writer(database, &[PrivilegeAction::DropDatabase])?

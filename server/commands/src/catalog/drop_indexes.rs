@@ -115,7 +115,7 @@ fn droppable(collection: &Collection, index: &Arc<Index>) -> Result<Arc<Index>> 
         return Err(CommandError::location(5_979_800, "cannot drop the clustered index"));
     }
     if index.is_on_id() {
-        return Err(CommandError::new(Code::InvalidOptions, "cannot drop _id index"));
+        return Err(CommandError::invalid_options("cannot drop _id index"));
     }
     Ok(index.clone())
 }

@@ -3,7 +3,7 @@
 
 use quire_bson::{RawDoc, RawValue};
 use quire_compat::server_info::STORAGE_ENGINES;
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 
 /// Rejects unknown storage engines and unsupported engine options.
 pub fn check(settings: RawDoc<'_>) -> Result<()> {
@@ -16,7 +16,7 @@ pub fn check(settings: RawDoc<'_>) -> Result<()> {
         };
         if !STORAGE_ENGINES.contains(&name) {
             let text = format!("{name} is not a registered storage engine for this server");
-            return Err(CommandError::new(Code::InvalidOptions, text));
+            return Err(CommandError::invalid_options(text));
         }
         for option in options {
             match (option.key(), option.value()) {
@@ -26,7 +26,7 @@ pub fn check(settings: RawDoc<'_>) -> Result<()> {
                 }
                 (other, _) => {
                     let text = format!("'{other}' is not a supported option.");
-                    return Err(CommandError::new(Code::InvalidOptions, text));
+                    return Err(CommandError::invalid_options(text));
                 }
             }
         }

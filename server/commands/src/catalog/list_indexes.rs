@@ -6,7 +6,7 @@ use quire_bson::DocBuilder;
 use quire_compat::stable_api::Api;
 use quire_context::{Command, Context, Handler, virtual_collections};
 use quire_documents::Index;
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 use std::sync::Arc;
@@ -30,8 +30,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     let with_builds = arguments.flag("includeIndexBuildInfo")?;
     arguments.finish()?;
     if with_uuids && with_builds {
-        return Err(CommandError::new(
-            Code::InvalidOptions,
+        return Err(CommandError::invalid_options(
             "Only one of 'includeBuildUUIDs' and 'includeIndexBuildInfo' can be true",
         ));
     }

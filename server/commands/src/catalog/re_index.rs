@@ -27,8 +27,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     context.arguments()?.finish()?;
     let server = context.server;
     if server.replica_set().is_some_and(|set| !set.is_standalone()) {
-        return Err(CommandError::new(
-            Code::IllegalOperation,
+        return Err(CommandError::illegal_operation(
             "reIndex is only allowed on a standalone mongod instance.",
         ));
     }

@@ -119,8 +119,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let is_unreplicated =
         |name: &Namespace| context.server.groups().is_unreplicated(name.database());
     if is_unreplicated(&from) != is_unreplicated(&to) {
-        return Err(CommandError::new(
-            Code::IllegalOperation,
+        return Err(CommandError::illegal_operation(
             "Cannot rename collections between a replicated and an unreplicated database",
         ));
     }
@@ -134,34 +133,25 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
 
 fn parse(which: &str, name: &str) -> Result<Namespace> {
     if name.contains('$') {
-        return Err(CommandError::new(
-            Code::IllegalOperation,
-            format!("The {which} namespace must not contain '$': {name}"),
-        ));
+        return Err(CommandError::illegal_operation(format!(
+            "The {which} namespace must not contain '$': {name}"
+        )));
     }
-    Namespace::parse(name).map_err(|_| {
-        CommandError::new(Code::InvalidNamespace, format!("Invalid {which} namespace: {name}"))
-    })
+    Namespace::parse(name)
+        .map_err(|_| CommandError::invalid_namespace(format!("Invalid {which} namespace: {name}")))
 }
 
 fn check_names(from: &Namespace, to: &Namespace) -> Result<()> {
     if from == to {
-        return Err(CommandError::new(
-            Code::IllegalOperation,
-            "Can't rename a collection to itself",
-        ));
+        return Err(CommandError::illegal_operation("Can't rename a collection to itself"));
     }
     if from.is_system() != to.is_system() || from.collection() == "system.views" {
-        return Err(CommandError::new(
-            Code::IllegalOperation,
+        return Err(CommandError::illegal_operation(
             "Cannot rename to or from a system collection",
         ));
     }
     if to.database() == "local" && to.collection().starts_with("oplog.") {
-        return Err(CommandError::new(
-            Code::IllegalOperation,
-            "Can't rename a collection into an oplog",
-        ));
+        return Err(CommandError::illegal_operation("Can't rename a collection into an oplog"));
     }
     check_creatable(to)
 }

@@ -3,26 +3,15 @@
 use quire_documents::{Catalog, Collection, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::BUCKETS;
+use quire_execution::writes::reject_view;
 use std::sync::Arc;
-
-/// Rejects a view.
-pub fn reject_view(collection: &Collection) -> Result<()> {
-    if !collection.is_view() {
-        return Ok(());
-    }
-    Err(CommandError::new(
-        Code::CommandNotSupportedOnView,
-        format!("Namespace {} is a view, not a collection", collection.namespace),
-    ))
-}
 
 /// Rejects a time series collection or its `system.buckets` namespace.
 pub fn reject_time_series(namespace: &Namespace, collection: Option<&Collection>) -> Result<()> {
     if namespace.collection().starts_with(BUCKETS) {
-        return Err(CommandError::new(
-            Code::IllegalOperation,
-            format!("{namespace} belongs to a time-series collection"),
-        ));
+        return Err(CommandError::illegal_operation(format!(
+            "{namespace} belongs to a time-series collection"
+        )));
     }
     match collection.and_then(Collection::time_series) {
         None => Ok(()),

@@ -5,7 +5,7 @@
 
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_documents::{IndexSpec, TimeSeries};
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use quire_request::arguments::integer;
 
 /// Each `granularity` value with its bucket rounding and bucket span, in seconds.
@@ -60,13 +60,13 @@ impl RequestedBucketSpan {
         if let Some(granularity) = granularity {
             let (_, own) = seconds_of(granularity);
             if span.is_some_and(|span| span != own) {
-                return Err(invalid(format!(
+                return Err(CommandError::invalid_options(format!(
                     "Timeseries '{SPAN}' is not configurable to a value other than the default of \
                      {own} for the provided granularity"
                 )));
             }
             if rounding.is_some() {
-                return Err(invalid(format!(
+                return Err(CommandError::invalid_options(format!(
                     "Timeseries '{ROUNDING}' is not configurable alongside the granularity \
                      parameter"
                 )));
@@ -76,18 +76,14 @@ impl RequestedBucketSpan {
         match (span, rounding) {
             (None, None) => Ok(None),
             (Some(span), Some(rounding)) if span == rounding => Ok(Some(BucketSpan::Seconds(span))),
-            (Some(_), Some(_)) => {
-                Err(invalid(format!("Timeseries '{ROUNDING}' needs to be equal to '{SPAN}'")))
-            }
-            _ => Err(invalid(format!(
+            (Some(_), Some(_)) => Err(CommandError::invalid_options(format!(
+                "Timeseries '{ROUNDING}' needs to be equal to '{SPAN}'"
+            ))),
+            _ => Err(CommandError::invalid_options(format!(
                 "Timeseries '{SPAN}' and '{ROUNDING}' need to be set alongside each other"
             ))),
         }
     }
-}
-
-fn invalid(message: impl Into<String>) -> CommandError {
-    CommandError::new(Code::InvalidOptions, message)
 }
 
 fn parse_granularity(path: &str, requested: &str) -> Result<&'static str> {
@@ -128,14 +124,14 @@ impl BucketSpan {
         let ((rounding, span), (new_rounding, new_span)) = (self.seconds(), wanted.seconds());
         let is_named = |span| matches!(span, BucketSpan::Granularity(_));
         if new_span < span && is_named(self) && is_named(wanted) {
-            return Err(invalid(
+            return Err(CommandError::invalid_options(
                 "Invalid transition for timeseries.granularity. Can only transition from 'seconds' to \
                  'minutes' or 'minutes' to 'hours'.",
             ));
         }
         for (name, old, new) in [(SPAN, span, new_span), (ROUNDING, rounding, new_rounding)] {
             if new < old {
-                return Err(invalid(format!(
+                return Err(CommandError::invalid_options(format!(
                     "Timeseries '{name}' needs to be equal or greater to transition"
                 )));
             }
@@ -182,7 +178,7 @@ pub fn describe(path: &'static str, given: RawDoc<'_>) -> Result<DocBuf> {
 pub fn check_incompatible_options(unfit: &[(bool, &str)]) -> Result<()> {
     match unfit.iter().find(|(given, _)| *given) {
         None => Ok(()),
-        Some((_, option)) => Err(invalid(format!(
+        Some((_, option)) => Err(CommandError::invalid_options(format!(
             "Cannot create a time-series collection with the '{option}' option"
         ))),
     }
@@ -197,16 +193,16 @@ fn check_fields(time_field: &str, meta_field: Option<&str>) -> Result<()> {
             ));
         }
         if field.contains('.') {
-            return Err(invalid(format!(
+            return Err(CommandError::invalid_options(format!(
                 "'{option}' must be a top-level field when creating a time-series collection"
             )));
         }
     }
     if meta_field == Some("_id") {
-        return Err(invalid("'metaField' cannot be \"_id\""));
+        return Err(CommandError::invalid_options("'metaField' cannot be \"_id\""));
     }
     if meta_field == Some(time_field) {
-        return Err(invalid("'metaField' cannot be the same as 'timeField'"));
+        return Err(CommandError::invalid_options("'metaField' cannot be the same as 'timeField'"));
     }
     let series = TimeSeries { time_field, meta_field };
     let indexes = [Some(series.time_index(None)), series.meta_index()];
@@ -214,7 +210,7 @@ fn check_fields(time_field: &str, meta_field: Option<&str>) -> Result<()> {
     if indexes.into_iter().flatten().all(is_valid) {
         return Ok(());
     }
-    Err(invalid("'timeField' and 'metaField' must be valid index key fields"))
+    Err(CommandError::invalid_options("'timeField' and 'metaField' must be valid index key fields"))
 }
 
 /// Returns the `timeseries` option after a `collMod`.

@@ -5,7 +5,7 @@ use quire_bson::{FieldReader, RawDoc, RawValue};
 use quire_compat::stable_api::check_pipeline;
 use quire_context::{Command, Context, Handler};
 use quire_documents::Collection;
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use quire_query::Vocabulary;
 use quire_request::command::{
     AccessRequest, AccessTarget, Authorization, DataUse, PrivilegeAction, RequiredPrivileges,
@@ -82,7 +82,7 @@ fn check_api(parameters: RawDoc<'_>) -> Result<()> {
 fn check_name(name: &str) -> Result<()> {
     if name.is_empty() || name.starts_with('.') || name.contains('\0') {
         let message = format!("Invalid collection name: '{name}'");
-        return Err(CommandError::new(Code::InvalidNamespace, message));
+        return Err(CommandError::invalid_namespace(message));
     }
     Ok(())
 }

@@ -50,12 +50,9 @@ pub fn check(
     constants: &Arc<Constants>,
 ) -> Result<()> {
     if namespace.is_system() {
-        return Err(CommandError::new(
-            Code::InvalidNamespace,
-            format!(
-                "Cannot create a view called '{namespace}': this is a reserved system namespace"
-            ),
-        ));
+        return Err(CommandError::invalid_namespace(format!(
+            "Cannot create a view called '{namespace}': this is a reserved system namespace"
+        )));
     }
     check_pipeline(server, namespace, view.pipeline.as_raw(), constants)?;
     let catalog = server.groups().of(namespace.database()).documents.catalog();

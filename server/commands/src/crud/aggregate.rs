@@ -306,8 +306,8 @@ fn check_database_target(target: RawValue<'_>) -> Result<()> {
             "Invalid command format: the 'aggregate' field must specify a collection name or 1",
         ));
     }
-    Err(CommandError::new(
-        Code::InvalidNamespace,
-        format!("collection name has invalid type {}", target.type_name()),
-    ))
+    Err(CommandError::invalid_namespace(format!(
+        "collection name has invalid type {}",
+        target.type_name()
+    )))
 }

@@ -216,9 +216,7 @@ fn plan_command<'a>(context: &Context<'_>, command: RawDoc<'a>) -> Result<Explai
         Some(name @ ("update" | "delete" | "findAndModify")) => {
             writes::plan_write(context, command, name)
         }
-        Some(other) => {
-            Err(CommandError::new(Code::IllegalOperation, format!("Cannot explain cmd: {other}")))
-        }
+        Some(other) => Err(CommandError::illegal_operation(format!("Cannot explain cmd: {other}"))),
         None => Err(CommandError::new(
             Code::CommandNotFound,
             format!("Explain failed due to unknown command: {name}"),
@@ -234,10 +232,10 @@ fn target(
 ) -> Result<ResolvedNamespace> {
     let value = command.nth(0).map_or(RawValue::Null, |element| element.value());
     let RawValue::String(collection) = value else {
-        return Err(CommandError::new(
-            Code::InvalidNamespace,
-            format!("collection name has invalid type {}", value.type_name()),
-        ));
+        return Err(CommandError::invalid_namespace(format!(
+            "collection name has invalid type {}",
+            value.type_name()
+        )));
     };
     let namespace = quire_request::namespaces::namespace(context.database(), collection)?;
     views::resolve_for(context, namespace, action)

@@ -3,7 +3,7 @@
 use super::batch::each;
 use super::preparation::prepare_pipeline;
 use md5::{Digest, Md5};
-use quire_bson::{DocBuf, RawDoc, RawValue, as_exact_i64, doc};
+use quire_bson::{DocBuf, RawDoc, RawValue, as_exact_i64, doc, hex_text};
 use quire_context::{Command, Context, Handler, views};
 use quire_errors::{CommandError, Result};
 use quire_request::command::{
@@ -61,7 +61,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         Ok(())
     })
     .await?;
-    let digest: String = digest.finalize().iter().map(|byte| format!("{byte:02x}")).collect();
+    let digest = hex_text(&digest.finalize());
     Ok(Reply::with(|reply| {
         reply.append_i32("numChunks", i32::try_from(count).unwrap_or(i32::MAX));
         reply.append_str("md5", &digest);

@@ -80,8 +80,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let namespace = context.namespace()?;
     let request = FindRequest::read(context.body())?;
     if request.tailable && context.transaction.is_some() {
-        return Err(CommandError::new(
-            Code::InvalidOptions,
+        return Err(CommandError::invalid_options(
             "It is illegal to open a tailable cursor in a transaction",
         ));
     }

@@ -53,10 +53,10 @@ impl Request {
         };
         let collection = arguments.str("collection")?;
         if collection.is_empty() {
-            return Err(CommandError::new(
-                Code::InvalidNamespace,
-                format!("Invalid namespace specified '{}.'", context.database()),
-            ));
+            return Err(CommandError::invalid_namespace(format!(
+                "Invalid namespace specified '{}.'",
+                context.database()
+            )));
         }
         let namespace = format!("{}.{collection}", context.database());
         let batch_size = arguments.optional_count("batchSize")?.filter(|size| *size > 0);

@@ -2,11 +2,11 @@
 //! `planCacheListFilters` and `planCacheClearFilters`.
 
 use super::collation;
-use crate::catalog::reject_view;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_context::{Command, Context, Handler};
 use quire_documents::Collection;
 use quire_errors::{CommandError, Result};
+use quire_execution::writes::reject_view;
 use quire_execution::{IndexFilter, IndexFilters, PlanShape, plans_of};
 use quire_query::filter::Filter;
 use quire_query::projection::{Projection, ProjectionMode};

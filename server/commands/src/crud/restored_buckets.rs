@@ -39,7 +39,7 @@ pub(super) async fn insert(
     if context.body().get("stmtIds").is_some() {
         let message =
             "'stmtIds' is not supported when inserting into a time-series buckets collection";
-        return Err(CommandError::new(Code::InvalidOptions, message));
+        return Err(CommandError::invalid_options(message));
     }
     if context.transaction.is_some() {
         let message =

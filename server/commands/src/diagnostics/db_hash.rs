@@ -5,7 +5,7 @@
 
 use crate::dedicated_thread::run_on_thread;
 use md5::{Digest, Md5};
-use quire_bson::{FieldReader, RawValue};
+use quire_bson::{FieldReader, RawValue, hex_text};
 use quire_context::{Command, Context, Handler};
 use quire_documents::{Collection, EngineError, ReadView};
 use quire_errors::{Code, CommandError, Result};
@@ -101,15 +101,11 @@ fn digests(
     for collection in collections {
         let mut go_on = || is_awaited.load(Ordering::Relaxed);
         match view.documents_hash(collection, &mut go_on)? {
-            Some(digest) => digests.push(to_hex(&digest)),
+            Some(digest) => digests.push(hex_text(&digest)),
             None => return Ok(None),
         }
     }
     Ok(Some(digests))
-}
-
-fn to_hex(digest: &[u8]) -> String {
-    digest.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 fn reply(context: &Context<'_>, collections: &[Arc<Collection>], digests: &[String]) -> Reply {
@@ -136,7 +132,7 @@ fn reply(context: &Context<'_>, collections: &[Arc<Collection>], digests: &[Stri
                 );
             }
         });
-        reply.append_str("md5", &to_hex(&all.finalize()));
+        reply.append_str("md5", &hex_text(&all.finalize()));
         reply.append_i64("timeMillis", i64::try_from(took).unwrap_or(i64::MAX));
     })
 }

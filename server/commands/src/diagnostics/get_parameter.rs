@@ -4,7 +4,7 @@ use quire_bson::fields::is_absent;
 use quire_bson::{DocBuilder, RawDoc, RawValue, fields};
 use quire_compat::parameters::ParameterReport;
 use quire_context::{Command, Context, Handler};
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use quire_request::arguments::is_true;
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::generic_arguments::is_generic;
@@ -48,7 +48,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
         names.filter(|name| !is_generic(name)).filter_map(|name| parameters.report(name)).collect()
     };
     if shown.is_empty() {
-        return Err(CommandError::new(Code::InvalidOptions, "no option found to get"));
+        return Err(CommandError::invalid_options("no option found to get"));
     }
     Ok(Reply::with(|b| {
         for parameter in &shown {

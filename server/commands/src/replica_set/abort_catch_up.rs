@@ -1,7 +1,7 @@
 //! The `replSetAbortPrimaryCatchUp` command.
 
 use quire_context::{Command, Context, Handler};
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, Resource};
 use quire_request::reply::Reply;
 
@@ -18,5 +18,5 @@ pub const COMMAND: Command = Command::new(
 fn run(context: &Context<'_>) -> Result<Reply> {
     context.replica_set()?;
     context.arguments()?.finish()?;
-    Err(CommandError::new(Code::IllegalOperation, "The node is not in catch-up mode."))
+    Err(CommandError::illegal_operation("The node is not in catch-up mode."))
 }

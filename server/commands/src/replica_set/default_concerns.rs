@@ -4,7 +4,7 @@
 use quire_bson::{DateTime, Document, RawDoc, doc};
 use quire_compat::emulated_version::Behaviour;
 use quire_context::{Command, Context, Handler};
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use quire_replset::write_concern::{W, WriteConcern};
 use quire_replset::{ReplicaSet, status};
 use quire_request::command::{Authorization, DataUse, PrivilegeAction, ReadConcernLevel, Resource};
@@ -116,8 +116,7 @@ fn write_concern(concern: RawDoc<'_>, before: &Defaults) -> Result<Option<WriteC
         if before.write.is_none() {
             return Ok(None);
         }
-        return Err(CommandError::new(
-            Code::IllegalOperation,
+        return Err(CommandError::illegal_operation(
             "The global default write concern cannot be unset once it is set.",
         ));
     }

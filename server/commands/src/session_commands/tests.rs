@@ -1,9 +1,5 @@
 use quire_bson::{Binary, BinarySubtype, Bson, Document, doc};
-use quire_rig::Rig;
-
-fn lsid(n: u8) -> Document {
-    doc! {"id": Binary { subtype: BinarySubtype::Uuid, bytes: vec![n; 16] }}
-}
+use quire_rig::{Rig, lsid};
 
 fn digest(bytes: usize) -> Binary {
     Binary { subtype: BinarySubtype::Generic, bytes: vec![9; bytes] }

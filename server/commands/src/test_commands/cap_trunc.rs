@@ -35,12 +35,12 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
             ));
         };
         if collection.capped().is_none() {
-            return Err(CommandError::new(Code::IllegalOperation, "collection must be capped"));
+            return Err(CommandError::illegal_operation("collection must be capped"));
         }
         newest(context, collection, n.saturating_add(1))?
     };
     if (filters.len() as u64) <= n {
-        return Err(CommandError::new(Code::IllegalOperation, format!("invalid n: {n}")));
+        return Err(CommandError::illegal_operation(format!("invalid n: {n}")));
     }
     let kept = usize::from(!inclusive);
     let constants = context.constants(None, quire_query::ValueOrder::BYTES)?;

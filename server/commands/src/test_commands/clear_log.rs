@@ -2,7 +2,7 @@
 
 use quire_bson::RawValue;
 use quire_context::{Command, Context, Handler};
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use quire_request::command::{Authorization, DataUse};
 use quire_request::reply::Reply;
 
@@ -23,10 +23,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     };
     args.finish()?;
     if name != "global" {
-        return Err(CommandError::new(
-            Code::InvalidOptions,
-            "Only the 'global' log can be cleared",
-        ));
+        return Err(CommandError::invalid_options("Only the 'global' log can be cleared"));
     }
     context.server.host().clear_log();
     Ok(Reply::ok())

@@ -1,9 +1,9 @@
 //! End-to-end tests of fail points.
 
-use quire_bson::{Binary, BinarySubtype, Document, bson, doc};
+use quire_bson::{Document, bson, doc};
 use quire_execution::wait::{Either, race};
 use quire_protocol::MessageFlags;
-use quire_rig::{Rig, answer, block_on, flagged_request, request};
+use quire_rig::{Rig, answer, block_on, flagged_request, request, with_txn_number};
 use std::time::{Duration, Instant};
 
 fn rig() -> Rig {
@@ -26,12 +26,6 @@ fn off(rig: &Rig) -> i32 {
 
 fn insert() -> Document {
     doc! { "insert": "c", "documents": [{}] }
-}
-
-fn with_txn_number(mut command: Document, number: i64) -> Document {
-    let id = Binary { subtype: BinarySubtype::Uuid, bytes: vec![1; 16] };
-    command.extend(doc! { "lsid": {"id": id}, "txnNumber": number });
-    command
 }
 
 fn labels(reply: &Document) -> Vec<&str> {

@@ -4,7 +4,7 @@
 use super::quire_snapshot::OVER_ALL_DATABASES;
 use quire_context::{Command, Context, Handler};
 use quire_documents::check_database;
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use quire_execution::{DatabaseFork, fork_database};
 use quire_request::command::DataUse;
 use quire_request::reply::Reply;
@@ -27,12 +27,11 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let state = args.optional_str("snapshot")?;
     let drop_target = args.flag("dropTarget")?;
     args.finish()?;
-    check_database(to)
-        .map_err(|error| CommandError::new(Code::InvalidNamespace, error.to_string()))?;
+    check_database(to).map_err(|error| CommandError::invalid_namespace(error.to_string()))?;
     let server = context.server;
     if server.groups().is_unreplicated(to) {
         let message = format!("Cannot fork into '{to}': the database is not replicated");
-        return Err(CommandError::new(Code::IllegalOperation, message));
+        return Err(CommandError::illegal_operation(message));
     }
     quire_context::write_block::admit_user_write(context)?;
     if drop_target {

@@ -1,7 +1,7 @@
 //! Tests of named snapshots, restores and database forks.
 
-use quire_bson::{Binary, BinarySubtype, DateTime, Document, doc};
-use quire_rig::{Rig, first_batch};
+use quire_bson::{DateTime, Document, doc};
+use quire_rig::{Rig, first_batch, lsid};
 
 /// Creates two databases, one of them with an index and a view.
 fn filled(rig: Rig) -> Rig {
@@ -136,12 +136,11 @@ fn fork_from_snapshot_with_drop_target() {
 fn open_transaction_does_not_block_restore() {
     let rig = filled(Rig::primary().with_test_commands());
     rig.ok("admin", doc! { "quireSnapshot": "clean" });
-    let id = Binary { subtype: BinarySubtype::Uuid, bytes: vec![1; 16] };
     rig.ok(
         "shop",
         doc! {
             "insert": "users", "documents": [{ "_id": 70 }],
-            "lsid": { "id": id }, "txnNumber": 1_i64, "startTransaction": true, "autocommit": false,
+            "lsid": lsid(1), "txnNumber": 1_i64, "startTransaction": true, "autocommit": false,
         },
     );
     rig.ok("admin", doc! { "quireRestore": "clean", "databases": ["shop"], "maxTimeMS": 20_000 });

@@ -1,6 +1,6 @@
 use quire_bson::{Document, doc};
 use quire_groups::LocalGroup;
-use quire_rig::{Rig, first_batch};
+use quire_rig::{Rig, first_batch, lsid};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
@@ -217,9 +217,8 @@ fn concurrent_first_writes_open_local_group_once() {
 fn local_group_is_not_created_during_shutdown() {
     let rig = Rig::with_local_group();
     rig.server.topology().shut_down(Duration::from_secs(1));
-    let id = quire_bson::Binary { subtype: quire_bson::BinarySubtype::Uuid, bytes: vec![7; 16] };
     let insert = doc! {
-        "insert": "marks", "documents": [{}], "lsid": {"id": id}, "txnNumber": 1_i64,
+        "insert": "marks", "documents": [{}], "lsid": lsid(7), "txnNumber": 1_i64,
     };
     let reply = rig.run("local", insert);
     assert_eq!(reply.get_i32("code").unwrap(), 11600, "{reply}");

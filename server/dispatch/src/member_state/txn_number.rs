@@ -20,16 +20,12 @@ pub(super) fn check(
 ) -> Result<()> {
     let Some(number) = generic.transaction_number else { return Ok(()) };
     if !supports_txn_numbers(server) {
-        return Err(CommandError::new(
-            Code::IllegalOperation,
+        return Err(CommandError::illegal_operation(
             "Transaction numbers are only allowed on a replica set member or mongos",
         ));
     }
     if number < 0 {
-        return Err(CommandError::new(
-            Code::InvalidOptions,
-            "Transaction number cannot be negative",
-        ));
+        return Err(CommandError::invalid_options("Transaction number cannot be negative"));
     }
     match TransactionRole::of(command, generic) {
         TransactionRole::EndsTransaction if generic.starts_transaction => Err(not_supported(

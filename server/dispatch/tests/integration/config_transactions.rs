@@ -1,15 +1,14 @@
 //! The virtual collection `config.transactions`.
 
-use quire_bson::{Binary, BinarySubtype, Bson, Document, doc};
-use quire_rig::{Rig, first_batch};
+use quire_bson::{Bson, Document, doc};
+use quire_rig::{Rig, first_batch, lsid};
 
 fn write(rig: &Rig, session: u8, number: i64) {
-    let id = Binary { subtype: BinarySubtype::Uuid, bytes: vec![session; 16] };
     let document = doc! {"_id": i64::from(session) << 32 | number};
     rig.ok(
         "db",
         doc! {
-            "insert": "c", "documents": [document], "lsid": {"id": id}, "txnNumber": number,
+            "insert": "c", "documents": [document], "lsid": lsid(session), "txnNumber": number,
         },
     );
 }

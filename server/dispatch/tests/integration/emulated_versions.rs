@@ -4,7 +4,7 @@ mod arguments;
 mod older;
 
 use quire_bson::{Document, doc};
-use quire_rig::Rig;
+use quire_rig::{Rig, lsid};
 
 /// Runs `ask` on the versions just before and just after a behaviour change, and returns both
 /// results.
@@ -91,11 +91,7 @@ fn topology_version_exists_since_4_4() {
 /// Steps down and returns the reply to a retryable write.
 fn rejected_write(rig: &Rig) -> Document {
     rig.step_down();
-    let lsid = quire_bson::Binary { subtype: quire_bson::BinarySubtype::Uuid, bytes: vec![7; 16] };
-    rig.run(
-        "test",
-        doc! {"insert": "c", "documents": [{}], "lsid": {"id": lsid}, "txnNumber": 1_i64},
-    )
+    rig.run("test", doc! {"insert": "c", "documents": [{}], "lsid": lsid(7), "txnNumber": 1_i64})
 }
 
 #[test]

@@ -1,14 +1,10 @@
 //! Retryable writes.
 
-use quire_bson::{Binary, BinarySubtype, Bson, Document, doc};
+use quire_bson::{Bson, Document, doc};
 use quire_execution::wait::{Either, race};
-use quire_rig::{Rig, block_on, first_batch, request};
+use quire_rig::{Rig, block_on, first_batch, lsid, request};
 use std::thread::{Scope, ScopedJoinHandle};
 use std::time::Duration;
-
-fn lsid(n: u8) -> Document {
-    doc! { "id": Binary { subtype: BinarySubtype::Uuid, bytes: vec![n; 16] } }
-}
 
 /// Turns a command into a retryable write in session 1.
 fn retryable(command: &Document, number: i64) -> Document {

@@ -9,10 +9,7 @@ use std::time::{Duration, Instant};
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 fn rig() -> Rig {
-    let rig = Rig::with_scripts();
-    let documents: Vec<Document> = (0..10).map(|n| doc! {"_id": n, "a": n, "b": n % 3}).collect();
-    rig.ok("db", doc! {"insert": "c", "documents": documents});
-    rig
+    Rig::with_scripts().with_documents((0..10).map(|n| doc! {"_id": n, "a": n, "b": n % 3}))
 }
 
 fn batch(reply: &Document, field: &str) -> Vec<Document> {

@@ -70,15 +70,7 @@ fn session_cache_is_bounded() {
 fn refresh_stores_used_and_removes_ended_sessions() {
     for rig in [Rig::primary(), Rig::new()] {
         refresh(&rig);
-        assert!(
-            rig.server
-                .groups()
-                .replicated()
-                .documents
-                .catalog()
-                .find_by_name("config", "system.sessions")
-                .is_none()
-        );
+        assert!(rig.collection("config", "system.sessions").is_none());
         use_session(&rig, 1);
         use_session(&rig, 2);
         refresh(&rig);

@@ -14,9 +14,7 @@ fn snapshot_at(at: Timestamp) -> Document {
 
 /// Starts a primary with documents 1, 2 and 3 in `db.c`.
 fn rig() -> Rig {
-    let rig = Rig::primary();
-    rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1}, {"_id": 2}, {"_id": 3}]});
-    rig
+    Rig::primary().with_documents((1..=3).map(|n| doc! {"_id": n}))
 }
 
 fn insert(rig: &Rig, id: i32) -> Timestamp {

@@ -1,7 +1,7 @@
 //! The virtual collection `system.buckets.*`.
 
 use quire_bson::{Binary, BinarySubtype, DateTime, Document, doc};
-use quire_rig::{Rig, first_batch};
+use quire_rig::{Rig, first_batch, lsid};
 
 /// Creates two time series collections and inserts measurements into the first.
 fn filled(rig: &Rig) {
@@ -59,10 +59,9 @@ fn retried_bucket_insert_is_idempotent() {
     let rig = Rig::primary();
     filled(&rig);
     let buckets = first_batch(&rig.ok("db", doc! {"find": "system.buckets.s"}));
-    let session = Binary { subtype: BinarySubtype::Uuid, bytes: vec![1; 16] };
     let count = buckets.len() as i32;
     let insert = doc! {
-        "insert": "system.buckets.t", "documents": buckets, "lsid": {"id": session},
+        "insert": "system.buckets.t", "documents": buckets, "lsid": lsid(1),
         "txnNumber": 1_i64,
     };
     for _ in 0..2 {

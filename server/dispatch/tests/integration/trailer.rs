@@ -1,11 +1,10 @@
 //! The fields that the server adds to every reply.
 
-use quire_bson::{Binary, BinarySubtype, Document, doc};
-use quire_rig::Rig;
+use quire_bson::{Document, doc};
+use quire_rig::{Rig, lsid};
 
 fn retryable_insert() -> Document {
-    let id = Binary { subtype: BinarySubtype::Uuid, bytes: vec![1; 16] };
-    doc! {"insert": "c", "documents": [{}], "lsid": {"id": id}, "txnNumber": 1_i64}
+    doc! {"insert": "c", "documents": [{}], "lsid": lsid(1), "txnNumber": 1_i64}
 }
 
 #[test]

@@ -2,10 +2,10 @@
 
 mod monitoring;
 
-use quire_bson::{Binary, BinarySubtype, Bson, Document, doc};
+use quire_bson::{Bson, Document, doc};
 use quire_memory::{MemoryBudget, MemoryCharge, MemoryUser};
 use quire_query::Workspace;
-use quire_rig::{Rig, block_on, first_batch};
+use quire_rig::{Rig, block_on, first_batch, lsid};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -74,10 +74,6 @@ impl Session {
     fn next(&mut self) {
         (self.number, self.is_started) = (self.number + 1, false);
     }
-}
-
-fn lsid(n: u8) -> Document {
-    doc! { "id": Binary { subtype: BinarySubtype::Uuid, bytes: vec![n; 16] } }
 }
 
 #[track_caller]

@@ -1,14 +1,12 @@
 //! Resolving views.
 
-use quire_bson::{Document, doc};
+use quire_bson::doc;
 use quire_rig::{Rig, first_batch};
 
 /// Creates a collection of four documents, a view `v` that filters on `a > 1`, and a view `w` over
 /// `v`.
 fn rig() -> Rig {
-    let rig = Rig::new();
-    let documents: Vec<Document> = (0..4).map(|n| doc! {"_id": n, "a": n, "b": -n}).collect();
-    rig.ok("db", doc! {"insert": "c", "documents": documents});
+    let rig = Rig::new().with_documents((0..4).map(|n| doc! {"_id": n, "a": n, "b": -n}));
     let above = [doc! {"$match": {"a": {"$gt": 1}}}];
     rig.ok("db", doc! {"create": "v", "viewOn": "c", "pipeline": above.to_vec()});
     let short = [doc! {"$project": {"a": 1}}];

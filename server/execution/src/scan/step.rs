@@ -8,8 +8,7 @@ use super::interruptible::{scan_index_ranges, scan_rows};
 use super::natural::rank;
 use super::ranges::from_position;
 use super::{Hit, RepeatableKey, Seen, VisitHit};
-use crate::local_failure;
-use crate::{TimeSlice, Watch};
+use crate::{TimeSlice, Watch, local_failure};
 use hashbrown::HashSet;
 use quire_bson::RawDoc;
 use quire_documents::{

@@ -1,6 +1,7 @@
 //! Detects whether the collection or indexes of a suspended scan were dropped or renamed.
 
 use super::access::ScanLeaf;
+use quire_bson::uuid_text;
 use quire_documents::{Catalog, Collection, CollectionId, IndexId, Namespace};
 use quire_errors::{Code, CommandError, Result};
 use std::sync::Arc;
@@ -70,13 +71,13 @@ pub(crate) fn find_again<'c>(
     uuid: [u8; 16],
 ) -> Result<&'c Arc<Collection>> {
     let Some(collection) = catalog.collection(id) else {
-        return Err(killed(format!("collection dropped. UUID {}", uuid_text(uuid))));
+        return Err(killed(format!("collection dropped. UUID {}", uuid_text(&uuid))));
     };
     if collection.namespace != *namespace {
         return Err(killed(format!(
             "collection renamed from '{namespace}' to '{}'. UUID {}",
             collection.namespace,
-            uuid_text(uuid)
+            uuid_text(&uuid)
         )));
     }
     Ok(collection)
@@ -84,16 +85,4 @@ pub(crate) fn find_again<'c>(
 
 fn killed(message: String) -> CommandError {
     CommandError::new(Code::QueryPlanKilled, message)
-}
-
-/// Formats a UUID in the standard hyphenated form.
-fn uuid_text(uuid: [u8; 16]) -> String {
-    let mut text = String::with_capacity(36);
-    for (n, byte) in uuid.iter().enumerate() {
-        if matches!(n, 4 | 6 | 8 | 10) {
-            text.push('-');
-        }
-        text.push_str(&format!("{byte:02x}"));
-    }
-    text
 }

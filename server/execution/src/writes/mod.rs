@@ -166,7 +166,8 @@ impl WriteContext<'_> {
     }
 }
 
-fn reject_view(collection: &Collection) -> Result<()> {
+/// Rejects a view.
+pub fn reject_view(collection: &Collection) -> Result<()> {
     if !collection.is_view() {
         return Ok(());
     }

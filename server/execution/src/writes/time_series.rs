@@ -6,7 +6,7 @@
 use super::UpdateStatement;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawElement, RawValue};
 use quire_documents::{Collection, TimeSeries};
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use quire_query::update::UpdateKind;
 
 /// Rejects a measurement whose `timeField` is not a date.
@@ -71,11 +71,11 @@ pub(super) fn check_update(collection: &Collection, statement: &UpdateStatement)
     let Some(series) = collection.time_series() else { return Ok(()) };
     let reject = |why: &str| {
         let text = format!("Cannot perform an update on a time-series collection {why}");
-        Err(CommandError::new(Code::InvalidOptions, text))
+        Err(CommandError::invalid_options(text))
     };
     let other = |what: &str| {
         let text = format!("Cannot perform {what} on a time-series collection");
-        Err(CommandError::new(Code::InvalidOptions, text))
+        Err(CommandError::invalid_options(text))
     };
     let Some(meta_field) = series.meta_field else {
         return reject("that does not have a metaField");
@@ -92,13 +92,10 @@ pub(super) fn check_update(collection: &Collection, statement: &UpdateStatement)
         UpdateKind::Operators => {}
     }
     if !statement.selection.filter.reads_only(meta_field) {
-        return Err(CommandError::new(
-            Code::InvalidOptions,
-            format!(
-                "Cannot perform an update or delete on a time-series collection when querying on a \
+        return Err(CommandError::invalid_options(format!(
+            "Cannot perform an update or delete on a time-series collection when querying on a \
                  field that is not the metaField '{meta_field}'"
-            ),
-        ));
+        )));
     }
     if !statement.update.changes_only(meta_field) {
         return reject(&format!("which updates a field that is not the metaField '{meta_field}'"));

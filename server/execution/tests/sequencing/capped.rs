@@ -1,22 +1,12 @@
 //! Tests of trimming resized capped collections, and of TTL expiry in them.
 
+use crate::natural_order::Unwatched;
 use crate::node::{SequencingNode, block_on, insert};
 use quire_bson::{DateTime, DocBuf, Document, doc};
 use quire_documents::Effect;
-use quire_execution::Watch;
 use quire_execution::capped_trim::trim_capped;
 use quire_execution::ttl::delete_expired;
 use quire_log::LogStore;
-
-struct NoopWatch;
-
-impl Watch for NoopWatch {
-    fn check(&self) -> quire_errors::Result<()> {
-        Ok(())
-    }
-
-    fn examined(&self, _: u64, _: u64) {}
-}
 
 /// Changes the limits of the capped collection.
 fn resize(node: &SequencingNode, size: i64, max: i64) {
@@ -56,13 +46,13 @@ fn large_excess_is_trimmed_in_batches() {
         node.sequencer.surplus_signal().generation() > surplus,
         "the write must signal the background trim"
     );
-    let deleted = block_on(trim_capped(&node.sequencer, &NoopWatch)).unwrap();
+    let deleted = block_on(trim_capped(&node.sequencer, &Unwatched)).unwrap();
     assert!(deleted > 4_000, "{deleted}");
     let kept: Vec<_> = (ROWS - 9..=ROWS).map(|n| doc! {"_id": n}).collect();
     assert_eq!(node.rows("capped"), kept);
     let entries = entries_since(&node, before);
     assert!(entries.len() > 4 && entries.iter().all(|bytes| *bytes < 200_000), "{entries:?}");
-    assert_eq!(block_on(trim_capped(&node.sequencer, &NoopWatch)).unwrap(), 0);
+    assert_eq!(block_on(trim_capped(&node.sequencer, &Unwatched)).unwrap(), 0);
 
     // Later inserts skip the evicted range but still find the oldest row.
     for n in ROWS + 1..ROWS + 30 {
@@ -79,7 +69,7 @@ fn newest_document_survives_smaller_cap() {
     node.create("capped", doc! {"capped": true, "size": 100_000, "max": 100});
     node.write("capped", (0..5).map(|n| insert(&doc! {"_id": n})).collect());
     resize(&node, 1, 100);
-    block_on(trim_capped(&node.sequencer, &NoopWatch)).unwrap();
+    block_on(trim_capped(&node.sequencer, &Unwatched)).unwrap();
     assert_eq!(node.rows("capped"), [doc! {"_id": 4}]);
 }
 
@@ -97,7 +87,7 @@ fn ttl_continues_after_failing_collection() {
         node.write(name, vec![row(1, NOW), row(2, NOW - 60_000), row(3, NOW - 1)]);
     }
     modify(&node, "stuck", &doc! {"validator": {"$unheardOf": 1}});
-    assert!(block_on(delete_expired(&node.sequencer, NOW, &NoopWatch)).is_err());
+    assert!(block_on(delete_expired(&node.sequencer, NOW, &Unwatched)).is_err());
     let left = |name: &str| -> Vec<i32> {
         node.rows(name).iter().filter_map(|row| row.get("_id")?.as_i32()).collect()
     };

@@ -2,7 +2,7 @@
 //! crash.
 
 use parking_lot::Mutex;
-use quire_bson::{DocBuf, Document};
+use quire_bson::{DocBuf, Document, doc};
 use quire_consensus::{Replica, ReplicaOptions};
 use quire_documents::{Collection, Direction, Documents, Effect, Layout, Namespace, Range};
 use quire_engine::{Engine, Faulty, FaultyEngine, MemoryEngine};
@@ -222,6 +222,13 @@ pub fn block_on_unless<F: Future>(is_cut: impl Fn() -> bool, future: F) -> Optio
         assert!(begun.elapsed() < TIMEOUT, "the future timed out");
         std::thread::sleep(Duration::from_micros(50));
     }
+}
+
+/// Starts a node with the empty collection `db.c`.
+pub fn node() -> SequencingNode {
+    let node = SequencingNode::new();
+    node.create("c", doc! {});
+    node
 }
 
 /// Blocks on a future, polling it only when woken, to detect lost wakeups.

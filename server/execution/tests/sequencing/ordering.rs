@@ -3,7 +3,9 @@
 //! The first batch on an idle node leads the group commit and makes no progress until polled. Later
 //! batches queue after it, which makes each interleaving deterministic.
 
-use crate::node::{AwaitedBatch, SequencingNode, block_on, block_on_wakeup, insert, poll, replace};
+use crate::node::{
+    AwaitedBatch, SequencingNode, block_on, block_on_wakeup, insert, node, poll, replace,
+};
 use quire_bson::doc;
 use quire_documents::{Effect, Namespace};
 use quire_engine::{EngineCall, EngineError, EngineFault};
@@ -13,12 +15,6 @@ use quire_log::{FileFault, LogStore, Timestamp};
 use std::io::ErrorKind;
 use std::pin::pin;
 use std::sync::atomic::Ordering;
-
-fn node() -> SequencingNode {
-    let node = SequencingNode::new();
-    node.create("c", doc! {});
-    node
-}
 
 /// Makes the next log write fail with a full disk.
 fn fill_disk(node: &SequencingNode) {

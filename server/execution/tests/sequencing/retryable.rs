@@ -1,6 +1,6 @@
 //! Tests of retryable write records: their contents and validity.
 
-use crate::node::{SequencingNode, block_on, block_on_wakeup, insert, poll, replace};
+use crate::node::{SequencingNode, block_on, block_on_wakeup, insert, node, poll, replace};
 use quire_bson::doc;
 use quire_documents::{SessionKey, SessionRecord, StatementResult};
 use quire_engine::{EngineCall, EngineError, EngineFault};
@@ -31,12 +31,6 @@ impl CommitGate for Gate {
             false => Ok(()),
         }
     }
-}
-
-fn node() -> SequencingNode {
-    let node = SequencingNode::new();
-    node.create("c", doc! {});
-    node
 }
 
 fn current_epoch(node: &SequencingNode) -> u64 {

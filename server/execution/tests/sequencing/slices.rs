@@ -17,6 +17,31 @@ use quire_query::sort::SortPattern;
 use quire_query::{NeededFields, ValueOrder};
 use std::sync::Arc;
 
+/// Returns `field` of each scanned document. Pauses after the second one to call `write`.
+fn scan_with_write(
+    node: &SequencingNode,
+    mut scan: Scan,
+    field: &str,
+    write: impl Fn(),
+) -> Vec<i32> {
+    let mut found = Vec::new();
+    loop {
+        let view = node.documents.view();
+        scan.resume(&view).unwrap();
+        let mut show = |hit: Hit<'_>| {
+            found.push(hit.row.doc.to_document().get_i32(field).unwrap());
+            Ok(if found.len() == 2 { Flow::Pause } else { Flow::More })
+        };
+        let stopped = scan.run(&view, &Unwatched, &mut TimeSlice::begin(), 10, &mut show).unwrap();
+        if stopped == Stopped::End {
+            return found;
+        }
+        if found.len() == 2 {
+            write();
+        }
+    }
+}
+
 /// The document's old key is already in the read-ahead buffer when it changes.
 #[test]
 fn sort_merge_returns_updated_document_at_new_position() {
@@ -30,24 +55,11 @@ fn sort_merge_returns_updated_document_at_new_position() {
     let collection = node.collection("c");
     let plan = choose(&collection, &filter, &sort, None).unwrap();
     assert!(plan.sorted && matches!(plan.access, ScanAccess::Merged { .. }));
-    let mut scan = Scan::new(&collection, plan.access, Arc::new(filter), &Arc::default());
-    let mut found = Vec::new();
-    loop {
-        let view = node.documents.view();
-        scan.resume(&view).unwrap();
-        let mut show = |hit: Hit<'_>| {
-            found.push(hit.row.doc.to_document().get_i32("b").unwrap());
-            Ok(if found.len() == 2 { Flow::Pause } else { Flow::More })
-        };
-        let stopped = scan.run(&view, &Unwatched, &mut TimeSlice::begin(), 10, &mut show).unwrap();
-        if stopped == Stopped::End {
-            break;
-        }
-        if found.len() == 2 {
-            let seen = node.current("c", 3).unwrap();
-            node.write("c", vec![replace(3, seen, &doc! { "_id": 3, "a": 1, "b": 9 })]);
-        }
-    }
+    let scan = Scan::new(&collection, plan.access, Arc::new(filter), &Arc::default());
+    let found = scan_with_write(&node, scan, "b", || {
+        let seen = node.current("c", 3).unwrap();
+        node.write("c", vec![replace(3, seen, &doc! { "_id": 3, "a": 1, "b": 9 })]);
+    });
     assert_eq!(found, [0, 1, 2, 4, 5, 9]);
 }
 
@@ -65,26 +77,13 @@ fn covered_scan_returns_updated_document_once() {
     let collection = node.collection("c");
     let plan = choose_with(&collection, &filter, &unsorted, request).unwrap();
     assert_eq!(plan.summary, "IXSCAN { a: 1 }");
-    let mut scan = Scan::new(&collection, plan.access, Arc::new(filter), &Arc::default());
-    let mut found = Vec::new();
-    loop {
-        let view = node.documents.view();
-        scan.resume(&view).unwrap();
-        let mut show = |hit: Hit<'_>| {
-            found.push(hit.row.doc.to_document().get_i32("a").unwrap());
-            Ok(if found.len() == 2 { Flow::Pause } else { Flow::More })
-        };
-        let stopped = scan.run(&view, &Unwatched, &mut TimeSlice::begin(), 10, &mut show).unwrap();
-        if stopped == Stopped::End {
-            break;
+    let scan = Scan::new(&collection, plan.access, Arc::new(filter), &Arc::default());
+    let found = scan_with_write(&node, scan, "a", || {
+        for (id, a) in [(0, 9), (4, -1)] {
+            let seen = node.current("c", id).unwrap();
+            node.write("c", vec![replace(id, seen, &doc! { "_id": id, "a": a })]);
         }
-        if found.len() == 2 {
-            for (id, a) in [(0, 9), (4, -1)] {
-                let seen = node.current("c", id).unwrap();
-                node.write("c", vec![replace(id, seen, &doc! { "_id": id, "a": a })]);
-            }
-        }
-    }
+    });
     assert_eq!(found, [0, 1, 2, 3, 4, 5]);
 }
 

@@ -1,6 +1,6 @@
 //! Integration tests of transactions on the write path.
 
-use crate::node::{SequencingNode, block_on, insert, poll};
+use crate::node::{SequencingNode, block_on, insert, node, poll};
 use crate::statements::TestIdentities;
 use quire_bson::{DocBuf, Document, doc};
 use quire_documents::{Namespace, SessionKey};
@@ -44,12 +44,6 @@ impl Wake for Called {
     fn wake(self: Arc<Self>) {
         self.0.store(true, Ordering::Relaxed);
     }
-}
-
-fn node() -> SequencingNode {
-    let node = SequencingNode::new();
-    node.create("c", doc! {});
-    node
 }
 
 /// Starts a transaction whose transaction number was checked in `epoch`.

@@ -71,7 +71,7 @@ fn read_block(fields: &mut PointFields<'_>) -> Result<Option<Duration>> {
     if !blocks {
         return Ok(None);
     }
-    let invalid = |message: &str| CommandError::new(Code::InvalidOptions, message);
+    let invalid = |message: &str| CommandError::invalid_options(message);
     let millis = millis
         .ok_or_else(|| invalid("must specify 'blockTimeMS' when 'blockConnection' is true"))?;
     let millis =

@@ -88,3 +88,11 @@ pub(super) fn failure(expression: Bson, document: Document) -> CommandError {
         Err(error) => error,
     }
 }
+
+fn date(millis: i64) -> Bson {
+    Bson::DateTime(quire_bson::DateTime::from_millis(millis))
+}
+
+fn decimal(text: &str) -> Bson {
+    Bson::Decimal128(text.parse().unwrap())
+}

@@ -30,10 +30,9 @@ impl Pipeline {
         let stages = self.stages.iter().map(StageSpec::name);
         let mut all = stages.chain(self.sink.as_ref().map(Endpoint::name));
         match all.find(|name| !ALLOWED.contains(name)) {
-            Some(name) => Err(CommandError::new(
-                Code::IllegalOperation,
-                format!("{name} is not permitted in a $changeStream pipeline"),
-            )),
+            Some(name) => Err(CommandError::illegal_operation(format!(
+                "{name} is not permitted in a $changeStream pipeline"
+            ))),
             None => Ok(()),
         }
     }
@@ -66,10 +65,9 @@ pub(super) fn validate_split_large_event(
         ));
     }
     if before.source.as_ref().is_none_or(|source| source.name() != "$changeStream") {
-        return Err(CommandError::new(
-            Code::IllegalOperation,
-            format!("{NAME} can only be used in a $changeStream pipeline"),
-        ));
+        return Err(CommandError::illegal_operation(format!(
+            "{NAME} can only be used in a $changeStream pipeline"
+        )));
     }
     if !is_last {
         return Err(CommandError::location(

@@ -22,12 +22,12 @@ use super::table::{self, StagePosition};
 use crate::Constants;
 use crate::context::vocabulary::Vocabulary;
 use crate::context::workspace::Workspace;
-use crate::document::field_path;
 use crate::document::field_set::FieldSet;
-use crate::document::render;
 use crate::document::row::{Flow, PipelineRow};
+use crate::document::{field_path, render};
 use crate::expression::Variables;
 use crate::limits::interruption::checkpoint;
+use crate::pipeline::stage::reject;
 use quire_bson::{ArrayBuilder, DocBuilder, RawDoc, RawElement, RawValue};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
@@ -205,10 +205,6 @@ pub(super) fn parse(
     constants.metadata.add_all(&inner.metadata);
     let facet = Facet { pipelines, workspace: constants.workspace.clone() };
     Ok(vec![StageSpec::new(name, spec, StageKind::other(facet))])
-}
-
-fn reject<T>(number: i32, message: String) -> Result<T> {
-    Err(CommandError::location(number, message))
 }
 
 fn stages_of(pipeline: RawElement<'_>) -> Result<RawDoc<'_>> {

@@ -14,7 +14,7 @@ use crate::context::vocabulary::Vocabulary;
 use crate::limits::working_memory::WorkingMemory;
 use crate::{Constants, MetadataKind};
 use quire_bson::{FieldReader, RawDoc, RawValue};
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
 /// Maximum number of stages in a pipeline.
@@ -178,10 +178,9 @@ pub(super) fn update(stages: RawDoc<'_>, constants: &Arc<Constants>) -> Result<P
     for element in stages {
         let (name, _) = single_field(element.value())?;
         if table::find_in(constants.vocabulary, name).is_some() && !UPDATE_STAGES.contains(&name) {
-            return Err(CommandError::new(
-                Code::InvalidOptions,
-                format!("{name} is not allowed to be used within an update"),
-            ));
+            return Err(CommandError::invalid_options(format!(
+                "{name} is not allowed to be used within an update"
+            )));
         }
     }
     // MongoDB does not optimise these pipelines, so a constant fails only when a document reaches it.

@@ -10,8 +10,13 @@ use crate::expression::Variables;
 use crate::filter::Filter;
 use crate::sort::SortPattern;
 use quire_bson::{DocBuf, DocBuilder, RawValue};
-use quire_errors::Result;
+use quire_errors::{CommandError, Result};
 use std::sync::Arc;
+
+/// Rejects a stage specification with an unnamed error code.
+pub(super) fn reject<T>(number: i32, message: impl Into<String>) -> Result<T> {
+    Err(CommandError::location(number, message))
+}
 
 /// The definition of a stage that cannot be pushed into a scan: how to instantiate it, and its
 /// properties for the optimiser.

@@ -35,12 +35,9 @@ pub(super) fn check_on_collection(pipeline: &Pipeline) -> Result<()> {
 }
 
 pub(super) fn not_on_collection(source: &str) -> CommandError {
-    CommandError::new(
-        Code::InvalidNamespace,
-        format!(
-            "{source} must be run against the database with {{aggregate: 1}}, not a collection"
-        ),
-    )
+    CommandError::invalid_namespace(format!(
+        "{source} must be run against the database with {{aggregate: 1}}, not a collection"
+    ))
 }
 
 /// Parses the sub-pipeline of stage `name`, with `variables` in scope. `sink` is the error code

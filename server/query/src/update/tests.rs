@@ -56,6 +56,13 @@ fn update(doc: Document, update: impl Into<Bson>) -> Outcome {
     update_at(&doc, update, &[], None)
 }
 
+/// Applies each update to its document and checks the outcome.
+fn check(table: Vec<(Document, Document, Outcome)>) {
+    for (before, change, expected) in table {
+        assert_eq!(update(before.clone(), change.clone()), expected, "{before} {change}");
+    }
+}
+
 fn is_no_change(doc: Document, update: impl Into<Bson>) -> bool {
     let update = parse(update, &[]).unwrap();
     update.apply(DocBuf::from(&doc).as_raw(), None).unwrap() == UpdateOutcome::NoChange

@@ -5,8 +5,7 @@
 
 use super::ReplicaSet;
 use super::quorum_check::PROBE_TIMEOUT;
-use crate::election;
-use crate::{BoundConfig, HostPort, MemberId, MemberState, RaftId};
+use crate::{BoundConfig, HostPort, MemberId, MemberState, RaftId, election};
 use quire_consensus::Role;
 use quire_errors::Result;
 use std::time::{Duration, Instant};

@@ -148,15 +148,12 @@ impl ReplicaSet {
 
     fn future_time_error(&self, name: &str, after: Timestamp) -> CommandError {
         let now = self.cluster_time();
-        CommandError::new(
-            Code::InvalidOptions,
-            format!(
-                "readConcern {name} value must not be greater than the current clusterTime. \
+        CommandError::invalid_options(format!(
+            "readConcern {name} value must not be greater than the current clusterTime. \
                  Requested clusterTime: {{ ts: Timestamp({}, {}) }}; current clusterTime: {{ ts: \
                  Timestamp({}, {}) }}",
-                after.time, after.increment, now.time, now.increment
-            ),
-        )
+            after.time, after.increment, now.time, now.increment
+        ))
     }
 
     /// Writes a no-op entry to the log.

@@ -105,13 +105,6 @@ fn write_concern_round_trips() {
 }
 
 #[test]
-fn only_unjournaled_w_zero_is_unacknowledged() {
-    assert!(concern(0).is_unacknowledged());
-    assert!(!parse(doc! { "w": 0, "j": true }).unwrap().is_unacknowledged());
-    assert!(!concern(1).is_unacknowledged() && !WriteConcern::default().is_unacknowledged());
-}
-
-#[test]
 fn unsatisfiable_write_concerns_are_rejected() {
     let table = [
         (concern(4), None),

@@ -49,12 +49,16 @@ impl ReadConcern {
     ) -> Result<ReadConcern> {
         let mut read = self;
         if continues_cursor(command) && read.after.is_some() {
-            return Err(invalid("afterClusterTime is not allowed for this command"));
+            return Err(CommandError::invalid_options(
+                "afterClusterTime is not allowed for this command",
+            ));
         }
         if read.is_snapshot()
             && !manager.parameters.emulated_version().has(Behaviour::SnapshotReads)
         {
-            return Err(invalid("readConcern level snapshot is only valid in a transaction"));
+            return Err(CommandError::invalid_options(
+                "readConcern level snapshot is only valid in a transaction",
+            ));
         }
         if continues_cursor(command) {
             // Drivers send a snapshot session's read concern with every command; `getMore` uses the
@@ -83,7 +87,7 @@ impl ReadConcern {
             }
         }
         if read.at.is_some() && read.after.is_some() {
-            return Err(invalid(
+            return Err(CommandError::invalid_options(
                 "Specifying a timestamp for readConcern snapshot in a causally consistent session \
                  is not allowed. See \
                  https://docs.mongodb.com/manual/core/read-isolation-consistency-recency/\
@@ -91,7 +95,7 @@ impl ReadConcern {
             ));
         }
         if read.at.is_some() && read.level != Some(ReadConcernLevel::Snapshot) {
-            return Err(invalid(
+            return Err(CommandError::invalid_options(
                 "readConcern.atClusterTime is only valid when the level is equal to 'snapshot'",
             ));
         }
@@ -104,7 +108,7 @@ impl ReadConcern {
         if self.after.is_some()
             && matches!(level, ReadConcernLevel::Available | ReadConcernLevel::Linearizable)
         {
-            return Err(invalid(
+            return Err(CommandError::invalid_options(
                 "afterClusterTime field can be set only if level is equal to majority, local, or \
                  snapshot",
             ));
@@ -123,7 +127,7 @@ impl ReadConcern {
             ReadConcernLevel::Snapshot if is_read => "read concern snapshot not supported",
             _ => "read concern not supported",
         };
-        Err(invalid(format!(
+        Err(CommandError::invalid_options(format!(
             "Command {} does not support {{ readConcern: {{ level: \"{}\", provenance: \
              \"clientSupplied\" }} }} :: caused by :: {why}",
             command.name,
@@ -143,7 +147,7 @@ impl ReadConcern {
     pub(super) fn of_transaction(self) -> Result<ReadConcern> {
         if matches!(self.level, Some(ReadConcernLevel::Available | ReadConcernLevel::Linearizable))
         {
-            return Err(invalid(
+            return Err(CommandError::invalid_options(
                 "The readConcern level must be either 'local' (default), 'majority' or 'snapshot' in order \
                  to run in a transaction",
             ));
@@ -193,15 +197,11 @@ fn continues_cursor(command: &CommandProperties) -> bool {
 fn time(name: &str, value: RawValue<'_>) -> Result<Timestamp> {
     match value {
         RawValue::Timestamp { time: 0, increment: 0 } => {
-            Err(invalid(format!("{name} cannot be a null timestamp")))
+            Err(CommandError::invalid_options(format!("{name} cannot be a null timestamp")))
         }
         RawValue::Timestamp { time, increment } => Ok(Timestamp { time, increment }),
         other => Err(wrong_type(name, other, "timestamp")),
     }
-}
-
-fn invalid(message: impl Into<String>) -> CommandError {
-    CommandError::new(Code::InvalidOptions, message)
 }
 
 /// Returns the error for a read concern field of the wrong type.

@@ -22,10 +22,9 @@ pub(super) fn check_write_concern(concern: &WriteConcern) -> Result<()> {
 
 pub(super) fn check_read_concern(concern: ReadConcern) -> Result<()> {
     if let Some(name) = concern.cluster_time_field() {
-        return Err(CommandError::new(
-            Code::IllegalOperation,
-            format!("Cannot specify {name} readConcern without replication enabled"),
-        ));
+        return Err(CommandError::illegal_operation(format!(
+            "Cannot specify {name} readConcern without replication enabled"
+        )));
     }
     let what = match concern.level {
         Some(ReadConcernLevel::Linearizable) => "read concern",

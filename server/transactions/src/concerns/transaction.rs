@@ -4,13 +4,13 @@
 use super::Concerns;
 use super::read::ReadConcern;
 use crate::TransactionManager;
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use quire_execution::CommitDeadline;
 use quire_request::generic_arguments::GenericArguments;
 
 /// Parses the concerns of one statement in a transaction.
 pub(super) fn read(manager: &TransactionManager, generic: &GenericArguments) -> Result<Concerns> {
-    let reject = |why: &str| Err(CommandError::new(Code::InvalidOptions, why));
+    let reject = |why: &str| Err(CommandError::invalid_options(why));
     if generic.write_concern.as_ref().is_some_and(|concern| !concern.as_raw().is_empty()) {
         return reject("writeConcern is not allowed within a multi-statement transaction");
     }

@@ -33,8 +33,7 @@ pub fn statement_ids(context: &SessionContext<'_>, statements: usize) -> Result<
         return Err(fields::wrong_type("stmtIds", each, "array"));
     };
     if one.is_some() {
-        return Err(CommandError::new(
-            Code::InvalidOptions,
+        return Err(CommandError::invalid_options(
             "May not specify both stmtId and stmtIds in write command",
         ));
     }

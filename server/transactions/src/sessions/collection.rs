@@ -2,11 +2,10 @@
 //!
 //! The primary creates it and its TTL index on demand, and writes session changes in batches.
 
-use super::SessionUpkeep;
-use super::{SessionChanges, SessionEntry};
+use super::{SessionChanges, SessionEntry, SessionUpkeep};
 use quire_bson::{DocBuf, RawValue, doc};
 use quire_documents::{Catalog, Collection, Effect, Layout, Namespace, SessionKey, id_row_key};
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use quire_execution::index_build::{self, IndexBuildGuard};
 use quire_execution::{BatchRejection, NewCollection, RowChange, create_collection, local_failure};
 use quire_request::lsid::full_lsid;
@@ -141,13 +140,10 @@ async fn set_up(upkeep: &SessionUpkeep<'_>) -> Result<Arc<Collection>> {
             continue;
         };
         if collection.layout != Layout::ById {
-            return Err(CommandError::new(
-                Code::InvalidOptions,
-                format!(
-                    "cannot store sessions: {namespace} exists with incompatible options; drop it \
+            return Err(CommandError::invalid_options(format!(
+                "cannot store sessions: {namespace} exists with incompatible options; drop it \
                      so that it is recreated"
-                ),
-            ));
+            )));
         }
         if expires_after(collection) == Some(wanted_seconds(upkeep)) {
             return Ok(collection.clone());

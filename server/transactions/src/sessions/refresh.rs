@@ -3,9 +3,8 @@
 //! A session that no member has used for `localLogicalSessionTimeoutMinutes` is evicted and its
 //! cursors are closed.
 
-use super::Sessions;
 use super::stats::SessionJobStats;
-use super::{SessionChanges, collection};
+use super::{SessionChanges, Sessions, collection};
 use quire_bson::DocBuf;
 use quire_compat::parameters::Parameters;
 use quire_cursors::Cursors;

@@ -1,10 +1,10 @@
 use super::{KeyLayer, LayerMap, LayeredReader, route_to_layers};
+use crate::machine::tests::memory;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use quire_engine::{
     Batch, BatchOperation, Direction, Durability, Engine, KeyRange, MemoryEngine, Read,
 };
-use quire_keys::KeySpace;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
@@ -17,10 +17,6 @@ type Change = (u8, Option<u8>);
 
 fn changes() -> impl Strategy<Value = Vec<Change>> {
     vec((0_u8..12, proptest::option::of(any::<u8>())), 0..12)
-}
-
-fn engine() -> Arc<MemoryEngine> {
-    Arc::new(MemoryEngine::new(KeySpace::ALL.len()))
 }
 
 fn batch(changes: &[Change]) -> Batch {
@@ -71,7 +67,7 @@ proptest! {
         all in [changes(), changes(), changes()],
         range in (0_u8..13, 0_u8..13), wanted in 1_usize..14,
     ) {
-        let (plain, layered) = (engine(), engine());
+        let (plain, layered) = (memory(), memory());
         let mut layers = Vec::new();
         for (changes, layer) in all.iter().zip(LAYERS.iter().rev()) {
             layers.insert(0, *layer);
@@ -99,7 +95,7 @@ proptest! {
 
 #[test]
 fn long_scan_spans_prefetch_batches() {
-    let stored = engine();
+    let stored = memory();
     let map = map(&LAYERS);
     let mut batch = Batch::new();
     for n in 0_u16..3000 {
@@ -127,7 +123,7 @@ fn long_scan_spans_prefetch_batches() {
 
 #[test]
 fn only_unreferenced_layers_are_deleted() {
-    let stored = engine();
+    let stored = memory();
     let mut filled = Batch::new();
     for (n, layer) in (1..).zip(LAYERS) {
         (0..n * 10).for_each(|key| filled.put(layer.space(), &layer.key(&[key]), b"row"));
@@ -143,7 +139,7 @@ fn only_unreferenced_layers_are_deleted() {
             .filter(|(_, operation)| matches!(operation, BatchOperation::DeleteRange { .. }));
         // Ten point deletes, and one range delete for the layer with twenty rows.
         assert_eq!((routed.len(), ranges.count()), if is_isolated { (11, 1) } else { (2, 2) });
-        let copy = engine();
+        let copy = memory();
         write(&copy, &filled);
         write(&copy, &routed);
         let mut left = 0;

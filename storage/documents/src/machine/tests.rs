@@ -20,7 +20,7 @@ use std::sync::Arc;
 const COLLECTION: CollectionId = CollectionId(1);
 const INDEX: IndexId = IndexId(20);
 
-fn memory() -> Arc<MemoryEngine> {
+pub(crate) fn memory() -> Arc<MemoryEngine> {
     Arc::new(MemoryEngine::new(KeySpace::ALL.len()))
 }
 

@@ -4,6 +4,7 @@ mod crashes;
 mod invalid_chunks;
 mod no_data;
 
+use crate::machine::tests::memory;
 use crate::{
     CollectionId, Direction, Documents, Effect, Effects, IndexId, Layout, Namespace, Range,
     SessionKey, StateHash, StatementResult, Statements,
@@ -22,10 +23,6 @@ use std::sync::Arc;
 
 const COLLECTION: CollectionId = CollectionId(1);
 const SMALL: usize = 200;
-
-fn memory() -> Arc<MemoryEngine> {
-    Arc::new(MemoryEngine::new(KeySpace::ALL.len()))
-}
 
 fn open(engine: &Arc<MemoryEngine>) -> Documents {
     Documents::open(Arc::clone(engine) as _).unwrap()

@@ -4,7 +4,7 @@
 mod batches;
 mod durability;
 mod fixtures;
-mod model;
+pub(crate) mod model;
 mod reads;
 mod whole_store;
 
@@ -46,7 +46,13 @@ fn everything(from: &dyn Read) -> Vec<Entries> {
     SPACES.iter().map(|space| scanned(from, *space, KeyRange::ALL, Direction::Forward)).collect()
 }
 
-fn put(engine: &dyn Engine, space: Space, key: &[u8], value: &[u8], durability: Durability) {
+pub(crate) fn put(
+    engine: &dyn Engine,
+    space: Space,
+    key: &[u8],
+    value: &[u8],
+    durability: Durability,
+) {
     let mut batch = Batch::new();
     batch.put(space, key, value);
     engine.write(&batch, durability).unwrap();

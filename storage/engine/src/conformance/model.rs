@@ -9,7 +9,7 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 #[derive(Clone, Debug)]
-enum Change {
+pub(crate) enum Change {
     Put(Vec<u8>, Vec<u8>),
     Delete(Vec<u8>),
     DeleteRange(Vec<u8>, Vec<u8>),
@@ -70,7 +70,7 @@ fn step() -> impl Strategy<Value = Step> {
     ]
 }
 
-fn batch_of(changes: &[(Space, Change)]) -> Batch {
+pub(crate) fn batch_of(changes: &[(Space, Change)]) -> Batch {
     let mut batch = Batch::new();
     for (space, change) in changes {
         match change {

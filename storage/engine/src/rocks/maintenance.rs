@@ -125,8 +125,6 @@ impl Store {
             cache_bytes: (self.cache.get_usage() + self.pages.bytes()) as u64,
             cache_capacity_bytes: self.options.cache_capacity() as u64,
             pending_compaction_bytes: sum(properties::ESTIMATE_PENDING_COMPACTION_BYTES),
-            running_compactions: whole(properties::NUM_RUNNING_COMPACTIONS),
-            running_flushes: whole(properties::NUM_RUNNING_FLUSHES),
             write_stalled: whole(properties::IS_WRITE_STOPPED) > 0
                 || whole(properties::ACTUAL_DELAYED_WRITE_RATE) > 0,
             background_errors: whole(properties::BACKGROUND_ERRORS),

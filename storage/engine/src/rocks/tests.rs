@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::Direction;
+use crate::conformance::put;
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -17,12 +18,6 @@ fn small(options: RocksOptions) -> RocksOptions {
 
 fn data(directory: &TempDir) -> RocksOptions {
     small(RocksOptions::data(directory.path().join("data"), SPACES))
-}
-
-fn put(engine: &RocksEngine, space: Space, key: &[u8], value: &[u8], durability: Durability) {
-    let mut batch = Batch::new();
-    batch.put(space, key, value);
-    engine.write(&batch, durability).unwrap();
 }
 
 /// Opens a store with enough memory to hold all test data.

@@ -11,8 +11,7 @@ use super::format::{
     SegmentHeader,
 };
 use super::{corruption, decode_error};
-use crate::encoding;
-use crate::{Entry, LogError, LogIndex, Timestamp};
+use crate::{Entry, LogError, LogIndex, Timestamp, encoding};
 use std::sync::Arc;
 
 /// The log's last position and metadata at the end of a segment.

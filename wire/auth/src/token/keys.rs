@@ -6,8 +6,9 @@
 use super::TokenError;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use ring::signature::{self, EcdsaVerificationAlgorithm, RsaParameters};
-use ring::signature::{RsaPublicKeyComponents, UnparsedPublicKey};
+use ring::signature::{
+    self, EcdsaVerificationAlgorithm, RsaParameters, RsaPublicKeyComponents, UnparsedPublicKey,
+};
 use serde_json::Value;
 
 /// Keys beyond this limit are ignored. Providers usually publish two or three.

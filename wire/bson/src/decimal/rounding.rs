@@ -1,8 +1,10 @@
 //! Rounding of exact results to the precision and exponent range of Decimal128.
 
 use super::wide::Wide;
-use super::{COEFFICIENT_END, DIGITS_MAX, Decimal, DecimalKind, EXPONENT_MAX, EXPONENT_MIN};
-use super::{digit_count, pow10};
+use super::{
+    COEFFICIENT_END, DIGITS_MAX, Decimal, DecimalKind, EXPONENT_MAX, EXPONENT_MIN, digit_count,
+    pow10,
+};
 
 /// A rounding mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -116,17 +118,5 @@ impl Decimal {
     /// unchanged if the result would need more than 34 digits.
     pub fn round(self, places: i32, rounding: Rounding) -> Decimal {
         self.quantize(places.saturating_neg(), rounding).unwrap_or(self)
-    }
-
-    pub fn trunc(self) -> Decimal {
-        self.round(0, Rounding::TowardZero)
-    }
-
-    pub fn floor(self) -> Decimal {
-        self.round(0, Rounding::Floor)
-    }
-
-    pub fn ceil(self) -> Decimal {
-        self.round(0, Rounding::Ceiling)
     }
 }

@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::compressor::Compressors;
+use crate::decode::tests::hex;
 use crate::op_msg::MessageFlags;
 use crate::reply::ReplyTo;
 use crate::{
@@ -10,12 +11,6 @@ use crate::{
 use quire_bson::{DocBuf, Document, doc};
 
 const COMPRESSING: [Compressor; 3] = [Compressor::Snappy, Compressor::Zlib, Compressor::Zstd];
-
-fn hex(text: &str) -> Vec<u8> {
-    let digits: Vec<u8> = text.bytes().filter(u8::is_ascii_hexdigit).collect();
-    let byte = |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).unwrap(), 16).unwrap();
-    digits.chunks(2).map(byte).collect()
-}
 
 fn wrapped(op_code: i32, claimed: i32, compressor: u8, payload: &[u8]) -> Vec<u8> {
     let header = Header {

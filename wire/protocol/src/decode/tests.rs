@@ -8,7 +8,7 @@ use quire_errors::Code;
 /// `{ping: 1, $db: "admin"}`
 const PING: &str = "1e000000 10 70696e6700 01000000 02 24646200 06000000 61646d696e00 00";
 
-fn hex(text: &str) -> Vec<u8> {
+pub(crate) fn hex(text: &str) -> Vec<u8> {
     let digits: Vec<u8> = text.bytes().filter(u8::is_ascii_hexdigit).collect();
     let byte = |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).unwrap(), 16).unwrap();
     digits.chunks(2).map(byte).collect()

@@ -1,18 +1,13 @@
 //! Tests of reply encoding.
 
 use super::*;
+use crate::decode::tests::hex;
 use crate::header::MESSAGE_BYTES_MAX;
 use crate::{ClientReply, DecodeLimits};
 use quire_bson::doc;
 
 /// `{ok: 1.0}`
 const OK: &str = "11000000 01 6f6b00 000000000000f03f 00";
-
-fn hex(text: &str) -> Vec<u8> {
-    let digits: Vec<u8> = text.bytes().filter(u8::is_ascii_hexdigit).collect();
-    let byte = |pair: &[u8]| u8::from_str_radix(std::str::from_utf8(pair).unwrap(), 16).unwrap();
-    digits.chunks(2).map(byte).collect()
-}
 
 fn ok(doc: &mut DocBuilder) {
     doc.append_f64("ok", 1.0);

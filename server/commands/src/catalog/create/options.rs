@@ -126,7 +126,7 @@ impl CreateOptions {
 }
 
 pub(super) fn invalid(message: impl Into<String>) -> CommandError {
-    CommandError::new(Code::InvalidOptions, message)
+    CommandError::invalid_options(message)
 }
 
 /// Parses a collection's default collation. Unlike a query's, it must not be empty.

@@ -2,7 +2,7 @@
 
 use super::cannot_create;
 use quire_bson::{DocBuilder, RawDoc};
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use quire_query::PlaneGrid;
 use quire_request::arguments::{integer, number};
 
@@ -72,7 +72,7 @@ fn append_2d_options(spec: RawDoc<'_>, key: RawDoc<'_>, b: &mut DocBuilder) -> R
     }
     if let Some(bits) = spec.get("bits").and_then(number) {
         if !(1.0..=f64::from(PlaneGrid::BITS_MAX)).contains(&bits) {
-            return Err(invalid(format!(
+            return Err(CommandError::invalid_options(format!(
                 "bits for hash must be > 0 and <= {}, but {bits} bits were specified",
                 PlaneGrid::BITS_MAX
             )));
@@ -83,7 +83,7 @@ fn append_2d_options(spec: RawDoc<'_>, key: RawDoc<'_>, b: &mut DocBuilder) -> R
     let (low, high) = (end("min"), end("max"));
     let area = low.unwrap_or(PlaneGrid::LOW)..high.unwrap_or(PlaneGrid::HIGH);
     if area.is_empty() || !(area.end - area.start).is_finite() {
-        return Err(invalid(format!(
+        return Err(CommandError::invalid_options(format!(
             "region for hash must be valid and have positive area, but [{}, {}] was specified",
             area.start, area.end
         )));
@@ -91,10 +91,6 @@ fn append_2d_options(spec: RawDoc<'_>, key: RawDoc<'_>, b: &mut DocBuilder) -> R
     low.into_iter().for_each(|low| _ = b.append_f64("min", low));
     high.into_iter().for_each(|high| _ = b.append_f64("max", high));
     Ok(())
-}
-
-fn invalid(message: String) -> CommandError {
-    CommandError::new(Code::InvalidOptions, message)
 }
 
 /// Rejects a collation on a `2d` index, whose other fields always use binary order.

@@ -209,19 +209,15 @@ pub fn expire_after(value: RawValue<'_>) -> Result<i32> {
     }
     let seconds = integer(value).unwrap_or(-1);
     if seconds < 0 {
-        return Err(CommandError::new(
-            Code::InvalidOptions,
+        return Err(CommandError::invalid_options(
             "TTL index 'expireAfterSeconds' option cannot be less than 0",
         ));
     }
     i32::try_from(seconds).map_err(|_| {
-        CommandError::new(
-            Code::InvalidOptions,
-            format!(
-                "TTL index 'expireAfterSeconds' option must be within an acceptable range, try a \
+        CommandError::invalid_options(format!(
+            "TTL index 'expireAfterSeconds' option must be within an acceptable range, try a \
                  different number than {seconds}"
-            ),
-        )
+        ))
     })
 }
 

@@ -4,7 +4,7 @@
 use super::cannot_create;
 use quire_bson::{RawDoc, RawElement, RawValue};
 use quire_documents::{IndexSpec, TimeSeries};
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 
 pub(super) fn check(series: TimeSeries<'_>, spec: &IndexSpec) -> Result<()> {
     if spec.unique || spec.prepare_unique {
@@ -43,7 +43,7 @@ pub(super) fn check(series: TimeSeries<'_>, spec: &IndexSpec) -> Result<()> {
 }
 
 fn reject(why: &str) -> Result<()> {
-    Err(CommandError::new(Code::InvalidOptions, why))
+    Err(CommandError::invalid_options(why))
 }
 
 /// Returns whether a key pattern field can be indexed on buckets.

@@ -4,10 +4,7 @@ use quire_bson::{Document, doc};
 use quire_rig::{Rig, first_batch};
 
 fn rig() -> Rig {
-    let rig = Rig::new();
-    let documents: Vec<Document> =
-        (0..100).map(|n| doc! {"_id": n, "text": "x".repeat(100)}).collect();
-    rig.ok("db", doc! {"insert": "c", "documents": documents});
+    let rig = Rig::new().with_documents((0..100).map(|n| doc! {"_id": n, "text": "x".repeat(100)}));
     rig.index("db", "c", doc! {"key": {"text": 1}, "name": "text_1"});
     rig
 }

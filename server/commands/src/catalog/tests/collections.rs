@@ -1,13 +1,7 @@
 //! Tests of creating, listing and dropping collections, views and databases.
 
-use quire_bson::{Bson, Document, doc};
-use quire_rig::Rig;
-
-fn first_batch(reply: &Document) -> Vec<Document> {
-    let cursor = reply.get_document("cursor").unwrap();
-    let batch = cursor.get_array("firstBatch").unwrap();
-    batch.iter().map(|value| value.as_document().unwrap().clone()).collect()
-}
+use quire_bson::{Bson, doc};
+use quire_rig::{Rig, first_batch};
 
 #[test]
 fn create_list_and_drop_collection() {

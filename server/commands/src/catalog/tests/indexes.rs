@@ -66,7 +66,7 @@ fn failed_create_indexes_creates_no_collection() {
     let specs: Vec<Document> =
         (0..64).map(|n| doc! {"key": {format!("f{n}"): 1}, "name": format!("f{n}")}).collect();
     assert_eq!(rig.rejected("db", doc! {"createIndexes": "c", "indexes": specs}).0, 67);
-    assert!(rig.server.groups().replicated().documents.catalog().find_by_name("db", "c").is_none());
+    assert!(rig.collection("db", "c").is_none());
 }
 
 #[test]

@@ -138,9 +138,7 @@ fn re_index_rebuilds_indexes() {
 
 #[test]
 fn interrupted_re_index_keeps_indexes() {
-    let rig = Rig::new();
-    let documents: Vec<Document> = (0..5000).map(|n| doc! {"_id": n, "a": n}).collect();
-    rig.ok("db", doc! {"insert": "c", "documents": documents});
+    let rig = Rig::new().with_documents((0..5000).map(|n| doc! {"_id": n, "a": n}));
     let spec = doc! {"key": {"a": 1}, "name": "a_1", "unique": true};
     rig.ok("db", doc! {"createIndexes": "c", "indexes": [spec]});
     for limit in [1, 4, 16] {

@@ -6,9 +6,7 @@ use quire_rig::{Rig, first_batch};
 use std::net::SocketAddr;
 
 fn rig() -> Rig {
-    let rig = Rig::new();
-    let documents: Vec<Document> = (0..10).map(|n| doc! {"_id": n, "a": n}).collect();
-    rig.ok("db", doc! {"insert": "c", "documents": documents});
+    let rig = Rig::new().with_documents((0..10).map(|n| doc! {"_id": n, "a": n}));
     rig.ok("db", doc! {"createIndexes": "c", "indexes": [{"key": {"a": 1}, "name": "a_1"}]});
     rig.ok("db", doc! {"create": "v", "viewOn": "c"});
     rig
@@ -80,9 +78,7 @@ fn data_size_counts_documents() {
 
 #[test]
 fn data_size_counts_index_range() {
-    let rig = Rig::new();
-    let documents: Vec<Document> = (0..10).map(|n| doc! {"_id": n, "x": 9 - n}).collect();
-    rig.ok("db", doc! {"insert": "c", "documents": documents});
+    let rig = Rig::new().with_documents((0..10).map(|n| doc! {"_id": n, "x": 9 - n}));
     rig.ok("db", doc! {"createIndexes": "c", "indexes": [{"key": {"x": 1}, "name": "x_1"}]});
     let within = |pattern: Document, min: Document, max: Document| {
         let command = doc! {"dataSize": "db.c", "keyPattern": pattern, "min": min, "max": max};

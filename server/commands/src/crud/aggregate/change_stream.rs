@@ -73,13 +73,10 @@ fn scope(
         None => format!("{database}.{DATABASE_TARGET}"),
     };
     if options.whole_deployment && (database != "admin" || collection.is_some()) {
-        return Err(CommandError::new(
-            Code::InvalidOptions,
-            format!(
-                "A {STAGE} with 'allChangesForCluster:true' may only be opened on the 'admin' \
+        return Err(CommandError::invalid_options(format!(
+            "A {STAGE} with 'allChangesForCluster:true' may only be opened on the 'admin' \
                  database, and with no collection name; found {shown}"
-            ),
-        ));
+        )));
     }
     if ["admin", "config", "local"].contains(&database) && !options.whole_deployment {
         return Err(internal(&format!("{database} database")));
@@ -109,7 +106,7 @@ fn check_catch_up(scope: &StreamScope, options: &StreamOptions, pipeline: &Pipel
     } else {
         return Ok(());
     };
-    Err(CommandError::new(Code::InvalidOptions, format!("A {STAGE} with 'catchUp' {refused}")))
+    Err(CommandError::invalid_options(format!("A {STAGE} with 'catchUp' {refused}")))
 }
 
 fn check_collection(context: &Context<'_>, collection: &Namespace) -> Result<()> {
@@ -130,5 +127,5 @@ fn check_collection(context: &Context<'_>, collection: &Namespace) -> Result<()>
 
 fn internal(what: &str) -> CommandError {
     let message = format!("{STAGE} may not be opened on the internal {what}");
-    CommandError::new(Code::InvalidNamespace, message)
+    CommandError::invalid_namespace(message)
 }

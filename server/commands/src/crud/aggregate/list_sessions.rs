@@ -5,7 +5,7 @@ use quire_bson::{ArrayBuilder, DocBuf, RawDoc, doc};
 use quire_context::Context;
 use quire_context::views::{self, ResolvedNamespace};
 use quire_documents::Namespace;
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use quire_security::access::own_digest;
 use quire_transactions::sessions::{SessionListing, collection_namespace};
 
@@ -27,10 +27,9 @@ pub fn open(
         own_digest(context.server.security(), context.client),
     )?;
     if *namespace != collection_namespace()? {
-        return Err(CommandError::new(
-            Code::InvalidNamespace,
-            format!("{STAGE} may only be run against config.system.sessions"),
-        ));
+        return Err(CommandError::invalid_namespace(format!(
+            "{STAGE} may only be run against config.system.sessions"
+        )));
     }
     let filter = DocBuf::from(&doc! { "$match": listing.filter() });
     let mut all = ArrayBuilder::detached();

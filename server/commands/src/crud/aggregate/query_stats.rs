@@ -2,7 +2,7 @@
 
 use quire_bson::{DocBuf, FieldReader, RawValue};
 use quire_context::Context;
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use quire_request::command::{AccessTarget, PrivilegeAction};
 use quire_telemetry::query_stats::IdentifierHasher;
 
@@ -21,8 +21,7 @@ pub fn documents(context: &Context<'_>, options: RawValue<'_>) -> Result<Vec<Doc
     };
     arguments.finish()?;
     if context.database() != "admin" {
-        return Err(CommandError::new(
-            Code::InvalidNamespace,
+        return Err(CommandError::invalid_namespace(
             "$queryStats must be run against the 'admin' database with {aggregate: 1}",
         ));
     }

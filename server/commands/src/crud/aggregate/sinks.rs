@@ -16,7 +16,7 @@ use quire_bson::{DocBuf, RawDoc, RawValue};
 use quire_compat::emulated_version::Behaviour;
 use quire_context::Context;
 use quire_context::views::ResolvedNamespace;
-use quire_documents::{Collection, Namespace, NamespaceError, ReadView};
+use quire_documents::{Namespace, NamespaceError, ReadView};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::wait::{BoxedFuture, yield_now};
 use quire_execution::{Hint, Query, QueryStep, TimeSlice, Watch};
@@ -170,14 +170,4 @@ fn reject_special_namespace(
         ));
     }
     Ok(())
-}
-
-fn reject_view(collection: &Collection) -> Result<()> {
-    if !collection.is_view() {
-        return Ok(());
-    }
-    Err(CommandError::new(
-        Code::CommandNotSupportedOnView,
-        format!("Namespace {} is a view, not a collection", collection.namespace),
-    ))
 }

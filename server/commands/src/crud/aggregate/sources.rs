@@ -83,7 +83,7 @@ pub fn prepare_on(
         Some((_, SourceScope::Database, _)) => return Err(needs_database(name)),
         None => {
             let message = format!("{name} may not be run against {namespace} in a sub-pipeline");
-            return Err(CommandError::new(Code::InvalidNamespace, message));
+            return Err(CommandError::invalid_namespace(message));
         }
     };
     let described = views::describe(context, catalog, namespace, (name, action), constants)?;
@@ -124,10 +124,9 @@ pub fn prepare(
 fn needs_collection(pipeline: &Pipeline) -> CommandError {
     let first = pipeline.stages().first().map(|stage| stage.name());
     let first = first.or(pipeline.sink().map(Endpoint::name)).unwrap_or("an empty pipeline");
-    CommandError::new(
-        Code::InvalidNamespace,
-        format!("{{aggregate: 1}} is not valid for '{first}'; a collection is required."),
-    )
+    CommandError::invalid_namespace(format!(
+        "{{aggregate: 1}} is not valid for '{first}'; a collection is required."
+    ))
 }
 
 /// Rejects a source stage that cannot start a view's pipeline.
@@ -150,12 +149,12 @@ fn check_target(name: &str, scope: SourceScope, on_collection: bool) -> Result<(
         SourceScope::Database if on_collection => return Err(needs_database(name)),
         SourceScope::Collection(_) | SourceScope::Database => return Ok(()),
     };
-    Err(CommandError::new(Code::InvalidNamespace, message))
+    Err(CommandError::invalid_namespace(message))
 }
 
 fn needs_database(name: &str) -> CommandError {
     let message = format!("'{name}' can only be run with {{aggregate: 1}}");
-    CommandError::new(Code::InvalidNamespace, message)
+    CommandError::invalid_namespace(message)
 }
 
 fn name_of(stage: Option<RawElement<'_>>) -> Option<&str> {
@@ -164,7 +163,7 @@ fn name_of(stage: Option<RawElement<'_>>) -> Option<&str> {
 
 /// Rejects a read concern that the pipeline's source or sink does not support.
 pub fn check_read_level(stages: RawDoc<'_>, level: ReadConcernLevel) -> Result<()> {
-    let reject = |why: String| Err(CommandError::new(Code::InvalidOptions, why));
+    let reject = |why: String| Err(CommandError::invalid_options(why));
     if let Some(sink) = name_of(stages.iter().last()).filter(|_| ends_in_sink(stages))
         && level == ReadConcernLevel::Linearizable
     {
@@ -218,12 +217,9 @@ pub fn check_in_transaction(stages: RawDoc<'_>, is_explained: bool) -> Result<()
 fn check_change_stream_read_level(level: ReadConcernLevel) -> Result<()> {
     match level {
         ReadConcernLevel::Majority => Ok(()),
-        _ => Err(CommandError::new(
-            Code::InvalidOptions,
-            format!(
-                "Aggregation stage {STAGE} cannot run with a readConcern other than 'majority'"
-            ),
-        )),
+        _ => Err(CommandError::invalid_options(format!(
+            "Aggregation stage {STAGE} cannot run with a readConcern other than 'majority'"
+        ))),
     }
 }
 
@@ -251,8 +247,7 @@ fn documents(source_context: &SourceContext<'_>) -> Result<Vec<DocBuf>> {
 
 fn current_operations(source_context: &SourceContext<'_>) -> Result<Vec<DocBuf>> {
     if source_context.context.database() != "admin" {
-        return Err(CommandError::new(
-            Code::InvalidNamespace,
+        return Err(CommandError::invalid_namespace(
             "$currentOp must be run against the 'admin' database with {aggregate: 1}",
         ));
     }
@@ -298,7 +293,7 @@ fn query_settings(source_context: &SourceContext<'_>) -> Result<Vec<DocBuf>> {
     arguments.finish()?;
     if source_context.context.database() != "admin" {
         let why = format!("{name} must be run against the 'admin' database with {{aggregate: 1}}");
-        return Err(CommandError::new(Code::InvalidNamespace, why));
+        return Err(CommandError::invalid_namespace(why));
     }
     source_context.context.require(AccessTarget::Cluster, &[PrivilegeAction::QuerySettings])?;
     store::documents(source_context.context.server, with_shapes)

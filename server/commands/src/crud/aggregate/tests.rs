@@ -3,11 +3,7 @@ use quire_rig::{Rig, answer, first_batch};
 use std::future::Future;
 
 fn rig() -> Rig {
-    let rig = Rig::new();
-    let documents: Vec<Document> =
-        (1..=6).map(|n| doc! {"_id": n, "k": n % 2, "v": n * 10}).collect();
-    rig.ok("db", doc! {"insert": "c", "documents": documents});
-    rig
+    Rig::new().with_documents((1..=6).map(|n| doc! {"_id": n, "k": n % 2, "v": n * 10}))
 }
 
 fn aggregated(rig: &Rig, pipeline: Vec<Document>) -> Vec<Document> {

@@ -9,7 +9,7 @@ use crate::first_batch;
 use quire_bson::{FieldReader, RawDoc, fields, shell_text};
 use quire_context::Context;
 use quire_documents::Namespace;
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use quire_transactions::transactions;
 
 /// A parsed `bulkWrite` command.
@@ -63,7 +63,7 @@ impl<'a> BulkWriteRequest<'a> {
             if context.server.groups().is_unreplicated(target.database()) {
                 let message = "bulkWrite is not supported on the unreplicated 'local' database; use insert, \
                      update or delete";
-                return Err(CommandError::new(Code::IllegalOperation, message));
+                return Err(CommandError::illegal_operation(message));
             }
             if context.generic.in_transaction {
                 let (database, collection) = (target.database(), target.collection());
@@ -99,7 +99,7 @@ fn namespace(name: &str) -> Result<Namespace> {
         let shown = name.split_once('.').filter(|(_, collection)| collection.is_empty());
         let shown = shown.map_or(name, |(database, _)| database);
         let message = format!("Invalid namespace specified for bulkWrite: '{shown}'");
-        CommandError::new(Code::InvalidNamespace, message)
+        CommandError::invalid_namespace(message)
     })
 }
 

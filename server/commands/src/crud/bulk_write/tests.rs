@@ -1,5 +1,5 @@
-use quire_bson::{Binary, BinarySubtype, Bson, Document, doc};
-use quire_rig::{Rig, first_batch, request};
+use quire_bson::{Bson, Document, doc};
+use quire_rig::{Rig, first_batch, lsid, request};
 use std::sync::atomic::Ordering;
 
 /// Builds a `bulkWrite` command on `db.c` and `other.d`.
@@ -26,8 +26,7 @@ fn delete(target: i32, id: i32) -> Document {
 }
 
 fn retryable(command: &Document, number: i64) -> Document {
-    let id = Binary { subtype: BinarySubtype::Uuid, bytes: vec![1; 16] };
-    with(command.clone(), doc! {"lsid": {"id": id}, "txnNumber": number})
+    with(command.clone(), doc! {"lsid": lsid(1), "txnNumber": number})
 }
 
 /// Returns the reply's counts: errors, inserted, matched, modified, upserted, deleted.

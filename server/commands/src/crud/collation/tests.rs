@@ -1,7 +1,7 @@
 //! End-to-end tests of collations.
 
 use quire_bson::{Bson, Document, doc};
-use quire_rig::Rig;
+use quire_rig::{Rig, first_batch};
 
 fn base() -> Document {
     doc! {"locale": "en", "strength": 2}
@@ -18,13 +18,8 @@ fn filled(rig: &Rig) {
     rig.ok("db", doc! {"insert": "c", "documents": documents});
 }
 
-fn batch(reply: &Document) -> Vec<Document> {
-    let list = reply.get_document("cursor").unwrap().get_array("firstBatch").unwrap();
-    list.iter().map(|doc| doc.as_document().unwrap().clone()).collect()
-}
-
 fn ids(reply: &Document) -> Vec<i32> {
-    batch(reply).iter().map(|doc| doc.get_i32("_id").unwrap()).collect()
+    first_batch(reply).iter().map(|doc| doc.get_i32("_id").unwrap()).collect()
 }
 
 fn find(filter: Document, sort: Document, collation: Document) -> Document {
@@ -79,7 +74,7 @@ fn count_distinct_and_aggregate_use_collation() {
     let grouped = rig
         .ok("db", doc! {"aggregate": "c", "pipeline": pipeline, "cursor": {}, "collation": base()});
     assert_eq!(
-        batch(&grouped),
+        first_batch(&grouped),
         [
             doc! {"_id": "A", "n": 2, "is": true, "union": ["A"]},
             doc! {"_id": "b", "n": 2, "is": false, "union": ["a", "b"]},
@@ -105,7 +100,7 @@ fn write_statements_have_own_collation() {
         "collation": base(), "multi": true,
     };
     rig.ok("db", doc! {"update": "c", "updates": [positional, filtered]});
-    let found = batch(&rig.ok("db", doc! {"find": "c", "filter": {"_id": 3}}));
+    let found = first_batch(&rig.ok("db", doc! {"find": "c", "filter": {"_id": 3}}));
     let list: Vec<Bson> =
         vec![doc! {"w": "a", "hit": true}.into(), doc! {"w": "z", "last": true}.into()];
     assert_eq!(found[0].get_array("l").unwrap(), &list);
@@ -130,7 +125,7 @@ fn id_lookup_uses_collation() {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": "Ann"}, {"_id": "Bob"}]});
     let found = rig.ok("db", find(doc! {"_id": "ANN"}, doc! {}, base()));
-    assert_eq!(batch(&found), [doc! {"_id": "Ann"}]);
+    assert_eq!(first_batch(&found), [doc! {"_id": "Ann"}]);
     let update = doc! {"q": {"_id": "BOB"}, "u": {"$set": {"x": 1}}, "collation": base()};
     let updated = rig.ok("db", doc! {"update": "c", "updates": [update]});
     assert_eq!(updated.get_i32("n").unwrap(), 1);
@@ -153,10 +148,10 @@ fn collection_collation_is_inherited() {
         "numericOrdering": false, "alternate": "non-ignorable", "maxVariable": "punct",
         "normalization": false, "backwards": false, "version": "57.1",
     };
-    let indexes = batch(&rig.ok("db", doc! {"listIndexes": "c"}));
+    let indexes = first_batch(&rig.ok("db", doc! {"listIndexes": "c"}));
     let shown: Vec<_> = indexes.iter().map(|index| index.get_document("collation").ok()).collect();
     assert_eq!(shown, [Some(&full), Some(&full), None]);
-    let listed = batch(&rig.ok("db", doc! {"listCollections": 1}));
+    let listed = first_batch(&rig.ok("db", doc! {"listCollections": 1}));
     let options = listed[0].get_document("options").unwrap();
     assert_eq!(options.get_document("collation").unwrap(), &full);
     let found = rig.ok("db", doc! {"find": "c", "filter": {"a": "A"}, "sort": {"_id": 1}});
@@ -175,7 +170,7 @@ fn id_uniqueness_uses_collection_collation() {
     rig.ok("db", doc! {"insert": "c", "documents": [{"_id": "Ann"}, {"_id": 1}]});
     assert_eq!(rig.rejected("db", doc! {"insert": "c", "documents": [{"_id": "ANN"}]}).0, 11000);
     let found = rig.ok("db", doc! {"find": "c", "filter": {"_id": "aNN"}});
-    assert_eq!(batch(&found), [doc! {"_id": "Ann"}]);
+    assert_eq!(first_batch(&found), [doc! {"_id": "Ann"}]);
     let deleted =
         rig.ok("db", doc! {"delete": "c", "deletes": [{"q": {"_id": "ann"}, "limit": 1}]});
     assert_eq!(deleted.get_i32("n").unwrap(), 1);

@@ -2,10 +2,7 @@ use quire_bson::{Document, doc};
 use quire_rig::Rig;
 
 fn filled() -> Rig {
-    let rig = Rig::new();
-    let documents: Vec<_> = (0..5).map(|n| doc! {"_id": n, "a": n % 2}).collect();
-    rig.ok("db", doc! {"insert": "c", "documents": documents});
-    rig
+    Rig::new().with_documents((0..5).map(|n| doc! {"_id": n, "a": n % 2}))
 }
 
 fn delete(rig: &Rig, statement: Document) -> Document {

@@ -2,10 +2,7 @@ use quire_bson::{Bson, Document, doc};
 use quire_rig::Rig;
 
 fn rig() -> Rig {
-    let rig = Rig::new();
-    let documents: Vec<Document> = (1..=6).map(|n| doc! {"_id": n, "k": n % 2}).collect();
-    rig.ok("db", doc! {"insert": "c", "documents": documents});
-    rig
+    Rig::new().with_documents((1..=6).map(|n| doc! {"_id": n, "k": n % 2}))
 }
 
 fn winner(rig: &Rig, command: Document) -> Document {

@@ -1,13 +1,10 @@
 use quire_bson::{Bson, Document, Timestamp, doc};
 use quire_protocol::MessageFlags;
-use quire_rig::{Rig, flagged_request};
+use quire_rig::{Rig, flagged_request, lsid};
 use std::time::{Duration, Instant};
 
 fn numbered(count: i32) -> Rig {
-    let rig = Rig::new();
-    let documents: Vec<Document> = (1..=count).map(|n| doc! {"_id": n}).collect();
-    rig.ok("db", doc! {"insert": "c", "documents": documents});
-    rig
+    Rig::new().with_documents((1..=count).map(|n| doc! {"_id": n}))
 }
 
 /// Returns the `_id`s in a reply's batch, and the cursor id.
@@ -55,8 +52,7 @@ fn wrong_namespace_or_session_is_rejected() {
     let rig = numbered(4);
     let id = open(&rig, doc! {"find": "c", "batchSize": 1});
     assert_eq!(rig.rejected("db", doc! {"getMore": id, "collection": "d"}).0, 13);
-    let lsid = quire_bson::Binary { subtype: quire_bson::BinarySubtype::Uuid, bytes: vec![1; 16] };
-    let command = doc! {"getMore": id, "collection": "c", "lsid": {"id": lsid}};
+    let command = doc! {"getMore": id, "collection": "c", "lsid": lsid(1)};
     assert_eq!(rig.rejected("db", command).0, 50736);
     assert_eq!(batch(&rig.ok("db", doc! {"getMore": id, "collection": "c"})).0, [2, 3, 4]);
 }

@@ -89,7 +89,7 @@ fn target<'a>(arguments: &mut FieldReader<'a>) -> Result<MapReduceTarget<'a>> {
     if let Some(inline) = out.get("inline") {
         if out.count() > 1 {
             let message = "'inline' must be specified alone";
-            return Err(CommandError::new(Code::InvalidOptions, message));
+            return Err(CommandError::invalid_options(message));
         }
         return match Number::from_raw(inline).is_some_and(|it| it.compare(Number::Int32(1)).is_eq())
         {

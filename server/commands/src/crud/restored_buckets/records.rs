@@ -174,13 +174,10 @@ impl<'a, 'c> BucketRecords<'a, 'c> {
             return Ok(());
         }
         let (namespace, hours) = (&series.namespace, RETENTION_SECONDS / 3600);
-        Err(CommandError::new(
-            Code::IllegalOperation,
-            format!(
-                "cannot replay an operation on a bucket of {namespace}: the time series was not restored by \
+        Err(CommandError::illegal_operation(format!(
+            "cannot replay an operation on a bucket of {namespace}: the time series was not restored by \
                  mongorestore in the last {hours} hours. Restore the dump again, then replay the oplog"
-            ),
-        ))
+        )))
     }
 
     /// Upserts a record, or deletes it if `record` is `None`.

@@ -76,10 +76,7 @@ fn chosen_plan_is_near_optimal() {
 /// The document's keys fall in several ranges of one index scan.
 #[test]
 fn multikey_match_is_fetched_once() {
-    let rig = Rig::new();
-    let documents: Vec<Document> =
-        (0..40).map(|n| doc! {"_id": n, "a": [n, n + 1, n + 2]}).collect();
-    rig.ok("db", doc! {"insert": "c", "documents": documents});
+    let rig = Rig::new().with_documents((0..40).map(|n| doc! {"_id": n, "a": [n, n + 1, n + 2]}));
     let index = doc! {"key": {"a": 1}, "name": "a"};
     rig.ok("db", doc! {"createIndexes": "c", "indexes": [index]});
     let find = doc! {"find": "c", "filter": {"a": {"$in": [5, 6, 7]}}, "hint": "a"};

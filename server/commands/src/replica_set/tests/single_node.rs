@@ -1,9 +1,9 @@
 //! Tests of a server started without `--replSet`, which runs as a single-node replica set.
 
-use quire_bson::{Binary, BinarySubtype, Document, doc};
+use quire_bson::{Document, doc};
 use quire_replset::set::AdvertisedAddress;
 use quire_replset::write_concern::{W, WriteConcern};
-use quire_rig::Rig;
+use quire_rig::{Rig, with_txn_number};
 use std::net::SocketAddr;
 
 fn address(text: &str) -> SocketAddr {
@@ -48,13 +48,6 @@ fn hello_advertises_only_reachable_addresses() {
         assert_eq!(status.get_document("repl").unwrap().get_str("me").ok(), Some(host));
         assert!(status.contains_key("opcountersRepl"));
     }
-}
-
-/// Adds a session id and `txnNumber` to a command.
-fn with_txn_number(mut command: Document, number: i64) -> Document {
-    let id = Binary { subtype: BinarySubtype::Uuid, bytes: vec![1; 16] };
-    command.extend(doc! {"lsid": {"id": id}, "txnNumber": number});
-    command
 }
 
 #[test]

@@ -5,10 +5,9 @@
 
 use super::Timing;
 use crate::transport::tls::{MaybeTlsStream, TlsContext};
-use std::fmt;
-use std::io;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
+use std::{fmt, io};
 use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;

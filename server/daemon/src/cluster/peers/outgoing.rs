@@ -6,13 +6,12 @@
 use super::callback_verification::LinkNonceGuard;
 use super::dial::{self, DialError, HostResolver, MemberStream};
 use super::faults::SendAction;
-use super::frames;
 use super::handshake::{self, HandshakeParams};
-use super::heartbeats;
 use super::hello::Purpose;
 use super::links::LinksShared;
 use super::outbox::Outbox;
 use super::registry::Peer;
+use super::{frames, heartbeats};
 use crate::transport::tls::MaybeTlsStream;
 use quire_consensus::Message;
 use quire_failpoints::TrafficDirection;

@@ -8,8 +8,7 @@ use std::time::Duration;
 
 /// Starts a primary with three documents in `db.c` and an indexed collection `db.e`.
 fn primary() -> Rig {
-    let rig = Rig::primary();
-    rig.ok("db", doc! {"insert": "c", "documents": [{"_id": 1}, {"_id": 2}, {"_id": 3}]});
+    let rig = Rig::primary().with_documents((1..=3).map(|n| doc! {"_id": n}));
     rig.ok("db", doc! {"create": "e"});
     rig.index("db", "e", doc! {"v": 2, "key": {"a": 1}, "name": "a"});
     rig
@@ -18,15 +17,7 @@ fn primary() -> Rig {
 /// Blocks all commits until the result is dropped, by holding the right to commit.
 fn stall(rig: &Rig) -> Sequenced {
     let sequencer = &rig.server.groups().replicated().sequencer;
-    let collection = rig
-        .server
-        .groups()
-        .replicated()
-        .documents
-        .catalog()
-        .find_by_name("db", "c")
-        .unwrap()
-        .clone();
+    let collection = rig.collection("db", "c").unwrap();
     for n in 0..100 {
         let doc = Arc::new(DocBuf::from(&doc! {"_id": format!("stalled {n}"), "stalled": true}));
         let change = RowChange::Insert { doc, partial: Vec::new() };
@@ -325,15 +316,7 @@ fn index_is_dropped_after_create_times_out() {
     drop(stalled);
     block_on(rig.server.resume_index_builds());
     block_on(rig.server.groups().replicated().sequencer.caught_up());
-    let collection = rig
-        .server
-        .groups()
-        .replicated()
-        .documents
-        .catalog()
-        .find_by_name("db", "c")
-        .unwrap()
-        .clone();
+    let collection = rig.collection("db", "c").unwrap();
     assert_eq!(collection.indexes.len(), 1, "only the _id index must remain");
 }
 

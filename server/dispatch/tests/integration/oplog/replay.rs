@@ -5,8 +5,8 @@
 use super::{find, time};
 use proptest::prelude::*;
 use proptest::{collection::vec, option, sample::select};
-use quire_bson::{Binary, BinarySubtype, Bson, DocBuf, Document, Timestamp, doc};
-use quire_rig::Rig;
+use quire_bson::{Bson, DocBuf, Document, Timestamp, doc};
+use quire_rig::{Rig, lsid};
 use std::collections::BTreeMap;
 
 /// An oplog consumer that stores documents by namespace and `_id`.
@@ -159,9 +159,8 @@ fn execute(rig: &Rig, writes: &[Write], transaction: Option<i64>) {
         writes.iter().for_each(|write| drop(rig.run("db", command(write))));
         return;
     };
-    let id = Binary { subtype: BinarySubtype::Uuid, bytes: vec![1; 16] };
     let in_transaction = |mut command: Document| {
-        let session = doc! { "lsid": { "id": id.clone() }, "txnNumber": number };
+        let session = doc! { "lsid": lsid(1), "txnNumber": number };
         command.extend(session);
         command.insert("autocommit", false);
         command

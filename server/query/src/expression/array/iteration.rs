@@ -3,13 +3,12 @@
 use super::elements;
 use crate::Vocabulary;
 use crate::expression::arguments::named;
-use crate::expression::memory;
 use crate::expression::node::{EvaluationScope, ExpressionNode, LazyOperator};
 use crate::expression::numeric::exact_i32;
 use crate::expression::parser::Parser;
 use crate::expression::syntax::{Family, Syntax};
 use crate::expression::value::{NULL, Value, int, is_nullish, is_true, show, type_name};
-use crate::expression::variables;
+use crate::expression::{memory, variables};
 use quire_bson::{Bson, RawValue};
 use quire_errors::{CommandError, Result};
 

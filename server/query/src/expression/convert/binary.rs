@@ -31,18 +31,8 @@ pub(super) fn to_text(data: &Binary, format: Option<Format>) -> Result<String> {
     }
 }
 
-/// Byte ranges of the hyphen-separated groups of a UUID.
-const GROUPS: [std::ops::Range<usize>; 5] = [0..4, 4..6, 6..8, 8..10, 10..16];
-
 pub(in crate::expression) fn uuid_text(bytes: &[u8]) -> Option<String> {
-    if bytes.len() != 16 {
-        return None;
-    }
-    let groups = GROUPS.map(|group| {
-        let bytes = bytes.get(group).unwrap_or_default();
-        bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>()
-    });
-    Some(groups.join("-"))
+    (bytes.len() == 16).then(|| quire_bson::uuid_text(bytes))
 }
 
 pub(super) fn from_text(

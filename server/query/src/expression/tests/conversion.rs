@@ -1,15 +1,7 @@
 //! Tests of type conversion operators.
 
 use super::*;
-use quire_bson::{Binary, BinarySubtype, DateTime, Decimal128, ObjectId, bson};
-
-fn date(millis: i64) -> Bson {
-    Bson::DateTime(DateTime::from_millis(millis))
-}
-
-fn decimal(text: &str) -> Bson {
-    Bson::Decimal128(text.parse::<Decimal128>().unwrap())
-}
+use quire_bson::{Binary, BinarySubtype, ObjectId, bson};
 
 const HEX: &str = "65a1b2c3d4e5f60718293a4b";
 

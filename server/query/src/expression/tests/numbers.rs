@@ -1,15 +1,7 @@
 //! Tests of numeric operators.
 
 use super::*;
-use quire_bson::{DateTime, Decimal128, bson};
-
-fn date(millis: i64) -> Bson {
-    Bson::DateTime(DateTime::from_millis(millis))
-}
-
-fn decimal(text: &str) -> Bson {
-    Bson::Decimal128(text.parse::<Decimal128>().unwrap())
-}
+use quire_bson::bson;
 
 const BIG: i64 = i64::MAX;
 

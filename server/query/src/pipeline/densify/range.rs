@@ -2,8 +2,9 @@
 
 use crate::expression::TimeUnit;
 use crate::pipeline::axis_point::AxisPoint;
+use crate::pipeline::stage::reject;
 use quire_bson::{FieldReader, Number, RawDoc, RawValue, fields};
-use quire_errors::{CommandError, Result};
+use quire_errors::Result;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) struct DenseRange {
@@ -83,10 +84,6 @@ impl DenseRange {
             ),
         }
     }
-}
-
-fn reject<T>(number: i32, message: &str) -> Result<T> {
-    Err(CommandError::location(number, message))
 }
 
 fn read_bounds(bounds: RawValue<'_>, step: RawValue<'_>, has_unit: bool) -> Result<DenseBounds> {

@@ -3,14 +3,13 @@
 use super::graph::Edges;
 use super::{GraphLookup, Spec};
 use crate::Constants;
-use crate::document::field_path;
 use crate::document::path::FieldPath;
-use crate::document::render;
+use crate::document::{field_path, render};
 use crate::expression::Expression;
-use crate::pipeline::stage::{StageKind, StageSpec};
+use crate::pipeline::stage::{StageKind, StageSpec, reject};
 use crate::pipeline::sub_pipeline::{self, SubPipeline};
 use quire_bson::{ArrayBuilder, Number, RawDoc, RawValue};
-use quire_errors::{Code, CommandError, Result};
+use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
 /// The `$graphLookup` options before validation.
@@ -65,10 +64,6 @@ pub(in crate::pipeline) fn parse(
     Ok(vec![StageSpec::new(name, spec, StageKind::other(GraphLookup(Arc::new(lookup))))])
 }
 
-fn reject<T>(number: i32, message: impl Into<String>) -> Result<T> {
-    Err(CommandError::location(number, message))
-}
-
 fn path(text: &str) -> Result<FieldPath> {
     field_path::check_field_path(text)?;
     Ok(FieldPath::new(text))
@@ -78,7 +73,7 @@ fn path(text: &str) -> Result<FieldPath> {
 fn read_from(options: RawDoc<'_>) -> Result<&str> {
     match options.get("from") {
         Some(RawValue::String("")) => {
-            Err(CommandError::new(Code::InvalidNamespace, "invalid $graphLookup namespace: "))
+            Err(CommandError::invalid_namespace("invalid $graphLookup namespace: "))
         }
         Some(RawValue::String(from)) => Ok(from),
         Some(other) => Err(CommandError::failed_to_parse(format!(

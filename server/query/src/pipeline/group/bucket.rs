@@ -7,10 +7,10 @@ use crate::Constants;
 use crate::document::render;
 use crate::expression::{Expression, show, type_name};
 use crate::pipeline::sort;
-use crate::pipeline::stage::StageSpec;
+use crate::pipeline::stage::{StageSpec, reject};
 use quire_bson::{Bson, DocBuf, DocBuilder, RawDoc, RawValue, canonical_type_of_tag};
 use quire_collation::ValueOrder;
-use quire_errors::{CommandError, Result};
+use quire_errors::Result;
 use std::sync::Arc;
 
 pub(in crate::pipeline) fn parse_bucket(
@@ -57,10 +57,6 @@ pub(in crate::pipeline) fn parse_bucket(
     let mut stages = vec![parse::stage(name, spec, GroupKey::Range(ranges), fields, constants)];
     stages.extend(sort::parse("$sort", RawValue::Document(order.as_raw()), constants)?);
     Ok(stages)
-}
-
-fn reject<T>(number: i32, message: impl Into<String>) -> Result<T> {
-    Err(CommandError::location(number, message))
 }
 
 fn check_by(by: RawValue<'_>) -> Result<RawValue<'_>> {

@@ -6,6 +6,7 @@ use super::state::{AccumulatorState, Growth};
 use crate::Constants;
 use crate::context::scripts::Script;
 use crate::expression::{Env, Evaluated, Expression, Value, scripts, show};
+use crate::pipeline::stage::reject;
 use quire_bson::{Bson, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
@@ -89,10 +90,6 @@ impl Functions {
         let held_bytes = crate::expression::size_of_value(&state);
         Ok(Box::new(Scripted { functions: self.clone(), state, held_bytes }))
     }
-}
-
-fn reject<T>(number: i32, message: String) -> Result<T> {
-    Err(CommandError::location(number, message))
 }
 
 fn check_language(language: RawValue<'_>) -> Result<()> {

@@ -7,8 +7,7 @@
 
 use super::GroupSpec;
 use super::state::{AccumulatorSlot, AccumulatorState};
-use crate::document::row::PipelineRow;
-use crate::document::row::check_row_size;
+use crate::document::row::{PipelineRow, check_row_size};
 use crate::expression::Evaluated;
 use crate::spill::{PartitionWriter, SpillStore, SpilledPartitions};
 use quire_bson::{Bson, DocBuilder, RawDoc, RawElement, ScratchBuffer};

@@ -9,8 +9,7 @@
 use super::GroupSpec;
 use super::key_cache::GroupKeyCache;
 use super::spill::{self, GroupSpill};
-use super::state::heap_bytes;
-use super::state::{AccumulatorSlot, AccumulatorState, Growth};
+use super::state::{AccumulatorSlot, AccumulatorState, Growth, heap_bytes};
 use crate::context::workspace::{DiskUse, Workspace};
 use crate::document::row::PipelineRow;
 use crate::expression::value_key::append_evaluated_key;

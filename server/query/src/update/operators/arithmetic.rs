@@ -7,7 +7,7 @@ use crate::update::operator::{
     Argument, OperatorChange, OperatorContext, ParsedOperator, UpdateOperator, one, replace,
 };
 use crate::update::tree::{Tree, TreeValue};
-use quire_bson::{Decimal, Number, RawValue};
+use quire_bson::Number;
 use quire_errors::{CommandError, Result};
 use std::mem::discriminant;
 
@@ -51,84 +51,16 @@ impl Operation {
 
     /// Returns the result, or `None` on int64 overflow.
     fn apply(self, a: Number, b: Number) -> Option<Number> {
-        match (a, b) {
-            (Number::Int32(a), Number::Int32(b)) => {
-                let wide = self.integers(i64::from(a), i64::from(b))?;
-                Some(i32::try_from(wide).map_or(Number::Int64(wide), Number::Int32))
-            }
-            (Number::Decimal(_), _) | (_, Number::Decimal(_)) => {
-                Some(Number::Decimal(self.decimals(decimal(a), decimal(b))))
-            }
-            (Number::Double(_), _) | (_, Number::Double(_)) => {
-                Some(Number::Double(self.doubles(double(a), double(b))))
-            }
-            (Number::Int32(_) | Number::Int64(_), Number::Int32(_) | Number::Int64(_)) => {
-                self.integers(integer(a), integer(b)).map(Number::Int64)
-            }
-        }
-    }
-
-    fn integers(self, a: i64, b: i64) -> Option<i64> {
         match self {
             Operation::Add => a.checked_add(b),
             Operation::Multiply => a.checked_mul(b),
         }
     }
-
-    fn doubles(self, a: f64, b: f64) -> f64 {
-        match self {
-            Operation::Add => a + b,
-            Operation::Multiply => a * b,
-        }
-    }
-
-    fn decimals(self, a: Decimal, b: Decimal) -> Decimal {
-        match self {
-            Operation::Add => a + b,
-            Operation::Multiply => a * b,
-        }
-    }
-}
-
-fn integer(number: Number) -> i64 {
-    match number {
-        Number::Int32(n) => i64::from(n),
-        Number::Int64(n) => n,
-        Number::Double(x) => x as i64,
-        Number::Decimal(d) => d.to_f64() as i64,
-    }
-}
-
-fn double(number: Number) -> f64 {
-    match number {
-        Number::Int32(n) => f64::from(n),
-        Number::Int64(n) => n as f64,
-        Number::Double(x) => x,
-        Number::Decimal(d) => d.to_f64(),
-    }
-}
-
-fn decimal(number: Number) -> Decimal {
-    match number {
-        Number::Int32(n) => Decimal::from(n),
-        Number::Int64(n) => Decimal::from(n),
-        Number::Double(x) => Decimal::from_f64(x),
-        Number::Decimal(d) => d,
-    }
-}
-
-fn as_raw(number: Number) -> RawValue<'static> {
-    match number {
-        Number::Int32(n) => RawValue::Int32(n),
-        Number::Int64(n) => RawValue::Int64(n),
-        Number::Double(x) => RawValue::Double(x),
-        Number::Decimal(d) => RawValue::Decimal128(d.to_bytes()),
-    }
 }
 
 /// Renders a number for the overflow error message.
 fn quoted(number: Number) -> String {
-    let text = crate::document::render::value(as_raw(number));
+    let text = crate::document::render::value(number.to_raw());
     match number {
         Number::Int32(_) => format!("(NumberInt){text}"),
         Number::Int64(_) => format!("(NumberLong){text}"),
@@ -166,7 +98,7 @@ impl UpdateOperator for Arithmetic {
         if discriminant(&result) == discriminant(&number) && result.compare(number).is_eq() {
             return Ok(OperatorChange::None);
         }
-        Ok(replace(current, &TreeValue::of(as_raw(result))))
+        Ok(replace(current, &TreeValue::of(result.to_raw())))
     }
 
     fn create(&self, _context: &OperatorContext<'_>) -> Result<Option<TreeValue>> {
@@ -175,6 +107,6 @@ impl UpdateOperator for Arithmetic {
             // Multiplying a missing field sets it to zero, in the argument's type.
             Operation::Multiply => self.operation.apply(Number::Int32(0), self.operand),
         };
-        Ok(value.map(|number| TreeValue::of(as_raw(number))))
+        Ok(value.map(|number| TreeValue::of(number.to_raw())))
     }
 }

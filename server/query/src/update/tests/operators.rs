@@ -1,17 +1,10 @@
 //! Tests of each update operator's results and errors.
 
-use super::{Outcome, error, is_no_change, update, update_at};
+use super::{check, error, is_no_change, update_at};
 use quire_bson::{Bson, DateTime, Decimal128, Document, Timestamp, doc};
 
 fn decimal(text: &str) -> Bson {
     Bson::Decimal128(text.parse::<Decimal128>().unwrap())
-}
-
-/// Applies each update to its document and checks the outcome.
-fn check(table: Vec<(Document, Document, Outcome)>) {
-    for (before, change, expected) in table {
-        assert_eq!(update(before.clone(), change.clone()), expected, "{before} {change}");
-    }
 }
 
 #[test]

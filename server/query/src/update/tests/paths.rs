@@ -1,13 +1,7 @@
 //! Tests of update paths: dotted paths, array indexes, `$`, `$[]`, `$[identifier]` and conflicts.
 
-use super::{Outcome, error, update, update_at};
-use quire_bson::{Bson, Document, doc};
-
-fn check(table: Vec<(Document, Document, Outcome)>) {
-    for (before, change, expected) in table {
-        assert_eq!(update(before.clone(), change.clone()), expected, "{before} {change}");
-    }
-}
+use super::{check, error, update, update_at};
+use quire_bson::{Bson, doc};
 
 #[test]
 fn missing_levels_are_created_as_documents() {

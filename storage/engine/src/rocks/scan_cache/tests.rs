@@ -3,6 +3,7 @@
 use super::cached_scan::GapReader;
 use super::lookup::{LOOKUPS_PER_PAGE, QUIET_LOOKUPS};
 use super::*;
+use crate::conformance::model::{Change, batch_of};
 use crate::rocks::{RocksEngine, RocksOptions, Store};
 use crate::{Direction, Durability, Engine, EngineError, MemoryEngine, Read};
 use proptest::collection::vec;
@@ -276,13 +277,6 @@ fn read_error_is_not_cached_as_empty() {
 }
 
 #[derive(Clone, Debug)]
-enum Change {
-    Put(Vec<u8>, Vec<u8>),
-    Delete(Vec<u8>),
-    DeleteRange(Vec<u8>, Vec<u8>),
-}
-
-#[derive(Clone, Debug)]
 struct Scan {
     /// Snapshot index, counting back from the newest.
     snapshot: usize,
@@ -359,18 +353,6 @@ fn any_step() -> impl Strategy<Value = Step> {
         4 => (0_usize..3, any_space(), vec(any_key(), 1..8))
             .prop_map(|(snapshot, space, keys)| Step::LookUp(snapshot, space, keys)),
     ]
-}
-
-fn batch_of(changes: &[(Space, Change)]) -> Batch {
-    let mut batch = Batch::new();
-    for (space, change) in changes {
-        match change {
-            Change::Put(key, value) => batch.put(*space, key, value),
-            Change::Delete(key) => batch.delete(*space, key),
-            Change::DeleteRange(from, to) => batch.delete_range(*space, from, to),
-        }
-    }
-    batch
 }
 
 proptest! {

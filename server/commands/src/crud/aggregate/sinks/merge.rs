@@ -5,7 +5,7 @@
 
 use super::match_fields::{MatchFields, with_id_first};
 use super::spec::{MergeSpec, WhenMatched, WhenNotMatched};
-use super::{PipelineDocuments, Sink, SinkContext, reject_view};
+use super::{PipelineDocuments, Sink, SinkContext};
 use crate::crud::write_privileges::update_actions;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_documents::Collection;
@@ -14,7 +14,7 @@ use quire_execution::TimeSlice;
 use quire_execution::wait::{BoxedFuture, yield_now};
 use quire_execution::writes::{
     self, CommitBacklog, InsertOptions, Selection, UpdateStatement, Updated, WriteContext,
-    ends_command,
+    ends_command, reject_view,
 };
 use quire_query::Constants;
 use quire_query::expression::{Env, Variables, collect_values};
@@ -55,10 +55,10 @@ fn check_target(collection: &Collection) -> Result<()> {
     reject_view(collection)?;
     match collection.time_series() {
         None => Ok(()),
-        Some(_) => Err(CommandError::new(
-            Code::InvalidOptions,
-            format!("$merge cannot write to the time-series collection {}", collection.namespace),
-        )),
+        Some(_) => Err(CommandError::invalid_options(format!(
+            "$merge cannot write to the time-series collection {}",
+            collection.namespace
+        ))),
     }
 }
 

@@ -1,11 +1,12 @@
 //! The `$out` stage: replaces a collection with the pipeline's output.
 
-use super::{PipelineDocuments, Sink, SinkContext, reject_special_namespace, reject_view, target};
+use super::{PipelineDocuments, Sink, SinkContext, reject_special_namespace, target};
 use crate::catalog::describe_series;
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_documents::{Collection, Layout, Namespace, TimeSeries};
 use quire_errors::{CommandError, Result};
 use quire_execution::wait::BoxedFuture;
+use quire_execution::writes::reject_view;
 use quire_execution::{CollectionShape, Replacement, Watch};
 use quire_request::command::PrivilegeAction;
 

@@ -6,9 +6,9 @@ use crate::Constants;
 use crate::document::render;
 use crate::expression::{Expression, show};
 use crate::pipeline::group::parse::{is_path_or_operator, output_fields};
-use crate::pipeline::stage::{StageKind, StageSpec};
+use crate::pipeline::stage::{StageKind, StageSpec, reject};
 use quire_bson::{Bson, Number, RawDoc, RawValue};
-use quire_errors::{CommandError, Result};
+use quire_errors::Result;
 use std::sync::Arc;
 
 pub(in crate::pipeline) fn parse_bucket_auto(
@@ -48,10 +48,6 @@ pub(in crate::pipeline) fn parse_bucket_auto(
     let (order, workspace) = (constants.order.clone(), constants.workspace.clone());
     let buckets = Spec { by, buckets, granularity, fields, order, workspace };
     Ok(vec![StageSpec::new(name, spec, StageKind::other(BucketAuto(Arc::new(buckets))))])
-}
-
-fn reject<T>(number: i32, message: impl Into<String>) -> Result<T> {
-    Err(CommandError::location(number, message))
 }
 
 fn read_by(by: RawValue<'_>, constants: &Arc<Constants>) -> Result<Expression> {

@@ -1,8 +1,8 @@
 //! Tests of change events for transactions that span several log entries.
 
 use super::{Watcher, insert};
-use quire_bson::{Binary, BinarySubtype, Document, doc};
-use quire_rig::Rig;
+use quire_bson::{Document, doc};
+use quire_rig::{Rig, lsid};
 
 /// The number of 1 MiB documents; together they exceed one log entry.
 const DOCUMENTS: i32 = 18;
@@ -10,9 +10,8 @@ const DOCUMENTS: i32 = 18;
 /// Commits one transaction that inserts the large documents into `db.c` and one document into
 /// `db.other`.
 fn commit_large(rig: &Rig) {
-    let id = Binary { subtype: BinarySubtype::Uuid, bytes: vec![1; 16] };
     let within = |mut command: Document, starts: bool| {
-        command.extend(doc! {"lsid": {"id": id.clone()}, "txnNumber": 1_i64, "autocommit": false});
+        command.extend(doc! {"lsid": lsid(1), "txnNumber": 1_i64, "autocommit": false});
         if starts {
             command.insert("startTransaction", true);
         }
