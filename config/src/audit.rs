@@ -14,7 +14,6 @@ pub struct AuditSettings {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum AuditDestination {
-    /// Standard output.
     Console,
     File {
         path: PathBuf,
@@ -31,7 +30,7 @@ const DEPENDENT_SETTINGS: [(&str, &str); 3] = [
 ];
 
 impl AuditSettings {
-    /// Returns `None` if auditing is not configured.
+    /// Reads the audit log settings. Returns `None` if auditing is not configured.
     pub(crate) fn read(all: &SettingFields<'_>) -> Result<Option<AuditSettings>, InvalidConfig> {
         let reject = |what: &str| Err(InvalidConfig::new(format!("Cannot start with {what}")));
         let (path, format) = (all.path("auditLog.path")?, all.optional_text("auditLog.format")?);
@@ -40,7 +39,8 @@ impl AuditSettings {
                 for (key, flag) in DEPENDENT_SETTINGS {
                     if all.optional_text(key)?.is_some() {
                         return reject(&format!(
-                            "{key} ({flag}): requires auditLog.destination (--auditDestination)"
+                            "{key} ({flag}) requires auditLog.destination (--auditDestination) to \
+                             be set"
                         ));
                     }
                 }

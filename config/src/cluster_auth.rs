@@ -13,7 +13,8 @@ pub enum ClusterAuth {
     KeyFile,
     /// Authenticate with the shared key; also accept member certificates.
     SendKeyFile,
-    /// Authenticate with a certificate; a peer that also presents a key must present the right one.
+    /// Members authenticate with a certificate. If a peer also presents a shared key, the key must
+    /// be correct.
     SendX509,
     /// Authenticate with certificates only.
     X509,
@@ -54,13 +55,14 @@ impl ClusterAuth {
         let has_authorities =
             all.path("net.tls.CAFile")?.is_some() || all.path("net.tls.clusterCAFile")?.is_some();
         let problem = if mode < Some(TlsMode::Prefer) {
-            "requires net.tls.mode preferTLS or requireTLS"
+            "X.509 cluster authentication requires net.tls.mode preferTLS or requireTLS"
         } else if !has_authorities {
-            "requires net.tls.CAFile (--tlsCAFile) to verify member certificates"
+            "X.509 cluster authentication requires net.tls.CAFile (--tlsCAFile) to verify member \
+             certificates"
         } else if all.flag("net.tls.allowInvalidCertificates")? {
-            "cannot be used with net.tls.allowInvalidCertificates"
+            "X.509 cluster authentication cannot be used with net.tls.allowInvalidCertificates"
         } else if !has_key && auth_mode != ClusterAuth::X509 {
-            "requires security.keyFile"
+            "this cluster authentication mode requires security.keyFile"
         } else {
             return Ok(auth_mode);
         };

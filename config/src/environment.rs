@@ -13,14 +13,12 @@ use crate::table;
 pub(crate) const PREFIX: &str = "QUIRE_";
 const PARAMETER_PREFIX: &str = "QUIRE_SET_PARAMETER_";
 
-/// The settings read from the environment.
 #[derive(Debug, Default)]
 pub(crate) struct Environment {
     pub(crate) layer: Layer,
     pub(crate) config_file: Option<String>,
 }
 
-/// Reads the `QUIRE_` variables.
 pub(crate) fn read(
     variables: impl IntoIterator<Item = (String, String)>,
 ) -> Result<Environment, InvalidConfig> {

@@ -6,9 +6,8 @@ use crate::exit;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
 pub struct InvalidConfig {
-    /// The process exit code.
     pub exit_code: i32,
-    /// One line, without a trailing newline.
+    /// The error message: one line, without a trailing newline.
     pub message: String,
 }
 

@@ -1,4 +1,4 @@
-//! Reads typed values from the merged configuration layers.
+//! Reads typed values from the merged configuration sources.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -8,8 +8,8 @@ use config::{Config, ConfigError, Map, Value};
 use crate::error::InvalidConfig;
 use crate::table::PARAMETERS;
 
-/// Typed access to the merged layers. Values are already type-checked, so an error here means that
-/// the settings table does not match the field.
+/// Typed access to the merged configuration. Values are already type-checked, so an error here
+/// means that a setting is read with a different type than the settings table declares.
 pub(crate) struct SettingFields<'a>(pub(crate) &'a Config);
 
 impl SettingFields<'_> {

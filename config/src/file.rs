@@ -87,7 +87,8 @@ fn leaf(path: &str, kind: &ValueKind, layer: &mut Layer) -> Result<(), InvalidCo
     };
     if layer.contains(setting.key) {
         return Err(InvalidConfig::new(format!(
-            "{path} is specified twice, under different names"
+            "The setting {path} is specified twice, under different names (one is an alias); \
+             remove one"
         )));
     }
     layer.set(setting, path, &text)

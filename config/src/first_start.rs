@@ -23,14 +23,12 @@ pub struct FirstStart {
     pub database: String,
 }
 
-/// The root user to create if no user exists.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct FirstUser {
     pub name: String,
     pub password: SecretText,
 }
 
-/// Reads the `MONGO_INITDB_*` variables.
 pub(crate) fn read(
     variables: &BTreeMap<String, String>,
     read_file: &dyn Fn(&Path) -> io::Result<String>,

@@ -6,7 +6,6 @@ use crate::layer::Layer;
 use crate::setting::{FlagSpelling, FlagValue, Setting, SettingKind};
 use crate::table;
 
-/// The parsed command line.
 #[derive(Debug, Default)]
 pub(crate) struct CommandLine {
     pub(crate) layer: Layer,

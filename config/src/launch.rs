@@ -19,20 +19,17 @@ pub enum Launch {
     Help,
     Version,
     Run(Box<Settings>),
-    /// Run a tool instead of the server.
     Tool(Tool),
 }
 
 /// The process's arguments, environment and file access, which tests can substitute.
 pub struct ProcessInputs<'a> {
-    /// The program name, followed by its arguments.
     pub argv: Vec<OsString>,
     pub environment: Vec<(OsString, OsString)>,
     pub read_file: &'a dyn Fn(&Path) -> io::Result<String>,
 }
 
 impl ProcessInputs<'static> {
-    /// Returns the inputs of the current process.
     #[must_use]
     pub fn from_current_process() -> Self {
         Self {
@@ -107,7 +104,8 @@ pub fn reads_variable(name: &str) -> bool {
     [environment::PREFIX, first_start::PREFIX].iter().any(|ours| name.starts_with(ours))
 }
 
-/// Returns the variables that the server reads. Only these must be valid UTF-8.
+/// Returns the environment variables that the server reads. Other variables need not be valid
+/// UTF-8.
 fn variables(all: Vec<(OsString, OsString)>) -> Result<BTreeMap<String, String>, InvalidConfig> {
     let mut variables = BTreeMap::new();
     for (name, value) in all {

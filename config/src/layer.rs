@@ -13,7 +13,8 @@ use crate::table::{self, LOG_COMPONENTS, PARAMETERS};
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Layer {
     values: BTreeMap<String, Value>,
-    /// Server parameters, kept separately because their names may contain dots.
+    /// Server parameters (`setParameter`), stored apart from other settings because their names may
+    /// contain dots.
     parameters: BTreeMap<String, String>,
 }
 

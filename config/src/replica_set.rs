@@ -4,7 +4,6 @@
 use std::fmt;
 use std::net::Ipv6Addr;
 
-/// The port used when an address has none.
 const DEFAULT_PORT: u16 = 27017;
 
 /// The replica set that this server belongs to.
@@ -13,8 +12,8 @@ pub struct ReplicaSetSetting {
     pub name: String,
     /// Seed members to ask for the replica set configuration, in order and without duplicates.
     pub seeds: Vec<SeedAddress>,
-    /// The members of a set that the first of them initiates automatically. Empty if an operator
-    /// initiates it.
+    /// The hosts with which to initiate the replica set automatically; the first host performs the
+    /// initiation. Empty if an operator initiates the set.
     pub initiate: Vec<SeedAddress>,
 }
 
@@ -29,14 +28,16 @@ pub struct SeedAddress {
 /// How a server started without `--replSet` presents itself to clients.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum SingleNodeMode {
-    /// As a MongoDB standalone, which rejects replica-set-only features.
+    /// Appear as a MongoDB standalone and reject features that require a replica set.
     Standalone,
-    /// Not configured: the server chooses by how clients can reach it.
+    /// No mode was configured. The server appears either as a standalone or as a single-node
+    /// replica set, depending on how clients can reach it.
     Auto,
-    /// As a standalone that still supports replica set features. Clients keep using the address
-    /// they connected to.
+    /// Appear as a standalone, but still support replica set features. Clients keep using the
+    /// address they connected to.
     Unadvertised,
-    /// As a single-node replica set at this address, optionally with this name.
+    /// Appear as a single-node replica set at the given address, optionally with the given set
+    /// name.
     Advertised { set: Option<String>, address: SeedAddress },
 }
 
@@ -82,7 +83,7 @@ fn read_hosts(text: &str) -> Result<Vec<SeedAddress>, String> {
     for host in text.split(',') {
         let host = SeedAddress::parse(host.trim())?;
         if hosts.contains(&host) {
-            return Err(format!("duplicate host {host}"));
+            return Err(format!("duplicate host {host} in the list of replica set members"));
         }
         hosts.push(host);
     }

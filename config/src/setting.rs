@@ -5,13 +5,11 @@
 
 use config::Value;
 
-/// The definition of one setting.
 #[derive(Debug, Clone, Copy)]
 pub struct Setting {
     /// The path in the configuration file, such as `net.port`. The environment variable is derived
     /// from it.
     pub key: &'static str,
-    /// The command line flags for this setting.
     pub flags: &'static [FlagSpelling],
     /// Legacy paths in the configuration file.
     pub aliases: &'static [Alias],
@@ -33,13 +31,13 @@ pub struct FlagSpelling {
 /// How a flag determines its setting's value.
 #[derive(Debug, Clone, Copy)]
 pub enum FlagValue {
-    /// The flag's argument is the value.
     Value,
-    /// The flag's argument is translated by these (argument, value) pairs.
+    /// The flag's argument is translated to the setting's value through a list of (argument, value)
+    /// pairs.
     Mapped(&'static [(&'static str, &'static str)]),
-    /// The flag takes no argument and sets this value.
+    /// The flag takes no argument and sets a fixed value.
     Constant(&'static str),
-    /// The argument is optional and defaults to this value.
+    /// The flag's argument is optional; the given value is used if it is omitted.
     Optional(&'static str),
 }
 
@@ -67,9 +65,8 @@ pub enum SettingKind {
     /// Text that is redacted in all output.
     Secret,
     Choice(&'static [&'static str]),
-    /// A comma-separated list.
     List,
-    /// A number, or `v` repeated that many times.
+    /// A log verbosity level: a number, or the letter `v` repeated that many times.
     Verbosity,
     /// Server parameters, `name=value` on the command line.
     Parameters,
@@ -211,7 +208,6 @@ impl SettingKind {
     }
 }
 
-/// The highest log verbosity level.
 const VERBOSITY_MAX: i64 = 5;
 
 fn read_verbosity(text: &str) -> Result<Value, String> {

@@ -29,18 +29,16 @@ pub struct Settings {
     pub process: Process,
     pub profiling: ProfilingSettings,
     pub security: Security,
-    /// `None` if auditing is disabled.
     pub audit: Option<AuditSettings>,
     pub first_start: FirstStart,
     /// The MongoDB version to emulate. The server validates it.
     pub emulate_version: String,
     pub recording: Option<RecordingSetting>,
-    /// The replica set to join.
     pub replica_set: Option<ReplicaSetSetting>,
     /// How the server presents itself when it has no replica set.
     pub single_node: SingleNodeMode,
     pub oplog: Oplog,
-    /// Memory limit for all requests combined; chosen automatically if `None`.
+    /// Memory limit for all client requests combined; chosen automatically if `None`.
     pub request_memory_bytes: Option<u64>,
     /// Disk space for the temporary files of all queries; by default a fraction of the disk.
     pub spill_bytes: Option<u64>,
@@ -61,7 +59,6 @@ pub struct RecordingSetting {
     pub bytes_max: u64,
 }
 
-/// Network settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Net {
     /// The client port; 0 picks a free port.
@@ -78,11 +75,9 @@ pub struct Net {
     pub compressors: Vec<CompressorName>,
     /// The HTTP address for health checks and metrics.
     pub admin: Option<SocketAddr>,
-    /// `None` if TLS is disabled.
     pub tls: Option<TlsSettings>,
 }
 
-/// Unix domain socket settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct UnixSockets {
     pub directory: PathBuf,
@@ -114,9 +109,9 @@ pub struct Storage {
     pub engine: StorageEngine,
     /// Block cache size; chosen automatically if `None`.
     pub cache_bytes: Option<u64>,
-    /// Run a repair and exit instead of serving.
+    /// Repair the data directory and exit instead of serving.
     pub repair: bool,
-    /// The first log entry that a repair discards.
+    /// `--discardLogFrom`: the index of the first Raft log entry that a repair discards.
     pub discard_log_from: Option<u64>,
 }
 
@@ -164,7 +159,7 @@ impl StorageEngine {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SystemLog {
     pub destination: LogDestination,
-    /// From 0 (informational) to 5 (most verbose).
+    /// Log verbosity, from 0 (informational) to 5 (most verbose).
     pub verbosity: u8,
     /// Verbosity by component path, such as `network.asio`.
     pub components: BTreeMap<String, u8>,
@@ -198,7 +193,6 @@ pub struct Process {
     pub pid_file: Option<PathBuf>,
 }
 
-/// Authentication and other security settings.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Security {
     pub access: AccessMode,
@@ -206,7 +200,6 @@ pub struct Security {
     pub key_file: Option<PathBuf>,
     /// The shared key itself, as an alternative to the key file.
     pub key: Option<SecretText>,
-    /// How members authenticate to each other.
     pub cluster_auth: ClusterAuth,
     /// Whether server-side JavaScript is enabled.
     pub javascript: bool,
@@ -217,11 +210,9 @@ pub struct Security {
 /// Whether clients must authenticate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum AccessMode {
-    /// Access control is disabled.
     Open,
     /// Authentication is optional, for a rolling upgrade (`--transitionToAuth`).
     Transition,
-    /// Authentication is required.
     Enforced,
 }
 
@@ -241,7 +232,7 @@ pub enum ProfileMode {
 }
 
 impl Settings {
-    /// Builds the settings from the merged layers, including defaults, and checks their
+    /// Builds the settings from the merged configuration, including defaults, and checks their
     /// consistency.
     pub(crate) fn read(
         all: &Config,
@@ -443,8 +434,8 @@ fn admin(all: &SettingFields<'_>, client_port: u16) -> Result<Option<SocketAddr>
     Ok(port.map(|port| SocketAddr::new(address, port)))
 }
 
-/// Returns the default HTTP port, which is the client port plus 1000 as in old mongod versions. If
-/// the client port is 0 (any free port), so is this one.
+/// Returns the default HTTP port: the client port plus 1000, as in old mongod versions. Returns 0
+/// (any free port) if the client port is 0.
 fn status_port(client_port: u16) -> Result<u16, InvalidConfig> {
     match client_port {
         0 => Ok(0),
@@ -480,8 +471,9 @@ fn replica_set(all: &SettingFields<'_>) -> Result<Option<ReplicaSetSetting>, Inv
     Ok(Some(setting))
 }
 
-/// Reads how a server without a replica set presents itself. Rejects these options on a member,
-/// whose address comes from the replica set configuration.
+/// Reads `--advertise` and `--standalone`, which control how a server without a replica set appears
+/// to clients. Rejects them together with `--replSet`, because a member's address comes from the
+/// replica set configuration.
 fn single_node(all: &SettingFields<'_>, is_member: bool) -> Result<SingleNodeMode, InvalidConfig> {
     let key = "replication.advertise";
     let is_standalone = all.flag("replication.standalone")?;
@@ -567,7 +559,8 @@ fn system_log(all: &SettingFields<'_>) -> Result<SystemLog, InvalidConfig> {
     })
 }
 
-/// Flattens the nested per-component verbosity settings. Components nest at most twice.
+/// Flattens the nested per-component log verbosity settings into dotted paths such as
+/// `network.asio`. Nesting is at most two levels deep.
 fn component_levels(
     component: &str,
     table: Map<String, Value>,

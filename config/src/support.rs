@@ -6,7 +6,6 @@ use crate::error::InvalidConfig;
 use crate::setting::{FlagSpelling, FlagValue, Setting, SettingKind, Support};
 use crate::table::{self, TLS, TLS_MODE};
 
-/// A log warning about a setting that has no effect.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Warning {
     pub text: String,
@@ -28,7 +27,8 @@ pub(crate) fn check(explicit: &Config) -> Result<Vec<Warning>, InvalidConfig> {
                 continue;
             }
             return Err(InvalidConfig::new(format!(
-                "Cannot start with {name}: requires TLS; enable it with {TLS_MODE} (--tlsMode)"
+                "Cannot start with {name}: this setting requires TLS; enable it with {TLS_MODE} \
+                 (--tlsMode)"
             )));
         }
         match setting.support {
@@ -43,7 +43,7 @@ pub(crate) fn check(explicit: &Config) -> Result<Vec<Warning>, InvalidConfig> {
     Ok(warnings)
 }
 
-/// Returns whether this is a TLS setting other than the mode.
+/// Returns whether a setting is a TLS option other than `net.tls.mode`.
 fn is_tls_option(setting: &Setting) -> bool {
     setting.key.starts_with(TLS) && setting.key != TLS_MODE
 }

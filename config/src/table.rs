@@ -7,7 +7,6 @@ use crate::setting::SettingKind::{
 };
 use crate::setting::{Alias, FlagSpelling, FlagValue, Setting, alias, means, takes};
 
-/// The configuration section for server parameters.
 pub(crate) const PARAMETERS: &str = "setParameter";
 
 pub(crate) const JAVASCRIPT: &str = "security.javascriptEnabled";
@@ -17,10 +16,8 @@ pub(crate) const TRANSITION: &str = "security.transitionToAuth";
 pub(crate) const KEY_FILE: &str = "security.keyFile";
 pub(crate) const KEY: &str = "security.key";
 pub(crate) const SET_NAME: &str = "replication.replSetName";
-/// The prefix of all TLS settings.
 pub(crate) const TLS: &str = "net.tls.";
 pub(crate) const TLS_MODE: &str = "net.tls.mode";
-/// The configuration section for per-component log verbosity.
 pub(crate) const COMPONENTS: &str = "systemLog.component";
 
 const PORT: crate::SettingKind = Int { min: 0, max: 65_535 };
@@ -34,7 +31,8 @@ const NO_FIPS: &str = "Quire's cryptography is not FIPS 140 certified";
 const NO_CERTIFICATE_STORE: &str = "the system certificate store is not supported; use net.tls.certificateKeyFile and \
      net.tls.clusterFile";
 const FIXED_MEMBER_ATTRIBUTES: &str =
-    "members are always identified by matching the O, OU and DC of this server's certificate";
+    "replica set members are always identified by matching the O, OU and DC attributes of this \
+     server's certificate";
 const NO_SOURCE_CHECK: &str = "filtering members by source address is not supported";
 const NO_SHARDING: &str = "sharding is not supported";
 const NO_ROLE: &str = "sharding is not supported";
@@ -334,8 +332,8 @@ pub const SETTINGS: &[Setting] = &[
     Setting::new(
         "storage.discardLogFrom",
         Int { min: 1, max: i64::MAX },
-        "Discard the log from this entry on, to get past an entry that cannot be applied. Implies \
-         --repair.",
+        "Discard the Raft log from this entry index on, to get past an entry that cannot be \
+         applied. Implies --repair.",
     )
     .flags(&[takes("discardLogFrom")]),
     Setting::new("storage.restore", Bool, "Finish a selective restore.")
@@ -538,7 +536,8 @@ pub const SETTINGS: &[Setting] = &[
     Setting::new(
         KEY,
         Secret,
-        "The shared key itself instead of a key file, for containers: QUIRE_SECURITY_KEY.",
+        "Shared key for authentication between members, as an alternative to a key file. In \
+         containers, set it with the environment variable QUIRE_SECURITY_KEY.",
     ),
     Setting::new(
         "security.clusterAuthMode",
@@ -575,7 +574,7 @@ pub const SETTINGS: &[Setting] = &[
          the destination.",
     )
     .flags(&[takes("auditDestination")])
-    .rejected(&["file", "console"], "only a file or standard output is supported"),
+    .rejected(&["file", "console"], "only a file or standard output is supported as the audit log destination"),
     Setting::new("auditLog.path", Path, "Audit log file.").flags(&[takes("auditPath")]),
     Setting::new("auditLog.format", Choice(&["JSON", "BSON"]), "Format of the audit log file.")
         .flags(&[takes("auditFormat")]),
@@ -587,7 +586,7 @@ pub const SETTINGS: &[Setting] = &[
     .flags(&[takes("auditFilter")]),
     Setting::new("auditLog.schema", Choice(&["mongo", "OCSF"]), "Schema of audit events.")
         .flags(&[takes("auditSchema")])
-        .rejected(&["mongo"], "only MongoDB's own schema is supported"),
+        .rejected(&["mongo"], "only MongoDB's own audit event schema ('mongo') is supported"),
     Setting::new(
         "auditLog.runtimeConfiguration",
         Bool,
@@ -599,7 +598,7 @@ pub const SETTINGS: &[Setting] = &[
     Setting::new(
         "operationProfiling.mode",
         Choice(&["off", "slowOp", "all"]),
-        "Profiling level; the flag takes 0, 1 or 2.",
+        "Database profiler mode: off, slowOp or all (0, 1 or 2 on the command line).",
     )
     .flags(&[FlagSpelling { name: "profile", value_source: FlagValue::Mapped(PROFILE_LEVELS) }])
     .default("off"),
@@ -623,7 +622,8 @@ pub const SETTINGS: &[Setting] = &[
         "Filter that selects the operations to profile.",
     )
     .flags(&[takes("profileFilter")])
-    .ignored("at startup only slowOpThresholdMs and slowOpSampleRate apply"),
+    .ignored("the profiler filter cannot be set at startup; only slowOpThresholdMs and \
+         slowOpSampleRate apply"),
     // ---- replication and sharding
     Setting::new(
         SET_NAME,
@@ -643,9 +643,10 @@ pub const SETTINGS: &[Setting] = &[
         "replication.advertise",
         Text,
         "Address (host:port or name/host:port) at which a server without replSet advertises \
-         itself as a single-node replica set. With none it appears as a standalone, with the same \
-         features, and clients keep the address they connected to. Defaults to a replica set if \
-         only local clients can connect, and to a standalone otherwise.",
+         itself as a single-node replica set. With the value 'none', the server appears as a \
+         standalone with the same features, and clients keep the address they connected to. \
+         Defaults to a replica set if only local clients can connect, and to a standalone \
+         otherwise.",
     )
     .flags(&[takes("advertise")]),
     Setting::new(
@@ -716,7 +717,6 @@ pub const LOG_COMPONENTS: &[(&str, &str)] = &[
     ("write", "WRITE"),
 ];
 
-/// Looks up a setting by its key.
 pub(crate) fn by_key(key: &str) -> Option<&'static Setting> {
     SETTINGS.iter().find(|setting| setting.key == key)
 }
@@ -734,7 +734,6 @@ pub(crate) fn by_path(
     })
 }
 
-/// Looks up a setting by one of its flags.
 pub(crate) fn by_flag(name: &str) -> Option<(&'static Setting, &'static FlagSpelling)> {
     SETTINGS.iter().find_map(|setting| {
         let spelling = setting.flags.iter().find(|spelling| spelling.name == name)?;

@@ -1,10 +1,9 @@
-//! Command line flags and environment variables that configure `quired` as a test suite's server.
-//! The variables reach servers that the suite starts itself.
+//! Command line flags and environment variables that configure `quired` as the server for a test
+//! suite. The environment variables configure servers that the suite starts itself.
 
 use std::ffi::OsString;
 use std::path::PathBuf;
 
-/// Options for an in-memory test server that exits with its parent process.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TestServer {
     pub version: String,

@@ -41,7 +41,7 @@ pub fn help() -> String {
     text
 }
 
-/// The table of `docs/src/reference/settings.md`.
+/// Renders the table of settings for `docs/src/reference/settings.md`.
 #[must_use]
 pub fn markdown_table() -> String {
     let mut text =
@@ -76,7 +76,6 @@ pub fn version(server_version: &str, git_version: &str) -> String {
     format!("db version v{server_version}\nBuild Info: {build_info:#}\n")
 }
 
-/// Returns a setting's description for the Markdown reference.
 fn meaning(setting: &Setting) -> String {
     match remark(setting) {
         Some(remark) => format!("{} *{remark}.*", setting.description),
@@ -84,7 +83,7 @@ fn meaning(setting: &Setting) -> String {
     }
 }
 
-/// Returns a note if the setting is ignored or rejected.
+/// Returns a documentation note for a setting that Quire ignores or rejects.
 fn remark(setting: &Setting) -> Option<String> {
     match setting.support {
         Support::Effective => None,
@@ -121,8 +120,8 @@ fn flag_description(setting: &Setting, flag: &FlagSpelling) -> String {
     }
 }
 
-/// Adapts a description to follow "Do not": lower-cases its first letter and drops any text after a
-/// semicolon.
+/// Adapts a flag's help text so that it can follow the words "Do not": lower-cases its first letter
+/// and drops any text after a semicolon.
 fn as_clause(meaning: &str) -> String {
     let first = meaning.split(';').next().unwrap_or_default().trim_end_matches('.');
     let mut letters = first.chars();

@@ -12,7 +12,8 @@ pub struct TlsSettings {
     pub mode: TlsMode,
     /// The certificate presented to clients.
     pub certificate: PemFile,
-    /// The certificate for outgoing connections to other members, if different.
+    /// The certificate for outgoing connections to other members, if different from the certificate
+    /// presented to clients.
     pub member_certificate: Option<PemFile>,
     /// Trusted CA certificates for outgoing and incoming connections.
     pub ca_file: Option<PathBuf>,
@@ -30,7 +31,8 @@ pub struct TlsSettings {
     pub allow_invalid_certificates: bool,
 }
 
-/// Which connections use TLS, in the order of a rolling upgrade.
+/// The TLS mode, which determines the connections that use TLS. Modes are listed in the order of a
+/// rolling upgrade.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum TlsMode {
     /// TLS is optional for clients and not used between members.
@@ -60,7 +62,6 @@ impl TlsMode {
     }
 }
 
-/// A supported TLS version.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TlsProtocol {
     V1_2,
@@ -75,23 +76,23 @@ pub struct PemFile {
 }
 
 impl TlsSettings {
-    /// Returns `None` if TLS is disabled.
+    /// Reads the TLS settings. Returns `None` if TLS is disabled.
     pub(crate) fn read(all: &SettingFields<'_>) -> Result<Option<TlsSettings>, InvalidConfig> {
         let mode = all.optional_text(TLS_MODE)?;
         let Some(mode) = mode.and_then(|name| TlsMode::named(&name)) else { return Ok(None) };
         let certificate = pem_file(all, "certificateKeyFile", "certificateKeyFilePassword")?;
         let Some(certificate) = certificate else {
             return Err(InvalidConfig::new(format!(
-                "Cannot start with {TLS_MODE} (--tlsMode {}): requires a server certificate in \
-                 net.tls.certificateKeyFile (--tlsCertificateKeyFile)",
+                "Cannot start with {TLS_MODE} (--tlsMode {}): TLS requires a server certificate \
+                 in net.tls.certificateKeyFile (--tlsCertificateKeyFile)",
                 mode.name()
             )));
         };
         let (ca_file, crl_file) = (path(all, "CAFile")?, path(all, "CRLFile")?);
         if crl_file.is_some() && ca_file.is_none() {
             return Err(InvalidConfig::new(
-                "Cannot start with net.tls.CRLFile (--tlsCRLFile): requires net.tls.CAFile \
-                 (--tlsCAFile)",
+                "Cannot start with net.tls.CRLFile (--tlsCRLFile): a certificate revocation list \
+                 requires net.tls.CAFile (--tlsCAFile)",
             ));
         }
         Ok(Some(TlsSettings {
@@ -131,7 +132,8 @@ fn offered(all: &SettingFields<'_>) -> Result<Vec<TlsProtocol>, InvalidConfig> {
     offered.retain(|protocol| !disabled.contains(protocol));
     if offered.is_empty() {
         return Err(InvalidConfig::new(format!(
-            "Bad value for {key}: all supported TLS versions are disabled"
+            "Bad value for {key}: all supported TLS versions are disabled; leave TLS1_2 or TLS1_3 \
+             enabled"
         )));
     }
     Ok(offered)

@@ -7,7 +7,6 @@ use crate::error::InvalidConfig;
 use crate::launch::Launch;
 use crate::replica_set::SeedAddress;
 
-/// A `quired` subcommand.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Tool {
     /// Replays recorded requests against a server and reports the replies that differ.
@@ -23,18 +22,18 @@ pub enum Tool {
 /// The server that a recording is replayed against.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ReplayTarget {
-    /// Quire itself, emulating the given version or else the recorded one.
+    /// Replay against Quire itself, emulating the given MongoDB version or, by default, the version
+    /// in the recording.
     ThisProgram { version: Option<String> },
-    /// A running server, as `host:port`.
+    /// Replay against a running server at `host:port`.
     Server(String),
 }
 
-/// Options of `quired matrix`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MatrixSetting {
-    /// The versions to test; empty means all. The first is the baseline.
+    /// The MongoDB versions to test; empty means all. The others are compared with the first.
     pub versions: Vec<String>,
-    /// Run all versions concurrently.
+    /// Run the test suite against all versions concurrently.
     pub concurrent: bool,
     /// The port of each server; 0 picks a free port.
     pub port: u16,
@@ -118,12 +117,10 @@ fn matrix(args: &[String]) -> Result<Tool, InvalidConfig> {
     }))
 }
 
-/// The parsed arguments of a subcommand.
 #[derive(Default)]
 struct ToolArguments {
     positional: Vec<String>,
     flags: Vec<(&'static str, String)>,
-    /// The arguments after `--`.
     command: Vec<String>,
 }
 
@@ -188,7 +185,7 @@ impl ToolArguments {
             )));
         }
         if self.positional.is_empty() {
-            return Err(InvalidConfig::command_line("missing recording file"));
+            return Err(InvalidConfig::command_line("missing recording file: specify the path of a recording made with --record"));
         }
         Ok(self.positional.into_iter().map(PathBuf::from).collect())
     }
@@ -264,8 +261,8 @@ mod tests {
     #[test]
     fn invalid_subcommand_arguments_are_rejected() {
         for (line, fragment) in [
-            ("replay", "missing recording file"),
-            ("lint --versions 9.0", "missing recording file"),
+            ("replay", "missing recording file: specify the path of a recording made with --record"),
+            ("lint --versions 9.0", "missing recording file: specify the path of a recording made with --record"),
             ("lint a -- b", "unexpected argument 'b' after --"),
             ("lint a --port 1", "unrecognised option '--port'"),
             ("lint a --versions", "the required argument for option '--versions' is missing"),

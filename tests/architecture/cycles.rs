@@ -1,6 +1,7 @@
 //! Limits import cycles between the top-level modules of a crate.
 //!
-//! A folder counts as one module. A name counts where it is defined, so a re-export hides no dependency.
+//! A folder counts as one module. An import is attributed to the module that defines the name, so a
+//! re-export cannot hide a dependency.
 
 use std::collections::{BTreeMap, BTreeSet};
 

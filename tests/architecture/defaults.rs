@@ -1,7 +1,7 @@
-//! In storage, consensus and the write path, a broken invariant must be an error.
+//! Checks that storage, consensus and the write path report broken invariants as errors.
 //!
-//! A default value or an ignored result can hide one. Each remaining use is listed here with the reason
-//! why it cannot, so that a new one needs a decision.
+//! A default value or an ignored result can hide a broken invariant. Every remaining use is listed
+//! here with the reason why it is safe, so that each new use is reviewed.
 
 use crate::sources::files;
 use std::collections::BTreeMap;
@@ -23,7 +23,8 @@ const EXEMPT: &[&str] = &["tests", "conformance", "storage/log/src/segments/memo
 
 const PATTERNS: &[&str] = &["unwrap_or_default()", "unwrap_or(0", "let _ ="];
 
-/// Entries of (file, number of matching lines, why they cannot hide a broken invariant).
+/// The permitted default values and ignored results, as (file, number of matching lines, why they
+/// are safe).
 #[rustfmt::skip]
 const REVIEWED: &[(&str, usize, &str)] = &[
     ("server/consensus/src/core.rs", 2, "Raft ignores messages that it rejects"),

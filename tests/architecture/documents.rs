@@ -89,7 +89,6 @@ fn top_level_has_only_allowed_entries() {
         "tests",
         "wire",
     ];
-    // Build output and data directories are ignored.
     const IGNORED: &[&str] = &["data", "rs0", "target"];
     let unexpected: Vec<OsString> = fs::read_dir(root())
         .expect("readable")

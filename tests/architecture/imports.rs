@@ -49,11 +49,12 @@ const FORBIDDEN_IMPORTS: &[(&str, &[&str])] = &[
     ("quire-log", &["quire-bson", "quire-protocol"]),
 ];
 
-/// The layers that each layer may depend on, besides itself.
+/// The architectural layers (groups of crates) that each layer may depend on, besides itself.
 const LAYERS: &[(&str, &[&str])] =
     &[("wire", &[]), ("storage", &["wire"]), ("server", &["storage", "wire"]), ("config", &[])];
 
-/// Heavy external dependencies and the only crates that may use them. Tests may use the daemon's.
+/// Heavy external dependencies and the only crates that may use them. Tests may also use the
+/// dependencies allowed for the daemon.
 const HEAVY_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("rocksdb", &["quire-engine"]),
     ("librocksdb-sys", &["quire-engine"]),
@@ -80,10 +81,8 @@ const HEAVY_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("tikv-jemallocator", &["quired"]),
 ];
 
-/// A workspace package.
 struct Package {
     name: String,
-    /// The top-level directory of the package.
     layer: String,
     /// The name of each dependency, and whether it is a dev-dependency.
     imports: Vec<(String, bool)>,
@@ -143,7 +142,8 @@ fn crate_dependencies_follow_order() {
             let allowed = row_of(import).is_some_and(|target_row| target_row < row)
                 && listed(RESTRICTED_IMPORTERS, import).is_none_or(|only| only.contains(&&**name))
                 && listed(FORBIDDEN_IMPORTS, name).is_none_or(|never| !never.contains(&&**import));
-            // Tests may use their own layer and those below it; the server's may also use test support.
+            // Tests may import crates from their own top-level directory and those it depends on.
+            // Tests under `server` may also import the helpers under `tests`.
             let allowed_in_tests = target.layer == *layer
                 || below.contains(&&*target.layer)
                 || layer == "server" && target.layer == "tests";

@@ -19,20 +19,15 @@ struct Module {
     imports: Vec<Import>,
     /// The qualified paths in the module's code, such as `super::table::find`.
     paths: Vec<Vec<String>>,
-    /// The identifiers in the module's code.
     identifiers: BTreeSet<String>,
 }
 
-/// One name imported by a `use` declaration.
 struct Import {
     path: Vec<String>,
-    /// The local name, after any `as`.
     name: String,
-    /// Whether it is re-exported with `pub use`.
     is_exported: bool,
 }
 
-/// The modules of one crate.
 #[derive(Default)]
 pub(crate) struct Crate {
     modules: BTreeMap<ModulePath, Module>,
@@ -296,8 +291,6 @@ mod tests {
     use super::{Crate, ModuleDependencies};
     use std::collections::BTreeMap;
 
-    /// Returns the dependencies of a module `a` with this source, in a crate where `b` re-exports a
-    /// type from `b::c`.
     fn dependencies(text: &str) -> Vec<String> {
         let files = [
             ("x/lib.rs", "mod a; mod b;"),

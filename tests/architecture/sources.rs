@@ -41,7 +41,6 @@ fn collect(directory: &Path, extension: &str, found: &mut Vec<(String, String)>)
 fn every_module_has_doc_comment() {
     let silent: Vec<String> = files("rs")
         .into_iter()
-        // `tests.rs` files need no module comment.
         .filter(|(path, _)| !path.ends_with("/tests.rs"))
         .filter(|(_, text)| {
             let first = text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
@@ -75,7 +74,6 @@ fn no_placeholders_or_ignored_tests() {
     let mut found = Vec::new();
     for (path, text) in files("rs") {
         for (number, line) in text.lines().enumerate() {
-            // Ignore comments.
             let code = line.split("//").next().unwrap_or_default();
             if banned.iter().any(|word| code.contains(word.as_str())) {
                 found.push(format!("{path}:{}: {}", number + 1, line.trim()));
@@ -112,7 +110,8 @@ fn module_names_are_not_generic() {
     }
 }
 
-/// The deterministic simulator runs the production concurrency control on one thread from a seed.
+/// The concurrency control code must use no locks, clocks, threads or randomness, so that the
+/// simulator can replay it from a seed.
 #[test]
 fn concurrency_control_is_deterministic() {
     const FORBIDDEN: &[&str] = &[
@@ -143,7 +142,8 @@ fn concurrency_control_is_deterministic() {
     assert!(found.is_empty(), "{found:#?}");
 }
 
-/// The Cargo helper package is exempt: it is built outside the workspace.
+/// `deploy/` must contain no Rust code, except the Cargo helper package, which is built outside the
+/// workspace.
 #[test]
 fn deploy_contains_no_rust() {
     for (path, _) in files("rs") {

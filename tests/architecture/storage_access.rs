@@ -8,9 +8,10 @@ use crate::sources::files;
 
 const COMMANDS: &str = "server/commands/src/";
 
-/// Calls that bypass the checks, and the files that may contain them.
+/// Calls that bypass the privilege checks, and the files that may contain them.
 const RESTRICTED: &[(&[&str], &[&str])] = &[
-    // These scan the collection of a `ResolvedNamespace`.
+    // The files allowed to start a scan, which they do on a namespace whose privileges were already
+    // checked.
     (&["Scan::new("], &["crud/preparation.rs", "crud/explain/trials.rs"]),
     (&["ChangeStream::open("], &["crud/aggregate/change_stream.rs"]),
     (
@@ -24,7 +25,8 @@ const RESTRICTED: &[(&[&str], &[&str])] = &[
             "test_commands/cap_trunc.rs",
         ],
     ),
-    // A sequencer can write anything.
+    // Direct access to a sequencer, which orders writes into the Raft log, would allow any write
+    // without a privilege check.
     (
         &[
             "group().sequencer",
@@ -35,7 +37,7 @@ const RESTRICTED: &[(&[&str], &[&str])] = &[
             "database).sequencer",
         ],
         &[
-            // These only wait for it, or read its state.
+            // These files only wait for the sequencer or read its state.
             "administration/fsync.rs",
             "catalog/coll_mod/index.rs",
             "crud/get_more.rs",
@@ -43,15 +45,16 @@ const RESTRICTED: &[(&[&str], &[&str])] = &[
             "diagnostics/current_op.rs",
             "test_commands/quire_expire.rs",
             "test_commands/sleep.rs",
-            // Maintains an internal collection, and requires a writer for the buckets that it describes.
+            // This file maintains an internal collection about time series buckets, after the write
+            // privilege on those buckets was checked.
             "crud/restored_buckets/records.rs",
-            // These require privileges on all databases.
+            // These commands require privileges on all databases.
             "test_commands/quire_fork.rs",
             "test_commands/quire_restore.rs",
             "test_commands/quire_snapshot.rs",
         ],
     ),
-    // These decide which privileges an operation has.
+    // These calls decide which privileges an operation has.
     (
         &[
             "rights.set(",
@@ -63,7 +66,7 @@ const RESTRICTED: &[(&[&str], &[&str])] = &[
         ],
         &[],
     ),
-    // A writer for another namespace than the one that was checked.
+    // Constructing a writer could target a namespace other than the authorised one.
     (
         &["WriteContext{namespace", "WriteContext{sequencer"],
         &["crud/restored_buckets.rs", "crud/restored_buckets/records.rs"],

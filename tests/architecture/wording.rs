@@ -27,7 +27,7 @@ fn banned_word(text: &str) -> Option<&str> {
 #[test]
 fn prose_avoids_banned_words() {
     let mut found = Vec::new();
-    // The style guide quotes the words.
+    // Skip `CONTRIBUTING.md`, whose style guide quotes the banned words.
     let documents = files("md").into_iter().filter(|(path, _)| path != "CONTRIBUTING.md");
     for (path, text) in documents.chain(files("rs")) {
         for (number, line) in text.lines().enumerate() {

@@ -5,7 +5,8 @@ use quire_tests::{binary, env_number};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-/// Long enough for every kind of fault. The whole test takes about 1.5 times as long.
+/// The duration of a chaos run, long enough to inject every kind of fault. The whole test takes
+/// about 1.5 times as long.
 const TIME: Duration = Duration::from_secs(40);
 
 /// The duration of the run with log truncation, which has fewer workloads.

@@ -138,7 +138,8 @@ impl Cluster {
     }
 
     fn write(&mut self, id: u64) {
-        // Leave room for the timestamps that an election consumes.
+        // Advance the clock by more than one, because each election adds a log entry that needs its
+        // own timestamp.
         self.time += 10;
         let effects = vec![Effect::Noop { note: DocBuf::new() }];
         let payload = Effects { effects, ..Effects::default() }.encode();

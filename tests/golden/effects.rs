@@ -1,7 +1,7 @@
-//! Golden tests of the storage format: each script lists the keys that an effect adds, changes or
-//! deletes.
+//! Golden tests of the storage format: each script lists the storage keys that a row or catalog
+//! change adds, modifies or deletes.
 //!
-//! One command is one log entry; ` & ` separates several effects within it.
+//! One script command is one log entry; ` & ` separates several changes within it.
 
 mod key_format;
 
@@ -34,11 +34,10 @@ type Contents = BTreeMap<(u8, Vec<u8>), Vec<u8>>;
 struct Store {
     engine: Arc<MemoryEngine>,
     documents: Documents,
-    /// The store's contents after the previous command.
     contents: Contents,
     values: KeyValueNames,
     entries: u64,
-    /// The leader's clock, incremented for each effect.
+    /// The simulated leader's clock, incremented for each row or catalog change.
     time: u64,
 }
 
@@ -93,7 +92,7 @@ impl Store {
         self.documents.apply(&[entry]).unwrap();
     }
 
-    /// Parses a script command into the effect that a leader would propose.
+    /// Parses a script command into the row or catalog change that a leader would log.
     fn effect(&mut self, command: &str) -> Effect {
         self.time += 1;
         let (verb, rest) = command.split_once(' ').unwrap();
@@ -159,7 +158,7 @@ impl Store {
         }
     }
 
-    /// Builds the update effect that turns the stored row into the given document.
+    /// Builds the logged update that turns the stored row into the given document.
     fn update(&mut self, target: &Collection, revision: Timestamp, json: &str) -> Effect {
         let doc = self.document(json);
         let row_key = target.row_key(doc.as_raw(), revision);
@@ -195,7 +194,6 @@ impl Store {
         document
     }
 
-    /// Returns the key and revision of every row.
     fn rows(&self, collection: &Collection) -> Vec<(Vec<u8>, Timestamp)> {
         let mut rows = Vec::new();
         let mut visit = |key: &[u8], row: quire_documents::Row<'_>| {
@@ -235,8 +233,8 @@ fn record(name: &str, rest: &str, revision: Timestamp) -> Effect {
     Effect::RecordStatements { session: session(name), txn_number, revision, statements }
 }
 
-/// `stage SESSION EFFECTS`: marks the preceding effects as a transaction part that follows
-/// `EFFECTS` earlier effects.
+/// Parses the script command `stage SESSION EFFECTS`, which marks the log entry as one part of a
+/// large transaction. `EFFECTS` is the number of changes in earlier parts.
 fn stage(name: &str, before: &str) -> Effect {
     let before = before.parse().unwrap();
     Effect::StagePart(TransactionPart {

@@ -3,12 +3,12 @@
 use std::fs;
 use std::path::Path;
 
-/// Prefix of generated output lines.
 const INDENT: &str = "    ";
 
 /// Runs every script in `folder`, each with a fresh interpreter.
 pub fn check_all<R: FnMut(&str) -> String>(folder: &str, new_interpreter: impl Fn() -> R) {
-    // Read at run time, because the binary may have been compiled in another checkout.
+    // Read `CARGO_MANIFEST_DIR` at run time, because the test binary may have been compiled in
+    // another checkout.
     let tests = std::env::var_os("CARGO_MANIFEST_DIR").expect("cargo runs the tests");
     let folder = Path::new(&tests).join("golden").join(folder);
     let scripts =

@@ -11,16 +11,12 @@ use std::io::{self, Read, Write};
 use std::net::Shutdown;
 use std::sync::Arc;
 
-/// A connection to a local server.
 pub struct Connection {
     stream: TestTransport,
     last_id: i32,
 }
 
 impl Connection {
-    /// # Panics
-    ///
-    /// Panics if the connection fails.
     pub fn open(port: u16) -> Connection {
         Connection::try_open(port).expect("the server accepts")
     }
@@ -34,7 +30,6 @@ impl Connection {
         Ok(Connection { stream: TestTransport::open(port, tls)?, last_id: 0 })
     }
 
-    /// Returns the request id of the last message sent.
     pub fn last_id(&self) -> i32 {
         self.last_id
     }
@@ -239,7 +234,7 @@ fn is_ok(reply: &Document) -> bool {
     failure(reply).is_none()
 }
 
-/// The server always encodes `ok` as a double.
+/// Returns whether a reply has `ok: 1`. The server always encodes `ok` as a double.
 fn has_ok_status(reply: &Document) -> bool {
     reply.get_f64("ok").is_ok_and(|ok| ok == 1.0)
 }

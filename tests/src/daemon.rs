@@ -13,7 +13,6 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::mpsc;
 use std::time::{Duration, Instant};
 
-/// Log id of the "Waiting for connections" message.
 const WAITING_FOR_CONNECTIONS: i64 = 23016;
 
 /// Substring that identifies a panic in the log.
@@ -44,7 +43,6 @@ pub struct FinishedProcess {
 }
 
 impl DaemonLaunch {
-    /// Uses exactly these arguments.
     pub fn bare<W: AsRef<OsStr>>(args: &[W]) -> DaemonLaunch {
         DaemonLaunch { args: args.iter().map(Into::into).collect(), variables: Vec::new() }
     }
@@ -111,13 +109,11 @@ impl DaemonLaunch {
         }
     }
 
-    /// Runs the process until it exits.
     pub fn finish(&self) -> FinishedProcess {
         self.spawn().finish()
     }
 }
 
-/// A running server.
 pub struct Daemon {
     child: Child,
     log: Log,
@@ -137,7 +133,6 @@ impl Daemon {
         self.child.id()
     }
 
-    /// Returns the server's standard output.
     pub fn log(&self) -> &Log {
         &self.log
     }
@@ -146,11 +141,8 @@ impl Daemon {
         Connection::open(self.port)
     }
 
-    /// Waits for the first log line with this id, starting at line `from`.
-    ///
-    /// # Panics
-    ///
-    /// Panics if no such line is logged.
+    /// Waits for the first log line with the given log id, starting at line `from`. Panics if no
+    /// such line is logged.
     pub fn logged_since(&self, id: i64, from: usize) -> Value {
         let found = self.log.wait_for(id, from);
         found.unwrap_or_else(|| {
@@ -158,7 +150,6 @@ impl Daemon {
         })
     }
 
-    /// Waits for the first log line with this id.
     pub fn logged(&self, id: i64) -> Value {
         self.logged_since(id, 0)
     }

@@ -6,7 +6,6 @@ use std::fmt;
 
 pub type TestResult<T> = std::result::Result<T, TestFailure>;
 
-/// A harness error, as a human-readable message.
 #[derive(Debug)]
 pub struct TestFailure(String);
 

@@ -9,7 +9,6 @@ use std::time::Instant;
 /// Number of lines shown when a test fails.
 const LAST_LINES: usize = 40;
 
-/// The lines captured from one stream.
 #[derive(Clone, Default)]
 pub struct Log {
     shared: Arc<Shared>,
@@ -63,7 +62,6 @@ impl Log {
         self.len() == 0
     }
 
-    /// Returns the last lines, for failure messages.
     pub fn tail(&self) -> String {
         let state = self.state();
         let from = state.lines.len().saturating_sub(LAST_LINES);
@@ -109,7 +107,6 @@ impl Log {
     }
 }
 
-/// Parses a log line. Every line must be JSON.
 fn parse(line: &str) -> Value {
     match serde_json::from_str(line) {
         Ok(value) => value,

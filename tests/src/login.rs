@@ -5,10 +5,9 @@ use quire_auth::{ScramClientFirst, ScramMechanism};
 use quire_bson::{Binary, BinarySubtype, Document, doc};
 use std::io;
 
-/// User name and database of the internal user that members authenticate as.
+/// The user name and database with which replica set members authenticate to each other.
 const MEMBER: (&str, &str) = ("__system", "local");
 
-/// Credentials of a test user.
 #[derive(Clone, Copy, Debug)]
 pub struct TestLogin {
     pub database: &'static str,
@@ -28,7 +27,6 @@ impl TestLogin {
     }
 }
 
-/// Error code and message of a rejected login.
 type LoginRejection = (i32, String);
 
 impl Connection {

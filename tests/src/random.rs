@@ -4,7 +4,6 @@
 
 use std::time::Duration;
 
-/// SplitMix64 generator.
 #[derive(Clone, Debug)]
 pub struct Random {
     state: u64,

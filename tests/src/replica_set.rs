@@ -1,6 +1,7 @@
 //! A test replica set of real `quired` processes.
 //!
-//! Members are addressed by zero-based slot. Members that are down or paused are never queried.
+//! Members are identified by a zero-based index (`slot`). Members that are down or paused are never
+//! queried.
 
 mod metrics;
 
@@ -17,17 +18,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
-/// Default election timeout for tests.
 const ELECTION_TIMEOUT_MILLIS: i32 = 3_000;
 
-/// The replica set name used by all tests.
 pub const SET_NAME: &str = "rs0";
 
-/// Ports above common services and below the ephemeral range, even after adding 1000 for the status
-/// page.
+/// The range of test server ports: above common services and below the ephemeral range, even after
+/// adding 1000 for the status page.
 const PORTS: std::ops::Range<u16> = 20_000..31_700;
 
-/// One member's process, port and data directory.
 struct MemberProcess {
     port: u16,
     data: PathBuf,
@@ -41,9 +39,7 @@ struct MemberProcess {
 /// A set of server processes that form, or will form, one replica set.
 pub struct TestReplicaSet {
     members: Vec<MemberProcess>,
-    /// TLS configuration for connections to members.
     tls: Option<Arc<ClientConfig>>,
-    /// Credentials for connections to members.
     login: Option<TestLogin>,
     _directory: TempDir,
 }
@@ -74,7 +70,8 @@ impl TestReplicaSet {
     ) -> TestReplicaSet {
         let set = TestReplicaSet::uninitiated(count, args);
         set.initiate(change);
-        // Until all votes count, the replica set cannot tolerate losing a member.
+        // Wait until every member has been promoted to voter; until then the replica set cannot
+        // tolerate losing a member.
         set.wait_for_state(0, "PRIMARY");
         set.wait_until_all_vote();
         set
@@ -87,8 +84,8 @@ impl TestReplicaSet {
             .zip(self.hosts())
             .map(|(id, host): (i32, String)| doc! { "_id": id, "host": host })
             .collect();
-        // A long timeout avoids spurious elections on a loaded machine. A dead process is detected
-        // without it.
+        // A long election timeout avoids spurious elections on a loaded machine. It does not delay
+        // failover, since a dead process is detected by its refused connections.
         let settings = doc! { "electionTimeoutMillis": ELECTION_TIMEOUT_MILLIS };
         let mut config = doc! { "_id": SET_NAME, "members": members, "settings": settings };
         change(&mut config);
@@ -194,7 +191,6 @@ impl TestReplicaSet {
         (0..self.count()).filter(|slot| is_running(&self.members[*slot])).collect()
     }
 
-    /// Kills a member with `SIGKILL`.
     pub fn kill(&mut self, slot: usize) {
         if let Some(daemon) = self.members[slot].daemon.take() {
             daemon.kill();
@@ -222,7 +218,6 @@ impl TestReplicaSet {
         std::fs::create_dir(self.data(slot)).expect("an empty directory");
     }
 
-    /// Suspends a member with `SIGSTOP`.
     pub fn pause(&mut self, slot: usize) {
         self.daemon(slot).pause();
         self.members[slot].is_paused = true;
@@ -281,7 +276,7 @@ impl TestReplicaSet {
         self.wait_until(&format!("{} is {state}", self.host(slot)), |set| set.state(slot) == state);
     }
 
-    /// Waits for a writable primary and returns its slot.
+    /// Waits for a writable primary and returns its member index.
     pub fn primary(&self) -> usize {
         let leads = |set: &TestReplicaSet, slot: usize| {
             set.hello(slot).get_bool("isWritablePrimary").unwrap_or(false)
@@ -307,8 +302,8 @@ impl TestReplicaSet {
         self.primary()
     }
 
-    /// Waits until every running member counts all configured voters, so that they agree on what a
-    /// majority is.
+    /// Waits until every running member reports that all voting members in the configuration have
+    /// become Raft voters, so that all members agree on the majority.
     pub fn wait_until_all_vote(&self) {
         let ask = |set: &TestReplicaSet, slot: usize, command: &str| {
             let command = doc! { command: 1 };
@@ -369,7 +364,6 @@ impl TestReplicaSet {
     }
 }
 
-/// Returns a copy of a configuration's `members` array.
 pub fn members_of(config: &Document) -> Vec<Document> {
     let members = config.get_array("members").expect("members");
     members.iter().map(|member| member.as_document().expect("a member").clone()).collect()
@@ -380,7 +374,8 @@ pub fn free_port() -> u16 {
     use std::sync::atomic::{AtomicU16, Ordering};
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let span = PORTS.end - PORTS.start;
-    // Start at a process-specific offset to avoid other test processes.
+    // Start the port search at a process-specific offset, to avoid colliding with other test
+    // processes.
     let first = u16::try_from(std::process::id() * 97 % u32::from(span)).unwrap_or(0);
     for _ in 0..span {
         let slot = first.wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed)) % span;

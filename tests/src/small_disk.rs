@@ -11,7 +11,7 @@ use tempfile::TempDir;
 
 /// A size-limited tmpfs, unmounted on drop.
 pub struct SmallDisk {
-    // Unmounted before its directory is removed: see `drop`.
+    // The mount point. `drop` unmounts the disk before this directory is removed.
     directory: TempDir,
 }
 
@@ -29,7 +29,6 @@ impl SmallDisk {
         self.directory.path()
     }
 
-    /// Remounts the file system read-only.
     pub fn make_read_only(&self) -> io::Result<()> {
         mount_remount(self.path(), MountFlags::RDONLY, "")?;
         Ok(())
@@ -41,7 +40,6 @@ impl SmallDisk {
         Ok(())
     }
 
-    /// Returns the available space in bytes.
     pub fn free_bytes(&self) -> io::Result<u64> {
         let space = rustix::fs::statvfs(self.path())?;
         Ok(space.f_bavail.saturating_mul(space.f_frsize))

@@ -13,7 +13,6 @@ pub(crate) enum TestTransport {
 }
 
 impl TestTransport {
-    /// Connects to a local port, using TLS if a configuration is given.
     pub(crate) fn open(port: u16, tls: Option<&Arc<ClientConfig>>) -> io::Result<TestTransport> {
         let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, port))?;
         stream.set_nodelay(true)?;

@@ -1,7 +1,7 @@
 //! Reports tests that are skipped because the machine lacks a prerequisite.
 //!
-//! In CI a skip is a failure unless `QUIRE_WITHOUT` names the prerequisite. `tests/without` does
-//! the same for scripts.
+//! In CI a skipped test fails, unless the `QUIRE_WITHOUT` environment variable names the
+//! prerequisite. Test scripts use `tests/without` for the same purpose.
 
 use std::fmt::Display;
 use std::io::Write;

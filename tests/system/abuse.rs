@@ -18,7 +18,8 @@ fn malformed_messages_have_defined_outcomes() {
     let before = fresh.daemon.resident_bytes();
     for case in CASES {
         let mut connection = fresh.daemon.connect();
-        // The server may close the connection before a large message is fully sent.
+        // Ignore send errors: the server may close the connection before a large message is fully
+        // sent.
         let _ = connection.send_bytes(&(case.bytes)());
         match case.outcome {
             AbuseOutcome::Closed => assert_eq!(connection.receive(), None, "{}", case.name),
@@ -28,7 +29,6 @@ fn malformed_messages_have_defined_outcomes() {
                 let body = reply.body().to_document();
                 let code = body.get_i32("code").unwrap_or_else(|_| panic!("{}: {body}", case.name));
                 assert_eq!(code, expected, "{}: {body}", case.name);
-                // The framing was valid, so the connection stays usable.
                 connection.ok("admin", doc! { "ping": 1 });
             }
         }
@@ -112,7 +112,7 @@ fn half_closed_connection_does_not_hang() {
     let bytes = ping(&mut connection);
     connection.send_bytes(&bytes).expect("taken");
     connection.shutdown_write().expect("ours");
-    // Drivers never do this. The server may reply or close, but must not hang.
+    // After a client half-closes its connection, the server may reply or close, but must not hang.
     while connection.receive().is_some() {}
 }
 
@@ -138,7 +138,8 @@ fn seeds() -> Vec<Vec<u8>> {
 
 fn mutate(bytes: &mut Vec<u8>, random: &mut Random) {
     for _ in 0..1 + random.below(4) {
-        // Skip the header: the length is fixed up below, and bad headers have their own cases.
+        // Leave the message header unmutated: its length is corrected afterwards, and bad headers
+        // are tested separately.
         let at = 16 + random.below(bytes.len() - 16);
         let byte = u8::try_from(random.below(256)).expect("a byte");
         match random.below(5) {
@@ -172,7 +173,8 @@ fn mutated_messages_get_reply_or_close() {
     for number in 0..count {
         let mut bytes = seeds[random.below(seeds.len())].clone();
         mutate(&mut bytes, &mut random);
-        // A trailing ping distinguishes a request that needs no reply from a hang.
+        // Send a `ping` after the mutated message. Its reply shows that the server did not hang,
+        // even if the mutated message needs no reply.
         let end = 1000 + i32::try_from(number).expect("few");
         let ping = quire_bson::DocBuf::from(&doc! { "ping": 1, "$db": "admin" });
         bytes.extend(message(end, MessageFlags::NONE, ping.as_raw()));

@@ -7,7 +7,6 @@ use serde_json::{Value, json};
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// Returns the `atype` and `param` of each event in an audit log.
 fn read_events(path: &Path) -> Vec<(String, Value)> {
     let text = std::fs::read_to_string(path).expect("an audit log");
     let record = |line: &str| {
@@ -51,7 +50,6 @@ fn audit_events_survive_rotation_and_restart() {
     assert_eq!(daemon.stop(), Some(0));
     let ended = ("shutdown".to_owned(), json!({}));
     assert_eq!(read_events(&file), [created("b"), ended.clone()]);
-    // A restart appends to the same file.
     let daemon = launch.start();
     daemon.connect().ok("admin", doc! { "logApplicationMessage": "deployed" });
     let said = ("applicationMessage".to_owned(), json!({ "msg": "deployed" }));
@@ -76,7 +74,7 @@ fn invalid_audit_settings_fail_startup() {
     }
 }
 
-/// Uses slow query lines, which contain the most client data.
+/// Checks `--redactClientLogData` on slow query log lines, which contain the most client data.
 #[test]
 fn redact_client_log_data_hides_values() {
     let data = directory();

@@ -10,7 +10,6 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use tempfile::TempDir;
 
-/// A forked server, killed on drop.
 struct ForkedServer {
     process: Pid,
     port: u16,
@@ -57,7 +56,6 @@ impl ServerFiles {
         ForkedServer { process, port, log }
     }
 
-    /// Returns the sorted names of the log files.
     fn logs(&self) -> Vec<String> {
         let names = crate::listing(self.directory.path());
         names.into_iter().filter(|name| name.starts_with("log")).collect()

@@ -47,7 +47,6 @@ fn connections_over_max_conns_are_closed() {
     assert_eq!(counts.get_i32("current").ok(), Some(5), "{counts}");
     assert_eq!(counts.get_i32("available").ok(), Some(0), "{counts}");
 
-    // Closing a connection frees a slot.
     drop(connections.pop());
     fresh.daemon.logged(22944);
     eventually("a free connection slot", || {
@@ -56,7 +55,6 @@ fn connections_over_max_conns_are_closed() {
     });
 }
 
-/// Returns a counter from `serverStatus.network`.
 fn traffic(connection: &mut Connection, path: &[&str]) -> i64 {
     let status = connection.ok("admin", doc! { "serverStatus": 1 });
     let mut section = status.get_document("network").expect("a section");
@@ -143,7 +141,6 @@ fn idle_connections_use_little_memory() {
     }
 }
 
-/// Returns the running operations that have this comment.
 fn running(daemon: &Daemon, comment: &str) -> Vec<Document> {
     let command = doc! { "currentOp": 1, "$all": true };
     let reply = daemon.connect().ok("admin", command);

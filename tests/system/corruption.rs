@@ -10,7 +10,6 @@ use std::path::{Path, PathBuf};
 const DATA_CORRUPTION_DETECTED: i32 = 301;
 const DATABASE: &str = "damaged";
 const DOCUMENTS: i32 = 400;
-/// Number of offsets to corrupt, one per trial.
 const TRIALS: usize = 12;
 
 /// Returns a document whose content is derived from its id.
@@ -40,7 +39,6 @@ pub(crate) fn copy(from: &Path, to: &Path) {
     }
 }
 
-/// Returns the largest SST file.
 fn largest_table(data: &Path) -> PathBuf {
     let entries = fs::read_dir(data.join("data")).expect("readable");
     let paths = entries.map(|entry| entry.expect("readable").path());
@@ -54,12 +52,11 @@ fn flip_a_bit(file: &Path, at: usize, bit: usize) {
     fs::write(file, bytes).expect("written");
 }
 
-/// The outcome of reading all data from a damaged directory.
 #[derive(Debug, PartialEq)]
 enum ReadOutcome {
     StartupFailed,
     Reported,
-    /// The damage was in unused bytes, and all data was correct.
+    /// The corruption affected only unused bytes, so every read returned correct data.
     Intact,
 }
 
@@ -112,7 +109,8 @@ fn corrupt_sst_is_reported_by_name() {
     for trial in 0..TRIALS {
         let damaged = directory();
         copy(pristine.path(), damaged.path());
-        // Cover the whole file: data blocks first, then filters, index and footer.
+        // Spread the trials' bit flips over the whole SST file: data blocks first, then filters,
+        // index and footer.
         let at = (length / TRIALS) * trial + random.below(length / TRIALS);
         flip_a_bit(&damaged.path().join("data").join(&name), at, random.below(8));
         outcomes.push(read_all(damaged.path(), &name));
@@ -160,7 +158,7 @@ fn active_segment(data: &Path) -> (PathBuf, usize) {
         let end = bytes.iter().rposition(|byte| *byte != 0).map_or(0, |last| last + 1);
         (path, end)
     });
-    // Preallocated segments contain only zeros.
+    // Skip preallocated log segments, which contain only zeros.
     ends.into_iter().find(|(_, end)| *end > 0).expect("a segment")
 }
 
@@ -182,7 +180,8 @@ fn bit_flip_in_log_tail_is_reported() {
     for trial in 0..TRIALS {
         let damaged = directory();
         copy(pristine.path(), damaged.path());
-        // Two flips in the last append, and the rest progressively closer to it.
+        // The first two trials corrupt the last append; later trials corrupt earlier entries,
+        // progressively closer to it.
         let from = (end - 1_000) >> (TRIALS.saturating_sub(trial + 2));
         let at = if trial < 2 { end - 1 - random.below(900) } else { end - 1_000 - from / 2 };
         flip_a_bit(&damaged.path().join("log").join(&name), at, random.below(8));

@@ -13,7 +13,6 @@ use quire_tests::{Connection, HANG_TIMEOUT, TestReplicaSet};
 use std::thread;
 use std::time::Instant;
 
-/// Returns the CPU count, which is also the number of connection threads.
 fn processors() -> usize {
     thread::available_parallelism().map_or(2, usize::from).max(2)
 }

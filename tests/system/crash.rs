@@ -66,12 +66,11 @@ fn acknowledged_writes_survive_repeated_kills() {
     );
 }
 
-/// State of the index that is repeatedly built and dropped.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum ToggledIndex {
     On,
     Off,
-    /// Unknown, because the server was killed before it replied.
+    /// It is unknown whether the index exists, because the server was killed before it replied.
     Either,
 }
 
@@ -97,7 +96,8 @@ fn write_and_kill(
         let early = acknowledged.iter().take(wanted).count();
         assert_eq!(early, wanted, "the writers stopped before the kill");
         daemon.kill();
-        // Include writes acknowledged between the count and the kill.
+        // Also count the writes that were acknowledged after counting stopped and before the server
+        // was killed.
         early + acknowledged.iter().count()
     })
 }
@@ -164,8 +164,8 @@ fn index_names(connection: &mut Connection) -> BTreeSet<String> {
     indexes.iter().map(name).collect()
 }
 
-/// The proposer already has the updated document, so only a replay proves that the logged diff is
-/// sufficient.
+/// Tests that an update logged only as a diff can be replayed after a kill. Normal operation does
+/// not exercise this, because the primary already has the full updated document.
 #[test]
 fn single_node_replays_update_diffs_after_kill() {
     let data = directory();

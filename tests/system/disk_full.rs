@@ -17,7 +17,7 @@ const SPACE_AGAIN: i64 = 7_100_011;
 
 const DATABASE: &str = "small";
 const MEGABYTES: u32 = 160;
-/// Free space left by the ballast file: less than the server's reserve.
+/// The free space left after the test fills the disk. It is less than the server keeps in reserve.
 const LEFT_BYTES: u64 = 4 << 20;
 /// Size of a log segment. The first segment of a new log is smaller.
 const SEGMENT_BYTES: u64 = 16 << 20;
@@ -66,7 +66,6 @@ fn insert(connection: &mut Connection, document: Document) -> Result<(), (i32, S
     failure(&reply).map_or(Ok(()), Err)
 }
 
-/// Asserts that the collection contains exactly these ids.
 fn assert_holds(connection: &mut Connection, ids: &[i32]) {
     let find = doc! { "find": "c", "sort": { "_id": 1 }, "projection": { "_id": 1 } };
     let found = connection.documents(DATABASE, find);
@@ -123,7 +122,8 @@ fn full_disk_loses_no_acknowledged_writes() {
     assert_holds(&mut connection, &acknowledged);
     daemon.assert_healthy("a full disk");
 
-    // Consume the reserve too, so that unflushed writes stay in the log.
+    // Also fill the disk space that the server keeps in reserve, so that unflushed writes stay in
+    // the log.
     disk.fill_to(LEFT_BYTES).expect("ours");
     // All data must survive both a clean shutdown and a crash.
     assert_eq!(daemon.stop(), Some(0));
@@ -165,7 +165,7 @@ fn drop_on_full_disk_frees_space() {
     assert_eq!(daemon.stop(), Some(0));
 }
 
-/// Only the data directory is on the full disk; the log is elsewhere.
+/// A primary must not step down when its data disk is full but its log disk is not.
 #[test]
 fn full_data_disk_does_not_cause_step_down() {
     let Some(disk) = small_disk() else { return };

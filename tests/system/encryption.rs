@@ -20,7 +20,6 @@ pub(crate) fn tls_server(
     FreshServer::with(&args)
 }
 
-/// Returns whether a `ping` succeeds.
 fn is_served(port: u16, tls: Option<&Arc<ClientConfig>>) -> bool {
     let opened = Connection::open_with(port, tls);
     opened.and_then(|mut opened| opened.command("admin", doc! { "ping": 1 })).is_ok()

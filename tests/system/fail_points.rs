@@ -50,7 +50,7 @@ fn close_connection_affects_only_one_client() {
     other.ok("test", doc! { "ping": 1 });
     assert_eq!(other.documents("test", doc! { "find": "c" }), [], "nothing ran");
 
-    // The same applies to a request that expects no reply.
+    // `closeConnection` also closes the connection for a request that expects no reply.
     fail_once(&fresh, &["insert"], doc! { "closeConnection": true });
     let mut silent = fresh.daemon.connect();
     silent.send("test", insert, MessageFlags::MORE_TO_COME, None).expect("taken");

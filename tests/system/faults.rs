@@ -16,7 +16,6 @@ fn started() -> (TestReplicaSet, usize) {
     (set, primary)
 }
 
-/// Enables a fail point on one member.
 fn enable_fail_point(set: &TestReplicaSet, slot: usize, name: &str, data: Document) {
     let command = doc! { "configureFailPoint": name, "mode": "alwaysOn", "data": data };
     set.admin(slot, command);
@@ -26,13 +25,11 @@ fn disable_fail_point(set: &TestReplicaSet, slot: usize, name: &str) {
     set.admin(slot, doc! { "configureFailPoint": name, "mode": "off" });
 }
 
-/// Returns the two members other than `primary`.
 fn others(set: &TestReplicaSet, primary: usize) -> [usize; 2] {
     let others: Vec<usize> = (0..set.count()).filter(|slot| *slot != primary).collect();
     others.try_into().expect("three members")
 }
 
-/// Configures a fail point over an existing connection.
 fn configure_fail_point(
     connection: &mut Connection,
     name: &str,
@@ -125,7 +122,8 @@ fn stopped_secondary_blocks_only_w_all() {
     let (code, message) = set.connect(primary).fails("test", waiting);
     assert_eq!(code, 64, "{message}");
     assert_eq!(set.count_on(stopped), 1);
-    // The stopped member kept receiving heartbeats.
+    // The member that stopped replicating still receives heartbeats, so it stays a secondary and
+    // the term is unchanged.
     assert_eq!(set.state(stopped), "SECONDARY");
     assert_eq!(set.metric(primary, "quire_replica_set_term"), term);
     disable_fail_point(&set, stopped, POINT);
@@ -252,8 +250,8 @@ fn disk_fail_point_delays_and_fills_log() {
     configure_fail_point(&mut connection, POINT, doc! { "times": 1 }, full.clone());
     assert_eq!(connection.fails("test", insert(3)).0, 14031);
 
-    // While the log cannot be truncated, the write's outcome is unknown, so the client gets no
-    // reply.
+    // While the log's disk stays full, the server cannot remove the failed append from the log. The
+    // write's outcome is then unknown, so the client gets no reply.
     configure_fail_point(&mut connection, POINT, "alwaysOn", full);
     let mut waiting = fresh.daemon.connect();
     waiting.send("test", insert(3), MessageFlags::NONE, None).expect("taken");
@@ -271,7 +269,6 @@ fn disk_fail_point_delays_and_fills_log() {
     assert_eq!(fresh.daemon.stop(), Some(0));
 }
 
-/// Returns the ids of all documents.
 fn kept(connection: &mut Connection) -> Vec<i32> {
     let found = connection.documents("test", doc! { "find": "kept", "sort": { "_id": 1 } });
     found.iter().map(|document| document.get_i32("_id").expect("a number")).collect()
@@ -404,7 +401,6 @@ fn proxy_test_splits_and_delays_reply() {
     assert!(begun.elapsed() >= Duration::from_millis(200), "{:?}", begun.elapsed());
     connection.ok("admin", doc! { "ping": 1 });
 
-    // `proxyTest` requires test commands.
     let rejected = FreshServer::start().daemon.connect().fails("admin", ping);
     assert_eq!(rejected.0, 40_415, "{rejected:?}");
 }

@@ -13,7 +13,7 @@ fn put(store: &Path, column_family: u8, key: &[u8], value: &[u8]) {
     const FULL_RECORD: u8 = 1;
     const PUT_INTO_FAMILY: u8 = 5;
     let short = |bytes: &[u8]| u8::try_from(bytes.len()).expect("fits into one byte");
-    // A sequence number above all existing ones.
+    // Start the write batch with a RocksDB sequence number above all existing ones.
     let mut batch = (1_u64 << 40).to_le_bytes().to_vec();
     batch.extend(1_u32.to_le_bytes());
     batch.extend([PUT_INTO_FAMILY, column_family, short(key)]);
@@ -75,7 +75,6 @@ fn newer_data_format_fails_startup() {
 
 #[test]
 fn newer_log_format_fails_startup() {
-    /// Offset of the format version in a segment header.
     const FORMAT_OFFSET: usize = 7;
     let directory = stopped_store();
     let segment = directory.path().join("log").join("0000000000000001.segment");

@@ -65,7 +65,6 @@ fn invalid_options_fail_with_one_line() {
     ];
     let data = directory();
     for (args, says) in cases {
-        // Append the common arguments last, so that each case's own come first.
         let launch =
             DaemonLaunch::bare(args).with(&["--nounixsocket", "--dbpath"]).with(&[data.path()]);
         assert_startup_fails(&launch, BAD_OPTIONS, says);

@@ -4,7 +4,6 @@
 //! tests run in parallel, and none asserts a duration. `QUIRE_BIN` selects another binary than the one
 //! Cargo built; `QUIRE_KILL_ROUNDS` sets the number of rounds of the crash test.
 
-// Tests print statistics and skip notices.
 #![allow(clippy::print_stderr)]
 
 mod abuse;
@@ -47,7 +46,6 @@ use quire_tests::{Daemon, DaemonLaunch};
 use std::path::Path;
 use tempfile::TempDir;
 
-/// A server on a new, empty data directory.
 struct FreshServer {
     daemon: Daemon,
     directory: TempDir,

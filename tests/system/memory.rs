@@ -5,14 +5,13 @@ use quire_bson::{Binary, BinarySubtype, Bson, DocBuf, Document, RawDoc, doc};
 use quire_protocol::{MessageFlags, MsgRequest};
 use quire_tests::{Connection, failure};
 
-/// The minimum value of both memory settings.
+/// Startup options that set the cache size and the request memory limit to their minimum.
 const SMALL: &[&str] = &["--wiredTigerCacheSizeGB", "0.25", "--requestMemoryGB", "0.25"];
 
-/// Maximum growth in peak resident memory: both settings plus 50% for allocator overhead. Each test
-/// requests several times this.
+/// Maximum allowed growth in peak resident memory: the cache size and request memory limit, plus
+/// 50% for allocator overhead. Each test's requests add up to several times this.
 const GROWTH_MAX: u64 = 768 << 20;
 
-/// Error code of a request rejected for lack of memory.
 const MEMORY_REJECTED: i32 = 462;
 
 fn small_server() -> FreshServer {
@@ -32,7 +31,6 @@ fn numbers(documents: &[Document]) -> Vec<i32> {
     documents.iter().map(|document| document.get_i32("n").expect("a number")).collect()
 }
 
-/// Returns a sorting aggregation with a first batch of one document.
 fn sorted() -> Document {
     doc! { "aggregate": "c", "pipeline": [{ "$sort": { "n": 1 } }], "cursor": { "batchSize": 1 } }
 }
@@ -93,7 +91,7 @@ fn ten_thousand_idle_sort_cursors_stay_bounded() {
 fn concurrent_large_sorts_complete_or_are_rejected() {
     const DOCUMENTS: i32 = 800;
     let mut fresh = small_server();
-    // 40 MB, sorted by forty clients.
+    // Forty clients each sort 40 MB.
     fill(&mut fresh.daemon.connect(), DOCUMENTS, 50_000);
     let before = fresh.daemon.resident_bytes();
     let port = fresh.daemon.port();
@@ -104,7 +102,6 @@ fn concurrent_large_sorts_complete_or_are_rejected() {
             if was_rejected(&first) {
                 return None;
             }
-            // Check the sequence without keeping the documents.
             let mut found = 0;
             let (mut reply, mut last) = (first, -1);
             loop {
@@ -166,7 +163,8 @@ fn concurrent_large_messages_stay_bounded() {
             let reply = connection.receive().expect("an answer").body().to_document();
             let carried_out = failure(&reply).is_some_and(|(code, _)| code == 59);
             assert!(carried_out || was_rejected(&reply), "{reply}");
-            // The connection stays usable in both cases.
+            // The connection stays usable whether the large message was executed or rejected for
+            // lack of memory.
             connection.ok("admin", doc! { "ping": 1 });
             carried_out
         })

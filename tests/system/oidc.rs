@@ -1,4 +1,5 @@
-//! OIDC authentication against an identity provider whose keys the server fetches.
+//! Tests of OIDC authentication, in which the server fetches signing keys from an identity
+//! provider.
 
 use crate::directory;
 use quire_auth::provider::TestProvider;
@@ -24,11 +25,9 @@ impl HttpIdentityProvider {
         let issuer = format!("http://127.0.0.1:{port}");
         let provider = Arc::new(Mutex::new(TestProvider::new("first")));
         let (own, published) = (issuer.clone(), provider.clone());
-        // The thread runs until the test process exits.
         std::thread::spawn(move || {
             for stream in listener.incoming().flatten() {
                 let keys = locked(&published).keys();
-                // Ignore clients that disconnect early.
                 let _ = serve_request(stream, &own, &keys);
             }
         });
@@ -54,7 +53,6 @@ fn locked(provider: &Mutex<TestProvider>) -> MutexGuard<'_, TestProvider> {
 fn serve_request(mut stream: TcpStream, issuer: &str, keys: &str) -> std::io::Result<()> {
     let mut lines = BufReader::new(stream.try_clone()?).lines();
     let request_line = lines.next().transpose()?.unwrap_or_default();
-    // Read the headers up to the blank line.
     while lines.next().transpose()?.is_some_and(|line| !line.is_empty()) {}
     let page = match request_line.contains("/.well-known/openid-configuration") {
         true => format!(r#"{{"issuer": "{issuer}", "jwks_uri": "{issuer}/keys"}}"#),

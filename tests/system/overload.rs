@@ -24,7 +24,6 @@ fn limited(per_second: i32, waiting: i32) -> Document {
     }
 }
 
-/// Returns whether a new connection gets a reply to `hello`.
 fn is_served(port: u16) -> bool {
     let mut connection = Connection::open(port);
     let _ = connection.send("admin", doc! { "hello": 1 }, MessageFlags::NONE, None);
@@ -59,7 +58,8 @@ fn connections_over_rate_limit_are_closed() {
     assert!((0..30).all(|_| is_served(port)));
 }
 
-/// The server must wait for a client's first bytes to detect TLS.
+/// A client that sends nothing must not block the connection queue, even though the server waits
+/// for its first bytes to detect TLS.
 #[test]
 fn silent_client_does_not_block_connection_queue() {
     let certificates = TestCertificates::default();
@@ -175,7 +175,7 @@ fn peers_bypass_connection_limits() {
         }
     }
     set.kill(away);
-    // Drain the token bucket, then fill all connection slots.
+    // Use up the connection rate limit, then open connections until the maximum number is reached.
     let port = set.daemon(primary).port();
     while is_served(port) {}
     let off = doc! { "setParameter": 1, "ingressConnectionEstablishmentRateLimiterEnabled": false };

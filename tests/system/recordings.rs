@@ -159,7 +159,7 @@ fn recording_requires_test_commands_and_is_bounded() {
 fn matrix_runs_suite_against_each_version() {
     let directory = directory();
     let kept = directory.path().join("kept");
-    // The test suite is `quired replay` of a recording.
+    // `quired matrix` needs a test suite to run, so give it a script that replays a recording.
     let recorded = record(&[newer()]);
     let program = quire_tests::binary();
     let script = r#"address=${MONGODB_URI#mongodb://}; "$0" replay --against "${address%/}" "$1""#;

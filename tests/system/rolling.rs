@@ -19,17 +19,14 @@ const ROOT: TestLogin = TestLogin { database: "admin", user: "root", password: "
 const UNAUTHORIZED: i32 = 13;
 const AUTHENTICATION_FAILED: i32 = 18;
 
-/// Delay before the application looks for a primary again.
 const RETRY_DELAY: Duration = Duration::from_millis(10);
 
-/// The application's credentials and TLS configuration.
 #[derive(Clone, Default)]
 struct ClientSettings {
     login: Option<TestLogin>,
     tls: Option<Arc<ClientConfig>>,
 }
 
-/// A client that writes continuously.
 struct Application {
     ports: Vec<u16>,
     settings: Mutex<ClientSettings>,
@@ -39,7 +36,6 @@ struct Application {
 }
 
 impl Application {
-    /// Makes the client reconnect with new settings.
     fn connect_with(&self, settings: ClientSettings) {
         *self.settings.lock().expect("the mutex is not poisoned") = settings;
         self.must_reconnect.store(true, Ordering::Release);
@@ -82,7 +78,6 @@ impl Application {
         }
     }
 
-    /// Connects to the primary, if there is one.
     fn connect(&self) -> Option<Connection> {
         let ClientSettings { login, tls } =
             self.settings.lock().expect("the mutex is not poisoned").clone();
@@ -104,7 +99,6 @@ impl Application {
     }
 }
 
-/// Builds a retryable upsert.
 fn upsert(id: i32) -> Document {
     let session = Binary { subtype: BinarySubtype::Uuid, bytes: vec![1; 16] };
     let update = doc! { "q": { "_id": id }, "u": { "_id": id }, "upsert": true };
@@ -194,7 +188,6 @@ fn rolling_upgrade_enables_auth_then_tls() {
     let with_tls = |mode: &str| [&key[..], &certificates.server_args(mode)].concat();
     let mut set = TestReplicaSet::started(3);
     with_write_load(&mut set, ClientSettings::default(), |set, application| {
-        // Clients can authenticate before it is required.
         make_root(set);
         application.connect_with(ClientSettings { login: Some(ROOT), tls: None });
         restart_each(set, &[&key[..], &owned(&["--transitionToAuth"])].concat());

@@ -8,7 +8,8 @@ use quire_tests::{Connection, Daemon, HANG_TIMEOUT};
 use std::fs;
 use std::time::Instant;
 
-/// More than the number of connection threads.
+/// The number of endless scripts to run at once, chosen to exceed the server's number of connection
+/// threads.
 const SPINNING: usize = 8;
 
 fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
@@ -19,13 +20,11 @@ fn eventually(what: &str, mut condition: impl FnMut() -> bool) {
     }
 }
 
-/// Counts the running `find` operations.
 fn finds(connection: &mut Connection) -> usize {
     let reply = connection.ok("admin", doc! {"currentOp": 1, "command.find": "c"});
     reply.get_array("inprog").expect("a list").len()
 }
 
-/// Counts the server's script threads.
 fn threads(daemon: &Daemon) -> usize {
     let tasks = fs::read_dir(format!("/proc/{}/task", daemon.process_id())).expect("threads");
     let names =

@@ -55,7 +55,7 @@ fn open_to_others(root: &Path) -> Vec<PathBuf> {
     let mut open = Vec::new();
     for entry in fs::read_dir(root).expect("a directory") {
         let path = entry.expect("an entry").path();
-        // A compaction may have deleted the file.
+        // Skip a file that a RocksDB compaction has just deleted.
         let Ok(metadata) = fs::symlink_metadata(&path) else { continue };
         if metadata.permissions().mode() & 0o077 != 0 {
             open.push(path.clone());
@@ -74,7 +74,7 @@ fn data_files_are_owner_only() {
     daemon.connect().ok("test", doc! { "insert": "c", "documents": [{ "_id": 1 }] });
     assert_eq!(open_to_others(data.path()), Vec::<PathBuf>::new());
     assert_eq!(daemon.stop(), Some(0));
-    // Loosen the permissions, as an older version or a copy might have.
+    // Loosen the data files' permissions, as an older version or a file copy might have left them.
     for directory in [data.path().join("data"), data.path().join("log")] {
         for entry in fs::read_dir(&directory).expect("ours") {
             let file = entry.expect("an entry").path();
@@ -219,13 +219,14 @@ fn root_user_is_created_from_environment() {
     root.ok("test", doc! { "find": "c" });
     assert!(!daemon.log().lines().iter().any(|line| line.contains("correct horse")));
     assert_eq!(daemon.stop(), Some(0));
-    // The variables apply only on the first start.
+    // The `MONGO_INITDB_ROOT_*` environment variables apply only on the first start.
     let daemon = named("other", "another").start();
     assert!(daemon.connect().log_in(TestLogin::of_user("other", "another")).is_err());
     assert_eq!(daemon.connect().log_in(first), Ok(()));
 }
 
-/// Testcontainers and many Compose files do this with MongoDB's image.
+/// Testcontainers and many Compose files log in as the root user from the environment and then
+/// initiate the replica set, so that login must stay valid.
 #[test]
 fn root_user_stays_authenticated_after_initiate() {
     let (data, keys) = (directory(), directory());
@@ -250,14 +251,13 @@ fn root_user_stays_authenticated_after_initiate() {
             .then_some(())
             .ok_or(reply.to_string())
     });
-    // This probably runs before the server has stored the root user.
+    // Create another user now, probably before the server has stored the root user's document.
     root.ok("admin", doc! { "createUser": "other", "pwd": "another", "roles": ["root"] });
     eventually("the root user's document", || {
         let reply = root.ok("admin", doc! { "usersInfo": "root" });
         reply.get_array("users").expect("users").first().map(drop).ok_or(reply.to_string())
     });
     assert_eq!(daemon.connect().log_in(first), Ok(()));
-    // The root user is now an ordinary user.
     let mut other = daemon.connect();
     assert_eq!(other.log_in(TestLogin::of_user("other", "another")), Ok(()));
     other.ok("admin", doc! { "dropUser": "root" });

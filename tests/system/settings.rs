@@ -8,7 +8,6 @@ fn options(daemon: &Daemon) -> Document {
     daemon.connect().ok("admin", doc! { "getCmdLineOpts": 1 })
 }
 
-/// Starts a server with this configuration file.
 fn with_file(
     text: &str,
     launch: impl FnOnce(DaemonLaunch) -> DaemonLaunch,

@@ -77,7 +77,6 @@ fn quiesce_mode_is_reported_while_operations_run() {
     });
     assert!((1..=600_000).contains(&left), "{left}");
     set.connect(primary).ok("admin", doc! { "ping": 1 });
-    // The server exits once no operation is running.
     drop(busy);
     set.wait_until("the server to exit", |set| {
         Connection::try_open(set.daemon(primary).port()).is_err()
@@ -96,7 +95,7 @@ fn primary_without_successor_shuts_down_immediately() {
     assert_eq!(set.wait_until_healthy(), 0);
     let since = Instant::now();
     set.stop(0);
-    // Waiting for a successor would take ten seconds.
+    // The primary must not wait for another member to take over, which would take ten seconds.
     assert!(since.elapsed() < Duration::from_secs(8), "{:?}", since.elapsed());
 }
 

@@ -65,7 +65,8 @@ fn replica_set_is_advertised_only_when_addressable() {
         assert!(response.get_str("setName").is_ok_and(|own| own.starts_with(name)), "{response}");
     }
 
-    // Remote clients may know the server by any name, so it advertises no replica set.
+    // A server that listens on all addresses advertises no replica set, because remote clients may
+    // know it by any name.
     let data = directory();
     let args = ["--port", "0", "--bind_ip_all", "--nounixsocket", "--dbpath"];
     let open = DaemonLaunch::bare(&args).with(&[data.path()]).start();

@@ -1,13 +1,14 @@
-//! Queries that exceed the memory limit spill to disk without affecting other clients.
+//! Tests that queries that exceed the memory limit spill to disk without affecting other clients.
 
 use crate::{FreshServer, directory, listing};
 use quire_bson::{Bson, Document, doc};
 use quire_tests::{Connection, DaemonLaunch};
 
-/// The minimum value of both memory settings.
+/// Arguments that set both the storage cache and the request memory to their minimum.
 const SMALL: &[&str] = &["--wiredTigerCacheSizeGB", "0.25", "--requestMemoryGB", "0.25"];
 
-/// Maximum growth in peak resident memory: both settings plus 50% for allocator overhead.
+/// Maximum growth in the server's peak resident memory: the storage cache plus the request memory,
+/// plus 50% for allocator overhead.
 const GROWTH_MAX: u64 = 768 << 20;
 
 const NUMBERS: i32 = 800_000;
@@ -37,7 +38,8 @@ fn groups() -> Document {
 }
 
 fn sorted() -> Document {
-    // Use the padding after the sort, or the optimiser would drop it.
+    // Read the padding field after the sort; otherwise the optimiser would drop it and the sort
+    // would not need to spill.
     let ends = doc! {
         "_id": null, "n": { "$sum": 1 }, "a": { "$first": "$n" }, "b": { "$last": "$n" },
         "bytes": { "$sum": { "$strLenBytes": "$beside" } },
@@ -45,7 +47,6 @@ fn sorted() -> Document {
     of_numbers(&[doc! { "$sort": { "n": -1 } }, doc! { "$group": ends }])
 }
 
-/// Returns the spill counters of `$group` and `$sort`.
 fn spills(connection: &mut Connection) -> [i64; 2] {
     let status = connection.ok("admin", doc! { "serverStatus": 1 });
     let query = status.get_document("metrics").and_then(|metrics| metrics.get_document("query"));

@@ -35,7 +35,8 @@ fn test_clock_drives_ttl_transactions_and_timestamps() {
     let time = written.get_timestamp("operationTime").expect("an operationTime").time;
     assert!(i64::from(time) >= seconds, "{clock} {written}");
 
-    // After the reset, drivers still gossip the advanced cluster time.
+    // After the clock is reset, the server must still accept the later cluster time that drivers
+    // have already seen.
     connection.ok("admin", doc! { "quireClock": 1, "reset": true });
     let seen = written.get("$clusterTime").cloned().unwrap_or(Bson::Null);
     connection.ok("test", doc! { "find": "c", "$clusterTime": seen });
@@ -45,11 +46,10 @@ fn test_clock_drives_ttl_transactions_and_timestamps() {
 fn seed_determines_election_winner() {
     let args = ["--httpPort", "0", "--setParameter", "enableTestCommands=1"];
     let mut set = TestReplicaSet::started_with(3, &args, |config| {
-        // Candidates start a few twentieths of the timeout apart, so use a long one to keep their
-        // order on a loaded machine.
+        // Members start elections at offsets proportional to the election timeout, so use a long
+        // timeout to keep their order on a loaded machine.
         config.insert("settings", doc! { "electionTimeoutMillis": 10_000 });
     });
-    // Elect each member once, to rule out coincidence.
     for (seed, chosen) in [(2, 2), (0, 0), (1, 1)] {
         let primary = set.wait_until_healthy();
         assert_ne!(primary, chosen);

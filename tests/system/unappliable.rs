@@ -1,5 +1,6 @@
-//! Log entries that do not match a server's data: resynchronisation, and the documented procedure
-//! "A log entry cannot be applied". The entries are forged in the logs of stopped servers.
+//! Tests of log entries that do not match a server's data. They cover resynchronisation and the
+//! documented recovery procedure "A log entry cannot be applied". The entries are forged in the
+//! logs of stopped servers.
 
 use crate::FreshServer;
 use crate::operators::key_file_auth::key_file;
@@ -25,7 +26,7 @@ fn entries(log: &SegmentLog) -> Vec<Entry> {
     log.read(log.first_index().0..=log.last_index().0, usize::MAX).expect("readable")
 }
 
-/// Appends an entry in the last term and returns its index.
+/// Appends a forged entry to a stopped server's log, in the last term, and returns its index.
 fn forge(log: &SegmentLog, effect: Effect) -> LogIndex {
     let last = entries(log).pop().expect("an entry");
     let payload = Effects { effects: vec![effect], ..Effects::default() }.encode();
@@ -35,12 +36,12 @@ fn forge(log: &SegmentLog, effect: Effect) -> LogIndex {
     index
 }
 
-/// An effect that no server can apply.
+/// Returns a log operation that no server can apply.
 fn poison() -> Effect {
     Effect::DropCollection { id: CollectionId(999_999) }
 }
 
-/// Deletes the document with `_id` 0 from the collection that was inserted into last.
+/// Returns a log operation that deletes `_id` 0 from the collection of the most recent insert.
 fn deletion(log: &SegmentLog) -> Effect {
     let decoded = entries(log).into_iter().filter_map(|entry| Effects::decode(&entry.payload).ok());
     let inserts = decoded.flat_map(|content| content.effects).filter_map(|effect| match effect {
@@ -54,7 +55,7 @@ fn deletion(log: &SegmentLog) -> Effect {
     Effect::DeleteRow { collection, row_key, revision: Timestamp::ZERO, id: None, before: None }
 }
 
-/// Updates of a document this large are logged as differences.
+/// Returns a command that inserts a document large enough for its updates to be logged as diffs.
 fn insert_large() -> Document {
     doc! { "insert": "kept", "documents": [{ "_id": 0, "n": 0, "text": "x".repeat(10_000) }] }
 }
@@ -73,7 +74,8 @@ fn diverged_member_resynchronises() {
     set.connect(primary).ok("test", insert);
     let diverged = set.secondaries()[0];
     set.stop(diverged);
-    // The member mistakes this entry for the one that the primary writes next.
+    // Forge a log entry with the same index and term as the primary's next entry, so that the
+    // member mistakes it for that entry.
     let log = open_log(set.data(diverged));
     forge(&log, deletion(&log));
     drop(log);
@@ -120,7 +122,8 @@ fn documented_procedure_recovers_set_from_unappliable_entry() {
     for member in [primary, others[0]] {
         set.stop(member);
     }
-    // Either member will do, so take the one that did not write the entry.
+    // The faulty log entry could be discarded on either stopped member. Choose the one that did not
+    // write it.
     let chosen = others[0];
     let finished = discard(set.data(chosen), poisoned);
     assert_eq!(finished.code, Some(0), "{finished:#?}");

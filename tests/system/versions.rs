@@ -56,7 +56,6 @@ fn op_query_commands_work_until_5_1() {
     }
 }
 
-/// Builds a message with a legacy opcode.
 fn legacy_message(op_code: OpCode, body: &[&[u8]]) -> Vec<u8> {
     let body = body.concat();
     let mut bytes = Vec::new();
@@ -108,7 +107,7 @@ fn legacy_opcodes_work_until_5_1() {
     assert_eq!(legacy_reply(&mut connection), (8, Some(4)));
     assert_eq!(legacy_reply(&mut connection), (8, Some(1)));
     connection.ok("admin", doc! { "ping": 1 });
-    // Without the flag, the client fetches more or kills the cursor.
+    // Without the exhaust flag, the client sends `OP_GET_MORE` or `OP_KILL_CURSORS` itself.
     let opened = connection.ok("test", doc! { "find": "c", "batchSize": 2 });
     let id = opened.get_document("cursor").and_then(|cursor| cursor.get_i64("id")).expect("an id");
     let id = id.to_le_bytes();
@@ -152,7 +151,8 @@ fn disconnect_does_not_interrupt_before_4_2() {
         std::thread::yield_now();
     }
     drop(leaving);
-    // Newer versions detect the disconnect within about a millisecond.
+    // When emulating an old MongoDB version, the operation must keep running after its client
+    // disconnects. Newer versions would stop it long before this pause ends.
     std::thread::sleep(Duration::from_millis(300));
     assert_eq!(sleeps(), 1);
     while sleeps() > 0 {
@@ -165,7 +165,7 @@ fn step_down_closes_connections_before_4_2() {
     for version in ["4.0", "4.2"] {
         let args = ["--setParameter", "enableTestCommands=1", "--emulateVersion", version];
         let set = TestReplicaSet::started_with(3, &args, |_| ());
-        // These versions have no `hello` command.
+        // Find the primary by member state, because MongoDB 4.0 and 4.2 have no `hello` command.
         let leads = |set: &TestReplicaSet| (0..3).find(|slot| set.state(*slot) == "PRIMARY");
         let old = set.wait_for("a primary", leads);
         let mut client = set.connect(old);

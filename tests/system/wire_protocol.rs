@@ -95,7 +95,7 @@ fn exhaust_hello_streams_replies() {
         let body = reply.body().to_document();
         assert_eq!(body.get_document("topologyVersion").ok(), Some(&version));
     }
-    // A monitor ends the stream by closing its connection.
+    // A driver ends a streaming `hello` by closing its connection.
     drop(connection);
     fresh.daemon.connect().ok("admin", doc! { "ping": 1 });
 }
@@ -147,7 +147,7 @@ fn unacknowledged_write_executes_without_reply() {
         };
         connection.send("test", unanswered, MessageFlags::MORE_TO_COME, None).expect("taken");
     }
-    // A failed unacknowledged write gets no reply either.
+    // An unacknowledged write gets no reply even if it fails.
     let twice = doc! {
         "insert": "quiet",
         "documents": [{ "_id": 0 }],

@@ -278,7 +278,7 @@ fn sample(setting: &Setting) -> &'static str {
     }
 }
 
-/// Returns the other flags that the setting requires.
+/// Returns the additional flags without which a setting is rejected.
 fn required_flags(setting: &Setting) -> &'static [&'static str] {
     match setting.key {
         "processManagement.fork" | "systemLog.destination" | "systemLog.logRotate" => {
@@ -320,8 +320,8 @@ fn every_flag_behaves_as_declared() {
                     (vec![format!("{name}={value}")], value)
                 }
                 FlagValue::Mapped(pairs) => {
-                    // Use the last value: the first ones disable the feature, making the other
-                    // flags ineffective.
+                    // Test the last value that the flag accepts. The first value may disable the
+                    // feature, and related flags would then have no effect.
                     let (word, value) = pairs[pairs.len() - 1];
                     (vec![name.clone(), word.to_owned()], value)
                 }
@@ -452,7 +452,6 @@ fn initdb_variables_define_root_user() {
     use crate::AccessMode::{Enforced, Open};
     const NAME: (&str, &str) = ("MONGO_INITDB_ROOT_USERNAME", "root");
     const PASSWORD: (&str, &str) = ("MONGO_INITDB_ROOT_PASSWORD", "hunter2");
-    // The only file that these tests can read.
     const FILE: (&str, &str) = ("MONGO_INITDB_ROOT_PASSWORD_FILE", "/etc/mongod.conf");
     let named = settings("", &[NAME, PASSWORD, ("MONGO_INITDB_DATABASE", "shop")], &[]);
     assert!(!format!("{named:?}").contains("hunter2"), "{named:?}");

@@ -1,4 +1,5 @@
-//! Privilege actions and sets of them.
+//! Authorisation: MongoDB's privilege actions (such as `find` and `insert`), and bit sets of
+//! actions.
 
 use std::fmt;
 
@@ -213,12 +214,10 @@ impl ActionSet {
         *self == ActionSet::default()
     }
 
-    /// Returns the union of both sets.
     pub fn union(self, other: ActionSet) -> ActionSet {
         self.zip(other, |a, b| a | b)
     }
 
-    /// Returns the actions that are not in `other`.
     pub fn without(self, other: ActionSet) -> ActionSet {
         self.zip(other, |a, b| a & !b)
     }
@@ -231,7 +230,7 @@ impl ActionSet {
         joined
     }
 
-    /// Iterates over the actions in name order. The full set yields only `anyAction`.
+    /// Iterates over the actions in name order. The set of all actions yields only `anyAction`.
     pub fn iter(&self) -> impl Iterator<Item = PrivilegeAction> + '_ {
         let is_any = *self == ActionSet::ANY;
         PrivilegeAction::ALL.iter().copied().filter(move |action| match is_any {

@@ -7,7 +7,7 @@ use crate::names::RoleName;
 use crate::pattern::ResourcePattern;
 use crate::privileges::Privileges;
 
-/// The resource of a built-in privilege, relative to the role's database.
+/// The resource that a privilege of a built-in role applies to, relative to the role's database.
 enum ResourceScope {
     Cluster,
     Anything,
@@ -21,14 +21,14 @@ enum ResourceScope {
     Collection(&'static str, &'static str),
 }
 
-/// A list of action groups, which roles share.
 type Actions = &'static [&'static [Action]];
 
 struct BuiltinRole {
     name: &'static str,
     /// True if the role exists only in the `admin` database.
     in_admin: bool,
-    /// Roles whose privileges are included, each in the role's own database or a named one.
+    /// The roles whose privileges this built-in role includes: a role name and its database (`None`
+    /// for this role's own database).
     roles: &'static [(&'static str, Option<&'static str>)],
     grants: &'static [(ResourceScope, Actions)],
 }
@@ -203,7 +203,6 @@ const RESTORE: &[Action] = &[
 
 const FIND: &[Action] = &[Action::Find];
 
-/// Defines a role that exists in every database.
 const fn of_database(
     name: &'static str,
     roles: &'static [(&'static str, Option<&'static str>)],

@@ -22,10 +22,9 @@ impl CidrRanges {
         let ranges = ranges.as_array().ok_or("ranges is not an array")?;
         let text = |range: &Bson| range.as_str().map(str::to_owned);
         let texts: Option<Vec<String>> = ranges.iter().map(text).collect();
-        CidrRanges::of(&texts.ok_or("every entry of ranges must be a string")?)
+        CidrRanges::of(&texts.ok_or("every entry of 'ranges' must be a string with an IP address or CIDR range")?)
     }
 
-    /// Parses ranges from CIDR strings.
     pub fn of<T: AsRef<str>>(texts: &[T]) -> Result<CidrRanges, String> {
         if texts.len() > RANGES_MAX {
             return Err(format!("at most {RANGES_MAX} address ranges are allowed"));

@@ -16,7 +16,6 @@ pub const ROLES_MAX: usize = 10_000;
 pub struct GrantedRoles {
     /// The direct roles and all roles that they inherit.
     pub roles: BTreeSet<RoleName>,
-    /// The roles reached through inheritance.
     pub inherited: BTreeSet<RoleName>,
     pub privileges: Privileges,
     pub restrictions: Vec<Restrictions>,

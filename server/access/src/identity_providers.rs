@@ -29,20 +29,20 @@ const KNOWN_FIELDS: &[&str] = &[
     "useAuthorizationClaim",
 ];
 
-/// The claims logged by default: issuer and subject.
 const LOGGED_CLAIMS: [&str; 2] = ["iss", "sub"];
 
-/// The configuration of one OIDC identity provider.
 #[derive(Clone, Debug)]
 pub struct IdentityProvider {
     pub issuer: String,
     audience: String,
-    /// `authNamePrefix`: prepended with a slash to user and role names, so that providers cannot
-    /// collide.
+    /// `authNamePrefix`: prepended with a slash to user and role names, so that names from
+    /// different identity providers cannot collide.
     prefix: String,
-    /// `matchPattern`: selects this provider by principal name when there are several.
+    /// `matchPattern`: a regular expression on the principal name, which selects this identity
+    /// provider when several are configured.
     pattern: Option<Regex>,
-    /// `clientId` for human flows; `None` if the provider does not support them.
+    /// The `clientId` for interactive (human) OIDC logins; `None` if the identity provider does not
+    /// support them.
     client: Option<String>,
     scopes: Vec<String>,
     /// The claim that holds the principal name.
@@ -74,8 +74,8 @@ impl IdentityProviders {
         let interactive = || providers.iter().filter(|provider| provider.client.is_some());
         if interactive().count() > 1 && interactive().any(|provider| provider.pattern.is_none()) {
             return Err(CommandError::bad_value(
-                "matchPattern is required when more than one identity provider supports human \
-                 flows",
+                "matchPattern is required when more than one OIDC identity provider supports \
+                 human flows (interactive login)",
             ));
         }
         let is_repeated = |n: usize, one: &IdentityProvider| {
@@ -100,8 +100,8 @@ impl IdentityProviders {
         })
     }
 
-    /// Returns the first provider with human flows whose pattern matches the principal name, if one
-    /// is given.
+    /// Returns the first identity provider that supports interactive logins and whose
+    /// `matchPattern`, if any, matches the principal name.
     pub fn for_principal(&self, name: Option<&str>) -> Option<&IdentityProvider> {
         let mut interactive = self.providers.iter().filter(|provider| provider.client.is_some());
         interactive.find(|provider| match (&provider.pattern, name) {
@@ -168,7 +168,6 @@ impl IdentityProvider {
         !is_local_http(&self.issuer)
     }
 
-    /// Returns the validation rules for this provider's tokens.
     pub fn rules(&self, now_seconds: i64) -> TokenRules<'_> {
         TokenRules { issuer: &self.issuer, audience: &self.audience, now: now_seconds }
     }
@@ -203,7 +202,6 @@ impl IdentityProvider {
     }
 }
 
-/// Reads an optional array of strings.
 fn texts(fields: &mut FieldReader<'_>, name: &str) -> Result<Option<Vec<String>>> {
     let Some(list) = fields.optional_array(name)? else { return Ok(None) };
     let texts = list.iter().map(|element| match element.value() {
@@ -216,7 +214,6 @@ fn texts(fields: &mut FieldReader<'_>, name: &str) -> Result<Option<Vec<String>>
     texts.collect::<Result<Vec<String>>>().map(Some)
 }
 
-/// Returns whether an address is a plain HTTP URL on localhost.
 fn is_local_http(address: &str) -> bool {
     let rest = address.strip_prefix("http://").unwrap_or_default();
     let authority = rest.split('/').next().unwrap_or_default();

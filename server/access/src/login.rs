@@ -11,7 +11,8 @@ use std::sync::Arc;
 pub struct PresentedCertificate {
     /// The subject, which is a user name in `$external`: `CN=client,OU=Drivers,O=MDB`.
     pub subject: String,
-    /// The roles that the certificate itself grants, if any. They need no user document.
+    /// The roles embedded in the client certificate, if any. A client with such roles needs no
+    /// stored user document.
     pub roles: Option<Vec<RoleName>>,
     /// True for the certificate of a replica set member, which has all privileges.
     pub is_member: bool,
@@ -26,7 +27,8 @@ pub struct LoggedIn {
     /// The roles granted by a certificate or token. If `None`, the roles come from the user
     /// document.
     pub granted: Option<Vec<RoleName>>,
-    /// The cached rights and the data version at which they were read.
+    /// The user's cached privileges and roles, with the version of the user and role data from
+    /// which they were read.
     pub rights: Mutex<(u64, Arc<AccessRights>)>,
     /// When a token-based login expires and needs reauthentication, in milliseconds since the Unix
     /// epoch.
@@ -49,7 +51,6 @@ impl LoggedIn {
         LoggedIn { name, mechanism, digest, granted, rights: Mutex::new(rights), expires: None }
     }
 
-    /// Sets the login's expiry time, in milliseconds since the Unix epoch.
     pub fn with_expiry(self, expires: i64) -> LoggedIn {
         LoggedIn { expires: Some(expires), ..self }
     }
@@ -59,7 +60,6 @@ impl LoggedIn {
         self.expires.is_some_and(|expires| now >= expires)
     }
 
-    /// Returns the cached, directly granted roles.
     pub fn roles(&self) -> Vec<RoleName> {
         self.rights.lock().1.roles.clone()
     }
@@ -85,7 +85,8 @@ pub struct SaslConversation {
 pub enum SaslStep {
     /// Waiting for the client's SCRAM proof.
     Proof(ScramServerChallenge),
-    /// The proof was verified; waiting for the final empty message.
+    /// The client's SCRAM proof was verified, and the server is waiting for the client's final
+    /// empty message.
     Last(Arc<LoggedIn>),
     /// Waiting for the client's OIDC token.
     Token,
@@ -113,13 +114,12 @@ impl LoginState {
         *self.current.lock() = Some(user);
     }
 
-    /// Authenticates as the server itself, with all privileges.
+    /// Logs the connection in as the server's internal user, which has all privileges.
     pub fn log_in_as_server(&self) {
         let rights = (u64::MAX, MemberKeys::rights());
         self.log_in(Arc::new(LoggedIn::new(MemberKeys::name(), "", None, rights)));
     }
 
-    /// Logs out, and returns the previous user.
     pub fn log_out(&self) -> Option<Arc<LoggedIn>> {
         *self.conversation.lock() = None;
         self.current.lock().take()

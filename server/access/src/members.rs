@@ -1,7 +1,8 @@
-//! Internal authentication: the `__system` user and the key file keys that prove membership.
+//! Internal authentication of replica set members: the `__system` user and the keys from the key
+//! file.
 //!
-//! Raft traffic uses separate links. This is for commands that one member sends to another as a
-//! client, and for operators who have the key but no user.
+//! Used when one member sends commands to another as a client, and by operators who have the key
+//! file but no user account. Raft traffic uses separate connections.
 
 use crate::{AccessRights, Privileges, RoleName, UserName};
 use quire_auth::{ScramCredentials, ScramMechanism, Zeroizing};
@@ -14,8 +15,8 @@ const DATABASE: &str = "local";
 /// The SCRAM iteration count that MongoDB uses for internal authentication.
 const ITERATIONS: u32 = 15_000;
 
-/// The keys of a key file. The first is used to authenticate, and all are accepted. It does not
-/// implement `Debug`, to keep the keys out of logs.
+/// The keys of a key file. A member authenticates itself with the first key and accepts any of
+/// them. The type does not implement `Debug`, to keep the keys out of logs.
 #[derive(Default)]
 pub struct MemberKeys {
     keys: Vec<Zeroizing<String>>,
@@ -37,7 +38,6 @@ impl MemberKeys {
         UserName::new(NAME, DATABASE)
     }
 
-    /// Returns whether `user` is the internal user, without allocating.
     pub fn is_name(user: &UserName) -> bool {
         user.user == NAME && user.database == DATABASE
     }
@@ -53,8 +53,8 @@ impl MemberKeys {
         })
     }
 
-    /// Returns the SCRAM credentials for each key. They share one salt, since the server sends only
-    /// one.
+    /// Returns SCRAM credentials for each key in the key file. All use the same salt, since the
+    /// SCRAM exchange sends only one salt to the client.
     pub fn credentials(
         &self,
         mechanism: ScramMechanism,

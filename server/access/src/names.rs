@@ -6,14 +6,12 @@ use sha2::{Digest, Sha256};
 use std::collections::HashSet;
 use std::fmt;
 
-/// A user name and its authentication database.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct UserName {
     pub user: String,
     pub database: String,
 }
 
-/// A role name and the database that defines it.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RoleName {
     pub role: String,
@@ -71,8 +69,8 @@ impl RoleName {
     }
 }
 
-/// Parses an array of role names, removing duplicates. A hash set is used because a client can send
-/// very many.
+/// Parses an array of role names, removing duplicates with a hash set because a client can send a
+/// very long array.
 pub fn role_names(array: RawDoc<'_>, database: &str) -> Result<Vec<RoleName>> {
     let (mut names, mut seen) = (Vec::new(), HashSet::new());
     for element in array {
@@ -84,7 +82,6 @@ pub fn role_names(array: RawDoc<'_>, database: &str) -> Result<Vec<RoleName>> {
     Ok(names)
 }
 
-/// Appends roles as `{role, db}` documents.
 pub fn append_role_names<'a>(
     list: &mut ArrayBuilder,
     names: impl IntoIterator<Item = &'a RoleName>,

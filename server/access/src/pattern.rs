@@ -47,7 +47,6 @@ pub enum ResourcePattern {
     Buckets { database: Option<String>, series: Option<String> },
 }
 
-/// Returns whether a database is not one of the internal `local` and `config`.
 fn is_normal_database(database: &str) -> bool {
     !matches!(database, "local" | "config")
 }
@@ -193,7 +192,6 @@ impl ResourcePattern {
     }
 }
 
-/// Returns the error for mutually exclusive resource fields.
 fn conflict(name: &str, other: &str) -> CommandError {
     CommandError::bad_value(format!("resource: '{name}' conflicts with '{other}'"))
 }

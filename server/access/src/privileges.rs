@@ -13,12 +13,11 @@ pub struct Privilege {
     pub actions: ActionSet,
 }
 
-/// A set of privileges, with one entry per resource. It is indexed by hash, because a client can
-/// define a role with very many.
+/// A set of privileges with one entry per resource. Entries are indexed by a hash map, because a
+/// client can define a role with very many privileges.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Privileges {
     list: Vec<Privilege>,
-    /// The position of each resource in `list`.
     positions: HashMap<ResourcePattern, usize>,
 }
 

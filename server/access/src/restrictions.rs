@@ -18,7 +18,6 @@ pub struct PeerAddresses {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Restrictions {
     alternatives: Vec<Alternative>,
-    /// The original BSON array.
     original: DocBuf,
 }
 
@@ -52,7 +51,6 @@ impl Restrictions {
         Ok(Restrictions { alternatives, original: array.into() })
     }
 
-    /// Returns the original BSON array.
     pub fn to_raw(&self) -> RawValue<'_> {
         RawValue::Array(self.original.as_raw())
     }

@@ -10,12 +10,11 @@ use std::sync::Arc;
 pub struct AccessRights {
     /// The `userId`, which distinguishes this user from an earlier one with the same name.
     pub id: Option<[u8; 16]>,
-    /// True for the initial user whose document has not been written yet.
+    /// True for the initial user (from the `MONGO_INITDB_*` variables) while its user document has
+    /// not been written yet.
     pub is_expected: bool,
     pub privileges: Privileges,
-    /// The directly granted roles.
     pub roles: Vec<RoleName>,
-    /// The direct and inherited roles.
     pub all_roles: BTreeSet<RoleName>,
     /// All roles in the format of `$$USER_ROLES`.
     pub role_documents: Arc<[Bson]>,
@@ -24,13 +23,12 @@ pub struct AccessRights {
 }
 
 impl AccessRights {
-    /// Creates rights that consist of `privileges` and belong to no user.
     pub fn of(privileges: Privileges) -> AccessRights {
         AccessRights { privileges, ..AccessRights::default() }
     }
 
-    /// Returns whether both belong to the same user, rather than to one recreated under the same
-    /// name.
+    /// Returns whether both sets of rights have the same `userId`. A user that was dropped and
+    /// recreated under the same name has a different id.
     pub fn are_of_same_user(&self, other: &AccessRights) -> bool {
         self.id == other.id
     }

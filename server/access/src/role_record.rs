@@ -6,7 +6,6 @@ use crate::restrictions::Restrictions;
 use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc};
 use quire_errors::Result;
 
-/// The definition of a user-defined role.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RoleRecord {
     pub name: RoleName,
@@ -28,7 +27,6 @@ impl RoleRecord {
         })
     }
 
-    /// Returns the role's stored document.
     pub fn document(&self) -> DocBuf {
         let mut b = DocBuilder::new();
         b.append_str("_id", &self.name.id());

@@ -17,13 +17,11 @@ fn database(name: &str) -> AccessTarget {
     AccessTarget::database(name)
 }
 
-/// Resolves built-in roles, each given as a name and a database.
 fn granted(roles: &[(&str, &str)]) -> GrantedRoles {
     let roles: Vec<RoleName> = roles.iter().map(|(role, db)| RoleName::new(*role, *db)).collect();
     resolve(&roles, &mut |_| Ok(None)).unwrap()
 }
 
-/// Returns the array in field `a`.
 fn array(doc: &DocBuf) -> RawDoc<'_> {
     doc.as_raw().get("a").and_then(RawValue::as_array).unwrap()
 }
@@ -56,7 +54,8 @@ fn resource_patterns_cover_expected_targets() {
         ResourcePattern::Buckets { database: None, series: None },
         ResourcePattern::Buckets { database: Some("db".to_owned()), series: Some("s".to_owned()) },
     ];
-    // One row per target and one character per pattern; `x` means covered.
+    // Each row is an access target, with one character per resource pattern; `x` means that the
+    // pattern covers the target.
     for (target, reached) in [
         (AccessTarget::Cluster, "x.x......"),
         (AccessTarget::Everything, "x........"),
@@ -160,7 +159,6 @@ fn built_in_roles_exist_per_database() {
     assert_eq!(builtin_roles("admin").count(), 20);
     assert!(builtin_roles("admin").all(|name| is_builtin(&name)));
     assert!(!is_builtin(&RoleName::new("root", "db")));
-    // Every role that a built-in role includes exists.
     assert!(
         builtin_roles("admin")
             .all(|name| { resolve(&[name], &mut |_| Ok(None)).unwrap().missing.is_empty() })
@@ -212,7 +210,8 @@ fn role_document_round_trips() {
     assert_eq!(read.document().as_raw().to_document(), written);
 }
 
-/// Any authenticated client can send this many entries, so parsing must not be quadratic.
+/// Any authenticated client can send a role definition with 50,000 entries, so parsing must not
+/// take quadratic time.
 #[test]
 fn large_role_definitions_parse_in_linear_time() {
     const MANY: usize = 50_000;

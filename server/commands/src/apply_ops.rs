@@ -26,11 +26,11 @@ pub const COMMAND: Command = Command::new(
     Handler::Async(|context| Box::pin(run(context))),
 );
 
-/// The options of `applyOps`.
 #[derive(Clone, Copy)]
 struct ApplyOpsOptions {
-    /// `alwaysUpsert`: an update of a missing document inserts it. In an oplog replay, a later
-    /// operation deletes it again.
+    /// `alwaysUpsert`: an update of a missing document inserts the document. This is harmless
+    /// during an oplog replay, because the document is missing only if a later oplog entry deletes
+    /// it.
     upserts: bool,
     bypass_validation: bool,
 }
@@ -44,7 +44,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         upserts: arguments.optional_flag("alwaysUpsert")?.unwrap_or(true),
         bypass_validation: arguments.flag("bypassDocumentValidation")?,
     };
-    // Ignored: each operation is a separate write, as in MongoDB since 7.0.
+    // `allowAtomic` is ignored: each operation is a separate write, as in MongoDB since 7.0.
     arguments.flag("allowAtomic")?;
     arguments.finish()?;
     let operations = AppliedOperation::read_all(operations)?;
@@ -70,7 +70,8 @@ async fn apply(
         AppliedOperation::View(view) => view.namespace.database(),
     };
     if context.server.groups().is_unreplicated(database) {
-        // A replicated `local` database would hide every member's own.
+        // Reject writes to `local`. `applyOps` writes are replicated, so they would create a
+        // replicated `local` database that hides each member's own.
         return Err(unsupported(format!(
             "applyOps cannot write to the unreplicated '{database}' database"
         )));

@@ -81,7 +81,6 @@ impl CurrentOpFilter {
     }
 }
 
-/// The `$currentOp` options that affect the output.
 const EFFECTIVE_OPTIONS: [&str; 5] =
     ["allUsers", "idleConnections", "idleCursors", "idleSessions", "truncateOps"];
 
@@ -147,8 +146,8 @@ fn describe(context: &Context<'_>, operation: &Operation, bytes_max: usize) -> D
         let is_retryable = operation.body.as_raw().get("autocommit").is_none();
         b.append_with("transaction", |b| match operation.stats.transaction.get() {
             Some(info) => append_transaction(b, number, info, running),
-            // A retryable write, or a transaction that is not checked out yet: only the parameters
-            // are known.
+            // For a retryable write, or a transaction whose session is not checked out yet, only
+            // the request's transaction parameters are known.
             None => append_parameters(b, number, is_retryable, None),
         });
     }
@@ -252,7 +251,8 @@ fn append_transaction(b: &mut DocBuilder, number: i64, info: &TransactionInfo, r
     append_parameters(b, number, false, read_concern);
     let Timestamp { time, increment } = info.read_at;
     let open = micros(info.open());
-    // The command may have waited before it started the transaction.
+    // Cap the active time at the transaction's age, since the command may have waited before it
+    // started the transaction.
     let active = micros(info.active().saturating_add(running)).min(open);
     b.append("readTimestamp", RawValue::Timestamp { time, increment });
     b.append_str("startWallClockTime", &time_text(info.started_millis));

@@ -5,7 +5,6 @@ use quire_errors::{CommandError, Result};
 use quire_execution::wait::Signal;
 use std::sync::Arc;
 
-/// The slot for a dedicated thread's result.
 struct Outcome<T> {
     value: Mutex<Option<T>>,
     ended: Signal,

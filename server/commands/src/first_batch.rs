@@ -13,7 +13,6 @@ use quire_security::access::owner;
 use quire_transactions::checkouts::TransactionStatement;
 use std::sync::Arc;
 
-/// Maximum total size of the documents in one batch.
 const BATCH_BYTES_MAX: usize = 16 << 20;
 
 /// Parses `cursor: {batchSize}`. Without a batch size, the first batch holds as much as fits.

@@ -1,7 +1,7 @@
-//! Commands: what a client can ask for, one file each.
+//! The command handlers: one file for each command, and one registration table for each family of
+//! commands.
 //!
-//! Owns their tables, a family each. Together with what serves them (`quire-context`) they are the only
-//! place where results of storage and consensus become codes of the wire.
+//! Only this crate and `quire-context` convert storage and consensus errors to MongoDB error codes.
 
 pub mod access_control;
 pub mod administration;

@@ -1,7 +1,7 @@
 //! Replica set commands. They parse requests and format replies; the logic is in `server/replset`.
 //!
-//! A standalone rejects all of them. A single-node replica set started without `--replSet` rejects
-//! those that would change it.
+//! A standalone rejects all of these commands. A server started without `--replSet`, which runs as
+//! a single-node replica set, rejects the commands that would change the replica set.
 
 mod abort_catch_up;
 mod default_concerns;

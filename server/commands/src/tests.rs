@@ -121,7 +121,6 @@ fn commands() -> impl Iterator<Item = &'static CommandProperties> {
     FAMILIES.iter().flat_map(|family| family.iter()).map(|command| &command.properties)
 }
 
-/// Returns the (resource, action) pairs that a command requires.
 fn actions(command: &CommandProperties) -> Vec<(Resource, PrivilegeAction)> {
     let on = |resource: Resource, actions: &[PrivilegeAction]| {
         actions.iter().map(|action| (resource, *action)).collect::<Vec<_>>()
@@ -137,7 +136,6 @@ fn actions(command: &CommandProperties) -> Vec<(Resource, PrivilegeAction)> {
     }
 }
 
-/// Returns the sorted names of the commands that satisfy the predicate.
 fn named(predicate: impl Fn(&CommandProperties) -> bool) -> Vec<&'static str> {
     let mut names: Vec<_> = commands().filter(|one| predicate(one)).map(|one| one.name).collect();
     names.sort_unstable();

@@ -1,10 +1,11 @@
 //! The `system.buckets.*` virtual collections of time series, used by `mongodump` and
 //! `mongorestore`.
 //!
-//! Quire stores each measurement as a row. Reading `system.buckets.…` returns one uncompressed
-//! bucket per measurement, and the oplog shows the same buckets. Their `_id` depends only on the
-//! row, so replaying an oplog over a dump that overlaps it is idempotent. Larger buckets would not
-//! have that property: a log entry does not know a row's neighbours.
+//! Quire stores each measurement as a separate document. Reading `system.buckets.*` returns one
+//! uncompressed bucket per measurement, and the oplog shows the same buckets. A bucket's `_id`
+//! depends only on its measurement, so replaying an oplog over an overlapping dump is idempotent.
+//! Buckets of several measurements would not allow that, because a log entry does not know which
+//! other measurements share the bucket.
 
 mod column;
 mod delta_stream;

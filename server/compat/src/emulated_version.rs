@@ -13,14 +13,13 @@ pub use behaviours::Behaviour;
 
 use quire_query::Vocabulary;
 
-/// A major and minor version number.
 pub type ServerVersion = (u8, u8);
 
-/// A MongoDB release that can be emulated.
 #[derive(Debug, PartialEq, Eq)]
 struct Release {
     version: ServerVersion,
-    /// The reported patch version. A late one, because drivers check for late fixes.
+    /// The reported patch version. A late patch release is chosen because drivers check for fixes
+    /// made in them.
     patch: u8,
     wire_version: i32,
 }
@@ -40,7 +39,6 @@ static RELEASES: &[Release] = &[
 
 const DEFAULT: Release = Release { version: (8, 0), patch: 4, wire_version: 25 };
 
-/// The emulated MongoDB version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct EmulatedVersion(&'static Release);
 

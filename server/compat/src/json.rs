@@ -17,7 +17,6 @@ pub fn text(doc: &Document) -> String {
     out
 }
 
-/// Converts plain JSON to BSON.
 pub fn value(json: Value) -> Bson {
     match json {
         Value::Null => Bson::Null,

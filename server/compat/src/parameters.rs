@@ -32,7 +32,6 @@ use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 use table::Parameter;
 
-/// The current values of all server parameters.
 #[derive(Debug)]
 pub struct Parameters {
     /// The emulated version, which determines the available parameters.
@@ -41,7 +40,6 @@ pub struct Parameters {
     warnings: Vec<String>,
     failpoints: Arc<FailPoints>,
     hot: HotParameters,
-    /// Notified after each `setParameter`.
     changed: Signal,
 }
 
@@ -57,12 +55,13 @@ struct HotParameters {
     transaction_lifetime_seconds: AtomicU64,
     transaction_lock_millis: AtomicI64,
     script_timeout_millis: AtomicU64,
-    /// `u32::MAX` means all queries.
+    /// How many queries per second are recorded for `$queryStats`; `u32::MAX` means all.
     queries_recorded: AtomicU32,
 }
 
 impl HotParameters {
-    /// Updates the atomic copy of a parameter, if it has one.
+    /// Updates the lock-free copy of a server parameter, if it is one of those read on every
+    /// request.
     fn note(&self, name: &str, value: &Bson) {
         let flags = [
             (&table::ENABLE_TEST_COMMANDS, &self.test_commands),
@@ -186,7 +185,6 @@ impl Parameters {
         &self.warnings
     }
 
-    /// The emulated MongoDB version.
     pub fn emulated_version(&self) -> EmulatedVersion {
         self.emulated_version
     }
@@ -200,7 +198,8 @@ impl Parameters {
         self.values.read().get(name).cloned()
     }
 
-    /// Returns a fail point as a parameter, if test commands are enabled.
+    /// Returns the state of a fail point in the format of `getParameter`, if test commands are
+    /// enabled.
     fn report_fail_point(&self, name: &str) -> Option<ParameterReport> {
         let value = fail_points::report(&self.failpoints, name)?;
         let settable = Settable::AtStart;
@@ -211,7 +210,6 @@ impl Parameters {
         })
     }
 
-    /// Returns a parameter by name.
     pub fn report(&self, name: &str) -> Option<ParameterReport> {
         let Some(value) = self.get(name) else { return self.report_fail_point(name) };
         let settable = self.find(name).map_or(Settable::Anytime, |known| known.settable);
@@ -263,7 +261,8 @@ impl Parameters {
         (was, warning)
     }
 
-    /// Notified whenever a parameter is set, so that periodic tasks can reread their intervals.
+    /// Returns a signal that fires whenever a parameter is set, so that periodic tasks can reread
+    /// their intervals.
     pub fn changed(&self) -> &Signal {
         &self.changed
     }
@@ -282,7 +281,6 @@ impl Parameters {
     }
 }
 
-/// Typed getters.
 impl Parameters {
     /// Returns the pause between TTL monitor passes.
     pub fn ttl_monitor_sleep(&self) -> Duration {
@@ -293,7 +291,6 @@ impl Parameters {
         self.flag(&table::TTL_MONITOR_ENABLED)
     }
 
-    /// Returns the timeout for idle cursors.
     pub fn cursor_timeout(&self) -> Duration {
         Duration::from_millis(self.count(&table::CURSOR_TIMEOUT))
     }
@@ -321,7 +318,6 @@ impl Parameters {
         u64::try_from(millis).ok().map(Duration::from_millis)
     }
 
-    /// Returns the timeout for idle sessions.
     pub fn session_timeout(&self) -> Duration {
         Duration::from_secs(self.count(&table::SESSION_TIMEOUT_MINUTES).saturating_mul(60))
     }
@@ -336,7 +332,6 @@ impl Parameters {
         Duration::from_millis(self.count(&table::SESSION_REFRESH))
     }
 
-    /// Returns the maximum number of cached sessions.
     pub fn sessions_max(&self) -> usize {
         let max = self.hot.sessions_max.load(Ordering::Relaxed);
         usize::try_from(max).unwrap_or(usize::MAX)
@@ -384,18 +379,18 @@ impl Parameters {
         self.flag(&table::WRITE_NOOPS).then_some(interval)
     }
 
-    /// Returns the number of log entries to retain for lagging members, if it overrides the oplog
-    /// size.
+    /// Returns the number of Raft log entries to retain for lagging members, or `None` if the oplog
+    /// size determines retention.
     pub fn retained_entries(&self) -> Option<u64> {
         Some(self.count(&table::RETAINED_ENTRIES)).filter(|count| *count > 0)
     }
 
-    /// Returns the grace period for running operations on a signalled shutdown.
+    /// Returns the grace period for running operations when a signal shuts the server down.
     pub fn signal_shutdown_timeout(&self) -> Duration {
         Duration::from_millis(self.count(&table::SIGNAL_SHUTDOWN_TIMEOUT))
     }
 
-    /// Returns the maximum size of a command in a log line.
+    /// Returns the maximum size, in bytes, of a command's text in a log line.
     pub fn log_bytes_max(&self) -> usize {
         let bytes = self.count(&table::LOG_SIZE_MAX).saturating_mul(1024);
         usize::try_from(bytes).unwrap_or(usize::MAX)
@@ -415,7 +410,6 @@ impl Parameters {
         self.flag(&table::ACCEPT_API_VERSION_2)
     }
 
-    /// Returns the server's fail points, including any enabled at startup.
     pub fn failpoints(&self) -> &Arc<FailPoints> {
         &self.failpoints
     }
@@ -425,7 +419,6 @@ impl Parameters {
         self.hot.disk_use_by_default.load(Ordering::Relaxed)
     }
 
-    /// Returns the log verbosity, from 0 to 5.
     pub fn log_verbosity(&self) -> u8 {
         u8::try_from(self.integer(&table::LOG_LEVEL)).unwrap_or(0)
     }

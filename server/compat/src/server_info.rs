@@ -13,7 +13,6 @@ pub const WRITE_BATCH_MAX: i32 = 100_000;
 /// The storage engine names that the configuration accepts.
 pub const STORAGE_ENGINES: [&str; 3] = ["ephemeralForTest", "inMemory", "wiredTiger"];
 
-/// Immutable information about this server process.
 #[derive(Clone, Debug)]
 pub struct ServerInfo {
     pub emulated_version: EmulatedVersion,
@@ -36,12 +35,10 @@ pub struct ServerInfo {
 }
 
 impl ServerInfo {
-    /// Returns this server's `host:port`.
     pub fn address(&self) -> String {
         format!("{}:{}", self.host, self.port)
     }
 
-    /// Returns the reply to `buildInfo`.
     pub fn build_info(&self, runs_scripts: bool) -> Document {
         let version: Vec<Bson> =
             self.emulated_version.version_array().into_iter().map(Bson::Int32).collect();

@@ -1,7 +1,6 @@
 //! The Stable API: enforces `apiVersion`, `apiStrict` and `apiDeprecationErrors`.
 //!
-//! Each command declares the API versions that include it, and each pipeline stage does so in the
-//! stage table.
+//! Each command and each aggregation stage declares the API versions that include it.
 
 use crate::emulated_version::EmulatedVersion;
 use crate::parameters::Parameters;
@@ -10,13 +9,11 @@ use quire_errors::{Code, CommandError, Result};
 use quire_query::{Vocabulary, pipeline};
 use std::fmt;
 
-/// A Stable API version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ApiVersion {
     One,
-    /// Exists only for driver tests of deprecated and removed commands.
+    /// API version 2, which exists only for driver tests of deprecated and removed commands.
     Two,
-    /// Any other version string.
     Unknown,
 }
 
@@ -38,7 +35,6 @@ impl ApiVersion {
     }
 }
 
-/// The Stable API parameters of a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ApiParameters {
     version: Option<ApiVersion>,
@@ -110,12 +106,12 @@ pub struct Api {
     pub deprecated_in: &'static [ApiVersion],
     /// Fields that are rejected with `apiStrict`.
     unstable: &'static [&'static str],
-    /// Checks nested content under `apiStrict`.
     nested_check: NestedApiCheck,
 }
 
 impl Api {
-    /// Not in any API version: allowed only without `apiStrict`.
+    /// Marks a command that is in no Stable API version, and so is allowed only without
+    /// `apiStrict`.
     pub const NONE: Api =
         Api { versions: &[], deprecated_in: &[], unstable: &[], nested_check: |_, _| Ok(()) };
 
@@ -135,7 +131,6 @@ impl Api {
         Api { nested_check, ..self }
     }
 
-    /// Marks the command as deprecated in these versions.
     pub const fn deprecated_in(self, versions: &'static [ApiVersion]) -> Api {
         Api { deprecated_in: versions, ..self }
     }
@@ -263,7 +258,6 @@ pub fn check_written(_: Vocabulary, body: RawDoc<'_>) -> Result<()> {
     Err(CommandError::new(Code::APIStrictError, message))
 }
 
-/// Returns the error for a field that is not allowed with `apiStrict`.
 pub fn not_stable(path: &str) -> CommandError {
     CommandError::new(
         Code::APIStrictError,

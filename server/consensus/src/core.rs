@@ -39,8 +39,9 @@ const NEVER: usize = 1 << 40;
 const APPEND_BYTES_MAX: usize = 1 << 20;
 const COMMITTED_BYTES_MAX: u64 = 16 << 20;
 
-/// Append messages on their way to one member. Those of the usual size fit into what may wait for a
-/// link (`daemon/cluster/peers/outbox`), so that a member that was away gets them in order and each once.
+/// Maximum unacknowledged append messages per follower. That many messages of typical size fit in
+/// the peer connection's send queue, so a follower that is catching up receives them in order and
+/// without retransmission.
 const INFLIGHT_MAX: usize = 24;
 
 /// Whether and how eagerly a member stands for election.
@@ -57,7 +58,6 @@ impl Default for Candidacy {
     }
 }
 
-/// A member's Raft role.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Role {
     Leader,
@@ -84,21 +84,20 @@ pub(crate) struct Core {
     membership: Arc<Membership>,
     candidacy: Candidacy,
     random: u64,
-    /// The role and term for which the current election timeout was chosen.
     timed: (StateRole, u64),
     /// Whether the last leader's process is known to have exited.
     leader_is_dead: bool,
-    /// Index and timestamp of the last entry handed to the log.
+    /// The index and timestamp of the last entry submitted for writing to the Raft log.
     newest: (u64, Timestamp),
     /// The commit index last sent to the peers.
     sent_commit: u64,
     agreed: Agreement,
 }
 
-/// A log index and the term of its entry.
 pub(crate) type Position = (LogIndex, Term);
 
-/// The prefix of the local log that has been verified to match a leader's since the core started.
+/// The prefix of this member's log that is known to match the leader's log, because this member
+/// accepted the leader's appends since Raft last started.
 #[derive(Clone, Copy, Default)]
 struct Agreement {
     leader: u64,
@@ -106,13 +105,15 @@ struct Agreement {
     through: u64,
 }
 
-/// The work of one Raft `Ready`, to be executed in field order.
+/// The I/O that one Raft `Ready` requires. The fields are listed in the order in which they must be
+/// processed.
 pub(crate) struct CoreWork {
     /// Set if timestamps could not be assigned to the entries, which must then not be written.
     pub(crate) timestamp_error: Option<LogError>,
     pub(crate) send_first: Vec<Consensus>,
     pub(crate) entries: Vec<Entry>,
-    /// Must be synced with the entries before `send_when_synced` is sent.
+    /// The Raft hard state (term, vote, commit index) to persist. It must be synced with the
+    /// entries before any message that depends on it is sent.
     pub(crate) hard_state: Option<HardState>,
     pub(crate) send_when_synced: Vec<Consensus>,
     pub(crate) committed: Vec<Entry>,
@@ -122,7 +123,8 @@ pub(crate) struct CoreWork {
     ready: raft::Ready,
 }
 
-/// The messages and committed entries released by a log sync.
+/// The messages that can be sent, and the committed entries that can be applied, now that the log
+/// is synced to disk.
 #[derive(Default)]
 pub(crate) struct Synced {
     pub(crate) send: Vec<Consensus>,
@@ -154,10 +156,12 @@ impl Core {
             min_election_tick: ELECTION_TICKS,
             max_election_tick: usize::MAX,
             read_only_option: ReadOnlyOption::Safe,
-            // The commit index is broadcast separately; see `broadcast_commit`.
+            // Stop the `raft` crate from broadcasting each new commit index; `broadcast_commit`
+            // sends it instead.
             skip_bcast_commit: true,
             batch_append: true,
-            // The crate's priorities differ from MongoDB's, and cause a panic at term zero.
+            // Leave the `raft` crate's election priorities unused: they differ from MongoDB's, and
+            // cause a panic at term zero.
             priority: 0,
             max_uncommitted_size: NO_LIMIT,
             max_committed_size_per_ready: COMMITTED_BYTES_MAX,
@@ -204,9 +208,9 @@ impl Core {
         Ok(())
     }
 
-    /// Handles a follower that reports fewer entries than it acknowledged, by lowering its match
-    /// index and probing again. The `raft` crate would discard the rejection as stale; if it really
-    /// is stale, some entries are merely resent.
+    /// Handles a follower that reports fewer entries than it acknowledged earlier: lowers its match
+    /// index and probes its log again. The `raft` crate would ignore such a report as stale. If it
+    /// is stale, the only cost is that some entries are resent.
     fn reprobe_regressed_peer(&mut self, message: &Consensus) {
         let raft = &mut self.raw.raft;
         let rejects = message.kind == ConsensusKind::AppendResponse && message.reject;
@@ -227,14 +231,16 @@ impl Core {
     fn confirm_term(&mut self, to: u64) {
         let raft = &mut self.raw.raft;
         if let Some(progress) = raft.mut_prs().get_mut(to) {
-            // An inactive peer would not be offered a snapshot.
+            // Mark the peer as active, because the `raft` crate does not offer snapshots to
+            // inactive peers.
             progress.recent_active = true;
             progress.resume();
             raft.send_append(to);
         }
     }
 
-    /// Returns the log prefix known to match the sender's if this append is accepted.
+    /// Returns the prefix of this member's log that will be known to match the leader's log if the
+    /// append message is accepted.
     fn agreement(&self, message: &Consensus) -> Option<Agreement> {
         let raft = &self.raw.raft;
         let log = &raft.raft_log;
@@ -289,7 +295,6 @@ impl Core {
         Some(first)
     }
 
-    /// Appends entries as the leader.
     fn append_own(&mut self, entries: Vec<raft::eraftpb::Entry>) -> Option<()> {
         let mut message = RaftMessage::default();
         message.set_msg_type(MessageType::MsgPropose);
@@ -308,8 +313,8 @@ impl Core {
             && raft.prs().iter().any(|(id, _)| *id != raft.id)
     }
 
-    /// Broadcasts the commit index if it has advanced. Appends carry it too, which saves this
-    /// message.
+    /// Sends the commit index to the followers if it has advanced and no append message has carried
+    /// it yet.
     pub(crate) fn broadcast_commit(&mut self) {
         if self.has_unsent_commit() {
             self.raw.raft.bcast_append();
@@ -333,8 +338,9 @@ impl Core {
         let change = change_between(&self.membership, next);
         let nothing_changes = change.changes.is_empty() && !leaves_joint(&self.membership, next);
         if nothing_changes {
-            // Only the opaque configuration changes. The `raft` crate would treat an empty change
-            // as leaving joint consensus.
+            // The voters and learners are unchanged, so propose the new replica set configuration
+            // as an ordinary entry. The `raft` crate would treat an empty membership change as
+            // leaving joint consensus.
             self.append_own(vec![convert::opaque_configuration(timestamp, next.encode())])?;
         } else {
             let context = convert::configuration_context(timestamp, &next.encode());
@@ -343,8 +349,9 @@ impl Core {
         Some(index)
     }
 
-    /// Activates an applied membership. Returns false if it is not a valid successor of the current
-    /// one, as on a member that had none; the core must then be restarted from disk.
+    /// Activates the membership from an applied configuration entry. Returns false if it is not a
+    /// valid successor of the current membership, as on a new member; Raft must then be restarted
+    /// from the state on disk.
     #[must_use]
     pub(crate) fn change_membership(&mut self, next: Arc<Membership>) -> bool {
         if !next.follows(&self.membership) {
@@ -382,7 +389,6 @@ impl Core {
         }
     }
 
-    /// Steps down without choosing a successor.
     pub(crate) fn resign(&mut self) {
         if self.raw.raft.state == StateRole::Leader {
             let term = self.raw.raft.term;
@@ -466,8 +472,8 @@ impl Core {
         })
     }
 
-    /// Assigns timestamps to term-start entries. Each follows its predecessor's timestamp, so all
-    /// members compute the same value.
+    /// Assigns timestamps to the empty entries that new leaders append. Each gets the previous
+    /// entry's timestamp plus one, so all members compute the same value.
     fn assign_timestamps(&mut self, entries: &mut [Entry]) -> Result<(), LogError> {
         for entry in entries {
             if entry.timestamp == Timestamp::ZERO {
@@ -484,7 +490,8 @@ impl Core {
         Ok(())
     }
 
-    /// Reports that `work` has been completed, except for applying the committed entries.
+    /// Tells Raft that the log writes and messages of a `Ready` are done. Its committed entries are
+    /// applied separately.
     pub(crate) fn synced(&mut self, work: CoreWork) -> Synced {
         self.raw.mut_store().cache_appended(work.entries);
         let mut light = self.raw.advance_append(work.ready);
@@ -520,7 +527,6 @@ impl Core {
         Term(self.raw.raft.term)
     }
 
-    /// Returns the current leader, if known.
     pub(crate) fn leader(&self) -> Option<u64> {
         let leader = self.raw.raft.leader_id;
         (leader != raft::INVALID_ID).then_some(leader)
@@ -530,13 +536,11 @@ impl Core {
         LogIndex(self.raw.raft.raft_log.last_index())
     }
 
-    /// Returns the index and term of the last entry.
     pub(crate) fn end(&self) -> Position {
         let log = &self.raw.raft.raft_log;
         (LogIndex(log.last_index()), Term(log.last_term()))
     }
 
-    /// Returns the timestamp of the last entry handed to the log.
     pub(crate) fn newest_time(&self) -> Timestamp {
         self.newest.1
     }
@@ -616,7 +620,6 @@ impl Core {
         self.raw.raft.election_elapsed = timeout.saturating_sub(wait);
     }
 
-    /// SplitMix64 generator.
     fn random(&mut self) -> u64 {
         self.random = self.random.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.random;

@@ -1,9 +1,9 @@
-//! Decides which thread drives the Raft member, and runs the replica thread.
+//! Decides which thread runs the Raft member, and contains the main loop of the replica thread.
 //!
-//! On an idle node the proposer commits inline, which saves a thread handoff of about 30 µs. Under
-//! load, the replica thread takes everything queued and commits it with one sync (group commit).
-//! Small peer messages are likewise processed on the receiving thread. Ticks and retries always run
-//! on the replica thread.
+//! On an idle node, the thread that proposes a write commits it itself ("inline"), which saves a
+//! thread handoff of about 30 µs. Under load, the replica thread takes all queued proposals and
+//! commits them with one disk sync (group commit). Small messages from peers are also processed
+//! inline, on the receiving thread. Timer ticks and retries always run on the replica thread.
 
 use crate::member::{Member, MemberView, ReadyOutcome};
 use crate::message::{Message, Transport};
@@ -23,7 +23,7 @@ use std::time::{Duration, Instant};
 /// Delay before retrying after a failed apply or a full disk.
 const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
-/// The input processed in one pass over the member.
+/// The messages, proposals and timer ticks that are passed to the Raft member in one batch.
 #[derive(Default)]
 struct DriverBatch {
     messages: VecDeque<(u64, Message)>,
@@ -39,7 +39,7 @@ pub(crate) struct DriverCounters {
     pub(crate) groups: AtomicU64,
     pub(crate) inline_groups: AtomicU64,
     pub(crate) truncations: AtomicU64,
-    /// The last log index; `committed` is the commit index.
+    /// The index of the last Raft log entry.
     last: AtomicU64,
     committed: AtomicU64,
 }
@@ -74,41 +74,43 @@ impl DriverCounters {
 
 pub(crate) struct ReplicaShared {
     pub(crate) queue: Mutex<ProposalQueue>,
-    /// Wakes the replica thread, its only waiter.
     pub(crate) work: Condvar,
     idle: Condvar,
-    /// Wakes the keepalive thread.
     pub(crate) keepalive_wakeup: Condvar,
     member: Mutex<Member>,
     pub(crate) meter: Arc<WorkMeter>,
     pub(crate) seen_step: Mutex<ObservedStep>,
     view: Mutex<MemberView>,
-    /// Cached from the view, because it is read on every write.
+    /// True if this member is the only one in the replica set. Copied from the member's status,
+    /// because it is read on every write.
     pub(crate) is_alone: AtomicBool,
     machine: Arc<dyn StateMachine>,
     pub(crate) transport: Arc<dyn Transport>,
     observer: Arc<dyn Observer>,
     pub(crate) counters: DriverCounters,
-    /// Modified only while the queue is locked.
+    /// The epoch: a counter that is incremented whenever uncommitted proposals are lost, for
+    /// example on a step-down. It changes only while the proposal queue is locked.
     epoch: AtomicU64,
     pub(crate) options: ReplicaOptions,
     tick_micros: AtomicU64,
-    /// Moving average of the duration of batches that log effects, on any thread. Measuring only
-    /// inline commits would freeze the average once they stop.
+    /// The moving average of the time to sync a batch of writes to the log. Proposing threads
+    /// commit their own writes only while it is low. The replica thread updates it too, so that it
+    /// can fall again after a period of slow syncs.
     average_batch_nanos: AtomicU64,
     has_capacity: AtomicBool,
-    /// Whether the apply backlog is small enough for inline processing.
+    /// True if so few log entries are waiting to be applied that a client or network thread can
+    /// apply them itself, instead of waking the replica thread.
     has_small_backlog: AtomicBool,
     awaits_others: AtomicBool,
     wants_retry: AtomicBool,
     has_unsent_commit: AtomicBool,
-    /// Whether the replica thread has a timer set for the commit broadcast. Modified only while the
-    /// queue is locked.
+    /// True if the replica thread has set a timer to send the commit index to the followers.
+    /// Modified only while the proposal queue is locked.
     has_commit_timer: AtomicBool,
 }
 
-/// A proposal whose order in the log is fixed. [`Submitted::commit`] may commit inline, so it must
-/// be called without holding any lock that other proposers need.
+/// A proposal that has been given its position in the log order. [`Submitted::commit`] may sync the
+/// log on the calling thread, so do not hold a lock that other proposers need when calling it.
 pub struct Submitted {
     state: Pending,
 }
@@ -120,7 +122,8 @@ enum Pending {
 }
 
 impl Submitted {
-    /// Creates an inline submission. The proposer has exclusive use of the member and must commit.
+    /// Creates a submission that the proposing thread commits itself. That thread has exclusive use
+    /// of the Raft member until it commits.
     pub(crate) fn inline(shared: Arc<ReplicaShared>, proposal: Proposal) -> Submitted {
         Submitted { state: Pending::Inline(shared, proposal) }
     }
@@ -129,7 +132,8 @@ impl Submitted {
         Submitted { state: Pending::Queued(ticket) }
     }
 
-    /// Commits inline if the node was idle, and returns the ticket to wait on.
+    /// Commits the proposal on the calling thread if the node was idle. Returns a handle (`Ticket`)
+    /// with which the caller awaits the outcome.
     pub fn commit(mut self) -> Ticket {
         match std::mem::replace(&mut self.state, Pending::Taken) {
             Pending::Inline(shared, proposal) => shared.commit_inline(proposal),
@@ -205,14 +209,16 @@ impl ReplicaShared {
         Duration::from_micros(self.tick_micros.load(Ordering::Relaxed))
     }
 
-    /// Calls the member directly and wakes the replica thread to execute the resulting work.
+    /// Runs a closure on the locked Raft member, and wakes the replica thread to do the resulting
+    /// work.
     pub(crate) fn call_and_wake<T>(&self, order: impl FnOnce(&mut Member) -> T) -> T {
         let answer = order(&mut self.member.lock());
         self.wake();
         answer
     }
 
-    /// Calls the member directly, for operations that create no immediate work.
+    /// Runs a closure on the locked Raft member without waking the replica thread. For operations
+    /// that create no immediate work.
     pub(crate) fn with_member<T>(&self, order: impl FnOnce(&mut Member) -> T) -> T {
         order(&mut self.member.lock())
     }
@@ -238,18 +244,17 @@ impl ReplicaShared {
         }
     }
 
-    /// Wakes the replica thread to process the queued messages.
     pub(crate) fn process_messages_async(&self) {
         if !self.queue.lock().is_busy() {
             self.work.notify_one();
         }
     }
 
-    /// Processes the queued messages inline if the member is idle and they are cheap; otherwise
-    /// leaves them to the replica thread.
+    /// Processes the queued peer messages on the calling thread if the Raft member is idle and the
+    /// messages are cheap. Otherwise leaves them to the replica thread.
     pub(crate) fn process_messages(&self) {
         let mut queue = self.queue.lock();
-        // A thread that is driving the member checks the queue when it finishes.
+        // If another thread is running the Raft member, it will check the queue when it finishes.
         if queue.is_busy() || queue.messages.is_empty() || queue.closed.is_some() {
             return;
         }
@@ -264,13 +269,14 @@ impl ReplicaShared {
             if self.run_batch(now) {
                 self.wake();
             }
-            // A commit may have ended the batching delay of queued proposals.
+            // The messages may have committed the entries that queued proposals were waiting for,
+            // so check for another batch.
             batch = if carried_proposals { None } else { self.next_inline_batch() };
         }
         self.release();
     }
 
-    /// Starts another batch if queued proposals are ready to be committed inline.
+    /// Starts another batch if queued proposals are ready to be committed on the calling thread.
     fn next_inline_batch(&self) -> Option<DriverBatch> {
         let mut queue = self.queue.lock();
         let takes = !queue.waiting.is_empty() && self.batching_delay(&queue).is_none();
@@ -278,14 +284,16 @@ impl ReplicaShared {
             .then(|| self.begin_batch(&mut queue))
     }
 
-    /// How much longer what is proposed waits for what was proposed before it.
+    /// Returns how much longer queued proposals should wait, to form a batch, while earlier ones
+    /// are replicated.
     pub(crate) fn batching_delay(&self, queue: &ProposalQueue) -> Option<Duration> {
         let waits = self.awaits_others.load(Ordering::Relaxed);
         waits.then(|| queue.replication_delay(Instant::now())).flatten()
     }
 
-    /// Returns whether to process inline. That blocks the calling thread for one sync, so it pays
-    /// only while syncs are fast.
+    /// Returns whether the calling thread should run the Raft member itself instead of waking the
+    /// replica thread. Doing so blocks it for one disk sync, which is worthwhile only while syncs
+    /// are fast.
     pub(crate) fn should_run_inline(&self) -> bool {
         let usual = Duration::from_nanos(self.average_batch_nanos.load(Ordering::Relaxed));
         usual <= self.options.inline_sync_max
@@ -361,8 +369,8 @@ impl ReplicaShared {
             queue.reject_unless(writable, rejection);
         }
         let (changed, progressed, more) = (ready.changed, ready.progressed, ready.more);
-        // Notify the observer first, so that a waiter whose proposal was lost sees the new epoch
-        // and the current leader.
+        // Publish the status change before answering proposers, so that a proposer whose write was
+        // lost already sees the new leader and the updated count of such losses.
         if changed {
             self.observer.changed();
         }
@@ -413,7 +421,6 @@ impl ReplicaShared {
         }
     }
 
-    /// Waits until all queued proposals have been passed to the member.
     pub(crate) fn drain_queue(&self) {
         self.wait_until_idle();
     }
@@ -426,7 +433,8 @@ impl ReplicaShared {
             more = self.run_batch(batch);
             self.release();
         }
-        // In-flight entries are resolved after the next start or by the next leader.
+        // The outcome of entries still in flight is decided after the next restart or by the next
+        // leader.
         let mut ready = ReadyOutcome::default();
         self.member.lock().abort_in_flight(&mut ready);
         if ready.has_answers() {
@@ -438,7 +446,6 @@ impl ReplicaShared {
         ready.answer();
     }
 
-    /// Waits for the next batch. Returns `None` at shutdown.
     fn next_batch(&self, timers: &mut ReplicaTimers, more: bool) -> Option<DriverBatch> {
         let waiting_since = Instant::now();
         let mut queue = self.queue.lock();
@@ -497,7 +504,6 @@ impl ReplicaShared {
         DriverBatch { messages, group, ..DriverBatch::default() }
     }
 
-    /// Fails all queued proposals at shutdown.
     fn fail_queued(&self, queue: &mut ProposalQueue) {
         for queued in queue.take_all() {
             queued.waiter.answer(Err(ProposalLost { cause: LostCause::ShuttingDown }));
@@ -527,15 +533,15 @@ impl ReplicaShared {
         }
         std::mem::forget(guard);
         let more = self.process_ready(member, ready);
-        // Only batches that synced effects count towards the average.
+        // Only batches that synced writes to the log count towards the average batch duration.
         if self.counters.groups.load(Ordering::Relaxed) != groups {
             self.record_batch_duration(started);
         }
         more
     }
 
-    /// Starts a new epoch after proposals were lost. Returns the queued proposals, which may depend
-    /// on the lost ones and must fail too.
+    /// Counts a loss of uncommitted proposals. Returns the proposals that are still queued, which
+    /// must fail too because they may depend on the lost ones.
     fn note(&self, lost: ProposalLost) -> VecDeque<QueuedProposal> {
         let mut queue = self.queue.lock();
         self.epoch.fetch_add(1, Ordering::AcqRel);
@@ -558,7 +564,8 @@ impl Drop for AbortOnPanic {
         tracing::error!(
             target: "REPL",
             id = 7_200_003,
-            "The replication core panicked; aborting because its state is unknown"
+            "The Raft thread panicked; aborting the process because the replication state is \
+             unknown"
         );
         std::process::abort();
     }

@@ -1,12 +1,13 @@
-//! Replica set incarnations and term plausibility checks.
+//! Replica set incarnations, and checks that a received Raft term is plausible.
 //!
-//! Each forced reconfiguration starts a new incarnation, which is encoded in the high bits of the
-//! Raft term.
+//! An incarnation is the period between two forced reconfigurations. Its number is encoded in the
+//! high bits of the Raft term.
 
 use quire_log::Term;
 
-/// Number of terms per incarnation, more than a replica set will ever use. Leaders of different
-/// incarnations therefore never share a term.
+/// The number of Raft terms reserved for each incarnation (period between forced reconfigurations).
+/// It is more than a replica set will ever use, so leaders of different incarnations never share a
+/// term.
 const INCARNATION_TERMS: u64 = 1 << 24;
 
 /// Upper bound on the elections that a member can miss while offline: one every 30 seconds for a
@@ -24,22 +25,24 @@ pub(crate) fn first_term(incarnation: u64) -> Term {
     Term(incarnation.saturating_mul(INCARNATION_TERMS))
 }
 
-/// Returns whether a member at term `own` could plausibly have missed all the elections up to term
-/// `heard`.
+/// Returns whether a member at term `own` could plausibly have missed all the elections up to the
+/// received term `heard`.
 pub(crate) fn is_plausible_term(own: Term, heard: Term) -> bool {
     let missed = heard.0.saturating_sub(own.0);
     missed == 0 || (missed <= ELECTIONS_MISSED_MAX && incarnation_of(own) == incarnation_of(heard))
 }
 
-/// Returns whether a term cannot result from elections and must be forged or corrupt. Adopting it
-/// could overflow the term or spill into an incarnation that has no configuration.
+/// Returns whether a Raft term is too large to result from elections, and so must be forged or
+/// corrupt. Adopting it could overflow the term, or run into the range reserved for a forced
+/// reconfiguration that never happened.
 pub(crate) fn is_impossible_term(term: Term) -> bool {
     let elections = term.0 % INCARNATION_TERMS;
     incarnation_of(term) >= INCARNATIONS_MAX
         || elections >= INCARNATION_TERMS - ELECTIONS_MISSED_MAX
 }
 
-/// Returns a term above any in which a member whose last entry has term `last` may have voted.
+/// Returns a term higher than any term in which a member may have voted, given the term `last` of
+/// its last log entry.
 pub(crate) fn later_than_any_vote(last: Term) -> Term {
     Term(last.0.saturating_add(ELECTIONS_MISSED_MAX / 2))
 }

@@ -17,7 +17,7 @@ use crate::{ELECTION_TICKS, Role};
 use parking_lot::MutexGuard;
 use std::time::Duration;
 
-/// Wait interval until the tick duration is configured.
+/// How long the keepalive thread sleeps while the Raft tick duration has not been configured yet.
 const IDLE_SLEEP: Duration = Duration::from_secs(3_600);
 
 impl MemberView {

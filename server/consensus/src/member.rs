@@ -1,11 +1,13 @@
 //! One Raft member, without threads, clocks or sockets.
 //!
-//! The driver passes in ticks, messages and proposals, and then calls [`Member::settle`] to do the resulting
-//! I/O. The daemon drives a member from a thread ([`crate::Replica`]), the simulator from a seed.
+//! The caller passes in timer ticks, messages and proposals, and then calls
+//! [`Member::process_ready`] to do the resulting I/O. The daemon does so from a thread
+//! ([`crate::Replica`]), and the simulator does so deterministically.
 //!
-//! [`Member`] coordinates parts that each own their state, and none of which refers back to it. This file
-//! routes the inputs, `write_path` takes a proposal to its answer, `repair` handles faults, and `status`
-//! publishes the result.
+//! [`Member`] coordinates components that each own their state and do not refer back to it. This
+//! file routes the inputs, `write_path` handles a proposal from submission to reply, `repair`
+//! handles faults, and `status` publishes the member's status.
+//!
 //!
 //! | fault | response |
 //! |---|---|
@@ -62,7 +64,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use term_guard::TermGuard;
 
-/// Largest apply backlog that counts as quick to apply.
+/// The largest total size of unapplied log entries that is still considered quick to apply.
 const SMALL_BACKLOG_BYTES: usize = 2 << 20;
 
 /// A Raft node with its log and its state machine.
@@ -75,15 +77,14 @@ pub struct Member {
     meter: Arc<WorkMeter>,
     core: Core,
     core_restarts: u64,
-    /// As configured. The core receives it restricted by [`Member::may_stand`].
+    /// The configured settings for standing for election. The member stands only if
+    /// [`Member::may_stand`] also allows it.
     candidacy: Candidacy,
     wall_seconds: u32,
-    /// The log has failed permanently.
     halted: bool,
     failure: Option<RecoveryError>,
     view: MemberView,
 
-    // Replication.
     proposals: Proposals,
     writer: LogWriter,
     applier: Applier,
@@ -93,7 +94,7 @@ pub struct Member {
     receiver: SnapshotReceiver,
     outbox: MemberOutbox,
 
-    // Additions to Raft; each has a record in `docs/src/design`.
+    // Extensions to Raft; each is described in `docs/src/design`.
     state_recovery: StateRecovery,
     term_guard: TermGuard,
     archive: DiscardArchive,
@@ -105,15 +106,15 @@ pub struct Member {
 /// The results of one `process_ready` call.
 #[derive(Default)]
 pub struct ReadyOutcome {
-    /// Set if all in-flight proposals, and any writes that depend on them, were lost. Must be
-    /// handled before any waiter is answered.
+    /// Set if all uncommitted proposals were lost, along with any writes that depend on them. The
+    /// caller must handle the loss before it answers any proposer.
     pub lost: Option<LostCause>,
     answers: Vec<(Waiter, Result<Committed, ProposalLost>)>,
-    /// Whether the member's status view changed.
     pub changed: bool,
     /// Whether a peer's replication progress advanced.
     pub progressed: bool,
-    /// Whether the driver should call `process_ready` again immediately, after handling any loss.
+    /// True if the caller should call `process_ready` again immediately, after handling any lost
+    /// proposals.
     pub more: bool,
 }
 
@@ -133,7 +134,6 @@ impl ReadyOutcome {
         self.progressed |= earlier.progressed;
     }
 
-    /// Delivers the outcomes to the waiting proposers and readers.
     pub fn answer(self) {
         for (waiter, outcome) in self.answers {
             waiter.answer(outcome);
@@ -177,7 +177,8 @@ impl Member {
             writer: LogWriter::new(log.clone(), retention),
             applier: Applier::default(),
             progress: AppliedProgress::default(),
-            // An arbiter remains one until a configuration says otherwise.
+            // A member that was an arbiter before the restart remains an arbiter until a
+            // configuration says otherwise.
             arbiters: Arbiters::new(!partial && machine.has_no_data()),
             sender: SnapshotSender::default(),
             receiver: SnapshotReceiver::new(machine.clone(), partial),
@@ -229,13 +230,13 @@ impl Member {
         self.receiver.tick();
     }
 
-    /// Handles a message from another member.
     pub fn receive(&mut self, from: u64, message: Message) {
         if self.halted {
             return;
         }
         match message {
-            // These messages are checked against the log, so they are dropped while it is closed.
+            // Handling these messages requires the log, so they are dropped while the log is closed
+            // after a failure.
             Message::Consensus(_)
             | Message::PositionRequest { .. }
             | Message::PositionReport { .. }
@@ -277,7 +278,8 @@ impl Member {
         }
     }
 
-    /// Passes a Raft message to the core, unless one of the additions to Raft intercepts it.
+    /// Passes a Raft message to the Raft core, unless one of Quire's extensions to Raft intercepts
+    /// it.
     fn step(&mut self, mut message: Consensus) {
         if !self.term_guard.admits(&message, self.core.term(), &mut self.outbox) {
             return;
@@ -294,7 +296,8 @@ impl Member {
         self.lost_entries.check_heartbeat(&mut message, &self.core, &mut self.outbox);
         let from = message.from;
         let outcome = self.core.step(message);
-        // After a forced reconfiguration, only the leader's snapshot is known to be of the new history.
+        // After a forced reconfiguration, cancel a snapshot transfer from a non-leader: it may
+        // carry the abandoned history.
         self.receiver.cancel_if(|sender| {
             Some(sender) != self.core.leader() && has_stale_incarnation(&self.core)
         });
@@ -320,7 +323,8 @@ impl Member {
         self.core.set_candidacy(Candidacy { stands, ..candidacy });
     }
 
-    /// A leader needs a valid state, the current membership and every committed entry.
+    /// Whether this member may stand for election: it needs intact data, the current membership and
+    /// every committed entry.
     fn may_stand(&self) -> bool {
         self.has_valid_state()
             && !has_stale_incarnation(&self.core)
@@ -350,12 +354,12 @@ impl Member {
         self.halted = true;
     }
 
-    /// Sets the apply delay of a delayed secondary (`secondaryDelaySecs`).
     pub fn set_delay(&mut self, seconds: u32) {
         self.applier.set_delay(seconds);
     }
 
-    /// Sets the arbiters. `own` is whether this member is one, or `None` if the configuration omits it.
+    /// Sets the replica set's arbiters. `own` says whether this member is an arbiter, and is `None`
+    /// if the configuration omits this member.
     pub fn set_witnesses(&mut self, witnesses: BTreeSet<u64>, own: Option<bool>) {
         if self.arbiters.update(witnesses, own, &*self.machine) {
             self.receiver.set_partial(true);
@@ -367,7 +371,7 @@ impl Member {
         self.writer.set_retention(retention);
     }
 
-    /// Sets the archive for entries discarded after a forced reconfiguration.
+    /// Sets the archive that saves the log entries discarded after a forced reconfiguration.
     pub fn set_discard_archive(&mut self, archive: Arc<dyn DiscardedEntryArchive>) {
         self.archive = DiscardArchive::new(archive);
     }
@@ -379,7 +383,6 @@ impl Member {
         }
     }
 
-    /// Steps down without choosing a successor.
     pub fn resign(&mut self) {
         self.core.resign();
     }
@@ -401,7 +404,8 @@ impl Member {
 
     /// Recreates the Raft core from the durable state.
     fn restart_core(&mut self, membership: Arc<Membership>) -> Result<(), RecoveryError> {
-        // Keep the current commit index, so that it need not be learned again.
+        // Keep the current commit index across the restart of the Raft core, so that the leader
+        // need not send it again.
         self.restart_core_from(membership, self.committed())
     }
 
@@ -440,13 +444,14 @@ impl Member {
         }
         self.refresh_view(&mut ready);
         if ready.lost.is_some() {
-            // Report the loss before applying anything, so that its waiters cannot observe later
-            // state.
+            // Return and report the lost proposals before applying more entries, so that a client
+            // whose write was lost cannot first see later writes.
             ready.more = true;
             return ready;
         }
         self.apply(transport, &mut ready);
-        // A member without a state fetches a snapshot without waiting for an offer.
+        // A member with incomplete data requests a snapshot without waiting for the leader to offer
+        // one.
         if self.receiver.is_partial()
             && self.receiver.can_begin()
             && self.writer.is_open()
@@ -479,22 +484,22 @@ impl Member {
         !self.halted && (!self.writer.is_open() || self.applier.is_failing())
     }
 
-    /// Fails all in-flight proposals at shutdown. Their entries are resolved after the next start.
+    /// Fails all in-flight proposals at shutdown. Whether their log entries commit is decided after
+    /// the next restart.
     pub fn abort_in_flight(&mut self, ready: &mut ReadyOutcome) {
         self.proposals.fail_all(LostCause::ShuttingDown, ready);
     }
 
-    /// Takes the last log or state machine error.
     pub(crate) fn take_failure(&mut self) -> Option<RecoveryError> {
         self.failure.take()
     }
 
-    /// Returns the progress meter, which other threads read while this member is busy.
     pub(crate) fn meter(&self) -> &Arc<WorkMeter> {
         &self.meter
     }
 
-    /// Returns whether the unapplied and staged entries are small enough to be applied quickly.
+    /// Returns whether the entries that are not yet applied, or not yet written to the data store,
+    /// are small enough to be processed quickly.
     pub(crate) fn has_small_backlog(&self) -> bool {
         self.writer.unapplied_bytes().saturating_add(self.machine.staged_bytes())
             <= SMALL_BACKLOG_BYTES
@@ -508,7 +513,6 @@ impl Member {
         self.core.term()
     }
 
-    /// Returns the index of the last log entry.
     pub fn last(&self) -> LogIndex {
         self.core.last()
     }

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 /// The voters and learners of a Raft group, by node id.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Membership {
-    /// Incremented by each forced reconfiguration, which starts a new history.
+    /// The number of forced reconfigurations so far. Each one starts a new log history.
     pub incarnation: u64,
     pub voters: BTreeSet<u64>,
     /// The previous voters during joint consensus; otherwise empty.
@@ -21,11 +21,11 @@ pub struct Membership {
 
 const VERSION: u8 = 1;
 
-/// Sanity limit when decoding. A larger count indicates corruption.
+/// Maximum number of members accepted when decoding a membership. A larger count indicates
+/// corruption.
 const MEMBERS_MAX: usize = 1_000;
 
 impl Membership {
-    /// Returns a membership with `node` as the only voter.
     pub fn alone(node: u64) -> Membership {
         Membership { voters: BTreeSet::from([node]), ..Membership::default() }
     }
@@ -42,7 +42,6 @@ impl Membership {
         self.members().any(|member| member == node)
     }
 
-    /// Iterates over all members, without duplicates.
     pub fn members(&self) -> impl Iterator<Item = u64> {
         let all: BTreeSet<u64> =
             self.voters.iter().chain(&self.outgoing).chain(&self.learners).copied().collect();
@@ -66,8 +65,9 @@ impl Membership {
         Membership { outgoing: BTreeSet::new(), ..self.clone() }
     }
 
-    /// Returns whether one entry may change `before` into this membership: a single-node change,
-    /// entering or leaving joint consensus, or a change of `detail` only.
+    /// Returns whether a single log entry may change the membership from `before` to this one. It
+    /// may change one node, enter or leave joint consensus, or change only the opaque replica set
+    /// configuration.
     pub fn follows(&self, before: &Membership) -> bool {
         let same = self.voters == before.voters && self.learners == before.learners;
         if self.voters.is_empty() || self.voters.intersection(&self.learners).next().is_some() {
@@ -98,7 +98,8 @@ impl Membership {
         bytes
     }
 
-    /// Decodes a membership. Returns `None` if it is malformed or has another format version.
+    /// Decodes a membership. Returns `None` if it is malformed or has an unsupported format
+    /// version.
     pub fn decode(bytes: &[u8]) -> Option<Membership> {
         let (&version, rest) = bytes.split_first()?;
         if version != VERSION {

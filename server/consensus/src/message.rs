@@ -6,16 +6,14 @@ pub use encoding::{ENTRY_BYTES_MAX, MESSAGE_BYTES_MAX};
 
 use quire_log::{Entry, LogIndex, Term};
 
-/// A message between replica set members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Message {
-    /// A Raft election or replication message.
     Consensus(Consensus),
     /// Reports the sender's applied index.
     Progress {
         applied: LogIndex,
     },
-    /// Requests a chunk of the receiver's snapshot. Token zero starts a new transfer.
+    /// Requests a chunk of the recipient's snapshot. A token of zero starts a new transfer.
     SnapshotFetch {
         token: u64,
         sequence: u64,
@@ -26,24 +24,28 @@ pub enum Message {
         last: bool,
         chunk: Vec<u8>,
     },
-    /// The transfer is unknown, or the sender cannot provide a snapshot now.
+    /// Rejects a snapshot chunk request: the transfer is unknown, or the sender cannot provide a
+    /// snapshot now.
     SnapshotRejected {
         token: u64,
     },
-    /// The sender has installed the snapshot and restarted its log after it.
+    /// Reports that the sender has installed the snapshot and that its log now starts after the
+    /// snapshot's position.
     SnapshotDone {
         token: u64,
     },
-    /// The sender cannot apply the entries up to `through` to its corrupt state, and asks the
-    /// leader for permission to replace that state with a snapshot.
+    /// The sender's data is corrupt, so it cannot apply the entries up to `through`. It asks the
+    /// leader for permission to replace its data with a snapshot.
     ResyncRequest {
         through: LogIndex,
     },
-    /// The leader has applied those entries and can send a snapshot.
+    /// Permits a corrupt member to resync: the leader has applied the entries up to `through` and
+    /// can send a snapshot.
     ResyncGrant {
         through: LogIndex,
     },
-    /// State recovery: asks a peer for its term and log position.
+    /// Asks a peer for its term and log position. Sent by a member that has lost its record of
+    /// votes and acknowledgements.
     PositionRequest {
         token: u64,
     },
@@ -55,13 +57,14 @@ pub enum Message {
     Gossip(Vec<u8>),
 }
 
-/// A peer's term and log position, reported during state recovery.
+/// A peer's term and log position, reported to a member that is recovering its lost Raft state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PeerLogPosition {
     pub term: Term,
-    /// The last position that the peer has acknowledged.
+    /// The index and term of the last log entry that the peer has acknowledged.
     pub last: (LogIndex, Term),
-    /// False if the peer is itself in state recovery.
+    /// Whether the peer's report is reliable; false if the peer is itself recovering lost Raft
+    /// state.
     pub is_sure: bool,
 }
 
@@ -95,14 +98,13 @@ impl Message {
         }
     }
 
-    /// Returns whether this is a heartbeat or heartbeat response.
     pub(crate) fn is_heartbeat(&self) -> bool {
         use ConsensusKind::{Heartbeat, HeartbeatResponse};
         matches!(self, Message::Consensus(Consensus { kind: Heartbeat | HeartbeatResponse, .. }))
     }
 
-    /// Returns whether processing time is proportional to the message's size, which is not true of
-    /// snapshot messages.
+    /// Returns whether a message takes time proportional to its size to process. Snapshot messages
+    /// do not: even a small one can cause much I/O.
     pub(crate) fn is_cheap_to_process(&self) -> bool {
         match self {
             Message::Consensus(consensus) => consensus.kind != ConsensusKind::SnapshotOffer,
@@ -112,7 +114,6 @@ impl Message {
     }
 }
 
-/// Raft message types.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConsensusKind {
     Append,
@@ -123,13 +124,12 @@ pub enum ConsensusKind {
     PreVoteResponse,
     Heartbeat,
     HeartbeatResponse,
-    /// The receiver needs purged entries and must install a snapshot.
+    /// Tells the recipient to install a snapshot, because the entries it needs have been purged.
     SnapshotOffer,
     /// Tells the receiver to start an election immediately, skipping the pre-vote.
     TimeoutNow,
 }
 
-/// A Raft protocol message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Consensus {
     pub kind: ConsensusKind,
@@ -165,7 +165,6 @@ impl Consensus {
         }
     }
 
-    /// Returns the total payload size of the entries.
     pub(crate) fn payload_bytes(&self) -> usize {
         self.entries.iter().map(|entry| entry.payload.len()).fold(0, usize::saturating_add)
     }

@@ -8,11 +8,11 @@ use std::time::Duration;
 pub enum StartMode {
     /// A single-node replica set that needs no configuration.
     Standalone,
-    /// A member of the replica set in its stored configuration, or uninitialised if it has none.
+    /// Start as a member of the replica set in the stored configuration, or uninitialised if there
+    /// is none.
     ReplicaSetMember,
 }
 
-/// Limits and tuning options of a replica.
 #[derive(Clone, Copy, Debug)]
 pub struct ReplicaOptions {
     /// This member's Raft id. Must not be zero.
@@ -25,7 +25,8 @@ pub struct ReplicaOptions {
     pub queue_bytes_max: usize,
     /// Maximum payload bytes per group commit.
     pub group_bytes_max: usize,
-    /// Proposers commit on their own thread only while the average commit is faster than this.
+    /// A proposer may commit on its own thread, instead of the Raft member's thread, only while the
+    /// average commit takes less than this duration.
     pub inline_sync_max: Duration,
     pub retention: Retention,
 }

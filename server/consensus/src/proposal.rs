@@ -1,4 +1,4 @@
-//! Proposals and the tickets with which proposers await their commit.
+//! Raft proposals, and the futures (tickets) with which proposers await their commit.
 //!
 //! A ticket resolves in one of two ways: the entry is committed and applied locally, or its outcome
 //! is unknown to this node. It never promises that the entry was not written, because an entry
@@ -36,8 +36,8 @@ pub enum LostCause {
     /// The entry is committed, but applying it locally failed and will be retried. Other members
     /// may apply it sooner.
     Stalled,
-    /// On a standalone server: the entry is committed and will be applied once the disk recovers or
-    /// has space.
+    /// The entry is committed on a standalone server, but cannot be applied until the disk recovers
+    /// or has free space.
     Unapplied { no_space: bool },
     /// A committed entry cannot be applied because this node's data is corrupt.
     Corrupt,
@@ -69,7 +69,7 @@ impl Ticket {
         Ticket { state: State::Done(outcome) }
     }
 
-    /// Takes the outcome out of the channel if it has already arrived.
+    /// Stores a proposal's outcome in its future if the outcome has already arrived.
     pub(crate) fn resolve_if_ready(mut self) -> Ticket {
         if let State::Waiting(receiver) = &mut self.state
             && let Ok(Some(outcome)) = receiver.try_recv()
@@ -79,7 +79,7 @@ impl Ticket {
         self
     }
 
-    /// Returns the outcome without waiting, if it is available.
+    /// Returns the proposal's outcome without waiting, or `None` if it is not known yet.
     pub fn outcome(&mut self) -> Option<Result<Committed, ProposalLost>> {
         match &mut self.state {
             State::Done(outcome) => Some(*outcome),
@@ -104,23 +104,25 @@ impl Future for Ticket {
     }
 }
 
-/// An entry's payload, and the memory charged for it until it is applied.
+/// A log entry's payload, and the amount of memory that it counts as using until it is applied.
 #[derive(Clone, Debug)]
 pub struct Payload {
     pub(crate) bytes: Bytes,
     pub(crate) weight: usize,
-    /// Exempt from the queue's size limit. The proposer must bound this memory itself.
+    /// Whether the payload is exempt from the proposal queue's size limit. If so, the proposer must
+    /// bound this memory itself.
     pub(crate) is_exempt: bool,
 }
 
 impl Payload {
-    /// Creates a payload that is charged `more` bytes in addition to its own size.
+    /// Creates a payload whose accounted memory is its own size plus `more` bytes.
     pub fn with_extra_weight(bytes: Bytes, more: usize) -> Payload {
         let weight = bytes.len().saturating_add(more);
         Payload { bytes, weight, is_exempt: false }
     }
 
-    /// Returns the payload's weight if it is exempt from the queue limit, otherwise zero.
+    /// Returns the payload's accounted size if it is exempt from the proposal queue's size limit,
+    /// otherwise zero.
     pub(crate) fn exempt_bytes(&self) -> usize {
         if self.is_exempt { self.weight } else { 0 }
     }
@@ -138,21 +140,18 @@ impl From<Vec<u8>> for Payload {
     }
 }
 
-/// A timestamped payload to append to the log.
 #[derive(Debug)]
 pub(crate) struct Proposal {
     pub(crate) timestamp: Timestamp,
     pub(crate) payload: Payload,
 }
 
-/// A queued proposal and the waiter to notify of its outcome.
 #[derive(Debug)]
 pub(crate) struct QueuedProposal {
     pub(crate) proposal: Proposal,
     pub(crate) waiter: Waiter,
 }
 
-/// The sending half of a [`Ticket`].
 #[derive(Debug)]
 pub(crate) struct Waiter(oneshot::Sender<Result<Committed, ProposalLost>>);
 
@@ -163,7 +162,8 @@ impl Waiter {
     }
 
     pub(crate) fn answer(self, outcome: Result<Committed, ProposalLost>) {
-        // The client may have disconnected; the write stands regardless.
+        // Sending the outcome fails if the client has disconnected, which does not affect the
+        // write.
         let _ = self.0.send(outcome);
     }
 }

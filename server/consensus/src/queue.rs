@@ -10,43 +10,43 @@ use std::time::{Duration, Instant};
 /// Maximum number of queued peer messages. Further ones are dropped, which Raft tolerates.
 const MESSAGES_MAX: usize = 4_096;
 
-/// Maximum total size of the messages that a network thread processes inline, since it serves other
-/// connections too.
+/// Maximum total size of the peer messages that a network thread processes itself, rather than
+/// handing them to the replica thread. The network thread serves other connections too.
 const INLINE_MESSAGE_BYTES_MAX: usize = 256 << 10;
 
-/// Maximum time to batch proposals while the previous batch is still replicating. Each round costs
-/// every member a sync and a message, whatever its size; the limit avoids waiting a full round trip
-/// to distant members.
+/// Maximum time to collect new proposals while the previous batch is still replicating. Batching
+/// helps because each replication round costs every member a sync and a message, whatever its size.
+/// The limit avoids waiting a full round trip to distant members.
 const MAX_REPLICATION_DELAY: Duration = Duration::from_millis(4);
 
-/// A batch of this size is sent without further delay.
+/// A batch of proposals that reaches this size is replicated without waiting for more.
 const FULL_BATCH_BYTES: usize = 256 << 10;
 
-/// Queued proposals and messages, and whether a thread is currently driving the member.
+/// Queued proposals and peer messages, and whether a thread is currently processing them.
 #[derive(Default)]
 pub(crate) struct ProposalQueue {
     pub(crate) waiting: VecDeque<QueuedProposal>,
     pub(crate) bytes: usize,
-    /// The part of `bytes` that is exempt from the size limit.
+    /// The total size of the queued proposals that are exempt from the queue's size limit.
     exempt_bytes: usize,
     pub(crate) messages: VecDeque<(u64, Message)>,
-    /// Set when the member was called directly and may have pending work.
+    /// Whether the Raft member may have work to process because it was called directly rather than
+    /// through this queue.
     pub(crate) has_pending_work: bool,
-    /// When the current batch started, if a thread is driving the member.
+    /// When the current batch of work started, or `None` if no thread is running the Raft member.
     pub(crate) busy_since: Option<Instant>,
     pub(crate) closed: Option<LostCause>,
     /// Why proposals are currently rejected, if they are.
     pub(crate) rejecting: Option<LostCause>,
     /// Whether proposals were paused explicitly, as before a step-down.
     pub(crate) paused: bool,
-    /// When proposals were last taken.
+    /// When the replica thread last took proposals from the queue.
     taken_at: Option<Instant>,
     /// Whether the replica thread has a timer set for the end of the batching delay.
     pub(crate) has_batch_timer: bool,
 }
 
 impl ProposalQueue {
-    /// Creates an empty queue. A member that is not yet the leader may have initial work pending.
     pub(crate) fn new(rejecting: Option<LostCause>) -> ProposalQueue {
         ProposalQueue {
             rejecting,
@@ -55,7 +55,7 @@ impl ProposalQueue {
         }
     }
 
-    /// Returns whether no thread is driving the member and no proposals are queued.
+    /// Returns whether no thread is running the Raft member and no proposals are queued.
     pub(crate) fn is_idle(&self) -> bool {
         !self.is_busy() && self.waiting.is_empty()
     }
@@ -64,7 +64,6 @@ impl ProposalQueue {
         self.busy_since.is_some()
     }
 
-    /// Marks the member as being driven by the calling thread.
     pub(crate) fn begin(&mut self) {
         self.busy_since = Some(Instant::now());
     }
@@ -115,14 +114,14 @@ impl ProposalQueue {
         self.rejecting = if writable { paused } else { Some(cause) };
     }
 
-    /// Returns the remaining batching delay for when earlier proposals are still replicating.
+    /// Returns how much longer to collect proposals while the previous batch is still replicating,
+    /// or `None` to send them now.
     pub(crate) fn replication_delay(&self, now: Instant) -> Option<Duration> {
         let since = now.saturating_duration_since(self.taken_at?);
         let left = MAX_REPLICATION_DELAY.checked_sub(since).filter(|left| !left.is_zero());
         left.filter(|_| self.bytes < FULL_BATCH_BYTES)
     }
 
-    /// Records that the current batch includes proposals.
     pub(crate) fn note_taken(&mut self) {
         self.taken_at = self.busy_since;
     }

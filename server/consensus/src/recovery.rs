@@ -64,7 +64,8 @@ pub(crate) fn check(
     match machine.completeness() {
         Completeness::Partial => return Ok(true),
         Completeness::Installed => match restart_log_after_snapshot(log, machine) {
-            // The snapshot is older than the start of the log, so another one is needed.
+            // The installed snapshot is older than the start of the log, so another snapshot is
+            // needed.
             Err(RecoveryError::DataBehindLog { .. }) => return Ok(true),
             followed => followed?,
         },
@@ -76,7 +77,8 @@ pub(crate) fn check(
         return Err(RecoveryError::LogBehindData { log_last: last, applied: applied.index });
     }
     if applied.index > last {
-        // Without a recorded gap, it is unknown how far the log went.
+        // The log has lost entries that were already applied. Unless their range was recorded, mark
+        // the extent of the loss as unknown.
         log.set_gap(log.gap().or(Some(Gap::UNKNOWN)))?;
         log.restart_after(applied.index, applied.term)?;
     }
@@ -90,8 +92,9 @@ pub(crate) fn check(
                 target: "STORAGE",
                 id = 7_100_075,
                 last = last.0,
-                "The log acknowledgement file is missing or was copied, so lost writes cannot be \
-                 detected; the log itself is consistent"
+                "The file 'log.acknowledged', which records the last acknowledged Raft log entry, \
+                 is missing or was copied, so lost writes cannot be detected; the log itself is \
+                 consistent"
             );
             log.set_gap(None)?;
         }
@@ -126,8 +129,9 @@ fn check_history(log: &dyn LogStore, applied: AppliedPosition) -> Result<(), Rec
     if same { Ok(()) } else { Err(RecoveryError::HistoryMismatch { applied: index }) }
 }
 
-/// Restarts the log after an installed snapshot. Later entries that follow from it are kept,
-/// because this member acknowledged them. A log from an earlier incarnation is discarded.
+/// Restarts the log at the position of an installed snapshot. Later entries consistent with the
+/// snapshot are kept, because this member acknowledged them. A log that predates a forced
+/// reconfiguration is discarded.
 pub(crate) fn restart_log_after_snapshot(
     log: &dyn LogStore,
     machine: &dyn StateMachine,
@@ -151,7 +155,6 @@ pub(crate) fn restart_log_after_snapshot(
     Ok(())
 }
 
-/// Returns the membership stored in the state machine.
 pub(crate) fn membership(
     machine: &dyn StateMachine,
     start: StartMode,
@@ -167,8 +170,8 @@ pub(crate) fn membership(
     }
 }
 
-/// Returns the applied position, or zero for an incomplete state, whose position may lie outside
-/// the log.
+/// Returns the last applied log position, or zero if a snapshot is only partly installed, since the
+/// stored position may then lie outside the log.
 pub(crate) fn applied(machine: &dyn StateMachine, partial: bool) -> AppliedPosition {
     if partial { AppliedPosition::default() } else { machine.applied() }
 }
@@ -184,7 +187,8 @@ pub(crate) fn hard_state(
     let commit = kept.commit.max(machine.applied().index).min(log.last_index());
     let commit = commit.max(LogIndex(log.first_index().0.saturating_sub(1)));
     if is_impossible_term(kept.term) && !is_impossible_term(last_term) {
-        // Peers would never accept this impossible term, so the vote cast in it can be discarded.
+        // The stored term is impossibly high. Peers would never accept it, so the vote cast in it
+        // can be discarded.
         return Ok(HardState { term: later_than_any_vote(last_term), vote: 0, commit });
     }
     let vote = if last_term > kept.term { 0 } else { kept.vote };

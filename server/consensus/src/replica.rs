@@ -21,8 +21,8 @@ use std::time::{Duration, SystemTime};
 /// Largest payload that a proposer commits on its own thread, which also serves other clients.
 const INLINE_BYTES_MAX: usize = 2 << 20;
 
-/// Receives notifications about a member. Called on the thread that drives the member, so it must
-/// not block. Notifications carry no state; query the replica for the current one.
+/// Receives notifications about a Raft member. Methods run on the member's own thread, so they must
+/// not block. Notifications carry no data; query the replica for its current state.
 pub trait Observer: Send + Sync {
     /// Called when the member's role or status changes.
     fn changed(&self);
@@ -51,7 +51,6 @@ impl Observer for NoObserver {
     fn gossip(&self, _: u64, _: &[u8]) {}
 }
 
-/// The transport and observer that a replica uses.
 pub struct ReplicaContext {
     pub transport: Arc<dyn Transport>,
     pub observer: Arc<dyn Observer>,
@@ -86,9 +85,10 @@ pub struct Replica {
     replayed: u64,
     /// A copy of the member's retention policy, readable without locking the member.
     retention: Mutex<Retention>,
-    /// Serialises read-modify-write updates of the retention policy.
+    /// Serialises read-modify-write updates of the log retention policy.
     retention_change: Mutex<()>,
-    /// Version of the last candidacy passed to the member.
+    /// Version number of the last election-eligibility update passed to the member, used to ignore
+    /// stale updates.
     candidacy_version: AtomicU64,
     threads: Vec<JoinHandle<()>>,
 }
@@ -145,8 +145,9 @@ impl Replica {
         })
     }
 
-    /// Proposes an entry. Calls must be made in timestamp order. `epoch` is the [`Replica::epoch`]
-    /// in which the write was prepared, so that a write based on lost proposals is rejected.
+    /// Proposes a log entry. Calls must be made in timestamp order. `epoch` is the value that
+    /// [`Replica::epoch`] had when the write was prepared. That counter increases whenever
+    /// in-flight proposals are lost, so a write that depends on lost proposals is rejected.
     ///
     /// An error guarantees that nothing was written.
     pub fn propose(
@@ -158,8 +159,8 @@ impl Replica {
         self.submit(epoch, Proposal { timestamp, payload: payload.into() }, true)
     }
 
-    /// Like [`Replica::propose`], but never commits inline, so that the caller's next proposals can
-    /// share the same sync.
+    /// Like [`Replica::propose`], but never commits on the caller's thread, so that the caller's
+    /// next proposals can share the same sync.
     pub fn enqueue(
         &self,
         epoch: u64,
@@ -169,11 +170,11 @@ impl Replica {
         self.submit(epoch, Proposal { timestamp, payload: payload.into() }, false)
     }
 
-    /// Proposes several consecutive entries and returns the ticket of the last. No other entry
-    /// comes between them, but after a failure only a prefix may be in the log.
+    /// Proposes several consecutive log entries and returns a future for the commit of the last. No
+    /// other entry comes between them, but after a failure the log may contain only a prefix.
     ///
-    /// The leading parts are exempt from the queue's size limit, so the caller must bound their
-    /// memory and not submit more while [`Replica::has_parts_waiting`] is true.
+    /// All entries but the last are exempt from the queue's size limit, so the caller must bound
+    /// their memory and not submit more while [`Replica::has_parts_waiting`] is true.
     pub fn propose_in_parts(
         &self,
         epoch: u64,
@@ -188,7 +189,6 @@ impl Replica {
         self.check_accepted(&queue, epoch, 0)?;
         for (timestamp, payload) in parts {
             let payload = Payload { is_exempt: true, ..payload };
-            // Only the last part has a waiter.
             let (waiter, _) = Waiter::pair();
             queue.push(QueuedProposal { proposal: Proposal { timestamp, payload }, waiter });
         }
@@ -222,7 +222,8 @@ impl Replica {
         Ok(self.queue_up(queue, proposal))
     }
 
-    /// Checks that a proposal of `bytes` bytes from `epoch` can be accepted now.
+    /// Rejects a proposal if the replica is not writable, the queue is full, or earlier proposals
+    /// have been lost since it was prepared.
     fn check_accepted(
         &self,
         queue: &ProposalQueue,
@@ -280,13 +281,13 @@ impl Replica {
         self.shared.call_and_wake(Member::bootstrap)
     }
 
-    /// Forced reconfiguration: makes this node the only voter of a new incarnation of its replica
-    /// set. Continue as after [`Replica::bootstrap`].
+    /// Forces a reconfiguration: starts a new history of the replica set with this node as its only
+    /// voter. The caller must propose the new configuration once the replica is writable.
     pub fn force(&self) -> Result<(), RecoveryError> {
         self.shared.call_and_wake(Member::force)
     }
 
-    /// Sets the arbiters. See [`Member::set_witnesses`].
+    /// Tells the Raft member which nodes are arbiters. See [`Member::set_witnesses`].
     pub fn set_witnesses(&self, witnesses: BTreeSet<u64>, own: Option<bool>) {
         self.shared.with_member(|member| member.set_witnesses(witnesses, own));
     }
@@ -304,18 +305,17 @@ impl Replica {
         Ok(retention)
     }
 
-    /// Returns the log retention policy.
     pub fn retention(&self) -> Retention {
         *self.retention.lock()
     }
 
-    /// Sets the archive for entries discarded after a forced reconfiguration.
+    /// Sets the archive that saves the log entries discarded after a forced reconfiguration.
     pub fn set_discard_archive(&self, archive: Arc<dyn crate::DiscardedEntryArchive>) {
         self.shared.with_member(|member| member.set_discard_archive(archive));
     }
 
-    /// Starts a linearizable read barrier. When the ticket resolves, all writes acknowledged before
-    /// this call are visible locally.
+    /// Starts a linearizable read barrier. When the returned future resolves, all writes
+    /// acknowledged before this call are visible locally.
     pub fn read_barrier(&self) -> Result<Ticket, ProposalLost> {
         self.shared.call_and_wake(Member::read_barrier)
     }
@@ -335,9 +335,9 @@ impl Replica {
         self.shared.call_and_wake(Member::campaign);
     }
 
-    /// Sets whether and how eagerly this member stands for election. `number` is a version starting
-    /// at 1, so that a stale update from a slower thread is ignored. Returns whether the update was
-    /// applied.
+    /// Sets whether and how eagerly this member stands for election. `number` is the version of
+    /// this update, starting at 1; an update older than the last one is ignored. Returns whether
+    /// the update was applied.
     pub fn set_candidacy(&self, number: u64, candidacy: Candidacy) -> bool {
         self.shared.with_member(|member| {
             let is_newer = self.candidacy_version.fetch_max(number, Ordering::Relaxed) < number;
@@ -364,7 +364,8 @@ impl Replica {
         self.shared.receive(from, message);
     }
 
-    /// Processes the queued messages, inline if that is cheap. May block for one log sync.
+    /// Processes the queued peer messages, on the calling thread if that is cheap. May block for
+    /// one log sync.
     pub fn process_messages(&self) {
         self.shared.process_messages();
     }
@@ -379,13 +380,13 @@ impl Replica {
         self.shared.call_and_wake(|member| member.peer_is_dead(node));
     }
 
-    /// Returns the member's last published status.
     pub fn view(&self) -> MemberView {
         self.shared.view()
     }
 
-    /// Returns the epoch, which increases whenever in-flight proposals are lost. Writes prepared in
-    /// an earlier epoch are invalid. The state machine is notified after each change.
+    /// Returns the epoch, a counter that increases whenever in-flight proposals are lost. Writes
+    /// prepared under an earlier value are invalid. The state machine is notified after each
+    /// increase.
     pub fn epoch(&self) -> u64 {
         self.shared.epoch()
     }
@@ -395,7 +396,6 @@ impl Replica {
         self.shared.is_alone.load(Ordering::Relaxed)
     }
 
-    /// Returns whether proposals are currently accepted.
     pub fn is_writable(&self) -> bool {
         self.rejection_cause().is_none()
     }
@@ -455,8 +455,8 @@ impl Replica {
         Ok(())
     }
 
-    /// Rejects new proposals, finishes the queued ones and flushes. Unfinished entries are resolved
-    /// after the next start.
+    /// Rejects new proposals, processes the queued ones and flushes. The outcome of any log entry
+    /// that is still unfinished is decided after the next start.
     pub fn shut_down(&self) -> Result<(), quire_log::Fatal> {
         self.shared.close(LostCause::ShuttingDown);
         self.shared.wait_until_idle();

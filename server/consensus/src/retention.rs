@@ -8,7 +8,7 @@ use quire_log::{LogError, LogIndex, LogStore, Timestamp};
 /// How much of the log to retain beyond the entries needed for crash recovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Retention {
-    /// Retains this many entries, regardless of size.
+    /// Retains the given number of log entries, regardless of their size.
     Entries(u64),
     /// Retains the newest entries up to `bytes`, and all entries of the last `seconds` regardless
     /// of size.
@@ -41,8 +41,9 @@ impl Retention {
                 }
                 let seconds = u32::try_from(seconds).unwrap_or(u32::MAX);
                 let oldest = Timestamp::new(now_seconds.saturating_sub(seconds), 0);
-                // Use the estimate, which may retain a little more. It reads no entries, so a
-                // corrupt segment can still be purged.
+                // Estimate the first entry within the retention period instead of searching for it.
+                // That may retain a little more, but reads no entries, so a corrupt segment can
+                // still be purged.
                 Ok(log.first_since_lower_bound(oldest)?.min(by_size))
             }
         }

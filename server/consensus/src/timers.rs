@@ -15,7 +15,6 @@ const IDLE_SLEEP: Duration = Duration::from_secs(3_600);
 
 pub(crate) struct ReplicaTimers {
     last_tick: Instant,
-    /// Deadline for broadcasting the commit index.
     commit_broadcast_at: Option<Instant>,
 }
 
@@ -35,7 +34,7 @@ impl ReplicaTimers {
         u32::try_from(passed).unwrap_or(u32::MAX).min(MAX_CATCH_UP_TICKS)
     }
 
-    /// Records `ticks` as processed and drops any further backlog.
+    /// Records that `ticks` Raft ticks were processed, and discards any other overdue ticks.
     pub(crate) fn ticked(&mut self, tick: Duration, ticks: u32) {
         self.last_tick += tick * ticks;
         if ticks > 0 && self.last_tick.elapsed() >= tick {
@@ -58,8 +57,8 @@ impl ReplicaTimers {
         let tick = if tick.is_zero() { IDLE_SLEEP } else { tick };
         let Some(at) = self.commit_broadcast_at else { return tick };
         match at.saturating_duration_since(Instant::now()) {
-            // Already due, but another thread is driving the member and will probably broadcast it.
-            // Avoid spinning.
+            // The commit index broadcast is overdue, but another thread is running the member and
+            // will probably send it. Sleep briefly instead of spinning.
             Duration::ZERO => tick.min(COMMIT_BROADCAST_DELAY),
             left => tick.min(left),
         }

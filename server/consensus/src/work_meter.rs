@@ -8,7 +8,8 @@ use std::time::{Duration, Instant};
 const STEP_MAX: Duration = Duration::from_secs(10);
 const BYTES_A_SECOND: u64 = 1 << 20;
 
-/// The member's current step and its size, readable from other threads.
+/// A counter of the member's log append and apply steps, and the size of the current one, readable
+/// from other threads.
 #[derive(Debug, Default)]
 pub(crate) struct WorkMeter {
     steps: AtomicU64,
@@ -16,14 +17,12 @@ pub(crate) struct WorkMeter {
 }
 
 impl WorkMeter {
-    /// Records the start of a step that processes `bytes` bytes.
     pub(crate) fn begin_step(&self, bytes: usize) {
         self.bytes.store(bytes as u64, Ordering::Relaxed);
         self.steps.fetch_add(1, Ordering::Relaxed);
     }
 }
 
-/// The last observed step and when it was first observed.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct ObservedStep {
     step: u64,
@@ -35,7 +34,8 @@ impl ObservedStep {
         ObservedStep { step: 0, since: Instant::now() }
     }
 
-    /// Returns whether the batch that started at `batch_start` is still making progress.
+    /// Returns whether the member is still making progress, rather than hung, in the work that it
+    /// started at `batch_start`.
     pub(crate) fn is_progressing(&mut self, meter: &WorkMeter, batch_start: Instant) -> bool {
         let step = meter.steps.load(Ordering::Relaxed);
         if step != self.step {

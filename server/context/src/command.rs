@@ -16,13 +16,12 @@ use std::fmt;
 /// The function that executes a command.
 #[derive(Clone, Copy)]
 pub enum Handler {
-    /// Returns its reply without waiting.
     Sync(for<'a> fn(&'a Context<'a>) -> Result<Reply>),
-    /// May wait, for example for a commit or a timer, or yield the thread.
+    /// An asynchronous command handler, which may wait (for example for a commit or a timer) or
+    /// yield the thread.
     Async(for<'a> fn(&'a Context<'a>) -> BoxedFuture<'a, Result<Reply>>),
 }
 
-/// A command's properties and handler.
 pub struct Command {
     pub properties: CommandProperties,
     pub run: Handler,
@@ -96,7 +95,7 @@ impl Command {
         self
     }
 
-    /// Offers the command only in emulated versions that have this behaviour.
+    /// Offers the command only when the emulated MongoDB version has the given feature.
     pub const fn available_with(mut self, behaviour: Behaviour) -> Command {
         self.properties.required_behaviour = Some(behaviour);
         self
@@ -124,7 +123,6 @@ impl CommandRegistry {
         CommandRegistry { by_name: by_name.collect() }
     }
 
-    /// Looks up a command by name or alias.
     pub fn find(&self, name: &str) -> Option<&'static Command> {
         self.by_name.get(name).copied()
     }

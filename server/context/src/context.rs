@@ -26,7 +26,6 @@ use quire_transactions::checkouts::TransactionStatement;
 use quire_transactions::concerns::Concerns;
 use std::sync::{Arc, OnceLock};
 
-/// The execution context of one command.
 pub struct Context<'a> {
     pub server: &'a Arc<Server>,
     pub client: &'a Arc<Client>,
@@ -34,11 +33,10 @@ pub struct Context<'a> {
     pub generic: &'a GenericArguments,
     pub concerns: &'a Concerns,
     pub operation: &'a Arc<Operation>,
-    /// The transaction that the command runs in.
     pub transaction: Option<&'a TransactionStatement<'a>>,
     /// The `failCommand` fault to inject into this command.
     pub injected: Option<&'a FailCommand>,
-    /// Collects the figures for `$queryStats`; unset if the query is not sampled.
+    /// Collects the metrics for `$queryStats`; unset if the query is not sampled.
     pub query_record: &'a OnceLock<Arc<QueryRecord>>,
     /// The command's JavaScript context, created on first use.
     pub scripts: OnceLock<Arc<dyn Scripts>>,
@@ -63,7 +61,8 @@ impl<'a> Context<'a> {
         Context { transaction: Some(transaction), scripts: self.scripts.clone(), ..*self }
     }
 
-    /// The parts of this context that transactions, retryable writes and concerns need.
+    /// Returns the part of the command context needed by transactions, retryable writes and read
+    /// and write concerns.
     pub fn session(&self) -> SessionContext<'a> {
         let Context { server, client, request, generic, concerns, operation, .. } = *self;
         SessionContext {
@@ -76,7 +75,8 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Returns the Raft group of the command's database.
+    /// Returns the Raft group that stores the command's database: the replicated one, or the
+    /// member's own for `local`.
     pub fn group(&self) -> &'a RaftGroup {
         self.server.groups().of(self.database())
     }
@@ -105,18 +105,18 @@ impl<'a> Context<'a> {
         })
     }
 
-    /// Returns the namespace named by the command's first field.
     pub fn namespace(&self) -> Result<Namespace> {
         namespace(self.database(), self.target_name()?)
     }
 
-    /// Returns the target namespace of a command that creates no collection. A name that is invalid
-    /// for creation is treated as nonexistent.
+    /// Returns the target namespace of a command that never creates a collection. An invalid
+    /// collection name is accepted and simply matches nothing.
     pub fn lookup_namespace(&self) -> Result<Namespace> {
         Namespace::for_lookup(self.database(), self.target_name()?).map_err(invalid_namespace)
     }
 
-    /// Returns a read view of the command's transaction, its snapshot or the latest state.
+    /// Returns the data that the command reads: its transaction's view if it has one, otherwise its
+    /// read concern's snapshot or the latest state.
     pub fn view(&self) -> Result<ReadView> {
         if let Some(transaction) = self.transaction {
             return transaction.open().view();
@@ -132,7 +132,8 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Returns the catalog against which writes are planned.
+    /// Returns the latest catalog, or the transaction's own catalog inside a transaction. Writes
+    /// are planned against it.
     pub fn newest_catalog(&self) -> Arc<Catalog> {
         match self.transaction {
             Some(transaction) => transaction.open().catalog(),
@@ -151,8 +152,8 @@ impl<'a> Context<'a> {
         self.client.login.current().map(|user| user.role_documents()).unwrap_or_default()
     }
 
-    /// Builds the evaluation constants for the command's queries, with its `let` variables and
-    /// collation order.
+    /// Builds the values that stay constant while the command's queries are evaluated, including
+    /// its `let` variables and collation.
     pub fn constants(
         &self,
         variables: Option<RawDoc<'_>>,
@@ -161,7 +162,7 @@ impl<'a> Context<'a> {
         self.constants_with(variables, order, None)
     }
 
-    /// Builds the evaluation constants for a command that accepts `allowDiskUse`.
+    /// Like [`Context::constants`], for a command that accepts `allowDiskUse`.
     pub fn constants_with(
         &self,
         variables: Option<RawDoc<'_>>,
@@ -212,8 +213,8 @@ impl Context<'_> {
         Workspace { memory: memory.clone(), disk }
     }
 
-    /// A writer without a privilege check, for collections that the server maintains itself. Commands use
-    /// [`Context::writer`].
+    /// Returns a writer without checking privileges, for collections that the server maintains
+    /// itself. Commands use [`Context::writer`].
     pub(crate) fn internal_writer<'w>(
         &'w self,
         namespace: &'w Namespace,

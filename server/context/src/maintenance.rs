@@ -22,7 +22,8 @@ use std::time::{Duration, Instant};
 /// shutdown.
 pub struct BackgroundWork<'a>(pub &'a Server);
 
-/// Interruption checks for background work on the local group, which stops only on shutdown.
+/// Interruption checks for background work on the unreplicated `local` database, which stops only
+/// on shutdown.
 struct LocalGroupWork<'a>(&'a Server);
 
 impl Watch for LocalGroupWork<'_> {
@@ -57,7 +58,7 @@ impl Watch for BackgroundWork<'_> {
 type MaintainedGroups<'a> = Vec<(&'a RaftGroup, Box<dyn Watch + 'a>)>;
 
 impl Server {
-    /// Returns the job that stores and expires sessions.
+    /// Returns the background job that persists and expires logical sessions.
     pub fn session_upkeep(&self) -> SessionUpkeep<'_> {
         SessionUpkeep {
             sessions: self.sessions(),
@@ -72,7 +73,8 @@ impl Server {
         }
     }
 
-    /// Returns the groups that this member must currently maintain.
+    /// Returns the Raft groups that this member can currently write to, and must therefore
+    /// maintain.
     fn maintained_groups(&self) -> MaintainedGroups<'_> {
         let watch = |needs_primary| -> Box<dyn Watch + '_> {
             match needs_primary {
@@ -110,7 +112,7 @@ impl Server {
             let counted = *deleted.as_ref().unwrap_or(&0);
             self.counters().ttl_deleted.fetch_add(counted, Ordering::Relaxed);
             self.counters().docs_deleted.fetch_add(counted, Ordering::Relaxed);
-            // A failure in one group does not stop the others.
+            // A TTL failure in one Raft group does not stop TTL deletion in the others.
             all = all.and_then(|all| deleted.map(|deleted| all.saturating_add(deleted)));
         }
         all
@@ -127,7 +129,8 @@ impl Server {
         }
         self.expire_session_records().await;
         if self.groups().accepts_writes() {
-            // A concurrent background pass may still have deletions in flight.
+            // Wait for pending writes, because a concurrent background expiry pass may still have
+            // deletions in flight.
             self.groups().replicated().sequencer.caught_up().await;
         }
     }
@@ -137,7 +140,7 @@ impl Server {
         let mut is_done = true;
         for (group, watch) in self.maintained_groups() {
             let trimmed = trim_capped(&group.sequencer, watch.as_ref()).await;
-            // After a step-down, the next primary takes over.
+            // Do not report errors caused by a step-down: the next primary trims the collections.
             if let Err(error) = trimmed
                 && watch.check().is_ok()
             {
@@ -172,7 +175,7 @@ impl Server {
             ended,
             ..SessionJobStats::default()
         });
-        // After a step-down, the next primary takes over.
+        // Do not report errors caused by a step-down: the next primary deletes the session records.
         if let Err(error) = reaped
             && self.groups().accepts_writes()
         {
@@ -227,7 +230,8 @@ impl Server {
                         );
                     }
                 }
-                // After a step-down, the next primary takes over.
+                // Do not report errors caused by a step-down: the next primary drops the
+                // collections.
                 Err(error) if watch.check().is_ok() => {
                     tracing::warn!(
                         target: "STORAGE",
@@ -243,8 +247,8 @@ impl Server {
         is_done
     }
 
-    /// Backfills the insertion-order index of collections in which most rows are already indexed.
-    /// Called periodically.
+    /// Completes the internal index that provides `$natural` (insertion) order, for collections in
+    /// which it already covers most documents. Called periodically.
     pub async fn backfill_insertion_order(&self) {
         for (group, watch) in self.maintained_groups() {
             let backfilled = backfill_insertion_order(&group.sequencer, watch.as_ref()).await;
@@ -255,14 +259,15 @@ impl Server {
                     target: "STORAGE",
                     id = 7_100_074,
                     error = %error,
-                    "Failed to backfill the insertion-order index; retrying in the next pass"
+                    "Failed to backfill the index that keeps a collection's documents in \
+                     insertion order; retrying in the next maintenance pass"
                 );
             }
         }
     }
 
-    /// Returns the signal generations for orphaned collections and role changes. Read them before
-    /// dropping orphans.
+    /// Returns the change counters that `wait_for_orphans` waits on. Read them before dropping
+    /// orphaned temporary collections, so that no wake-up is missed.
     pub fn orphans_generation(&self) -> (u64, u64) {
         (self.temporaries().changed().generation(), self.topology().changed.generation())
     }
@@ -273,8 +278,8 @@ impl Server {
         race(left, self.topology().changed.changed_since(role)).await;
     }
 
-    /// Returns the signal generations for abandoned index builds and role changes. Read them before
-    /// resuming builds.
+    /// Returns the change counters that `wait_for_abandoned_builds` waits on. Read them before
+    /// resuming index builds, so that no wake-up is missed.
     pub fn abandoned_builds_generation(&self) -> (u64, u64) {
         (self.index_builds().changed().generation(), self.topology().changed.generation())
     }

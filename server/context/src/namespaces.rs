@@ -25,22 +25,21 @@ use quire_query::Constants;
 use quire_security::access::unauthorized_error;
 use std::sync::Arc;
 
-/// Returns the access target for a collection or view.
 pub fn target_of(namespace: &Namespace) -> AccessTarget {
     AccessTarget::collection(namespace.database(), namespace.collection())
 }
 
 impl<'a> Context<'a> {
-    /// Returns whether the rights with which the command was admitted allow all `actions`. A
-    /// command that needs no login has no rights.
+    /// Returns whether the user had privileges for all `actions` when the command started. A
+    /// command that needs no login runs with no privileges.
     pub fn allows(&self, target: &AccessTarget, actions: &[PrivilegeAction]) -> bool {
         let rights = self.operation.rights.get();
         !self.server.security().is_enforced()
             || rights.is_some_and(|rights| rights.privileges.allow(target, ActionSet::of(actions)))
     }
 
-    /// Fails with `Unauthorized` unless the user has all `actions`. They are recorded, so that each `getMore` of the
-    /// command's cursor checks them again.
+    /// Fails with `Unauthorized` unless the user has privileges for all `actions`. Records them, so
+    /// that each `getMore` on the command's cursor checks them again.
     pub fn require(&self, target: AccessTarget, actions: &[PrivilegeAction]) -> Result<()> {
         if !self.server.security().is_enforced() {
             return Ok(());
@@ -60,7 +59,8 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Opens a collection for the write statements that `actions` names.
+    /// Opens a collection for writing, after checking that the user has the privileges `actions` on
+    /// it.
     pub fn writer<'w>(
         &'w self,
         namespace: &'w Namespace,
@@ -76,8 +76,8 @@ impl<'a> Context<'a> {
         Ok(self.internal_writer(namespace, constants, bypass_validation))
     }
 
-    /// Opens `admin.system.users` or `admin.system.roles` for the user management commands, whose privileges
-    /// are on the databases of the users and roles that they change.
+    /// Opens `admin.system.users` or `admin.system.roles` for a user management command. Such
+    /// commands are authorised against the database of the user or role that they change.
     pub fn principals_writer<'w>(
         &'w self,
         namespace: &'w Namespace,
@@ -91,7 +91,8 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Opens the catalog to create, change or drop a collection, a view or their indexes.
+    /// Checks privileges on a namespace, and returns the write path through which its collection,
+    /// view or indexes are created, changed or dropped.
     pub fn catalog_writer(
         &self,
         namespace: &Namespace,
@@ -101,7 +102,7 @@ impl<'a> Context<'a> {
         self.sequencer_of(namespace.database())
     }
 
-    /// Opens the catalog for a change that requires privileges on a whole database.
+    /// Checks privileges on a whole database, and returns the write path for changing its catalog.
     pub fn database_writer(
         &self,
         database: &str,

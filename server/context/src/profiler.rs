@@ -40,7 +40,8 @@ pub async fn note(context: &Context<'_>, finished: &FinishedCommand<'_>) {
             context.server.counters().slow.fetch_add(1, Ordering::Relaxed);
         }
         let reported = OperationReport::of_command(context.operation, context.request, finished);
-        // Boxed to keep the common future small.
+        // The profiling future is boxed so that commands that are not profiled do not pay for its
+        // size.
         Box::pin(tell(context, &reported, interest)).await;
     }
 }
@@ -54,12 +55,12 @@ pub struct StatementTimer {
 impl StatementTimer {
     pub fn begin(context: &Context<'_>) -> StatementTimer {
         let figures = &context.operation.stats;
-        // Clear the previous statement's plan.
         figures.plan.lock().take();
         StatementTimer { began: Instant::now(), before: WorkDone::of(figures) }
     }
 
-    /// Logs and profiles the statement if the settings require it. `describe` is called only then.
+    /// Logs and profiles the finished statement if the settings require it. `describe` is called
+    /// only if the statement is reported.
     pub async fn end<'s>(
         self,
         context: &Context<'_>,
@@ -107,7 +108,7 @@ pub async fn ensure_collection(server: &Server, database: &str) -> Result<Namesp
         group.documents.catalog().find(&namespace).map(|found| found.capped().is_some());
     match is_capped {
         Some(true) => {}
-        // An uncapped collection would grow without bound.
+        // Reject an uncapped `system.profile` collection, which would grow without bound.
         Some(false) => {
             let why = format!("{namespace} exists but isn't capped");
             return Err(CommandError::new(Code::NamespaceExists, why));
@@ -126,8 +127,8 @@ pub async fn ensure_collection(server: &Server, database: &str) -> Result<Namesp
 /// operation.
 async fn write(context: &Context<'_>, reported: &OperationReport<'_>) {
     let Some((database, _)) = reported.namespace.split_once('.') else { return };
-    // Skip under the fsync lock, where `fsyncUnlock` would block on its own record, and on members
-    // that cannot write.
+    // Skip the profiler record if this member cannot accept writes or the fsync lock is held.
+    // Otherwise `fsyncUnlock` could block while writing its own profiler record.
     let server = context.server;
     if server.groups().replicated().sequencer.fsync_lock_count() > 0
         || !server.groups().accepts_writes()

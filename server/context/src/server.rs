@@ -34,15 +34,15 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The default slow operation threshold (`slowms`).
 const SLOW_MILLIS: u64 = 100;
 
-/// The parts of a server that its process chooses.
+/// The components and settings from which a [`Server`] is built, supplied by the daemon or by a
+/// test.
 pub struct ServerParts {
     pub commands: &'static CommandRegistry,
     pub group: RaftGroup,
-    /// The separate group for a replica set member's `local` database; `None` if `local` is an
-    /// ordinary database.
+    /// The unreplicated store for a replica set member's `local` database; `None` if `local` is
+    /// stored like any other database.
     pub own_group: Option<LocalGroup>,
     /// The replica set, possibly single-node; `None` on a standalone.
     pub replica_set: Option<Arc<ReplicaSet>>,
@@ -58,7 +58,7 @@ pub struct ServerParts {
 }
 
 impl ServerParts {
-    /// The parts of a standalone that computes on the threads of its callers, without access control,
+    /// Returns the defaults for a standalone server: no compute thread pool, access control,
     /// auditing, scripts or temporary files.
     pub fn new(
         commands: &'static CommandRegistry,
@@ -253,7 +253,7 @@ impl Server {
         &self.commit_quorums
     }
 
-    /// Temporary collections that operations are filling.
+    /// Returns the registry of temporary collections that running operations are still writing to.
     pub fn temporaries(&self) -> &TemporaryCollections {
         &self.temporaries
     }
@@ -271,12 +271,10 @@ impl Server {
         self.parameters.failpoints()
     }
 
-    /// Returns the wall-clock time in milliseconds since the Unix epoch.
     pub fn now_millis(&self) -> i64 {
         self.host.now_millis()
     }
 
-    /// Applies admission control to a new connection.
     pub fn admit_connection(&self, remote: Option<SocketAddr>) -> ConnectionVerdict {
         self.ingress.connect(&self.parameters, remote.map(|remote| remote.ip()))
     }
@@ -302,7 +300,8 @@ impl Server {
         }
     }
 
-    /// Called with a notice from a peer about its clients.
+    /// Handles another member's report of its clients' activity: snapshot reads, whose history must
+    /// be retained, or sessions in use.
     pub fn told(&self, notice: PeerNotice) {
         match notice {
             PeerNotice::SnapshotReads | PeerNotice::SnapshotPinned(_) => {
@@ -319,11 +318,13 @@ impl Server {
                         target: "STORAGE",
                         id = 7_100_070,
                         error = %error,
-                        "Failed to retain a read snapshot"
+                        "Failed to retain a storage snapshot for reads with read concern \
+                         'snapshot'"
                     );
                 }
             }
-            // If the primary has changed, the new one gets these sessions with the next refresh.
+            // Only the primary records sessions in use. If this member has stepped down, the peer
+            // reports them to the new primary at its next refresh.
             PeerNotice::Sessions(uses) if self.groups.accepts_writes() => {
                 self.sessions
                     .merge_remote(&SessionChanges::from(uses), self.parameters.sessions_max());
@@ -366,9 +367,8 @@ impl IdentitySource for Server {
     }
 }
 
-/// Replaces the timestamp of an ObjectId.
 fn made_at(millis: i64, id: ObjectId) -> ObjectId {
-    // An ObjectId holds the low 32 bits of the seconds.
+    // An ObjectId's timestamp holds the low 32 bits of the Unix time in seconds.
     let seconds = (millis.div_euclid(1000) & i64::from(u32::MAX)) as u32;
     let [a, b, c, d] = seconds.to_be_bytes();
     let [_, _, _, _, e, f, g, h, i, j, k, l] = id.bytes();

@@ -29,7 +29,6 @@ impl Context<'_> {
         writes::update(&writer, &statement).await.map(drop)
     }
 
-    /// Removes the setting's document, if it exists.
     pub async fn remove_setting(&self, key: &SharedSetting<'_>) -> Result<()> {
         let namespace = namespace(DATABASE, key.collection)?;
         let constants = self.constants(None, ValueOrder::BYTES)?;

@@ -18,7 +18,6 @@ use quire_security::access::own_digest;
 use quire_transactions::sessions::{SessionListing, collection_namespace};
 use std::sync::Arc;
 
-/// Maximum depth of nested views.
 pub const DEPTH_MAX: usize = 20;
 
 /// A namespace resolved for a query, after its privilege check.
@@ -30,18 +29,17 @@ pub struct ResolvedNamespace {
     pub collection: Option<Arc<Collection>>,
     /// The views that were followed, innermost first; empty for a collection.
     views: Vec<Arc<Collection>>,
-    /// The virtual collection, if the name refers to one. It is read like a view.
+    /// Set if the name refers to a virtual collection (generated on demand, like the oplog), which
+    /// is read like a view.
     pub virtual_collection: Option<VirtualCollection>,
     pub is_view: bool,
-    /// The store that holds the collection.
     pub documents: Arc<Documents>,
-    /// The query settings that apply to the query.
     settings: Option<Arc<QuerySettings>>,
-    /// Whether this is a view whose sources the user may not read directly.
+    /// Whether this is a view over collections that the user may not read directly.
     hides_source: bool,
 }
 
-/// A namespace that was opened for its statistics. The planner does not accept it.
+/// A namespace opened only for its statistics. It cannot be used to query documents.
 #[derive(Debug)]
 #[non_exhaustive]
 pub struct DescribedNamespace {
@@ -55,8 +53,8 @@ pub fn resolve(context: &Context<'_>, requested: Namespace) -> Result<ResolvedNa
     resolve_for(context, requested, PrivilegeAction::Find)
 }
 
-/// Opens a namespace for a command that scans documents under another privilege and does not return
-/// them.
+/// Opens a namespace for a command that scans documents without returning them, and so requires the
+/// privilege `action` instead of `find`.
 pub fn resolve_for(
     context: &Context<'_>,
     requested: Namespace,
@@ -66,8 +64,8 @@ pub fn resolve_for(
     open(context, &*context.catalog()?, requested)
 }
 
-/// Opens a namespace for a stage such as `$lookup` that was parsed with `constants`. Requires
-/// `find`, except inside a view definition.
+/// Opens a namespace that a stage such as `$lookup` reads. Requires the `find` privilege, unless
+/// the stage is part of a view definition.
 pub fn resolve_foreign(
     context: &Context<'_>,
     catalog: &Catalog,
@@ -78,7 +76,8 @@ pub fn resolve_foreign(
     open(context, catalog, requested)
 }
 
-/// Opens `config.system.sessions` for a query that starts with the filter of `listing`.
+/// Opens `config.system.sessions` for `$listSessions`, after checking that the user may list the
+/// requested sessions.
 pub fn resolve_sessions(
     context: &Context<'_>,
     listing: &SessionListing,
@@ -87,7 +86,7 @@ pub fn resolve_sessions(
     open(context, &*context.catalog()?, collection_namespace()?)
 }
 
-/// Requires `listSessions` unless `listing` selects only the user's own sessions.
+/// Requires the `listSessions` privilege, unless the request lists only the user's own sessions.
 pub fn authorize_listing(context: &Context<'_>, listing: &SessionListing) -> Result<()> {
     let own = own_digest(context.server.security(), context.client);
     match listing {
@@ -96,7 +95,8 @@ pub fn authorize_listing(context: &Context<'_>, listing: &SessionListing) -> Res
     }
 }
 
-/// Opens a namespace for the statistics stage `stage`, which requires `action` and was parsed with `constants`.
+/// Opens a namespace for a statistics stage such as `$collStats` or `$indexStats`. Requires the
+/// privilege `action`, except inside a view definition.
 pub fn describe(
     context: &Context<'_>,
     catalog: &Catalog,
@@ -105,7 +105,8 @@ pub fn describe(
     constants: &Constants,
 ) -> Result<DescribedNamespace> {
     require_for_stage(context, &requested, action, constants)?;
-    // `$collStats` reports on a view itself. The other stages are appended to the view's pipeline.
+    // On a view, `$collStats` reports on the view itself. Other statistics stages must come first
+    // in a pipeline, so they are valid only on a view that has no stages.
     if action == PrivilegeAction::CollStats
         && let Some(view) = catalog.find(&requested).filter(|found| found.is_view())
     {
@@ -228,7 +229,7 @@ impl ResolvedNamespace {
     /// Returns the query's collation: the requested one, or the collection's default. A view's
     /// collation cannot be overridden.
     pub fn order(&self, requested: Option<ValueOrder>) -> Result<ValueOrder> {
-        // The last view is the one that the query names.
+        // Views are listed innermost first, so the last is the one that the query names.
         let Some(view) = self.views.last() else {
             let own = || self.collection.as_ref().map(|collection| collection.order());
             return Ok(requested.or_else(own).unwrap_or_default());
@@ -252,7 +253,8 @@ impl ResolvedNamespace {
         self.pipelines().flatten().map(|stage| stage.value())
     }
 
-    /// Puts the stages of all views in front of a sub-pipeline. Returns the constants with which to plan the result.
+    /// Prepends the stages of the resolved views to a sub-pipeline. Returns the combined pipeline
+    /// and the query context (collation and variables) to plan it with.
     pub fn prepend_to(
         &self,
         pipeline: Pipeline,

@@ -17,9 +17,8 @@ use quire_execution::{DocumentGenerator, DocumentSource, GeneratedDocuments};
 use quire_oplog::oplog_view;
 use std::fmt;
 
-/// The registration of a virtual collection.
 struct Entry {
-    /// `None` if the collection exists in every database.
+    /// The database that contains this virtual collection; `None` if it exists in every database.
     database: Option<&'static str>,
     collection: &'static str,
     /// Opens the collection, or returns `None` if the name should be treated as an ordinary
@@ -39,27 +38,24 @@ const ALL: &[Entry] = &[
     Entry { database: None, collection: views::NAME, open: views::open },
 ];
 
-/// How a virtual collection behaves for readers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shape {
-    /// Unordered documents, as in a view.
+    /// A virtual collection whose documents have no defined order, like those of a view.
     Set,
-    /// Like a capped collection: ordered, with support for tailable cursors.
+    /// A virtual collection that behaves like a capped collection: it is ordered and supports
+    /// tailable cursors.
     Log,
 }
 
-/// Parameters of a scan over a virtual collection.
 #[derive(Clone, Copy, Debug)]
 pub struct VirtualScan<'a> {
     /// The query filter, as a hint. The scan may also return non-matching documents.
     pub filter: RawDoc<'a>,
-    /// Whether to scan in reverse natural order.
     pub backwards: bool,
 }
 
 type Begin = dyn Fn(&VirtualScan<'_>) -> Box<dyn DocumentGenerator> + Send + Sync;
 
-/// A virtual collection, which can be scanned any number of times.
 pub struct VirtualCollection {
     shape: Shape,
     begin: Box<Begin>,
@@ -73,7 +69,8 @@ impl VirtualCollection {
         VirtualCollection { shape, begin: Box::new(move |scan| Box::new(begin(scan))) }
     }
 
-    /// Creates an unordered virtual collection that calls `maker` for each scan.
+    /// Creates an unordered virtual collection. Each scan calls `maker` to get a new document
+    /// generator.
     fn from_makers<M: DocumentGenerator + 'static>(
         maker: impl Fn() -> M + Send + Sync + 'static,
     ) -> VirtualCollection {
@@ -84,7 +81,6 @@ impl VirtualCollection {
         self.shape
     }
 
-    /// Starts a scan for one query.
     pub fn source(&self, scan: &VirtualScan<'_>) -> DocumentSource {
         DocumentSource::Generated(GeneratedDocuments::by((self.begin)(scan)))
     }
@@ -96,7 +92,6 @@ impl fmt::Debug for VirtualCollection {
     }
 }
 
-/// Returns the virtual collection with this namespace, if any.
 pub(crate) fn find(context: &Context<'_>, requested: &Namespace) -> Option<VirtualCollection> {
     let named = |entry: &&Entry| {
         entry.collection == requested.collection()
@@ -106,7 +101,7 @@ pub(crate) fn find(context: &Context<'_>, requested: &Namespace) -> Option<Virtu
     known.or_else(|| buckets::open(context, requested))
 }
 
-/// Whether a name is that of a virtual collection.
+/// Returns whether the namespace is a virtual collection.
 pub fn exists(context: &Context<'_>, requested: &Namespace) -> bool {
     find(context, requested).is_some()
 }

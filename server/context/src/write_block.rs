@@ -1,6 +1,8 @@
-//! The user write block (`setUserWriteBlockMode`), which is enforced where a writer is opened.
+//! Enforces the user write block (`setUserWriteBlockMode`) whenever a command opens a collection
+//! for writing.
 //!
-//! The databases `admin`, `config` and `local` stay writable, and TTL indexes keep deleting documents.
+//! The databases `admin`, `config` and `local` stay writable, and TTL indexes keep deleting
+//! documents.
 
 use crate::context::Context;
 use quire_bson::{DocBuf, RawValue, doc};
@@ -33,7 +35,8 @@ pub async fn set(context: &Context<'_>, blocks: bool) -> Result<()> {
     for operation in server.operations().list().into_iter().filter(is_admitted) {
         server.operations().wait_until_executed(operation.id).await;
     }
-    // An operation that timed out may have left its entry in the log.
+    // Wait for all proposed writes to be applied: an operation that timed out may have left an
+    // entry in the Raft log.
     server.groups().replicated().sequencer.caught_up().await;
     Ok(())
 }
@@ -45,9 +48,11 @@ pub(crate) fn admit(context: &Context<'_>, database: &str) -> Result<()> {
     }
 }
 
-/// Fails while user writes are blocked. An operation that was admitted once may finish, and [`set`] waits for it.
+/// Fails while user writes are blocked. An operation that has already passed this check may finish,
+/// and turning the block on waits for it.
 pub fn admit_user_write(context: &Context<'_>) -> Result<()> {
-    // The flag is set before the setting is read, so either `set` sees the flag or this sees the block.
+    // Mark the operation as writing before reading the block, so that a concurrent
+    // `setUserWriteBlockMode` either waits for this write or rejects it.
     let admitted = &context.operation.writes_user_data;
     if admitted.swap(true, Ordering::SeqCst) {
         return Ok(());
@@ -55,7 +60,8 @@ pub fn admit_user_write(context: &Context<'_>) -> Result<()> {
     check(context.server.groups()).inspect_err(|_| admitted.store(false, Ordering::SeqCst))
 }
 
-/// Fails while user writes are blocked. A standalone cannot turn the block off, so it ignores it.
+/// Fails while user writes are blocked. A standalone server ignores the block, because it could not
+/// turn it off.
 pub fn check(groups: &GroupRouter) -> Result<()> {
     if groups.replica_set().is_none() {
         return Ok(());

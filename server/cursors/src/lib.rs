@@ -19,7 +19,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
-/// Maximum number of open cursors.
 const OPEN_MAX: usize = 100_000;
 
 /// An open cursor: a query with results left to return.
@@ -32,7 +31,7 @@ pub struct Cursor {
     pub owner: Option<[u8; 32]>,
     /// Privileges that the user must still hold for each `getMore`.
     pub required_privileges: RequiredPrivileges,
-    /// The transaction in which the cursor was opened.
+    /// The transaction in which the cursor was opened, if any.
     pub transaction: Option<CursorOwner>,
     /// The Stable API parameters of the originating command, which `getMore` must repeat.
     pub api: ApiParameters,
@@ -56,7 +55,8 @@ pub struct Cursor {
     pub snapshot: Option<Arc<ReadSnapshot>>,
     /// The query's JavaScript state, suspended while the cursor is idle.
     pub scripts: Option<Arc<dyn Scripts>>,
-    /// The cursor's memory charge, excluding its pipeline stages.
+    /// The memory that the cursor has reserved from the server's budget, excluding its pipeline
+    /// stages.
     pub memory: MemoryCharge,
 }
 
@@ -70,12 +70,10 @@ pub struct CursorUse {
 }
 
 impl CursorUse {
-    /// Returns the statistics after the first batch.
     pub fn opened(now_millis: i64, documents: u64) -> CursorUse {
         CursorUse { opened_millis: now_millis, last_millis: now_millis, batches: 1, documents }
     }
 
-    /// Records another batch.
     pub fn read(&mut self, now_millis: i64, documents: u64) {
         self.last_millis = now_millis;
         self.batches = self.batches.saturating_add(1);
@@ -87,7 +85,7 @@ impl CursorUse {
 #[derive(Clone, Debug)]
 pub struct CursorOwner {
     pub number: i64,
-    /// Can no longer be upgraded once the transaction has ended.
+    /// A weak reference to the owning transaction, used to detect that it has ended.
     pub life: Weak<()>,
 }
 
@@ -95,7 +93,8 @@ pub struct CursorOwner {
 const OWN_BYTES: usize = 4 << 10;
 
 impl Cursor {
-    /// Suspends the cursor and charges its memory. Fails if the memory limit is exceeded.
+    /// Suspends an idle cursor and reserves its memory from the server's budget. Fails if the
+    /// memory limit is exceeded.
     fn suspend(&mut self) -> Result<()> {
         self.scripts.iter().for_each(|scripts| scripts.suspend());
         let held_back = self.held_back.as_ref().map_or(0, |doc| doc.as_bytes().len());
@@ -255,7 +254,6 @@ impl Cursors {
         }
     }
 
-    /// Removes an exhausted or failed cursor.
     fn close(&self, id: i64) {
         self.slots.lock().remove(&id);
     }
@@ -351,7 +349,6 @@ impl Cursors {
         }
     }
 
-    /// Visits every idle cursor.
     pub fn for_each_idle(&self, mut visit: impl FnMut(&Cursor)) {
         for slot in self.slots.lock().values() {
             if let Slot::Idle { cursor, .. } = slot {
@@ -419,7 +416,6 @@ fn check_transaction(cursor: &Cursor, requested: Option<i64>) -> Result<()> {
     Err(CommandError::location(code, format!("Cannot run getMore on cursor {id}, which {why}")))
 }
 
-/// Returns the `CursorNotFound` error.
 pub fn not_found(id: i64) -> CommandError {
     CommandError::new(Code::CursorNotFound, format!("cursor id {id} not found"))
 }

@@ -1,7 +1,7 @@
-//! `quired`: the daemon.
+//! `quired`: the server process, with its settings, logging, threads, sockets and shutdown.
 //!
-//! Owns the process: its settings, log, threads, sockets and end. Everything else is in the crates
-//! below, which name neither the runtime nor the operating system; this crate wires them together.
+//! This crate connects the other crates, which are independent of the async runtime and the
+//! operating system.
 //!
 //! Each module depends only on those listed after it: `startup`, `tools`, `monitoring`, `network`,
 //! `cluster`, `storage`, `transport`, `runtime`, `logging`, `process`.

@@ -32,7 +32,6 @@ use quire_transactions::concerns::Concerns;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
-/// The response to a request.
 pub enum Response {
     Answer(FinishedReply),
     /// Close the connection without a reply.
@@ -137,7 +136,7 @@ async fn respond(
     Ok(if operation.hangs_up() { Response::HangUp } else { Response::Answer(answer) })
 }
 
-/// Charges a reply to the server's memory budget.
+/// Counts a reply's size against the server's memory budget.
 fn accounted(server: &Server, mut reply: Reply, has_written: bool) -> Result<Reply> {
     reply.memory.account(reply.bytes(), &server.workspace().memory, has_written)?;
     Ok(reply)
@@ -150,7 +149,6 @@ fn help(command: &CommandProperties) -> Reply {
     })
 }
 
-/// Returns the `CommandNotFound` error.
 fn unknown(name: &str) -> CommandError {
     CommandError::new(Code::CommandNotFound, format!("no such command: '{name}'"))
 }
@@ -230,7 +228,7 @@ fn admit(
     if is_local {
         operation.survive_step_down();
     }
-    // Writes to the local group are not replicated, so they have no write concern to wait for.
+    // Writes to the `local` database are not replicated, so they have no write concern to wait for.
     let concerns = Concerns::read(
         server.transactions(),
         command,
@@ -249,7 +247,7 @@ fn admit(
         _ => generic.time_limit(),
     };
     if let Some(limit) = limit {
-        // Time spent blocked by a fail point counts too.
+        // Time already spent blocked by a fail point counts towards `maxTimeMS`.
         let limit = limit.saturating_sub(operation.started.elapsed());
         server.limit(operation, limit);
     }
@@ -267,7 +265,7 @@ fn namespace_of(command: &CommandProperties, database: &str, body: RawDoc<'_>) -
     let target = match command.class {
         // The first field of `getMore` is the cursor id.
         OperationClass::GetMore => body.get("collection"),
-        // `bulkWrite` names collections per operation; this is its cursor's namespace.
+        // `bulkWrite` names a collection per operation, so report its cursor's namespace instead.
         OperationClass::BulkWrite => Some(RawValue::String("$cmd.bulkWrite")),
         _ if command.scope == DatabaseScope::Collection => {
             body.nth(0).map(|element| element.value())
@@ -283,7 +281,8 @@ fn namespace_of(command: &CommandProperties, database: &str, body: RawDoc<'_>) -
 fn count(server: &Server, class: OperationClass) {
     let counters = server.counters();
     let counter = match class {
-        // Write commands count each of their statements themselves.
+        // Write commands are not counted in `opcounters` here, because they count each of their
+        // statements themselves.
         OperationClass::Insert
         | OperationClass::Update
         | OperationClass::Delete

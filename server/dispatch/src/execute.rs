@@ -26,7 +26,6 @@ pub(super) async fn execute(run: Handler, context: &Context<'_>) -> Result<Reply
 async fn run_command(run: Handler, context: &Context<'_>) -> Result<Reply> {
     let role = TransactionRole::of(context.operation.command, context.generic);
     if role == TransactionRole::InTransaction {
-        // Boxed to keep the common future small.
         return Box::pin(run_in_transaction(run, context)).await;
     }
     work(run, context).await
@@ -48,7 +47,7 @@ async fn run_statement(
 ) -> Result<Reply> {
     let remaining = statement.time_left(context.server.now_millis());
     let context = context.within(statement);
-    // Create the timer lazily: most statements never wait.
+    // Create the deadline timer lazily, because most transaction statements finish without waiting.
     let time_is_up = async { context.server.host().sleep(remaining).await };
     match race(work(run, &context), time_is_up).await {
         Either::First(outcome) => outcome,
@@ -83,8 +82,8 @@ async fn execute_with_concerns(run: Handler, context: &Context<'_>) -> Result<Re
     if is_over {
         return outcome;
     }
-    // The write stands, so any failure of the wait is reported as `writeConcernError` alongside the
-    // result or error.
+    // The write is not undone, so a failed wait for the write concern is reported as
+    // `writeConcernError` alongside the result or error.
     let remaining = match outcome.is_err() && !context.operation.wrote() {
         true => WriteActivity::Nothing,
         false => WriteActivity::Writes,
@@ -115,7 +114,7 @@ async fn with_deadline<T>(
     work: impl Future<Output = Result<T>>,
     context: &Context<'_>,
 ) -> Result<T> {
-    // Pin first, so that the future is not copied into each wrapper.
+    // Pin the future first, so that it is not copied into each future that wraps it.
     let work = pin!(work);
     let work = pin!(interruptible(work, context));
     let Some(limit) = context.operation.time_left() else { return work.await };

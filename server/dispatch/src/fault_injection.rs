@@ -1,6 +1,8 @@
-//! The `failCommand` fail point: matches it against a request, logs, and blocks if it asks for that.
+//! The `failCommand` fail point: matches it against a request, logs the match, and blocks the
+//! request if configured to.
 //!
-//! The dispatcher and the trailer apply its other effects.
+//! Its other actions, such as returning an error, are applied during dispatch and when the reply is
+//! completed.
 
 use quire_context::Server;
 use quire_execution::wait::race;

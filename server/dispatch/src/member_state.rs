@@ -30,7 +30,6 @@ pub fn check(
         observe_cluster_time(server.security(), client, set, time)?;
     }
     if set.is_standalone() {
-        // A single-node replica set is always primary.
         return Ok(());
     }
     if !generic.in_transaction && is_local_only(server, command, database) {

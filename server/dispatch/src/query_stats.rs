@@ -9,7 +9,8 @@ use quire_telemetry::query_stats::{QueryKey, QueryRecord, QueryRun};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// Larger requests are not recorded, because computing their shape is too expensive.
+/// The maximum size of a request recorded for `$queryStats`. Computing the query shape of a larger
+/// request is too expensive.
 const REQUEST_BYTES_MAX: usize = 64 << 10;
 
 /// Starts a statistics record if the query is selected for recording.

@@ -6,7 +6,6 @@ use std::sync::LazyLock;
 
 static REGISTRY: LazyLock<CommandRegistry> = LazyLock::new(|| CommandRegistry::new(FAMILIES));
 
-/// Returns the registry of all commands.
 pub fn registry() -> &'static CommandRegistry {
     &REGISTRY
 }

@@ -1,9 +1,9 @@
-//! Which requests may run scripts.
+//! Detects requests that may run JavaScript.
 //!
-//! Owns the question that the process asks before it runs a request: a script may take as long as its
-//! operation, and keeps its thread to itself, so it must not run on one that serves others. Names are
-//! looked for in the request's bytes, in the views that it reads, and in the cursor that it goes on
-//! with. What is found may turn out to be a value; nothing that runs a script is missed.
+//! A script occupies its thread for as long as the operation runs, so it must not run on a thread
+//! shared with other clients. JavaScript operator names are searched for in the request's bytes,
+//! the views that it reads and the cursor that it continues. False positives are possible; false
+//! negatives are not.
 
 use quire_bson::{RawDoc, RawValue};
 use quire_context::Server;

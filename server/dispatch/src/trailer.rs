@@ -29,11 +29,10 @@ const SHUTDOWN: &[Code] = &[Code::ShutdownInProgress, Code::InterruptedAtShutdow
 #[derive(Clone, Copy)]
 pub struct Trailer<'a> {
     server: &'a Server,
-    /// `None` if the request failed before it became an operation.
+    /// `None` if the request failed before it was registered as a running operation.
     request: Option<TrailerRequest<'a>>,
 }
 
-/// The properties of a request that affect its reply's trailing fields.
 #[derive(Clone, Copy)]
 struct TrailerRequest<'a> {
     context: &'a Context<'a>,
@@ -44,7 +43,6 @@ struct TrailerRequest<'a> {
 /// The errors in a reply, from which its labels are derived.
 struct ErrorSummary<'a> {
     failures: ReplyFailures,
-    /// Labels already attached to the errors.
     labels: &'a [&'static str],
 }
 
@@ -63,14 +61,15 @@ impl TrailerRequest<'_> {
 }
 
 impl<'a> Trailer<'a> {
-    /// Creates a trailer for a request that failed before it became an operation.
+    /// Creates the reply builder for a request that failed before it was registered as a running
+    /// operation.
     pub fn bare(server: &'a Server) -> Trailer<'a> {
         Trailer { server, request: None }
     }
 
     pub fn new(context: &'a Context<'a>, command: &CommandProperties) -> Trailer<'a> {
         let role = match TransactionRole::of(command, context.generic) {
-            // Writes to the local group are not recorded, so a retry would execute twice.
+            // Writes to the `local` database keep no retry history, so a retry would execute twice.
             TransactionRole::RetryableWrite
                 if context.server.groups().is_unreplicated(context.database()) =>
             {
@@ -139,7 +138,6 @@ impl<'a> Trailer<'a> {
         request.context.injected?.write_concern_error()
     }
 
-    /// Summarises the reply's command error and write concern error.
     fn summary<'e>(
         &self,
         error: Option<&'e CommandError>,
@@ -201,7 +199,7 @@ impl<'a> Trailer<'a> {
         }
         let Some(set) = self.server.replica_set() else { return };
         let operation_time = set.operation_time();
-        // An uninitiated member has no cluster time.
+        // A member of a replica set that has not been initiated has no cluster time.
         if operation_time.time == 0 {
             return;
         }
@@ -233,7 +231,6 @@ impl<'a> Trailer<'a> {
     }
 }
 
-/// Returns the code of an injected `writeConcernError`.
 fn code_of(error: RawDoc<'_>) -> Option<Code> {
     let number = integer(error.get("code")?)?;
     i32::try_from(number).ok().map(Code::from_number)

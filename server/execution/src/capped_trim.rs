@@ -22,7 +22,8 @@ pub async fn trim_capped(sequencer: &Sequencer, watch: &dyn Watch) -> Result<u64
     Ok(deleted)
 }
 
-/// Deletes one batch. Returns `None` if the collection is within its limits.
+/// Deletes one batch of a capped collection's oldest documents. Returns `None` if the collection is
+/// within its limits.
 async fn trim(sequencer: &Sequencer, id: CollectionId) -> Result<Option<u64>> {
     let catalog = sequencer.documents().catalog();
     let Some(collection) = catalog.collection(id) else { return Ok(None) };
@@ -41,7 +42,8 @@ async fn trim(sequencer: &Sequencer, id: CollectionId) -> Result<Option<u64>> {
     };
     let accepted =
         verdicts.iter().filter(|verdict| matches!(verdict, ChangeVerdict::Accepted)).count();
-    // A concurrently modified row was not deleted, so advance only if all deletions succeeded.
+    // A row that was modified concurrently has not been deleted. Record the key range as evicted
+    // only if every deletion succeeded.
     if let Some(through) = through.filter(|_| accepted > 0 && accepted == verdicts.len()) {
         sequencer.note_evicted(id, &through);
     }

@@ -22,12 +22,12 @@ pub(crate) fn indexes_of(collection: &Collection) -> Arc<UsableIndexes> {
     cache.indexes.get_or_init(|| Arc::new(UsableIndexes::of(collection))).clone()
 }
 
-/// Returns the collection's plan cache.
 pub fn plans_of(collection: &Collection) -> Arc<PlanCache> {
     collection.derived.value::<CollectionCache>().plans.clone()
 }
 
-/// Returns the rules that inserted and updated documents are checked against.
+/// Returns the collection's cached rules (such as its validator) for inserted and updated
+/// documents.
 pub fn rules_of(collection: &Collection) -> Result<Arc<DocumentRules>> {
     let cache = collection.derived.value::<CollectionCache>();
     if let Some(rules) = cache.rules.get() {

@@ -18,8 +18,8 @@ use std::time::{Duration, Instant};
 /// A factory for sleep futures.
 pub type Timer = Box<dyn Fn(Duration) -> BoxedFuture<'static, ()> + Send + Sync>;
 
-/// The time limit on one command's commit waits. Without a limit, it waits until the outcome is
-/// known.
+/// The limit on how long one command waits for its writes to commit. Without a limit, the command
+/// waits until the outcome is known.
 #[derive(Debug, Default)]
 pub struct CommitDeadline {
     limit: Option<Limit>,
@@ -27,16 +27,16 @@ pub struct CommitDeadline {
 
 struct Limit {
     timeout: Duration,
-    /// Minimum total time allowed for prerequisites.
+    /// Minimum total wait for steps that must commit before the write, such as creating the
+    /// collection.
     prerequisite_timeout: Duration,
     timer: Timer,
-    /// The deadline, set by the first wait.
+    /// The instant at which waiting for commits times out. It is set when the command first waits.
     ends: OnceLock<Instant>,
     over: AtomicBool,
 }
 
 impl CommitDeadline {
-    /// Returns a deadline that never expires.
     pub const fn unlimited() -> CommitDeadline {
         CommitDeadline { limit: None }
     }
@@ -48,7 +48,6 @@ impl CommitDeadline {
         CommitDeadline { limit: Some(Limit { timeout, prerequisite_timeout, timer, ends, over }) }
     }
 
-    /// Sets the minimum total time allowed for prerequisites.
     pub fn with_prerequisite_timeout(mut self, prerequisite_timeout: Duration) -> CommitDeadline {
         self.limit = self.limit.map(|limit| Limit { prerequisite_timeout, ..limit });
         self
@@ -60,7 +59,8 @@ impl CommitDeadline {
         limit.wait(limit.left(), work).await
     }
 
-    /// Waits for a prerequisite of the command. Fails with `WriteConcernFailed` on timeout.
+    /// Waits for a step that must commit before the write, such as creating the collection. Fails
+    /// with `WriteConcernFailed` on timeout.
     pub async fn wait_prerequisite<T>(&self, work: impl Future<Output = T>) -> Result<T> {
         let Some(limit) = &self.limit else { return Ok(work.await) };
         let more = limit.prerequisite_timeout.saturating_sub(limit.timeout);

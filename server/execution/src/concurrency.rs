@@ -77,25 +77,28 @@ use write_locks::WriteLocks;
 /// writers wait.
 pub(crate) const ENTRY_BYTES_TARGET: usize = 4 << 20;
 
-/// A log entry accepts no more changes once its index keys reach this cost
-/// ([`quire_documents::KeyGenerator`]). Together with the per-document limit, this bounds the
-/// memory and time needed to apply an entry.
+/// A log entry accepts no more changes once the cost of generating its index keys
+/// ([`quire_documents::KeyGenerator`]) reaches this limit. Together with the per-document limit,
+/// this bounds the memory and time needed to apply an entry.
 pub(crate) const ENTRY_KEY_COST_TARGET: usize = 4 << 20;
 
-/// Index key cost at which a log entry takes milliseconds to apply, regardless of its size.
+/// Threshold on the cost of generating a log entry's index keys, above which applying even a small
+/// entry takes milliseconds.
 pub(crate) const EXPENSIVE_KEY_COST: usize = 1 << 20;
 
-/// Number of lost timestamp ranges to retain. No writer holds a timestamp across more epochs than
-/// this.
+/// The number of past losses of proposed log entries (as in a leader change) whose timestamp ranges
+/// are remembered. No write stays in progress across more losses than this.
 const LOST_RANGES_MAX: usize = 16;
 
-/// Progress of the log and the applied state. Read the fields in declaration order, so that a
-/// concurrent change is either observed or advances the generation past the one read.
+/// How far the log has been applied. Read the fields in declaration order, so that a concurrent
+/// change is either seen or leaves `generation` greater than the value read.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
-    /// Incremented whenever entries are applied or lost. Waiters block until it advances.
+    /// A counter that is incremented whenever log entries are applied or lost. Waiting writers
+    /// block until it advances.
     pub generation: u64,
-    /// Incremented whenever proposed entries are lost.
+    /// A counter that is incremented whenever proposed log entries are lost, for example in a
+    /// leader change.
     pub epoch: u64,
     /// All entries up to this timestamp are applied.
     pub applied: Timestamp,
@@ -106,19 +109,17 @@ pub struct Progress {
 pub struct ConcurrencyControl {
     pending: Pending,
     greatest: GreatestKeys,
-    /// The last timestamp assigned.
     last: Timestamp,
-    /// The last timestamp proposed to the log.
     proposed: Timestamp,
-    /// Timestamp of the last proposed catalog change.
     catalog_change: Timestamp,
     progress: Progress,
-    /// Ranges of lost timestamps, each as (exclusive start, inclusive end).
+    /// Timestamp ranges of writes that were proposed but lost (as in a leader change), each as
+    /// (exclusive start, inclusive end).
     lost_ranges: VecDeque<(Timestamp, Timestamp)>,
     /// For each capped collection, the key up to which all rows have been evicted.
     evicted: HashMap<CollectionId, Vec<u8>>,
     locks: WriteLocks,
-    /// Ids below these are reserved for transactions.
+    /// Collection and index ids below these values are reserved for open transactions.
     reserved: NextIds,
     entry_sizes: EntrySizes,
 }
@@ -148,7 +149,8 @@ impl ConcurrencyControl {
         }
         self.progress = progress;
         if progress.applied > self.proposed {
-            // Entries from another leader or an earlier epoch were applied.
+            // This member has applied entries proposed by another leader, or proposed before
+            // entries were last lost.
             self.pending.note_external_writes(progress.applied);
         }
         self.pending.discard_through(progress.applied);
@@ -157,8 +159,8 @@ impl ConcurrencyControl {
     fn discard_lost(&mut self, applied: Timestamp) {
         self.catalog_change = Timestamp::ZERO;
         self.evicted.clear();
-        // Some of these writes may still be applied, but writers that depend on them must re-read
-        // anyway.
+        // Record all unapplied writes as lost. Some of them may still be applied later, but writers
+        // that depend on them must read again anyway.
         self.lost_ranges.push_back((self.progress.applied, self.last));
         self.proposed = applied;
         // Another leader's clock may have been ahead of ours.
@@ -215,8 +217,9 @@ impl ConcurrencyControl {
         Ok(Admitted { verdicts, depends_on, entry, leaves_surplus })
     }
 
-    /// Validates the changes in order. Returns false if an atomic batch fails. After a failure or
-    /// an error, the changes drafted so far are still pending and must be withdrawn.
+    /// Validates a batch's changes in order. Returns false if an atomic batch fails. After a
+    /// failure or an error, the changes accepted so far remain recorded as pending, and the caller
+    /// must withdraw them.
     fn draft(
         &mut self,
         read: &ReadView,
@@ -286,7 +289,7 @@ impl ConcurrencyControl {
         Ok(ChangeVerdict::Accepted)
     }
 
-    /// Plans a log entry for effects that cannot conflict with writers: an index build chunk, or a
+    /// Builds a log entry for changes that cannot conflict with writers: an index build chunk, or a
     /// catalog change that has passed [`ConcurrencyControl::check_not_busy`].
     pub fn plan(
         &mut self,
@@ -294,8 +297,8 @@ impl ConcurrencyControl {
         effects: Vec<Effect>,
         now_millis: i64,
     ) -> PlannedEntry {
-        // Reserve one consecutive timestamp per effect, so that oplog readers can distinguish
-        // effects that carry none. The last one is the entry's timestamp.
+        // Reserve one consecutive timestamp per change in the entry, so that each has a distinct
+        // oplog `ts`. The last timestamp is the entry's own.
         self.next_timestamp(now_millis);
         let more = (effects.len() as u64).saturating_sub(1);
         self.last = Timestamp(self.last.0.saturating_add(more));
@@ -320,7 +323,6 @@ impl ConcurrencyControl {
         }
     }
 
-    /// Records that the entry was proposed to the log.
     pub fn note_proposed(&mut self, entry: &PlannedEntry) {
         self.proposed = entry.timestamp;
         if entry.changes_catalog {
@@ -337,8 +339,8 @@ impl ConcurrencyControl {
         self.withdraw(parts.chain([&entry.effects]).flat_map(|content| &content.effects));
     }
 
-    /// Removes the most recently drafted effects from the pending state, so that no writer depends
-    /// on effects that never reach the log.
+    /// Removes changes that were validated but never proposed from the pending writes, so that no
+    /// writer depends on a change that is not in the log.
     fn withdraw<'e>(&mut self, effects: impl Iterator<Item = &'e Effect>) {
         self.pending.discard_above(self.proposed);
         let mut before = None;

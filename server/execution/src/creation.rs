@@ -16,11 +16,9 @@ pub trait IdentitySource: Send + Sync {
     /// Generates an `_id` for a document that has none.
     fn object_id(&self) -> ObjectId;
 
-    /// Returns 64 random bits.
     fn random(&self) -> u64;
 }
 
-/// A collection or view to create.
 #[derive(Clone, Debug)]
 pub struct NewCollection {
     pub namespace: Namespace,
@@ -29,15 +27,12 @@ pub struct NewCollection {
     pub layout: Layout,
 }
 
-/// The result of creating a collection.
 #[derive(Clone, Debug)]
 pub enum Creation {
     Created,
-    /// A collection or view with that name already exists.
     Exists(Arc<Collection>),
 }
 
-/// Creates a collection or view unless one of that name exists.
 pub async fn create_collection(
     sequencer: &Sequencer,
     identities: &dyn IdentitySource,
@@ -91,8 +86,8 @@ pub async fn create_with_uuid(
         .await
 }
 
-/// Returns the effects that create a collection and its initial indexes, which are ready at once
-/// because it is empty.
+/// Returns the catalog changes that create a collection and its initial indexes. The indexes need
+/// no build, because the collection is empty.
 fn creation_with_indexes(
     catalog: &Catalog,
     uuid: [u8; 16],
@@ -109,9 +104,9 @@ fn creation_with_indexes(
     Ok(effects)
 }
 
-/// Plans a collection with default options, for callers that add more effects to the same log
-/// entry. Returns the creating effect and a scratch catalog that contains only this collection and
-/// assigns the next ids.
+/// Plans the creation of a collection with default options, for callers that add more changes to
+/// the same log entry. Also returns a scratch catalog that contains only this collection, from
+/// which those changes can take unused ids.
 pub fn plan_collection(
     catalog: &Catalog,
     identities: &dyn IdentitySource,
@@ -189,8 +184,7 @@ pub fn check_creatable(namespace: &Namespace) -> Result<()> {
 /// Name prefix of MongoDB's time series bucket collections.
 pub const BUCKETS: &str = "system.buckets.";
 
-/// Virtual collections, whose contents are stored elsewhere: the data version, session records, the
-/// oplog and the replica set configuration.
+/// Collections that cannot be created or written because their documents are generated on demand.
 const VIRTUAL_COLLECTIONS: [(&str, &str); 4] = [
     ("admin", "system.version"),
     ("config", "transactions"),

@@ -16,8 +16,8 @@ pub trait DocumentGenerator: Send {
     /// Returns the next batch of documents from `view`. An empty batch means that none are left.
     fn next_batch(&mut self, view: &ReadView) -> Result<Vec<DocBuf>>;
 
-    /// Returns the change stream resume token that follows all generated documents, or `None` for
-    /// other sources.
+    /// Returns a resume token that resumes after all the events generated so far, or `None` if the
+    /// source is not a change stream.
     fn resume_token(&self) -> Option<DocBuf> {
         None
     }
@@ -33,8 +33,8 @@ pub trait DocumentGenerator: Send {
         false
     }
 
-    /// Returns the signal that fires when more documents may be available. `None` means after every
-    /// applied entry.
+    /// Returns the signal that fires when more documents may be available, or `None` if readers
+    /// should poll after every applied log entry.
     fn wake_signal(&self) -> Option<Arc<Signal>> {
         None
     }
@@ -84,7 +84,7 @@ impl GeneratedDocuments {
         self.last_token.is_some()
     }
 
-    /// Returns the change stream resume token that follows all events returned so far.
+    /// Returns a change stream resume token that resumes after all the events returned so far.
     pub(crate) fn resume_token(&self) -> Option<DocBuf> {
         if self.buffered.is_empty() {
             self.generator.resume_token()
@@ -110,7 +110,6 @@ impl GeneratedDocuments {
         self.buffered.is_empty() && self.generator.is_exhausted()
     }
 
-    /// Returns the size of the buffered documents.
     pub(crate) fn bytes(&self) -> usize {
         self.buffered.iter().map(|doc| doc.as_bytes().len()).fold(0, usize::saturating_add)
     }

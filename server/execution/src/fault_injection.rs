@@ -21,8 +21,8 @@ impl FailPointStateMachine {
     }
 }
 
-/// Returns false if the fail point rejects this batch. A rejected batch is retried and evaluated
-/// again.
+/// Returns false if the `quireFailApply` fail point rejects this batch of log entries. The fail
+/// point is evaluated again when the batch is retried.
 fn passes(points: &FailPoints, entries: &[Entry]) -> bool {
     let mut with_effects = entries.iter().filter(|entry| entry.kind == EntryKind::Effects);
     with_effects.all(|_| points.quire_fail_apply.enter().is_none())

@@ -18,15 +18,15 @@ use std::sync::Arc;
 
 /// A geospatial proximity search in progress.
 pub struct NearestDocuments {
-    /// A scan over all rings. It is never run, but detects catalog changes and is the template for
-    /// each ring's scan.
+    /// A scan over the whole search area. It never runs, but detects catalog changes and is the
+    /// template for the scan of each distance band (ring).
     whole: Scan,
     rings: NearRings,
-    /// Sorts the documents of a ring.
+    /// The pipeline that sorts the documents of one ring by distance.
     sort: Pipeline,
     hint: Option<Hint>,
     ring: Option<Box<Query>>,
-    /// True if the latest ring contained a document.
+    /// Whether the most recently scanned distance band (ring) contained a document.
     had_matches: bool,
     found: u64,
     ended: bool,
@@ -51,7 +51,6 @@ impl NearestDocuments {
         self.ring.as_mut().map_or(Ok(()), |ring| ring.resume(view))
     }
 
-    /// Writes the next documents to `output`.
     pub(crate) fn emit(
         &mut self,
         turn: QueryStep<'_>,
@@ -87,7 +86,7 @@ impl NearestDocuments {
         Ok(Stopped::End)
     }
 
-    /// Builds the query for one ring.
+    /// Builds the query that scans one distance band (ring) and sorts it by distance.
     fn search(&mut self, view: &ReadView, filter: Filter) -> Result<Query> {
         let Some(collection) = view.catalog().collection(self.whole.collection()) else {
             return Err(CommandError::new(Code::QueryPlanKilled, "the collection was dropped"));
@@ -102,7 +101,6 @@ impl NearestDocuments {
         Ok(query)
     }
 
-    /// Returns the number of documents found so far.
     pub(crate) fn found(&self) -> u64 {
         self.found
     }

@@ -1,13 +1,13 @@
 //! Online index builds.
 //!
-//! Writers maintain an index as soon as it is in the catalog. The builder scans the rows in batches
-//! and logs the key and revision of each row to index. Applying a batch skips rows written since,
-//! because their writers already indexed them. A build therefore never blocks writes and holds no
-//! snapshot between batches.
+//! Writers maintain an index as soon as it is in the catalog. The builder scans the collection in
+//! batches, and logs each document's storage key and last-write timestamp. Applying a batch skips
+//! documents written since the scan, because their writers already indexed them. A build therefore
+//! never blocks writes and holds no snapshot between batches.
 //!
 //! | the builder stops because | the index |
 //! |---|---|
-//! | all rows are indexed without duplicates | becomes ready |
+//! | all documents are indexed without duplicates | becomes ready |
 //! | a document cannot be indexed, or a unique key is duplicated | is dropped |
 //! | its command was killed or timed out | is dropped by the background task |
 //! | its client disconnected, or the process stopped | is finished by the background task |
@@ -43,8 +43,9 @@ pub async fn build(sequencer: &Sequencer, mut registration: IndexBuildGuard<'_>)
 async fn run(sequencer: &Sequencer, registration: &IndexBuildGuard<'_>) -> Result<()> {
     let watch = registration.watch;
     FillPhase::new(sequencer, registration.collection, &registration.indexes, watch).run().await?;
-    // Writers validated before the last rows were indexed may have missed duplicates. Wait until
-    // their writes are applied, so that the check below sees them.
+    // A write that was checked for uniqueness before the index was complete may have missed a
+    // duplicate. Wait until all such writes are applied, so that the final duplicate check sees
+    // them.
     sequencer.caught_up().await;
     let (collection, indexes) =
         building(sequencer, registration.collection, &registration.indexes)?;
@@ -68,13 +69,15 @@ async fn run(sequencer: &Sequencer, registration: &IndexBuildGuard<'_>) -> Resul
         .await
 }
 
-/// Drops cancelled index builds and resumes those that lost their builder. Returns the failures.
+/// Drops the indexes of cancelled builds, and resumes builds that no task is running. Returns the
+/// builds that failed.
 pub async fn resume_builds(
     sequencer: &Sequencer,
     builders: &IndexBuildRegistry,
     watch: &dyn Watch,
 ) -> Vec<(Arc<Collection>, CommandError)> {
-    // A builder may have stopped while the creation of its indexes was still pending.
+    // Wait for pending writes first: an index build may have stopped before the log entry that
+    // creates its indexes was applied.
     sequencer.caught_up().await;
     let mut failures = Vec::new();
     for collection in sequencer.documents().catalog().collections() {

@@ -4,8 +4,8 @@
 //! expired. Loops within one document check for interruption with
 //! [`checkpoint`](quire_query::interruption::checkpoint).
 //!
-//! A request starts on a connection thread with short slices. If it exhausts them repeatedly, the
-//! caller of [`run_in_slices`] moves it to a dedicated thread with long slices.
+//! A request starts on a connection thread with short time slices. If it uses them up repeatedly,
+//! it is moved to a dedicated thread with long ones.
 
 use quire_documents::Index;
 use quire_errors::Result;
@@ -27,16 +27,17 @@ pub trait Watch: Send + Sync {
     /// Records the plan summary, as shown in logs.
     fn planned(&self, _: Cow<'static, str>) {}
 
-    /// Records that a write was proposed to the log. It may not commit.
+    /// Records that the operation proposed a write to the Raft log. The write might not commit.
     fn wrote(&self) {}
 }
 
 /// How long an operation may run before it yields the thread.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SliceLength {
-    /// Used on threads that serve connections.
+    /// A short time slice, for threads that serve connections.
     Short,
-    /// Used on a dedicated compute thread. The connection polls its socket between slices.
+    /// A long time slice, for a dedicated compute thread. The connection polls its socket between
+    /// slices.
     Long,
 }
 
@@ -54,7 +55,7 @@ thread_local! {
     static USED_UP: Cell<bool> = const { Cell::new(false) };
 }
 
-/// Runs `work` with the given time slice length. Returns true if it exhausted a slice.
+/// Runs `work` with the given time slice length. Returns true if `work` used up a whole time slice.
 pub fn run_in_slices(length: SliceLength, work: impl FnOnce()) -> bool {
     USED_UP.set(false);
     let before = LENGTH.replace(length);
@@ -63,8 +64,8 @@ pub fn run_in_slices(length: SliceLength, work: impl FnOnce()) -> bool {
     USED_UP.get()
 }
 
-/// Maximum number of documents between clock reads. The stride starts at one and doubles, so slow
-/// documents are noticed early.
+/// Maximum number of documents processed between checks of the clock. The interval starts at one
+/// document and doubles, so slow documents are noticed early.
 const STRIDE_MAX: u32 = 16;
 
 /// The time that an operation may run before it yields.
@@ -82,7 +83,7 @@ impl TimeSlice {
         TimeSlice { ends: Instant::now() + length, stride: 1, seen: 0, over: false }
     }
 
-    /// Returns true once the slice has expired. Reads the clock only every few calls.
+    /// Returns true once the time slice has expired. Reads the clock only every few calls.
     #[inline]
     pub fn is_over(&mut self) -> bool {
         self.seen += 1;

@@ -1,7 +1,7 @@
-//! Named snapshots and database forks: save, restore, drop and fork.
+//! Named snapshots of all databases, and database forks (copies): save, restore, drop and fork.
 //!
-//! Each operation is a catalog change. Data is shared copy-on-write through layers, so the cost
-//! does not depend on its size. The `admin`, `config` and `local` databases are excluded.
+//! Each operation is a catalog change. Data is shared copy-on-write, so the cost does not depend on
+//! its size. The `admin`, `config` and `local` databases are excluded.
 
 use crate::creation::{check_case, random_uuid};
 use crate::{IdentitySource, Sequencer};
@@ -13,17 +13,16 @@ use quire_errors::{Code, CommandError, Result};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Maximum number of versions of one collection retained by snapshots and forks. A read consults
-/// each of them.
+/// The maximum number of copy-on-write versions of one collection that named snapshots and database
+/// copies may retain. It is limited because a read may have to consult every version.
 const DEPTH_MAX: usize = 500;
 
-/// Name of the temporary snapshot used to fork a database's current state. Clients cannot use this
-/// name.
+/// Name of the temporary snapshot that `quireFork` takes to copy a database's current state.
+/// Clients cannot use this name.
 const FORK_SNAPSHOT: &str = "$fork";
 
 const INTERNAL: [&str; 3] = ["admin", "config", "local"];
 
-/// The size of a named snapshot.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NamedSnapshotSize {
     pub collections: u64,
@@ -42,12 +41,11 @@ impl NamedSnapshotSize {
     }
 }
 
-/// A request to fork a database.
 #[derive(Clone, Copy, Debug)]
 pub struct DatabaseFork<'a> {
     pub from: &'a str,
     pub to: &'a str,
-    /// The named snapshot to fork from, or `None` for the current state.
+    /// The named snapshot to copy the database from, or `None` to copy its current state.
     pub state: Option<&'a str>,
     /// Whether to drop the target database if it exists.
     pub drop_target: bool,
@@ -103,8 +101,8 @@ pub async fn restore_snapshot(
             let restored = saved.iter().map(|saved| saved.collection.namespace.database());
             let restored: BTreeSet<&str> = restored.collect();
             for database in &restored {
-                // A database whose name differs only in case is no conflict if it is being dropped
-                // too.
+                // An existing database whose name differs only in case does not conflict with the
+                // restored one if the restore drops it.
                 let other = catalog.database_in_other_case(database);
                 if other.is_some_and(|other| !is_selected(other)) {
                     check_case(catalog, database)?;
@@ -124,7 +122,8 @@ pub async fn restore_snapshot(
         .await
 }
 
-/// Creates a database as a copy-on-write fork of another one's current state or snapshot.
+/// Creates a database as a copy-on-write copy of another database, either as it is now or as saved
+/// in a named snapshot.
 pub async fn fork_database(
     sequencer: &Sequencer,
     identities: &dyn IdentitySource,
@@ -133,8 +132,8 @@ pub async fn fork_database(
     let DatabaseFork { from, to, .. } = fork;
     if is_internal(from) || is_internal(to) || (from == to && fork.state.is_none()) {
         let message = format!(
-            "cannot fork database '{from}' to '{to}': internal databases cannot be used, and a \
-             database can only replace itself from a snapshot"
+            "cannot fork database '{from}' to '{to}': internal databases cannot be used, and the \
+             source and target must differ unless the source is a named snapshot"
         );
         return Err(CommandError::illegal_operation(message));
     }
@@ -162,13 +161,13 @@ pub async fn fork_database(
         .await
 }
 
-/// The source of a fork.
 struct Origin<'c> {
     state: Arc<str>,
     collections: Vec<&'c Collection>,
-    /// The effect that saves a temporary snapshot, when forking the current state.
+    /// The catalog change that saves a temporary snapshot, needed when copying a database's current
+    /// state.
     save_effect: Option<Effect>,
-    /// The next free ids after that snapshot is saved.
+    /// The next unused collection and index ids, after any temporary snapshot is saved.
     free: NextIds,
 }
 
@@ -239,8 +238,8 @@ fn save_effect<'c>(
     Ok(Effect::CreateSnapshot { name: name.clone(), collections: ids, free: catalog.next_ids() })
 }
 
-/// Appends effects that drop a database's collections and, unless `stays` is set, the database
-/// itself.
+/// Appends the catalog changes that drop a database's collections and, unless `stays` is set, the
+/// database itself.
 fn drop_database(catalog: &Catalog, database: &str, stays: bool, effects: &mut Vec<Effect>) {
     let collections = catalog.collections_of(database);
     effects.extend(collections.map(|gone| Effect::DropCollection { id: gone.id }));
@@ -249,7 +248,8 @@ fn drop_database(catalog: &Catalog, database: &str, stays: bool, effects: &mut V
     }
 }
 
-/// Returns effects that fork each saved collection under its new namespace.
+/// Returns the catalog changes that create a copy-on-write copy of each snapshot collection under a
+/// new namespace.
 fn forks<'c>(
     state: &Arc<str>,
     saved: impl Iterator<Item = (&'c Collection, Namespace)>,
@@ -271,7 +271,8 @@ fn forks<'c>(
     effects
 }
 
-/// Returns the next free ids after assigning one to each of these collections and their indexes.
+/// Returns the next unused ids after assigning one to each of the given collections and their
+/// indexes.
 fn ids_after<'c>(free: NextIds, collections: impl Iterator<Item = &'c Collection>) -> NextIds {
     collections.fold(free, |NextIds { collection, index }, next| {
         let indexes = u32::try_from(next.indexes.len()).unwrap_or(u32::MAX);

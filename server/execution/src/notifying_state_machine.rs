@@ -8,8 +8,8 @@ use quire_log::{
 };
 use std::sync::Arc;
 
-/// The document state machine, extended to signal waiters whenever entries are applied or proposals
-/// are lost.
+/// A wrapper around the Raft state machine that wakes waiting tasks whenever log entries are
+/// applied or proposed entries are lost.
 pub struct NotifyingStateMachine {
     documents: Arc<Documents>,
     history: Arc<SnapshotHistory>,
@@ -26,8 +26,8 @@ impl NotifyingStateMachine {
         &self.history
     }
 
-    /// Applies entries in steps, splitting wherever a read snapshot must be retained. Skips already
-    /// applied entries, since a failed batch is retried in full.
+    /// Applies log entries, pausing at each timestamp for which a read snapshot must be taken and
+    /// retained. Skips entries that are already applied, since a failed batch is retried in full.
     fn apply_by_steps(&self, entries: &[Entry]) -> Result<(), Fatal> {
         let mut rest = entries;
         loop {
@@ -39,7 +39,8 @@ impl NotifyingStateMachine {
             }
             let step = self.history.next_step(rest).map_err(|error| {
                 Fatal::retryable(format!(
-                    "failed to retain a read snapshot before applying: {error}"
+                    "failed to retain a storage snapshot for snapshot reads before applying log \
+                     entries: {error}"
                 ))
             })?;
             let (step, remaining) = rest.split_at(step.clamp(1, rest.len()));
@@ -73,7 +74,8 @@ impl StateMachine for NotifyingStateMachine {
     }
 
     fn skip_entries(&self, entries: &[Entry]) -> Result<(), Fatal> {
-        // An arbiter has no data to read, and nothing else would expire snapshots pinned by peers.
+        // Release all read snapshots: an arbiter has no data to read, and nothing else would expire
+        // the snapshots that peers have pinned.
         self.history.clear();
         self.documents.skip_entries(entries)?;
         self.applied.notify();
@@ -119,9 +121,11 @@ impl StateMachine for NotifyingStateMachine {
 
     fn finish_install(&self) -> Result<AppliedPosition, Fatal> {
         let applied = self.documents.finish_install()?;
-        // Read snapshots from before the install do not belong to the new state's history.
+        // Release all read snapshots, because they belong to the data that the installed Raft
+        // snapshot has just replaced.
         self.history.clear();
-        // The installed snapshot may contain entries that waiters are waiting for.
+        // Wake the tasks waiting for log entries to be applied, since the installed snapshot may
+        // cover those entries.
         self.applied.notify();
         Ok(applied)
     }

@@ -1,12 +1,12 @@
-//! Handle through which statements use an open multi-document transaction.
+//! The handle through which statements use an open multi-document transaction.
 //!
-//! Acquires write locks before a statement continues, enforces size and memory limits, and releases
-//! all locks on drop. Conflict detection is in [`crate::concurrency`].
+//! It acquires write locks before a statement continues, enforces size and memory limits, and
+//! releases all locks on drop. Conflict detection is in [`crate::concurrency`].
 //!
-//! Uncommitted writes are held in memory twice: as overlay rows and as buffered changes. The commit
-//! needs about as much on every member, and briefly three times the written size while it is
-//! applied. A transaction may therefore write a quarter of the request memory budget, so a primary
-//! never logs what an equally sized member could not apply.
+//! Uncommitted writes are held in memory twice: as documents for the transaction's own reads, and
+//! as changes to log. Committing needs about as much memory on every member, and briefly three
+//! times the written size. A transaction may therefore write only a quarter of the request memory
+//! budget, so that a primary never logs more than a member with the same budget can apply.
 
 use crate::concurrency::{Lookup, RowChange, Transaction, TransactionId};
 use crate::creation::{check_creatable, creation, random_uuid};
@@ -26,7 +26,7 @@ use quire_memory::MemoryCharge;
 use std::pin::pin;
 use std::sync::Arc;
 
-/// A transaction may write at most this fraction (1/N) of the request memory budget.
+/// A transaction may write at most the server's memory budget for requests divided by this number.
 const MEMORY_PARTS: usize = 4;
 
 /// Absolute transaction size limit, which bounds how long a commit blocks other writers.
@@ -37,17 +37,19 @@ pub struct OpenTransaction {
     sequencer: Arc<Sequencer>,
     id: TransactionId,
     epoch: u64,
-    /// Maximum number of bytes that the transaction may write.
     bytes_max: usize,
     inner: Mutex<Transaction>,
     memory: Mutex<MemoryCharge>,
 }
 
 impl OpenTransaction {
-    /// Starts a transaction that reads from `view`. `name` is its session and transaction number.
-    /// If the view is of the current state, `through` is the position applied before it was taken.
-    /// `epoch` is the epoch in which the transaction number was checked; in a later epoch another
-    /// primary may have used it.
+    /// Starts a transaction that reads from the snapshot `view`.
+    ///
+    /// - `through`: the log position that had been applied just before the snapshot was taken, or
+    ///   `None` for a snapshot of older data.
+    /// - `name`: the session and transaction number.
+    /// - `epoch`: the replica's count of leader changes and lost writes when the transaction number
+    ///   was checked. If the count changes, another primary may have used that number.
     pub fn begin(
         sequencer: &Arc<Sequencer>,
         (view, through): (&ReadView, Option<AppliedPosition>),
@@ -90,22 +92,19 @@ impl OpenTransaction {
         self.inner.lock().has_written()
     }
 
-    /// Returns true if the transaction has written to the database.
     pub fn writes_in(&self, database: &str) -> bool {
         self.inner.lock().writes_in(database)
     }
 
-    /// Returns true if this transaction created the collection.
     pub fn has_created(&self, collection: CollectionId) -> bool {
         self.inner.lock().has_created(collection)
     }
 
-    /// Returns the namespaces of the collections that this transaction created.
     pub fn created_collections(&self) -> Vec<Namespace> {
         self.inner.lock().created_collections().cloned().collect()
     }
 
-    /// Looks up a row, including the transaction's own writes.
+    /// Looks up a document by its storage key, including the transaction's own writes.
     pub(crate) fn look_up(&self, collection: &Collection, row_key: &[u8]) -> Result<Lookup> {
         self.inner.lock().look_up(collection.id, row_key)
     }
@@ -232,8 +231,8 @@ impl OpenTransaction {
         if !self.has_written() {
             return Ok(());
         }
-        // Free the overlay before taking the sequencer's lock: it may be large, and the log entry
-        // needs memory too.
+        // Free the transaction's in-memory copies of its written documents before taking the lock
+        // that orders all writes: freeing may be slow, and the log entry needs the memory.
         self.inner.lock().release_rows();
         let mut sequenced = loop {
             let proposed = self.sequencer.commit_transaction(&mut self.inner.lock());

@@ -46,35 +46,35 @@ pub struct PlanRequest<'a> {
     pub max: Option<RawDoc<'a>>,
     /// The number of documents after which the query stops, if limited.
     pub wanted: Option<u64>,
-    /// The store in which to count keys, for cost-based choice between candidate plans.
+    /// The storage in which the planner counts index keys, to choose between candidate plans by
+    /// cost.
     pub documents: Option<&'a Documents>,
     /// The fields that the query reads, if it does not need whole documents.
     pub needed: Option<&'a NeededFields>,
-    /// True if the order of unsorted results does not affect the outcome.
+    /// True if the query's outcome does not depend on the order in which documents are scanned.
     pub any_order: bool,
     /// An array of index names and key patterns that restricts the usable indexes. Overrides hints
     /// and index filters.
     pub allowed: Option<RawDoc<'a>>,
 }
 
-/// The plan chosen for a query.
 #[derive(Debug)]
 pub struct ChosenPlan {
     pub access: ScanAccess,
     /// True if the scan returns documents in the requested sort order.
     pub sorted: bool,
-    /// The `planSummary` shown in logs and the profiler.
     pub summary: String,
     /// True if an index filter restricted the usable indexes.
     pub has_index_filter: bool,
-    /// Work statistics for this query shape, if there were several candidate plans.
+    /// Statistics on the keys and documents that queries of this shape typically examine, if there
+    /// were several candidate plans.
     pub account: Option<Arc<QueryWorkStats>>,
     pub explainable: ExplainablePlan,
 }
 
 impl ChosenPlan {
-    /// Returns true if both plans read the same rows or index entries, possibly in a different
-    /// order.
+    /// Returns true if two query plans read the same documents or index entries, possibly in a
+    /// different order.
     pub fn reads_same_as(&self, other: &ChosenPlan) -> bool {
         self.summary == other.summary || (self.is_collection_scan() && other.is_collection_scan())
     }
@@ -88,7 +88,6 @@ impl ChosenPlan {
 #[derive(Debug)]
 pub(crate) struct UsableIndexes {
     indexes: Vec<Arc<Index>>,
-    /// The planner's description of each index.
     descriptions: Vec<IndexDescription>,
     /// The plan summary for a scan of each index.
     summaries: Vec<String>,
@@ -120,8 +119,8 @@ impl UsableIndexes {
     }
 }
 
-/// Binds a filter to a collection: `$text` takes the text index's rules, and a `$geoNear` without a
-/// key takes the field of the only geospatial index.
+/// Completes a filter from the collection's indexes: `$text` gets the text index's language rules,
+/// and a `$geoNear` without `key` gets the field of the only geospatial index.
 pub fn filter_for(collection: &Collection, filter: Arc<Filter>) -> Result<Arc<Filter>> {
     if filter.needs_geo_field() {
         return Ok(Arc::new(filter.near_in(only_geo_field(collection)?)));
@@ -155,7 +154,6 @@ fn only_geo_field(collection: &Collection) -> Result<&str> {
     reject("$geoNear requires a 2d or 2dsphere index, but none were found")
 }
 
-/// Chooses a plan for `filter`.
 pub fn choose(
     collection: &Collection,
     filter: &Filter,
@@ -172,7 +170,7 @@ fn clustered_hint(collection: &Collection, hint: &Hint) -> Option<Hint> {
     (collection.clustered_name() == Some(name.as_str())).then(|| Hint::Name("_id_".to_owned()))
 }
 
-/// Like [`choose`], with the full set of planner options.
+/// Chooses a query plan like [`choose`], but accepts all planner options.
 pub fn choose_with(
     collection: &Collection,
     filter: &Filter,
@@ -237,7 +235,8 @@ pub fn choose_with(
         &mut access
     {
         planner_input.clone_from(&key_filter);
-        // A query that ignores order reads all its input before replying, so no idle cursor pins
+        // A covered index scan keeps one snapshot throughout only if the query ignores document
+        // order. Such a query reads all its input before replying, so an idle cursor never holds
         // the snapshot.
         let sees_order = !plan_request.any_order || !order.is_empty();
         *pins_snapshot = !sees_order && matches!(entry_use, EntryUse::Fields(_));
@@ -358,7 +357,6 @@ fn index_summary<'i>(scan: &IndexScan, indexes: &'i UsableIndexes) -> &'i str {
     indexes.summaries.get(scan.index).map_or(COLLECTION_SCAN, String::as_str)
 }
 
-/// Plan summary of a collection scan.
 pub const COLLECTION_SCAN: &str = "COLLSCAN";
 
 /// Plan summary of a single-document lookup by `_id`.

@@ -1,6 +1,6 @@
 //! A running query: a document source connected to a chain of pipeline stages.
 //!
-//! Between batches a query is plain data, stored in its cursor.
+//! Between batches, the query's state is stored in its cursor and needs no thread.
 
 use crate::document_generator::{GeneratedDocuments, plain_row};
 use crate::geo_near::NearestDocuments;
@@ -23,7 +23,6 @@ use quire_query::{Constants, PipelineRow};
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-/// The source of a query's documents.
 pub enum DocumentSource {
     Scan(Box<Scan>),
     /// A geospatial search, in order of distance.
@@ -36,9 +35,8 @@ pub enum DocumentSource {
 /// Selects the metadata attached to each document that a scan finds.
 #[derive(Debug, Default)]
 pub struct HitMetadata {
-    /// Attach the record id.
     pub record_id: bool,
-    /// Attach the index key, for an index with these fields.
+    /// If set, attach each document's index key, which consists of these fields.
     pub index_key: Option<Vec<IndexKeyOutputField>>,
     /// Attach metadata computed by the filter, such as the text score or geospatial distance.
     pub filter_metadata: bool,
@@ -55,10 +53,9 @@ pub struct IndexKeyOutputField {
 /// How a `find` presents its results: projection, `returnKey` and `showRecordId`.
 #[derive(Debug)]
 pub struct FindOutput {
-    /// Used by a positional projection to find the matching array element.
+    /// The query filter, which a positional projection uses to find the matching array element.
     pub filter: Arc<Filter>,
     pub projection: Option<Projection>,
-    /// For `returnKey`, the fields of the index in use.
     pub return_key: Option<Vec<IndexKeyOutputField>>,
     pub record_id: bool,
 }
@@ -67,7 +64,6 @@ pub struct FindOutput {
 const RECORD_ID_FIELD: &str = "$recordId";
 const RECORD_ID: &str = "recordId";
 
-/// The metadata key of the index key.
 const INDEX_KEY: &str = "indexKey";
 
 /// Results that an idle cursor spilled to disk.
@@ -77,7 +73,7 @@ struct SpilledResults {
     failure: Option<CommandError>,
 }
 
-/// The context for one execution step of a query.
+/// What a query needs while it runs until its next yield, such as the snapshot to read.
 #[derive(Clone, Copy)]
 pub struct QueryStep<'a> {
     pub view: &'a ReadView,
@@ -92,15 +88,16 @@ pub trait ForeignPlanner {
     fn plan(&self, view: &ReadView, query: ForeignQuery<'_>) -> Result<(Query, bool)>;
 }
 
-/// The open queries of a pipeline's stages on other collections.
+/// The open sub-queries that stages such as `$lookup` run on other collections.
 #[derive(Default)]
 struct ForeignQueries(Vec<Option<Box<Query>>>);
 
-/// A pipeline's queries on other collections, bound to the context of one execution step.
+/// Gives pipeline stages access to their sub-queries on other collections, until the query next
+/// yields.
 struct ForeignStep<'a> {
     queries: &'a mut ForeignQueries,
     step: QueryStep<'a>,
-    /// Started on the first read.
+    /// The time budget for reading other collections, started on the first read.
     slice: Option<TimeSlice>,
 }
 
@@ -143,7 +140,6 @@ impl ForeignCollections for ForeignStep<'_> {
     }
 }
 
-/// A running query.
 pub struct Query {
     /// Spilled results, which are returned before any new ones.
     spilled: Option<SpilledResults>,
@@ -153,15 +149,14 @@ pub struct Query {
     sorts: bool,
     output: Option<FindOutput>,
     metadata: HitMetadata,
-    /// Buffer for building projected documents.
     shown: ScratchBuffer,
     found: u64,
-    /// True if the last run reached the end of the results.
+    /// True if the query reached the end of its results the last time it ran.
     is_drained: bool,
     foreign: ForeignQueries,
 }
 
-/// A document source bound to the context of one execution step.
+/// A document source together with what it needs to run until the query next yields.
 struct SourceStep<'a> {
     source: &'a mut DocumentSource,
     record_id: bool,
@@ -292,7 +287,6 @@ impl Query {
         Query { source, ..self }
     }
 
-    /// Sets the projection and other output options of a `find`.
     pub fn show(&mut self, output: FindOutput) {
         self.output = Some(output);
     }
@@ -302,7 +296,6 @@ impl Query {
         self.metadata = metadata;
     }
 
-    /// Creates a query that returns the given documents.
     pub fn of(documents: Vec<DocBuf>) -> Query {
         Query::new(DocumentSource::Precomputed(documents.into()), StageChain::new(Vec::new()), None)
     }
@@ -312,8 +305,8 @@ impl Query {
         self.sorts
     }
 
-    /// Resumes the query with a new view. Fails if its collection or index was dropped in the
-    /// meantime.
+    /// Resumes the query on a newer read snapshot. Fails if its collection or index was dropped in
+    /// the meantime.
     pub fn resume(&mut self, view: &ReadView) -> Result<()> {
         match &mut self.source {
             DocumentSource::Scan(scan) => scan.resume(view),
@@ -322,8 +315,7 @@ impl Query {
         }
     }
 
-    /// Writes the next results to `output`. `wanted` is the minimum number that `output` accepts
-    /// before it is full.
+    /// Writes the next results to `output`. `output` has room for at least `wanted` documents.
     pub fn run(
         &mut self,
         step: QueryStep<'_>,
@@ -374,7 +366,8 @@ impl Query {
         }
     }
 
-    /// Returns spilled results first. Returns `None` once they are exhausted.
+    /// Returns the results that were spilled to disk, or `None` once all of them have been
+    /// returned.
     fn emit_spilled(
         &mut self,
         watch: &dyn Watch,
@@ -434,17 +427,15 @@ impl Query {
         self.chain.is_input_ended() && self.spilled.is_none()
     }
 
-    /// Installs spilled results to be returned first. `outcome` determines what follows them: the
-    /// end, an error, or more output from the stages.
+    /// Makes the query return results that were spilled to disk before any others. `outcome` says
+    /// what follows them: the end of the results, an error, or more output from the pipeline.
     pub fn resume_with_spilled(&mut self, documents: SpilledDocuments, outcome: Result<Stopped>) {
-        // The stages produce nothing after the end or an error.
         if matches!(outcome, Ok(Stopped::End) | Err(_)) {
             self.chain = StageChain::ended();
         }
         self.spilled = Some(SpilledResults { documents, failure: outcome.err() });
     }
 
-    /// Returns the size of the scanned collection.
     fn scanned_size(&self, view: &ReadView) -> Result<Option<ForeignSize>> {
         let DocumentSource::Scan(scan) = &self.source else { return Ok(None) };
         let counts = view.counts(scan.collection()).map_err(local_failure)?;
@@ -462,7 +453,6 @@ impl Query {
         self.found
     }
 
-    /// Returns true if the query is a change stream.
     pub fn is_change_stream(&self) -> bool {
         matches!(&self.source, DocumentSource::Generated(generated) if generated.is_change_stream())
     }
@@ -478,8 +468,8 @@ impl Query {
         }
     }
 
-    /// Returns the signal that fires when a tailable cursor may have more results. `None` means
-    /// after every applied entry.
+    /// Returns the signal that fires when a tailable cursor may have more results. If `None`, the
+    /// cursor must poll after every applied log entry.
     pub fn wake_signal(&self) -> Option<Arc<Signal>> {
         match &self.source {
             DocumentSource::Generated(generated) => generated.wake_signal(),
@@ -489,8 +479,8 @@ impl Query {
         }
     }
 
-    /// Returns true if polling may find more results. False only for a drained change stream, until
-    /// its wake signal fires.
+    /// Returns true if polling may find more results. Only a change stream that has returned all
+    /// its events returns false, until it is signalled that there are new ones.
     pub fn may_have_more(&self) -> bool {
         match &self.source {
             DocumentSource::Generated(generated) if self.is_drained && self.spilled.is_none() => {
@@ -517,7 +507,7 @@ impl Query {
 impl FindOutput {
     fn show<'d>(&self, row: PipelineRow<'d>, scratch: &'d mut ScratchBuffer) -> Result<RawDoc<'d>> {
         if let Some(fields) = &self.return_key {
-            // `returnKey` omits even the record id.
+            // With `returnKey`, the result holds only the index key, even if `showRecordId` is set.
             return Ok(scratch.make(|builder| append_keys(row.doc, fields, builder)));
         }
         let slot = row.meta.get(RECORD_ID).filter(|_| self.record_id);

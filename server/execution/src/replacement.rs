@@ -1,16 +1,12 @@
 //! Atomic replacement of a collection, as used by `$out`.
 //!
-//! The new documents go into a temporary collection with the final options and indexes, marked
-//! `temp`. One log entry then drops the target and renames the temporary collection, so readers on
-//! every member see either all old or all new documents.
+//! The new documents go into a temporary collection with the final options and indexes. One log
+//! entry then drops the target and renames the temporary collection, so readers on every member see
+//! either all old or all new documents.
 //!
-//! | writing ends because | the temporary collection |
-//! |---|---|
-//! | all documents are written | replaces the target |
-//! | a write fails, or the target was altered | is dropped |
-//! | it was dropped, alone or with its database | is not recreated |
-//! | the command was killed, timed out or lost its client | is dropped by orphan cleanup |
-//! | the process stopped, or this member stepped down | is dropped by orphan cleanup on the next primary |
+//! If a write fails or the target was altered, the temporary collection is dropped. If a client
+//! drops it, it is not recreated. If the command is interrupted, the process stops or the member
+//! steps down, a background task on the primary drops it later.
 
 use crate::creation::{check_case, random_uuid};
 use crate::wait::Signal;
@@ -53,7 +49,8 @@ impl TemporaryCollections {
     }
 }
 
-/// Marks a temporary collection as in use. Dropping this guard makes the collection an orphan.
+/// Marks a temporary collection as in use. Once this guard is dropped, background cleanup may drop
+/// the collection.
 #[derive(Debug)]
 pub struct TemporaryCollection<'a> {
     temporaries: &'a TemporaryCollections,
@@ -110,13 +107,12 @@ impl CollectionShape {
     }
 }
 
-/// A collection replacement in progress.
 #[derive(Debug)]
 pub struct Replacement<'a> {
     namespace: Namespace,
     target: Namespace,
     before: TargetDefinition,
-    /// The options that the collection gets when it replaces the target.
+    /// The options that the temporary collection gets when it replaces the target.
     options: DocBuf,
     temporary: TemporaryCollection<'a>,
 }
@@ -148,21 +144,21 @@ impl<'a> Replacement<'a> {
         Ok(Replacement { namespace, target: target.clone(), before, options, temporary })
     }
 
-    /// Returns the temporary collection's namespace.
     pub fn namespace(&self) -> &Namespace {
         &self.namespace
     }
 
     /// Inserts documents into the temporary collection, ignoring the namespace in `writer`. If
-    /// `were_stored` is set, empty timestamps are preserved.
+    /// `were_stored` is set, the documents are copies of stored ones, so their `Timestamp(0, 0)`
+    /// values are not replaced with the current time.
     pub async fn insert(
         &self,
         writer: WriteContext<'_>,
         documents: &[RawDoc<'_>],
         were_stored: bool,
     ) -> Result<()> {
-        // Prevent implicit recreation: that would leave an ordinary collection that is never
-        // cleaned up.
+        // Require the UUID, so that the insert does not recreate a dropped temporary collection as
+        // an ordinary one that is never cleaned up.
         let required_uuid = Some(self.temporary.uuid);
         let writer = WriteContext { namespace: &self.namespace, required_uuid, ..writer };
         let options =
@@ -189,7 +185,6 @@ impl<'a> Replacement<'a> {
             .await
     }
 
-    /// Drops the temporary collection.
     pub async fn abandon(self, sequencer: &Sequencer) -> Result<()> {
         sequencer
             .change_catalog(|catalog| {
@@ -232,8 +227,8 @@ fn temporary_name(uuid: [u8; 16]) -> String {
     format!("{PREFIX}{}", hex_text(&uuid))
 }
 
-/// Returns the effects that create the temporary collection. Its indexes are ready at once because
-/// it is empty.
+/// Returns the catalog changes that create the temporary collection. Its indexes need no build
+/// because it is empty.
 fn creation(
     ids: NextIds,
     namespace: &Namespace,
@@ -271,9 +266,10 @@ pub async fn drop_orphans(
         let all = catalog.collections().filter(|collection| is_temporary(collection));
         all.filter(|collection| !temporaries.is_in_use(&collection.uuid)).cloned().collect()
     };
-    // An operation may have ended while the creation of its collection was still pending.
+    // Wait for pending catalog changes: an operation may have ended before the creation of its
+    // temporary collection was applied.
     sequencer.caught_up().await;
-    // Avoid a catalog change in the common case of no orphans.
+    // Usually there are no abandoned temporary collections, and no catalog change is needed.
     if orphans(&sequencer.documents().catalog()).is_empty() {
         return Ok(Vec::new());
     }

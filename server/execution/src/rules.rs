@@ -1,6 +1,6 @@
 //! Document validation and partial index filters.
 //!
-//! Parses and evaluates these filters before a write is logged. The effect lists the partial
+//! Both kinds of filter are evaluated before a write is logged. The log entry lists the partial
 //! indexes that contain the document, so applying it evaluates no filter.
 
 use crate::local_failure;

@@ -1,8 +1,8 @@
-//! Collection and index scans, executed in resumable steps.
+//! Collection and index scans that can yield and resume.
 //!
-//! Between steps a scan keeps only the key to resume from, not an iterator or snapshot. An idle
-//! cursor therefore pins nothing, but each step may see a newer state. Documents are passed on by
-//! reference, without copying them out of the engine.
+//! While suspended, a scan normally keeps only the key to resume from, not an iterator or snapshot.
+//! An idle cursor therefore pins nothing, but the scan may see newer data each time it resumes.
+//! Documents are passed on by reference, without copying them out of the storage engine.
 
 mod access;
 mod count_distinct;
@@ -49,7 +49,6 @@ pub struct Hit<'a> {
     pub row: Row<'a>,
 }
 
-/// An owned copy of a [`Hit`].
 #[derive(Clone, Debug)]
 pub struct OwnedHit {
     pub row_key: Vec<u8>,
@@ -76,28 +75,26 @@ pub type VisitHit<'s> = dyn FnMut(Hit<'_>) -> Result<Flow> + 's;
 /// Memory limit for the row keys retained for deduplication.
 const SEEN_BYTES_MAX: usize = 100 << 20;
 
-/// A scan in progress.
 pub struct Scan {
     target: ScanTarget,
     collection: CollectionId,
     leaves: Vec<ScanLeaf>,
     filter: Arc<Filter>,
-    /// Values of the variables that the filter references.
     variables: Variables,
-    /// The scan's position: the current leaf, the range within it, and the last key visited.
+    /// The scan's position: the current part of the plan, the key range within it, and the last key
+    /// visited.
     leaf: usize,
     range: usize,
     after: Option<Vec<u8>>,
-    /// State of a scan over the insertion-order index.
+    /// State of a scan in `$natural` (insertion) order.
     natural_scan: NaturalScanState,
     /// Read-ahead state of a sort-merge scan, retained within a batch.
     merge: Option<MergeScan>,
     /// Row keys already returned. Set only if the scan can visit a document twice.
     seen: Option<Seen>,
     memory: Arc<MemoryBudget>,
-    /// True once index usage has been reported.
     reported: bool,
-    /// Work statistics for the query's shape.
+    /// Statistics on the work done by queries of the same query shape.
     account: Option<Arc<QueryWorkStats>>,
     pins_snapshot: bool,
     /// The snapshot pinned for the whole scan, if it needs one.
@@ -177,13 +174,12 @@ impl Scan {
         }
     }
 
-    /// Sets the statistics to which the scan adds its work.
+    /// Sets the per-query-shape statistics to which the scan adds its work.
     #[must_use]
     pub fn accounted(self, account: Option<Arc<QueryWorkStats>>) -> Scan {
         Scan { account, ..self }
     }
 
-    /// Sets the values of the variables that the filter references.
     #[must_use]
     pub fn with_variables(self, variables: Variables) -> Scan {
         Scan { variables, ..self }
@@ -207,8 +203,8 @@ impl Scan {
         }
     }
 
-    /// Creates a follow-up scan with another plan and filter. Index usage is reported only once
-    /// across both.
+    /// Creates a second scan for the same query, with another plan and filter. `$indexStats` counts
+    /// the two scans as one use.
     pub(crate) fn with_plan(
         &mut self,
         collection: &Collection,
@@ -253,8 +249,8 @@ impl Scan {
         }
     }
 
-    /// Passes matching rows to `visit`, resuming where the last step ended. `wanted` is the minimum
-    /// number that the caller will accept.
+    /// Passes matching rows to `visit`, resuming where the last call ended. `wanted` is the minimum
+    /// number of rows that the caller will accept.
     pub fn run(
         &mut self,
         view: &ReadView,
@@ -355,7 +351,7 @@ impl Scan {
         Ok(Stopped::End)
     }
 
-    /// Reports each index that the scan uses, once.
+    /// Records one use of each index that the scan reads, for `$indexStats`.
     fn report_indexes(&self, view: &ReadView, watch: &dyn Watch) {
         let collection = view.catalog().collection(self.collection);
         let id_index = collection.and_then(|collection| collection.id_index());
@@ -395,7 +391,8 @@ fn range_after(mut range: Range, after: Option<Vec<u8>>, direction: Direction) -
     range
 }
 
-/// Returns the `CappedPositionLost` error for a scan overtaken by eviction.
+/// Returns the `CappedPositionLost` error, for a scan whose current document was evicted from a
+/// capped collection.
 fn position_lost(after: &[u8]) -> CommandError {
     let number = after.try_into().map_or(0, u64::from_be_bytes);
     CommandError::new(

@@ -1,7 +1,8 @@
-//! The sequencer: the single path by which writes enter the log.
+//! The sequencer: the single path by which writes enter the Raft log.
 //!
-//! Wraps [`crate::concurrency`], which validates and orders writes, with a short-held lock, the
-//! clock, the applied state and the replica that receives the entries.
+//! [`crate::concurrency`] validates and orders the writes. The sequencer calls it under a briefly
+//! held lock, passes it the current time and the applied log position, and proposes the resulting
+//! entries to Raft.
 
 mod catalog_changes;
 mod commit_wait;
@@ -38,26 +39,25 @@ use rejection::disk_full;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// The leader's wall clock. Lower layers receive the time as a parameter.
+/// The leader's wall clock. Code below the sequencer never reads a clock; it receives the time as a
+/// parameter.
 pub trait Clock: Send + Sync {
-    /// Returns milliseconds since the Unix epoch.
     fn now_millis(&self) -> i64;
 }
 
-/// Options for sequencing a batch of writes.
 #[derive(Clone, Copy, Debug)]
 pub struct BatchOptions {
     /// Stop at the first change that fails.
     pub ordered: bool,
-    /// The writer will submit more before waiting, so the proposal can be queued.
+    /// True if the writer will submit more batches before it waits for this one, so this one can be
+    /// queued instead of being committed at once.
     pub more_follows: bool,
 }
 
-/// How urgently a proposal is processed.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ProposalPace {
     Immediate,
-    /// The writer will submit more before waiting, so only enqueue the proposal.
+    /// Only queue the proposal, because the writer will submit more before it waits for a commit.
     MoreFollows,
 }
 
@@ -76,11 +76,11 @@ pub struct Sequencer {
 /// State protected by the sequencer's lock.
 struct State {
     control: ConcurrencyControl,
-    /// The fsync lock count.
     fsync_locks: u32,
-    /// Collections whose writers are blocked.
+    /// Collections to which all writes are blocked, for example during a rebuild.
     held: Vec<CollectionId>,
-    /// Collections closed to new transactional writers because a catalog change is waiting.
+    /// Collections that transactions may not start writing to, because a catalog change is waiting
+    /// for the collection.
     closed: Vec<CollectionId>,
     /// For each transaction that blocks others, the signal that fires when it ends.
     awaited: HashMap<TransactionId, Arc<Signal>>,
@@ -121,17 +121,19 @@ impl Sequencer {
         &self.replica
     }
 
-    /// Returns the signal that fires after each applied batch.
+    /// Returns the signal that fires each time a batch of log entries has been applied.
     pub fn applied_signal(&self) -> &Arc<Signal> {
         &self.applied
     }
 
-    /// Returns the current row, including pending writes, or `None` if it does not exist.
+    /// Returns the latest version of a document, including writes that are proposed but not yet
+    /// applied, or `None` if it does not exist.
     pub fn current(&self, collection: &Collection, row_key: &[u8]) -> Result<Option<CurrentRow>> {
         Ok(self.look_up(collection, row_key)?.row)
     }
 
-    /// Like [`Sequencer::current`], but also returns the pending write that the result depends on.
+    /// Returns the latest version of a document like [`Sequencer::current`], together with the
+    /// unapplied write that produced it, if any.
     pub(crate) fn look_up(&self, collection: &Collection, row_key: &[u8]) -> Result<Lookup> {
         let read_at = {
             let state = self.lock();
@@ -154,8 +156,8 @@ impl Sequencer {
         self.sequence_with(collection, changes, BatchOptions { ordered, more_follows: false }, None)
     }
 
-    /// Proposes unordered changes in as many entries as they need, and waits for each. Returns how many
-    /// were accepted.
+    /// Proposes unordered changes in as many log entries as needed, and waits for each to commit.
+    /// Returns the number of accepted changes.
     pub async fn sequence_all(
         &self,
         collection: &Collection,
@@ -221,7 +223,8 @@ impl Sequencer {
         })
     }
 
-    /// Proposes the most recently planned entry, and reports the outcome to concurrency control.
+    /// Proposes a log entry to Raft, and tells concurrency control whether it was accepted or must
+    /// be withdrawn.
     fn propose(
         &self,
         control: &mut ConcurrencyControl,
@@ -244,7 +247,8 @@ impl Sequencer {
         pace: ProposalPace,
     ) -> Result<Submitted, BatchRejection> {
         gate.map_or(Ok(()), CommitGate::pass)?;
-        // The proposer's thread serves other clients, so it must not apply an expensive entry itself.
+        // Queue an entry that is slow to apply instead of committing it on this thread, which also
+        // serves other clients.
         let pace = if is_expensive(entry) { ProposalPace::MoreFollows } else { pace };
         let PlannedEntry { epoch, timestamp, effects, parts, .. } = entry;
         let frees_space = || parts.is_empty() && effects.effects.iter().all(Effect::frees_space);
@@ -305,19 +309,21 @@ fn is_expensive(entry: &PlannedEntry) -> bool {
     entry.key_cost >= EXPENSIVE_KEY_COST
 }
 
-/// Builds the log payload. Its memory charge includes documents that the log omits but pending
-/// writes retain.
+/// Builds the payload of a log entry. The size charged for it includes documents that the entry
+/// omits but that stay in memory until it is applied.
 fn payload_of(content: &Effects, bytes: Bytes) -> Payload {
     Payload::with_extra_weight(bytes, content.omitted_bytes())
 }
 
-/// Reads the log's progress in the order that [`Progress`] requires.
+/// Reads how far the Raft log has been applied, reading the values in the order that [`Progress`]
+/// requires.
 fn progress(documents: &Documents, replica: &Replica, applied: &Signal) -> Progress {
     loop {
         let generation = applied.generation();
         let epoch = replica.epoch();
         let through = documents.applied().timestamp;
-        // Retry if the epoch changed, since the applied timestamp may then postdate lost entries.
+        // Retry if uncommitted writes were lost during these reads, which increments the epoch
+        // counter. The applied timestamp could then be later than writes that never committed.
         if replica.epoch() == epoch {
             return Progress { generation, epoch, applied: through };
         }

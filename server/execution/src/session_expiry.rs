@@ -1,8 +1,8 @@
 //! Expiry of logical session records.
 //!
-//! Scans the records and deletes old ones in batches through the log. A session that writes
-//! concurrently keeps its record, because the deletion is conditional on the revision that was
-//! read.
+//! Scans the records and deletes old ones in batches through the Raft log. A session that writes
+//! concurrently keeps its record, because a record is deleted only if it has not changed since it
+//! was read.
 
 use crate::wait::yield_now;
 use crate::{Sequencer, Watch, local_failure};

@@ -1,14 +1,16 @@
 //! Past states of the data, retained for snapshot reads.
 //!
-//! A retained state is a storage engine snapshot, which keeps the engine from discarding the versions that it shows.
-//! Nothing is retained until snapshot reads are in use. From then until the window after the last one has passed:
+//! Each state is a storage engine snapshot, which keeps the engine from discarding old versions.
+//! Retention starts with the first snapshot read, and stops once a whole history window (a
+//! configured duration) passes without one. There are two kinds of retained state:
 //!
-//! - A state that a client has read, on this or another member, is *pinned* for the whole window, however much is
-//!   written. It costs at most one old version of each document that changes.
-//! - Other states are retained only while they are *recent*, as measured in bytes written since. They cover the time
-//!   that the notice of a read needs to arrive from another member, and serve reads with an explicit `atClusterTime`.
+//! - A state that a client has read, on this or another member, is *pinned* for the whole window,
+//!   however much is written. It costs at most one old version of each document that changes.
+//! - Other states are retained only while they are *recent*, measured in bytes written since. They
+//!   serve reads with an explicit `atClusterTime`, and allow time for another member's request to
+//!   pin a state to arrive.
 //!
-//! Time is that of the log, so nothing expires while nothing is written.
+//! Time is measured by log timestamps, so nothing expires while nothing is written.
 
 use parking_lot::{Mutex, RwLock};
 use quire_documents::{Documents, EngineError, ReadView};
@@ -20,18 +22,19 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 #[cfg(test)]
 mod tests;
 
-/// For this many seconds after a read, entries are applied one at a time, so that this member passes through every
-/// state that another member may choose.
+/// For this many seconds after a snapshot read, log entries are applied one at a time, so that this
+/// member has a state for every timestamp that another member may choose.
 const SINGLE_STEP_SECONDS: u32 = 10;
 
-/// A state stops being recent after this many later states, or this many bytes written to the engine.
+/// A snapshot that no client has read is released after this many newer snapshots, or after this
+/// many bytes are written to the storage engine.
 const RECENT_MAX: usize = 4096;
 const RECENT_BYTES_MAX: u64 = 16 << 20;
 
-/// Bounds the memory of pinned states, which take under 1 KiB each. Beyond it the oldest expire early.
+/// Maximum number of snapshots retained because a client has read them. Each takes under 1 KiB.
+/// Above this limit, the oldest expire early.
 const PINNED_MAX: usize = 100_000;
 
-/// Default snapshot history window, in seconds.
 const WINDOW: u32 = 300;
 
 /// A snapshot of the data at one timestamp, readable until the history window expires.
@@ -51,7 +54,8 @@ impl ReadSnapshot {
         self.view.read().clone()
     }
 
-    /// Returns true on the first call, whose caller asks the other members to pin this state.
+    /// Returns true only on the first call for this snapshot. The caller that receives true must
+    /// ask the other members to retain their snapshot at the same timestamp.
     pub fn mark_announced(&self) -> bool {
         !self.announced.swap(true, Ordering::Relaxed)
     }
@@ -65,7 +69,6 @@ impl ReadSnapshot {
 /// The reason a snapshot read cannot be served.
 #[derive(Debug)]
 pub enum SnapshotUnavailable {
-    /// No retained snapshot covers the requested timestamp.
     Gone,
     Engine(EngineError),
 }
@@ -100,15 +103,16 @@ impl RetainedSnapshot {
 struct States {
     /// True if a snapshot read occurred since the last applied entry.
     is_read: bool,
-    /// The time, in seconds, of the first entry after the last snapshot read. `None` while snapshot
-    /// reads are not in use.
+    /// The time, in seconds, of the first log entry after the last snapshot read. `None` while
+    /// snapshot reads are not in use.
     read_at: Option<u32>,
     /// Timestamp of the last entry whose application has started.
     started: Timestamp,
     recent: VecDeque<RetainedSnapshot>,
-    /// Pinned states that are no longer recent.
+    /// Older snapshots that are retained only because a client has read them.
     old: VecDeque<RetainedSnapshot>,
-    /// Timestamps pinned by other members that this member has not reached yet.
+    /// Timestamps at which other members have asked for a snapshot to be retained, but which this
+    /// member has not applied yet.
     awaited: BTreeSet<Timestamp>,
 }
 
@@ -125,12 +129,11 @@ impl SnapshotHistory {
         SnapshotHistory { documents, window: AtomicU32::new(WINDOW), states }
     }
 
-    /// Sets the snapshot history window, in seconds.
     pub fn set_window(&self, seconds: u32) {
         self.window.store(seconds, Ordering::Relaxed);
     }
 
-    /// Pins and returns the newest state.
+    /// Returns the newest snapshot, and retains it for the whole history window.
     pub fn newest(&self) -> Result<Arc<ReadSnapshot>, EngineError> {
         let mut states = self.states.lock();
         states.is_read = true;
@@ -139,7 +142,8 @@ impl SnapshotHistory {
         Ok(newest)
     }
 
-    /// Pins and returns the state at a time that has been applied.
+    /// Returns the snapshot at `time`, which must already be applied, and retains it for the whole
+    /// history window.
     pub fn at(&self, time: Timestamp) -> Result<Arc<ReadSnapshot>, SnapshotUnavailable> {
         let mut states = self.states.lock();
         states.is_read = true;
@@ -147,14 +151,16 @@ impl SnapshotHistory {
         states.pin(time).ok_or(SnapshotUnavailable::Gone)
     }
 
-    /// Snapshot reads are in use, here or on another member: starts retaining recent states.
+    /// Records that snapshot reads are in use on this or another member, and starts retaining
+    /// recent snapshots.
     pub fn is_read(&self) -> Result<(), EngineError> {
         let mut states = self.states.lock();
         states.is_read = true;
         self.retain_newest(&mut states).map(drop)
     }
 
-    /// Pins the state that another member has read: now, or when this member reaches it.
+    /// Retains the snapshot at `time` because another member has read it. If this member has not
+    /// applied that timestamp yet, the snapshot is retained once it has.
     pub fn pin_remote(&self, time: Timestamp) -> Result<(), EngineError> {
         let mut states = self.states.lock();
         states.is_read = true;
@@ -166,13 +172,14 @@ impl SnapshotHistory {
         Ok(())
     }
 
-    /// Retains the current state if needed, and returns how many of `entries` can be applied as one
-    /// batch without skipping a state that must be retained.
+    /// Takes a snapshot of the current data if snapshot reads may need it. Returns how many of
+    /// `entries` can be applied as one batch without skipping a timestamp that also needs a
+    /// snapshot.
     pub(crate) fn next_step(&self, entries: &[Entry]) -> Result<usize, EngineError> {
         let Some(first) = entries.first().map(|entry| entry.timestamp) else { return Ok(0) };
         let mut states = self.states.lock();
         states.started = states.started.max(first);
-        // An entry that starts a term may have an earlier timestamp.
+        // The first entry of a Raft term may have a timestamp earlier than the last applied one.
         let applied = self.documents.applied().timestamp;
         let second = first.max(applied).seconds();
         if std::mem::take(&mut states.is_read) || !states.awaited.is_empty() {
@@ -195,23 +202,23 @@ impl SnapshotHistory {
         Ok(if since <= SINGLE_STEP_SECONDS { 1 } else { entries.len() })
     }
 
-    /// Releases all snapshots, because the state is being replaced.
+    /// Releases all snapshots, because the member's data is being replaced.
     pub(crate) fn clear(&self) {
         let mut states = self.states.lock();
         states.clear();
         states.started = Timestamp::ZERO;
     }
 
-    /// Retains the current state. No batch can start while the lock is held, so at most one started
-    /// batch is not yet visible.
+    /// Retains a snapshot of the current state. Applying a batch of entries cannot start while
+    /// `states` is locked, so at most one batch is in progress and not yet visible.
     fn retain_newest(&self, states: &mut States) -> Result<Arc<ReadSnapshot>, EngineError> {
         let view = self.documents.view();
         let at = view.applied()?.timestamp;
         if let Some(newest) = states.newest().filter(|newest| newest.snapshot.at == at) {
             return Ok(Arc::clone(&newest.snapshot));
         }
-        // A snapshot taken during a batch has no known end, so it is valid only at its own
-        // timestamp.
+        // A snapshot taken while log entries were being applied has no known end time, so treat the
+        // previous snapshot as valid only at its own timestamp if it has none.
         if let Some(previous) = states.recent.back_mut() {
             previous.until.get_or_insert(previous.snapshot.at.next());
         }
@@ -232,7 +239,8 @@ impl States {
         self.recent.back().or_else(|| self.old.back())
     }
 
-    /// Pins the snapshot that covers this timestamp, if it is retained.
+    /// Marks the snapshot that covers this timestamp, if there is one, to be retained for the whole
+    /// history window.
     fn pin(&mut self, time: Timestamp) -> Option<Arc<ReadSnapshot>> {
         let pin_in = |states: &mut VecDeque<RetainedSnapshot>| {
             let after = states.partition_point(|retained| retained.snapshot.at <= time);

@@ -3,8 +3,6 @@
 use quire_documents::EngineError;
 use quire_errors::{Code, CommandError};
 
-/// Converts a storage engine error into a command error. The message names the damaged file, if
-/// any.
 pub fn local_failure(error: EngineError) -> CommandError {
     let code = match error {
         EngineError::Corruption(_) => Code::DataCorruptionDetected,

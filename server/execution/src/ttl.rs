@@ -82,7 +82,6 @@ impl Pass<'_> {
         let mut after: Option<Vec<u8>> = None;
         loop {
             watch.check()?;
-            // The index may be changed or dropped between batches.
             let Some((collection, index)) = self.find() else { return Ok(deleted) };
             let Some(expired) = expired_range(&index, self.now_millis) else { return Ok(deleted) };
             let found = self.read(&index, &expired, after.take())?;
@@ -165,7 +164,6 @@ impl Pass<'_> {
     }
 }
 
-/// Deletes a batch of rows and returns the number deleted.
 async fn delete(
     sequencer: &Sequencer,
     collection: &Collection,
@@ -173,7 +171,7 @@ async fn delete(
 ) -> Result<u64> {
     match sequencer.sequence_all(collection, changes).await {
         Ok(deleted) => Ok(deleted),
-        // The next pass finds the skipped rows again.
+        // Skip these documents for now; the next TTL pass will find them again.
         Err(BatchRejection::CatalogChanged | BatchRejection::Locked { .. }) => Ok(0),
         Err(BatchRejection::CatalogBusy { generation }) => {
             sequencer.applied_signal().changed_since(generation).await;

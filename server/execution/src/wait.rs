@@ -10,10 +10,8 @@ use std::future::Future;
 use std::pin::{Pin, pin};
 use std::task::{Context, Poll, Waker};
 
-/// A boxed future, as returned by command handlers.
 pub type BoxedFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
-/// The output of whichever of two futures completed first.
 pub enum Either<A, B> {
     First(A),
     Second(B),
@@ -55,7 +53,8 @@ pub struct Signal {
 #[derive(Debug, Default)]
 struct SignalState {
     generation: u64,
-    /// Keyed by waiter id, for fast removal and first-in, first-out wakeups.
+    /// The wakers of the waiting tasks, keyed by waiter id for fast removal and first-in, first-out
+    /// wakeups.
     wakers: BTreeMap<u64, Waker>,
     next_waiter: u64,
 }
@@ -85,11 +84,9 @@ impl Signal {
     }
 }
 
-/// The future behind [`Signal::changed_since`].
 struct Changed<'a> {
     signal: &'a Signal,
     seen: u64,
-    /// The waiter id, assigned on the first pending poll.
     waiter: Option<u64>,
 }
 

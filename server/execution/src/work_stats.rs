@@ -6,7 +6,8 @@ use quire_documents::Index;
 use quire_errors::Result;
 use std::borrow::Cow;
 
-/// Size of the averaging window. At twice this many queries, the totals are halved.
+/// The number of queries over which the work is averaged. When twice this many have been counted,
+/// the totals are halved.
 const QUERIES_COUNTED: u64 = 16;
 
 /// The recent work done by queries of one shape.
@@ -18,7 +19,6 @@ pub struct QueryWorkStats {
 #[derive(Debug, Default)]
 struct WorkTotals {
     queries: u64,
-    /// Total keys and documents examined.
     work: u64,
 }
 
@@ -52,7 +52,8 @@ impl WorkTotals {
     }
 }
 
-/// Wraps a [`Watch`] to also add examined keys and documents to a shape's statistics.
+/// Wraps an operation's progress observer ([`Watch`]) so that examined keys and documents are also
+/// added to the statistics of the query shape.
 pub(crate) struct StatsWatch<'w> {
     pub(crate) watch: &'w dyn Watch,
     pub(crate) account: &'w QueryWorkStats,
@@ -95,7 +96,6 @@ mod tests {
         };
         assert_eq!(query(100), None);
         assert_eq!(query(100), Some(100));
-        // A spike raises the average quickly and then decays.
         query(100_000);
         assert!(query(100) > Some(10_000));
         for _ in 0..20 * QUERIES_COUNTED {

@@ -21,7 +21,6 @@ const CHOICES: &[(&str, TrafficDirections)] = &[
 ];
 
 impl TrafficDirections {
-    /// Parses the `direction` field, which defaults to both.
     pub(crate) fn read(fields: &mut PointFields<'_>) -> Result<TrafficDirections> {
         Ok(fields.choice("direction", CHOICES)?.unwrap_or(TrafficDirections(None)))
     }

@@ -37,13 +37,11 @@ impl<'a> PointFields<'a> {
         })
     }
 
-    /// Reads a string field that must be one of the given choices.
     pub fn choice<T: Copy>(&mut self, name: &str, choices: &[(&str, T)]) -> Result<Option<T>> {
         let given = self.string(name)?;
         given.map(|given| meaning(name, &given, choices)).transpose()
     }
 
-    /// Reads a required string field that must be one of the given choices.
     pub fn required_choice<T: Copy>(&mut self, name: &str, choices: &[(&str, T)]) -> Result<T> {
         self.choice(name, choices)?.ok_or_else(|| {
             CommandError::bad_value(format!("this fail point's 'data' requires the field '{name}'"))
@@ -60,7 +58,6 @@ impl<'a> PointFields<'a> {
         given.iter().map(|given| meaning(name, given, choices)).collect::<Result<_>>().map(Some)
     }
 
-    /// Reads a duration in milliseconds.
     pub fn millis(&mut self, name: &str) -> Result<Option<Duration>> {
         let Some(millis) = self.whole_number(name)? else { return Ok(None) };
         match u64::try_from(millis) {

@@ -8,11 +8,11 @@ use quire_errors::{CommandError, Result};
 pub enum FailPointMode {
     Off,
     AlwaysOn,
-    /// Entered this many more times, then disabled.
+    /// The fail point triggers this many more times, and is then disabled.
     Times(u32),
-    /// Skipped this many more times, then always entered.
+    /// The fail point skips this many more evaluations, and then always triggers.
     Skip(u32),
-    /// Entered with this probability.
+    /// The fail point triggers with this probability.
     Random(f64),
 }
 

@@ -21,14 +21,12 @@ pub trait FailPointData: Sized + Send + Sync + 'static {
     fn read(fields: &mut PointFields<'_>) -> Result<Self>;
 }
 
-/// For fail points that take no data.
 impl FailPointData for () {
     fn read(_fields: &mut PointFields<'_>) -> Result<()> {
         Ok(())
     }
 }
 
-/// A fail point with data of type `D`.
 #[derive(Debug)]
 pub struct FailPoint<D> {
     is_on: AtomicBool,
@@ -71,8 +69,8 @@ fn seed() -> u64 {
 }
 
 impl<D> FailPoint<D> {
-    /// Returns whether the fail point is enabled. The change is visible to any request sent after
-    /// `configureFailPoint` has replied.
+    /// Returns whether the fail point is enabled. Any request sent after `configureFailPoint` has
+    /// replied sees the new setting.
     #[inline]
     pub fn is_on(&self) -> bool {
         self.is_on.load(Ordering::Relaxed)
@@ -84,8 +82,8 @@ impl<D> FailPoint<D> {
         self.enter_if(|_| true)
     }
 
-    /// Enters the fail point if its data also satisfies the predicate. Otherwise the evaluation is
-    /// not counted.
+    /// Like `enter`, but only if `applies` accepts the fail point's data. Otherwise the evaluation
+    /// does not count towards `times` or `skip`.
     #[inline]
     pub fn enter_if(&self, applies: impl FnOnce(&D) -> bool) -> Option<Arc<D>> {
         if !self.is_on() {
@@ -104,7 +102,8 @@ impl<D> FailPoint<D> {
         let State { mode, random, .. } = &mut *state;
         let is_entered = mode.decide(|| next_random(random));
         if !state.mode.is_on() {
-            // This was the last entry. Waiters are woken below.
+            // The fail point has triggered for the last time, so disable it. Waiters are woken
+            // below.
             state.set = None;
             self.is_on.store(false, Ordering::Relaxed);
         }

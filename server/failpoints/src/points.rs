@@ -18,12 +18,10 @@ pub mod stop_repl_producer;
 use crate::fields::PointFields;
 use quire_errors::{Code, CommandError, Result};
 
-/// Reads the `errorCode` field.
 fn error_code(fields: &mut PointFields<'_>) -> Result<Option<Code>> {
     code(fields, "errorCode")
 }
 
-/// Reads an error code from the named field.
 fn code(fields: &mut PointFields<'_>, name: &str) -> Result<Option<Code>> {
     let Some(number) = fields.whole_number(name)? else { return Ok(None) };
     match i32::try_from(number) {

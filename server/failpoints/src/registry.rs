@@ -39,7 +39,6 @@ pub struct FailPoints {
     pub stop_repl_producer: FailPoint<()>,
 }
 
-/// A registry entry: a fail point's name and its accessor.
 pub struct RegisteredFailPoint {
     pub name: &'static str,
     switch: fn(&FailPoints) -> &dyn FailPointControl,
@@ -87,13 +86,11 @@ static REGISTRY: &[RegisteredFailPoint] = &[
     },
 ];
 
-/// Returns all registered fail points.
 pub fn registered() -> impl Iterator<Item = &'static RegisteredFailPoint> {
     REGISTRY.iter()
 }
 
 impl FailPoints {
-    /// Looks up a fail point by name.
     pub fn find(&self, name: &str) -> Result<&dyn FailPointControl> {
         let found = REGISTRY.iter().find(|registered| registered.name == name);
         found
@@ -112,7 +109,7 @@ mod tests {
     fn registry_is_sorted_and_entries_are_distinct() {
         assert!(REGISTRY.windows(2).all(|pair| pair[0].name < pair[1].name));
         let points = FailPoints::default();
-        // Every fail point accepts at least one of these data documents.
+        // Each fail point must accept at least one of these documents as its `data` argument.
         let data = [
             doc! { "failCommands": ["ping"], "closeConnection": true },
             doc! {},

@@ -56,7 +56,7 @@ pub(crate) struct RequestFilter {
 
 impl RequestFilter {
     pub(crate) fn read(fields: &mut PointFields<'_>) -> Result<RequestFilter> {
-        // Accepted and ignored: Quire has no in-process clients.
+        // `failLocalClients` is accepted and ignored, because Quire has no in-process clients.
         fields.flag("failLocalClients")?;
         Ok(RequestFilter {
             app_name: AppNameFilter::read(fields)?,

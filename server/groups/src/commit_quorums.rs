@@ -27,7 +27,7 @@ pub struct CommitQuorums {
 struct Running {
     collection: Namespace,
     indexes: Vec<String>,
-    /// `None` if the build waits for no other member.
+    /// `None` if the index build waits for no other member.
     quorum: Option<CommitQuorum>,
 }
 
@@ -75,8 +75,8 @@ impl QuorumOfBuild<'_> {
         running.iter().position(own)
     }
 
-    /// Waits until the quorum has replicated everything applied locally. `setIndexCommitQuorum` may
-    /// change the quorum meanwhile.
+    /// Waits until the members of the commit quorum have replicated everything that this member has
+    /// applied. `setIndexCommitQuorum` may change the quorum during the wait.
     pub async fn wait(&self, set: Option<&ReplicaSet>) -> Result<()> {
         loop {
             let generation = self.quorums.changed.generation();

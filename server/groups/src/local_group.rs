@@ -10,11 +10,10 @@ use quire_errors::{CommandError, Result};
 use quire_execution::wait::Signal;
 use std::sync::OnceLock;
 
-/// The name of the unreplicated database.
 pub const LOCAL: &str = "local";
 
-/// First index id in the local group. Index builds are tracked by id across groups, so the ranges
-/// must not overlap.
+/// The first index id used in the unreplicated `local` database. Index builds are tracked by id
+/// across all databases, so its ids must not overlap those of replicated indexes.
 const FIRST_INDEX: IndexId = IndexId(1 << 31);
 
 type OpenGroup = dyn Fn() -> Result<RaftGroup> + Send;
@@ -25,15 +24,15 @@ type RunBlocking = fn(&mut dyn FnMut());
 /// The Raft group of the `local` database, opened lazily.
 pub struct LocalGroup {
     group: OnceLock<RaftGroup>,
-    /// Opens the group. Locked while opening.
+    /// Opens the Raft group of the `local` database. The mutex is held while it runs.
     open: Mutex<Box<OpenGroup>>,
     run_blocking: RunBlocking,
-    /// Notified when the group has been opened.
     ready: Signal,
 }
 
 impl LocalGroup {
-    /// `open` opens or creates the group. It is called, and waited for, through `run_blocking`.
+    /// Creates the Raft group of the `local` database without opening it. On first use, `open` is
+    /// called through `run_blocking` to open or create its storage.
     pub fn new(
         open: impl Fn() -> Result<RaftGroup> + Send + 'static,
         run_blocking: RunBlocking,
@@ -46,7 +45,6 @@ impl LocalGroup {
         }
     }
 
-    /// Returns the group if it is open.
     pub fn get(&self) -> Option<&RaftGroup> {
         self.group.get()
     }
@@ -62,7 +60,8 @@ impl LocalGroup {
         }
     }
 
-    /// Returns the group if it is open, after waiting for any concurrent open.
+    /// Returns the Raft group of the `local` database if it is open. If another thread is opening
+    /// it, waits for that thread first.
     pub fn get_after_pending_open(&self) -> Option<&RaftGroup> {
         if self.group.get().is_none() {
             (self.run_blocking)(&mut || drop(self.open.lock()));
@@ -70,7 +69,8 @@ impl LocalGroup {
         self.group.get()
     }
 
-    /// Returns the group, opening it first if necessary and if `check` allows it.
+    /// Returns the Raft group of the `local` database. If it is not open yet, opens it, provided
+    /// that `check` succeeds.
     pub fn get_or_open(&self, check: &dyn Fn() -> Result<()>) -> Result<&RaftGroup> {
         let mut get_or_open = self.group.get().map(Ok);
         if get_or_open.is_none() {

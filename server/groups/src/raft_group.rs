@@ -1,7 +1,7 @@
-//! One replicated log, and what is built from it.
+//! A Raft group: one replicated log and the data built from it.
 //!
-//! Owns nothing of its own. There is one for all documents but those that a member of a set has for itself
-//! ([`LocalGroup`](crate::OwnGroup)); [`GroupRouter`](crate::GroupRouter) chooses between them.
+//! One group holds all documents except a replica set member's `local` database.
+//! [`GroupRouter`](crate::GroupRouter) chooses the group for a database.
 
 use quire_consensus::Replica;
 use quire_documents::Documents;
@@ -11,7 +11,7 @@ use std::sync::Arc;
 /// Handles for reading and writing the data of one Raft group.
 #[derive(Clone)]
 pub struct RaftGroup {
-    /// The state applied on this member.
+    /// The documents and catalog, as applied on this member.
     pub documents: Arc<Documents>,
     /// Validates and orders writes.
     pub sequencer: Arc<Sequencer>,
@@ -20,7 +20,6 @@ pub struct RaftGroup {
 }
 
 impl RaftGroup {
-    /// Returns the replica that drives this group's Raft member.
     pub fn replica(&self) -> &Arc<Replica> {
         self.sequencer.replica()
     }

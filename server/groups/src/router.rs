@@ -8,13 +8,14 @@ use quire_execution::wait::race;
 use quire_replset::{MemberState, ReplicaSet};
 use std::sync::Arc;
 
-/// The only way to reach a Raft group. It also knows whether this server may write to each.
+/// Gives access to the server's Raft groups, and knows whether this server may write to each.
 pub struct GroupRouter {
     group: RaftGroup,
-    /// The member-local group; `None` where `local` is an ordinary database.
+    /// The Raft group of this member's unreplicated `local` database; `None` if `local` is stored
+    /// like any other database.
     own_group: Option<LocalGroup>,
     replica_set: Option<Arc<ReplicaSet>>,
-    /// The data belongs to a replica set member that was started without its set.
+    /// True if the data belongs to a replica set member but the server was started as a standalone.
     read_only: bool,
     topology: Topology,
 }
@@ -50,14 +51,15 @@ impl GroupRouter {
         &self.group
     }
 
-    /// The open groups that accept writes now, each with whether that requires being primary.
+    /// Returns the open Raft groups that currently accept writes, each with a flag that says
+    /// whether writing to it requires being primary.
     pub fn writable(&self) -> impl Iterator<Item = (&RaftGroup, bool)> {
         let replicated = self.accepts_writes().then_some((&self.group, true));
         let own = self.own_group.as_ref().filter(|_| !self.read_only).and_then(LocalGroup::get);
         replicated.into_iter().chain(own.map(|own| (own, false)))
     }
 
-    /// Like [`GroupRouter::all`], but first blocks until a concurrent open of a group has finished.
+    /// Returns all open Raft groups, after waiting for any group that another thread is opening.
     pub fn all_settled(&self) -> impl Iterator<Item = &RaftGroup> {
         std::iter::once(&self.group)
             .chain(self.own_group.as_ref().and_then(LocalGroup::get_after_pending_open))
@@ -68,7 +70,8 @@ impl GroupRouter {
         self.local_group_of(database).and_then(LocalGroup::get).unwrap_or(&self.group)
     }
 
-    /// Returns the Raft group for writing to a database, creating the local group on first use.
+    /// Returns the Raft group for writing to a database. The first write to the unreplicated
+    /// `local` database creates its group.
     pub fn for_write(&self, database: &str) -> Result<&RaftGroup> {
         let Some(own) = self.local_group_of(database) else { return Ok(&self.group) };
         own.get_or_open(&|| match self.group.sequencer.fsync_lock_count() {
@@ -89,8 +92,8 @@ impl GroupRouter {
     /// Acquires the fsync lock on all Raft groups (reentrant). Returns the new lock count.
     pub fn fsync_lock(&self) -> u32 {
         let held = self.group.sequencer.fsync_lock();
-        // Wait for a concurrent open of the local group; no new one can start while we hold the
-        // lock.
+        // Wait for a concurrent open of the `local` database; no new open can start while the fsync
+        // lock is held.
         if let Some(own) = self.own_group.as_ref().and_then(LocalGroup::get_after_pending_open) {
             own.sequencer.fsync_lock();
         }
@@ -102,8 +105,8 @@ impl GroupRouter {
         self.local_group_of(database).is_some()
     }
 
-    /// Returns the local group if it serves this database. A replicated `local` database, left from
-    /// running as a standalone, takes precedence.
+    /// Returns this member's unreplicated Raft group if it stores the given database. A replicated
+    /// database named `local`, left from running as a standalone, takes precedence.
     fn local_group_of(&self, database: &str) -> Option<&LocalGroup> {
         let own = self.own_group.as_ref().filter(|_| database == LOCAL)?;
         let is_shared = self.group.documents.with_catalog(|catalog| catalog.has_database(LOCAL));
@@ -128,8 +131,8 @@ impl GroupRouter {
         set.is_none_or(|set| set.local_status().state == MemberState::Primary)
     }
 
-    /// Returns the signal generations for capped collection overflow (in both groups) and role
-    /// changes. Read them before trimming.
+    /// Returns the change counters that `wait_for_capped_overflow` waits on. Read them before
+    /// trimming capped collections, so that no overflow or role change is missed.
     pub fn capped_overflow_generation(&self) -> ([u64; 2], u64) {
         let seen = |group: &RaftGroup| group.sequencer.surplus_signal().generation();
         let own = self.own_group.as_ref().and_then(LocalGroup::get).map_or(0, seen);

@@ -14,7 +14,7 @@ use std::time::{Duration, Instant};
 pub struct Topology {
     process: ObjectId,
     counter: AtomicI64,
-    /// The latest counter with which a client was told that this server is writable.
+    /// The latest `topologyVersion` counter at which this server reported itself as writable.
     reported_writable: AtomicI64,
     /// The end of the quiesce period, once shutdown has started.
     shutdown_deadline: OnceLock<Instant>,
@@ -40,12 +40,11 @@ impl Topology {
         self.counter.load(Ordering::Acquire)
     }
 
-    /// Returns the `topologyVersion` document for a counter.
     pub fn version(&self, counter: i64) -> Bson {
         Bson::from(doc! { "processId": self.process, "counter": counter })
     }
 
-    /// Records that this server is being reported as writable with this counter.
+    /// Records the `topologyVersion` counter at which this server is reporting itself as writable.
     pub fn note_writable(&self, counter: i64) {
         self.reported_writable.fetch_max(counter, Ordering::AcqRel);
     }

@@ -11,7 +11,6 @@ pub(crate) const MESSAGE_BYTES_MAX: usize = 2_000;
 pub(crate) const RESULT_TOO_LARGE: i32 = 17260;
 pub(crate) const RESULT_TOO_DEEP: i32 = 17279;
 
-/// A failure in a call to the JavaScript engine.
 pub(crate) enum ScriptFailure {
     Engine(Error),
     Rejected(CommandError),
@@ -58,7 +57,8 @@ fn format_stack(stack: &str) -> String {
     stack.lines().filter_map(format_frame).map(|format_frame| format_frame + "\n").collect()
 }
 
-/// Formats one `    at function (file:line:column)` frame. Frames in the prelude are omitted.
+/// Formats one `    at function (file:line:column)` stack frame. Frames in the server's own
+/// JavaScript helper code (the prelude) are omitted.
 fn format_frame(line: &str) -> Option<String> {
     let line = line.trim().strip_prefix("at ")?;
     let (function, rest) = line.split_once(" (")?;

@@ -22,7 +22,7 @@ pub(crate) struct FromJs<'js> {
     parts: Function<'js>,
     keys: Function<'js>,
     bytes: usize,
-    /// True to convert integral numbers to int32 where they fit, as MongoDB shells do.
+    /// If true, whole numbers are converted to int32 where they fit, as in MongoDB's shells.
     has_integers: bool,
 }
 
@@ -38,15 +38,16 @@ impl<'js> FromJs<'js> {
         FromJs { has_integers: true, ..self }
     }
 
-    /// Returns a document whose only value is the converted one.
+    /// Converts a JavaScript value to BSON, wrapped in a single-field document.
     pub(crate) fn convert(mut self, value: Value<'js>) -> Read<DocBuf> {
         let mut out = DocBuilder::new();
         self.append(&mut out, "", value, 0)?;
-        // The running count is an estimate.
+        // Check the exact size, because the running count is only an estimate.
         if out.len() > BYTES_MAX { Err(too_large()) } else { Ok(out.finish()) }
     }
 
-    /// Encodes directly, because a tree of `Bson` values can be ten times as large as the worker's heap.
+    /// Encodes a value directly as BSON bytes, because a tree of `Bson` values can be ten times as
+    /// large as the worker's heap.
     fn append(
         &mut self,
         out: &mut DocBuilder,
@@ -120,7 +121,7 @@ impl<'js> FromJs<'js> {
     }
 
     fn array(&mut self, items: &Array<'js>, depth: usize) -> Read<DocBuf> {
-        // `Array::len` assumes that the length fits in an i32.
+        // Read `length` as a double, because `Array::len` assumes that the length fits in an `i32`.
         let length: f64 = items.as_object().get("length")?;
         let mut list = DocBuilder::new();
         for at in 0..length as usize {
@@ -131,7 +132,8 @@ impl<'js> FromJs<'js> {
 
     fn document(&mut self, object: &Object<'js>, depth: usize) -> Read<DocBuf> {
         let mut doc = DocBuilder::new();
-        // The engine's native key listing truncates names at a null byte.
+        // List the keys with a JavaScript helper, because the engine's native listing truncates
+        // names at a null byte.
         let keys: Array<'js> = self.keys.call((object.clone(),))?;
         for name in keys.iter::<rquickjs::String<'js>>() {
             let name = name?;
@@ -146,8 +148,8 @@ impl<'js> FromJs<'js> {
         Ok(doc.finish())
     }
 
-    /// Converts a BSON wrapper object from the parts that the prelude extracts. They are untrusted,
-    /// since a script can forge them.
+    /// Converts a wrapper object such as `NumberLong` to BSON, from the class name and fields in
+    /// `parts`. These are untrusted, since a script can forge them.
     fn instance(&mut self, parts: &Array<'js>) -> Read<Bson> {
         let class: String = parts.get(0)?;
         Ok(match class.as_str() {
@@ -223,7 +225,6 @@ fn pointer(namespace: &str, hex: &str) -> Bson {
     }
 }
 
-/// Coerces a value to a string.
 pub(crate) fn coerce_to_string<'js>(value: Value<'js>) -> Option<String> {
     let ctx = value.ctx().clone();
     Coerced::<String>::from_js(&ctx, value).ok().map(|text| text.0)

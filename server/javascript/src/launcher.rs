@@ -51,7 +51,8 @@ type Workers = Receiver<io::Result<WorkerHandle>>;
 
 #[derive(Debug)]
 pub(crate) enum WorkerLauncher {
-    /// The receiver is `None` until the first script runs.
+    /// Runs scripts in worker processes. The source of new workers is `None` until the first script
+    /// runs.
     Processes(Mutex<Option<Workers>>),
     Threads,
 }
@@ -78,7 +79,7 @@ impl WorkerLauncher {
 fn start_supervision() -> io::Result<Workers> {
     // The server may itself have inherited descriptors without the close-on-exec flag.
     close_fds::set_fds_cloexec_threadsafe(3, &[]);
-    // Holds one token per process.
+    // This channel acts as a semaphore, with one token per worker process.
     let (acquire, release) = sync_channel(WORKERS_MAX);
     let (reaper, killed) = channel::<Child>();
     let (offer, workers) = sync_channel(0);
@@ -110,7 +111,8 @@ fn start_supervision() -> io::Result<Workers> {
 
 fn spawn_process(reaper: &Sender<Child>) -> io::Result<WorkerHandle> {
     let (socket, theirs) = UnixStream::pair()?;
-    // This link refers to the running executable even after an upgrade has replaced the file.
+    // `/proc/self/exe` refers to the running executable even after an upgrade has replaced the
+    // file.
     let program = match Path::new("/proc/self/exe") {
         link if link.exists() => link.as_os_str(),
         _ => OsStr::from_bytes(rustix::param::linux_execfn().to_bytes()),
@@ -122,7 +124,8 @@ fn spawn_process(reaper: &Sender<Child>) -> io::Result<WorkerHandle> {
         .env("MALLOC_CONF", ALLOCATOR_SETTINGS)
         .envs(std::env::var_os("TZ").map(|zone| ("TZ", zone)))
         .stdin(OwnedFd::from(theirs))
-        // Closed pipes, because a chroot may lack /dev/null.
+        // Discard the worker's output by giving it pipes and closing them, because a chroot may
+        // lack `/dev/null`.
         .stdout(Stdio::piped())
         .stderr(Stdio::piped())
         .spawn()?;

@@ -31,7 +31,6 @@ type ShellGlobals = (Globals, Proxy);
 /// helpers that this crate calls.
 const PRELUDE: &str = include_str!("prelude.js");
 
-/// The prelude's file name in stack traces.
 pub(crate) const PRELUDE_NAME: &str = "prelude";
 
 /// Whether scripts come from a client query or from the server's operator.
@@ -47,7 +46,7 @@ pub(crate) struct Machine {
 }
 
 impl Machine {
-    /// The heap is unlimited until [`Machine::limit_heap`] is called.
+    /// Creates a JavaScript runtime. Its heap is unlimited until [`Machine::limit_heap`] is called.
     pub(crate) fn new(check: Check, print: PrintSink, origin: ScriptOrigin) -> Result<Machine> {
         let started = || -> rquickjs::Result<Context> {
             let runtime = Runtime::new()?;
@@ -63,7 +62,8 @@ impl Machine {
         let context = started().map_err(no_engine)?;
         context.with(|ctx| prepare(&ctx, &check, print)).map_err(no_engine)?;
         let handler = check.clone();
-        // Install the handler after the prelude, which must not be interrupted.
+        // Install the interrupt handler only after the setup script (the prelude) has run, because
+        // that script must not be interrupted.
         context.runtime().set_interrupt_handler(Some(Box::new(move || handler().is_err())));
         Ok(Machine { context, check })
     }
@@ -88,7 +88,8 @@ impl Machine {
         })
     }
 
-    /// Returns a document whose only value is the result.
+    /// Calls the compiled function `number`, and returns its result wrapped in a single-field
+    /// document.
     pub(crate) fn call(&self, number: u32, arguments: RawDoc<'_>) -> Result<DocBuf> {
         self.run(|ctx, host| {
             let to_js = ToJs::new(ctx, host)?;
@@ -112,7 +113,7 @@ impl Machine {
         self.context.with(|ctx| {
             let Some(host) = ctx.userdata::<Object<'_>>() else {
                 return Err(CommandError::internal(
-                    "the JavaScript engine's prelude is not loaded",
+                    "the JavaScript engine's built-in helper script (prelude) is not loaded",
                 ));
             };
             work(&ctx, &host).map_err(|failed| {
@@ -125,13 +126,15 @@ impl Machine {
     }
 }
 
-/// Evaluates the prelude and stores its helper object in the context.
+/// Evaluates the setup script that defines MongoDB's JavaScript globals, and stores the helper
+/// object that it returns in the context.
 fn prepare(ctx: &Ctx<'_>, check: &Check, print: PrintSink) -> rquickjs::Result<()> {
     let mut options = EvalOptions::default();
     options.filename = Some(PRELUDE_NAME.to_owned());
     let prelude: Function<'_> = ctx.eval_with_options(PRELUDE, options)?;
     let host: Object<'_> = prelude.call((natives::object(ctx, check, print)?,))?;
-    // The C library loads the time zone on first use, which is impossible inside the sandbox.
+    // Make the C library load the time zone now, because it cannot read files once the sandbox is
+    // active.
     ctx.eval::<Value<'_>, _>("new Date().getTimezoneOffset()")?;
     ctx.store_userdata(host).map(drop).map_err(|_| rquickjs::Error::Unknown)
 }

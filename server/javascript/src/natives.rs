@@ -42,7 +42,6 @@ pub(crate) fn object<'js>(ctx: &Ctx<'js>, check: &Check, sink: PrintSink) -> Res
     Ok(natives)
 }
 
-/// Sleeps for `millis`, unless the operation is interrupted.
 fn sleep(ctx: &Ctx<'_>, check: &Check, millis: f64) -> Result<()> {
     let wanted = Duration::try_from_secs_f64(millis.max(0.0) / 1000.0).unwrap_or(Duration::MAX);
     let began = Instant::now();

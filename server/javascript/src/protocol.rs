@@ -12,19 +12,22 @@ const COALESCE_BYTES_MAX: usize = 16 << 10;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum FrameKind {
-    /// The first request. The number is the heap limit in bytes. The reply's payload is empty, or explains why system
-    /// calls are not filtered.
+    /// The first request to a script worker. The frame's number is the heap limit in bytes. The
+    /// reply's payload is empty, or explains why seccomp filtering is unavailable.
     Start,
-    /// Compiles the source in the payload as the function with this number.
+    /// Asks the script worker to compile the source in the payload, and to store the function under
+    /// the frame's number.
     Compile,
-    /// Calls a function with the document in the payload as `this`. The reply's number is 1 for a truthy result.
+    /// Calls a compiled function with the payload document as `this`. The reply frame's number is 1
+    /// if the result is truthy.
     Test,
-    /// Calls a function with the values of the document in the payload. The reply is a document with one value.
+    /// Calls a function with the payload document's values as arguments. The reply is a
+    /// single-field document with the result.
     Call,
     Done,
-    /// The number is an error code and the payload its message.
+    /// A failed request: the frame's number is the error code and its payload is the message.
     Error,
-    /// The payload is a line for the log.
+    /// Script output from the worker: the payload is one line for the server log.
     Print,
 }
 
@@ -58,7 +61,8 @@ pub(crate) fn write_frame(
     out.write_all(rest)
 }
 
-/// Fails with `InvalidData` for an unknown kind or a payload longer than `bytes_max`.
+/// Reads one frame. Fails with `InvalidData` for an unknown kind or a payload longer than
+/// `bytes_max`.
 pub(crate) fn read_frame(input: &mut impl Read, bytes_max: usize) -> io::Result<ScriptFrame> {
     let mut header = [0; HEADER_BYTES];
     input.read_exact(&mut header)?;

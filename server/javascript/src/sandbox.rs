@@ -25,16 +25,19 @@ const READ_ONLY_BYTES: usize = 1 << 30;
 
 const STACK_BYTES: usize = 8 << 20;
 
-/// Spinning scripts must not take the CPU from the server.
+/// Workers run at a lower priority, so that a busy script cannot starve the server of CPU.
 const NICENESS: i32 = 10;
 
-/// Runs at startup, while the worker may still open files.
+/// Performs the setup that must precede the sandbox, while the worker can still open files.
 pub(crate) fn prepare() -> io::Result<()> {
-    // If the server died before this call, the first read finds the socket closed.
+    // Kill this worker when the server dies. If the server is already dead, the first read finds
+    // the socket closed.
     set_parent_process_death_signal(Some(Signal::KILL))?;
-    // Seeds the generator of ObjectIds, which in a static executable reads /dev/urandom.
+    // Seed the ObjectId generator before sandboxing, because a static executable reads /dev/urandom
+    // to do so.
     quire_bson::ObjectId::new();
-    // Both are optional, and need /proc: a name for `ps`, and being the first choice of the OOM killer.
+    // Best effort, since /proc may be missing: set the name for `ps`, and make the OOM killer
+    // prefer this process.
     let _ = fs::write("/proc/self/comm", "quired-script");
     let _ = fs::write("/proc/self/oom_score_adj", "1000");
     Ok(())
@@ -42,10 +45,11 @@ pub(crate) fn prepare() -> io::Result<()> {
 
 /// Irreversibly confines this process. Returns the reason if system calls cannot be filtered.
 pub(crate) fn enter(socket: &UnixStream, heap_bytes: usize) -> io::Result<Option<String>> {
-    // Some service managers forbid this call; the worker then keeps the server's priority.
+    // Some service managers forbid `nice`; the worker then keeps the server's priority.
     let _ = rustix::process::nice(NICENESS);
     set_dumpable_behavior(DumpableBehavior::NotDumpable)?;
-    // Arguments and results are converted outside the script's heap, which takes up to as much again.
+    // Arguments and results are converted outside the script's heap, which can double the memory
+    // use.
     let data_bytes = heap_bytes.saturating_mul(2).saturating_add(BASE_BYTES);
     for (resource, limit) in [
         (Resource::Data, data_bytes),
@@ -65,8 +69,8 @@ pub(crate) fn enter(socket: &UnixStream, heap_bytes: usize) -> io::Result<Option
     Ok(installed.err().map(|error| error.to_string()))
 }
 
-/// Every other system call fails with `EPERM`. Killing the worker instead would turn a harmless probe by another
-/// version of the C library into a failed query.
+/// Builds the seccomp allow-list. Other system calls fail with `EPERM`: killing the worker would
+/// turn a harmless probe by another C library version into a failed query.
 fn allow_list(socket: &UnixStream) -> seccompiler::Result<BpfProgram> {
     let argument = |index, comparison, value: i32| {
         let value = value.cast_unsigned().into();
@@ -74,7 +78,8 @@ fn allow_list(socket: &UnixStream) -> seccompiler::Result<BpfProgram> {
     };
     let masked = |mask: i32| SeccompCmpOp::MaskedEq(mask.cast_unsigned().into());
     let on_socket = SeccompRule::new(vec![argument(0, SeccompCmpOp::Eq, socket.as_raw_fd())?])?;
-    // RLIMIT_DATA counts neither shared mappings nor stacks.
+    // Allow only private anonymous mappings, because shared mappings and stacks would escape
+    // `RLIMIT_DATA`.
     let private = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS;
     let private_memory = SeccompRule::new(vec![
         argument(2, masked(libc::PROT_EXEC), 0)?,
@@ -96,7 +101,8 @@ fn allow_list(socket: &UnixStream) -> seccompiler::Result<BpfProgram> {
         libc::SYS_clock_nanosleep,
         libc::SYS_nanosleep,
         libc::SYS_restart_syscall,
-        // Rust's SIGSEGV handler restores the default action and returns; without these a crash would loop.
+        // Allow the signal system calls: Rust's SIGSEGV handler needs them to restore the default
+        // action, or a crash would loop forever.
         libc::SYS_rt_sigaction,
         libc::SYS_rt_sigprocmask,
         libc::SYS_rt_sigreturn,
@@ -125,7 +131,7 @@ mod tests {
     fn filter_allows_only_server_socket() {
         let (mut socket, mut other) = UnixStream::pair().unwrap();
         let (filter, process) = (allow_list(&socket).unwrap(), getpid());
-        // The filter applies to this thread alone.
+        // The seccomp filter applies only to the thread that installs it.
         let confined = || {
             let mut errors = Vec::with_capacity(7);
             seccompiler::apply_filter(&filter).unwrap();

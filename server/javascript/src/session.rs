@@ -1,7 +1,9 @@
-//! The server's side of the protocol: the scripts of one operation and the worker that runs them.
+//! The server's side of the script worker protocol: one operation's scripts and the worker process
+//! that runs them.
 //!
-//! A query holds only numbered sources. An idle cursor has no worker; its next batch starts one and compiles the
-//! sources again. Everything that a worker sends is untrusted input.
+//! A query stores only the source and id of each function. An idle cursor has no worker; its next
+//! batch starts one and compiles the sources again. Everything that a worker sends is untrusted
+//! input.
 
 use crate::failure::{MESSAGE_BYTES_MAX, RESULT_TOO_DEEP, RESULT_TOO_LARGE};
 use crate::launcher::{WorkerHandle, WorkerLauncher};
@@ -32,7 +34,6 @@ const MEMORY_PARTS: usize = 4;
 /// How often a caller that waits for a worker checks whether its operation was interrupted.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// The script engine of a server.
 #[derive(Debug)]
 pub struct JavaScript {
     memory: Arc<MemoryBudget>,
@@ -84,19 +85,17 @@ pub(crate) fn reserve_heap(budget: &Arc<MemoryBudget>) -> Result<MemoryCharge> {
 }
 
 struct Session {
-    /// `None` while the cursor is idle.
+    /// The operation's interruption check; `None` while the cursor is idle.
     check: Mutex<Option<Check>>,
     call_timeout: Duration,
     memory: Arc<MemoryBudget>,
     launcher: Arc<WorkerLauncher>,
     worker: Mutex<Option<ActiveWorker>>,
-    /// The number to assign to the next compiled function.
     compiled: AtomicU32,
 }
 
 struct ActiveWorker {
     handle: WorkerHandle,
-    /// The functions that this worker has compiled.
     functions: HashSet<u32>,
     _heap: MemoryCharge,
 }
@@ -124,7 +123,8 @@ impl Session {
             let reply = limits.exchange(&handle.socket, FrameKind::Start, heap_bytes, &[])?;
             Ok((handle, reply))
         };
-        // The first attempt can meet a stale failure: the unused worker may have been killed since it was spawned.
+        // Retry once, because the idle worker that was started in advance may have been killed
+        // since.
         let (handle, reply) = start().or_else(|_| start()).map_err(|error| {
             error.downcast().unwrap_or_else(|error| {
                 CommandError::internal(format!("cannot start a script worker process: {error}"))
@@ -200,8 +200,8 @@ impl Scripts for Session {
     }
 }
 
-/// The conditions under which the server stops waiting for a call. They surface as an `io::Error` that wraps the
-/// `CommandError`.
+/// The interruption check and timeout of a script call. Either failure is returned as an
+/// `io::Error` that wraps the `CommandError`.
 struct CallLimits {
     check: Check,
     started: Instant,
@@ -218,7 +218,8 @@ impl CallLimits {
         Ok(())
     }
 
-    /// Called after each poll interval without progress.
+    /// Checks for interruption and timeout each time a poll of the script worker's socket makes no
+    /// progress.
     fn keep_waiting(&self) -> io::Result<()> {
         note_blocked();
         self.enforce()
@@ -249,8 +250,8 @@ impl CallLimits {
     }
 }
 
-/// A socket that enforces the call limits on every transfer, so that neither a silent nor a
-/// flooding worker can exceed them.
+/// A socket to a script worker that checks for interruption and timeout on every read and write, so
+/// that neither a silent nor a flooding worker can run past them.
 struct LimitedSocket<'a> {
     socket: &'a UnixStream,
     limits: &'a CallLimits,
@@ -341,7 +342,6 @@ fn invalid_reply() -> CommandError {
     worker_failure(io::ErrorKind::InvalidData.into())
 }
 
-/// A handle to a compiled script function.
 struct Function {
     session: Arc<Session>,
     number: u32,

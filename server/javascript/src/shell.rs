@@ -16,7 +16,6 @@ use rquickjs::prelude::Func;
 use rquickjs::{Ctx, Exception, Function, Object, Value};
 use std::sync::Arc;
 
-/// JavaScript that defines `db` and the other shell globals.
 const SHELL: &str = include_str!("shell.js");
 
 /// Runs a command on a database and returns its reply, including error replies.
@@ -27,9 +26,7 @@ pub type RunCommand = Arc<dyn Fn(&str, &Document) -> DocBuf + Send + Sync>;
 pub struct ShellScript<'a> {
     pub name: &'a str,
     pub source: &'a str,
-    /// The initial database for `db`.
     pub database: &'a str,
-    /// The contents of `process.env`.
     pub environment: &'a [(String, String)],
 }
 
@@ -37,7 +34,7 @@ impl ShellScript<'_> {
     /// Runs the script in this process. Fails with any uncaught exception, including that of a failed command.
     pub fn run(&self, memory: &Arc<MemoryBudget>, check: Check, run: &RunCommand) -> Result<()> {
         let heap = reserve_heap(memory)?;
-        // `shell.js` replaces `print`.
+        // No output callback is needed, because `shell.js` defines its own `print`.
         let machine = Machine::new(check, Arc::new(|_| {}), ScriptOrigin::Operator)?;
         machine.limit_heap(heap.bytes());
         machine.run(|ctx, _| {

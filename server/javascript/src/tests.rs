@@ -16,7 +16,6 @@ fn session() -> Arc<dyn Scripts> {
     JavaScript::unsandboxed().begin(Arc::new(|| Ok(())), Duration::MAX)
 }
 
-/// Returns an interruption check that fails after `limit`, like `maxTimeMS`.
 fn limited(limit: Duration) -> Check {
     let ends = Instant::now() + limit;
     Arc::new(move || match Instant::now() < ends {

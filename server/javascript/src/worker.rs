@@ -18,7 +18,8 @@ pub fn worker_main() -> ExitCode {
     let run = || {
         let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
         sandbox::prepare()?;
-        // The server interrupts a script by killing this process.
+        // The worker needs no interruption check: the server interrupts a script by killing this
+        // process.
         serve(socket, Arc::new(|| Ok(())), sandbox::enter)
     };
     if run().is_ok() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
@@ -34,7 +35,8 @@ pub(crate) fn serve(
     let socket = Arc::new(socket);
     let log = socket.clone();
     let print: PrintSink = Arc::new(move |line| {
-        // A closed socket also fails the reply, which ends the worker.
+        // Ignore write errors: if the socket is closed, sending the reply fails too and ends the
+        // worker.
         let _ = write_frame(&mut &*log, FrameKind::Print, 0, line.as_bytes());
     });
     let machine = Machine::new(check, print, ScriptOrigin::Query)
@@ -61,7 +63,7 @@ pub(crate) fn serve(
     }
 }
 
-/// Returns the number and the payload of the reply.
+/// Executes a request, and returns the number and payload of the reply frame.
 fn execute(machine: &Machine, request: &ScriptFrame) -> Result<(u32, Vec<u8>)> {
     let ScriptFrame { kind, number, payload } = request;
     match kind {

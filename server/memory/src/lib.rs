@@ -25,14 +25,12 @@ pub enum MemoryUser {
     Stages,
     /// Cursor state between batches, excluding pipeline stages.
     Cursors,
-    /// Server-side JavaScript.
     Scripts,
     /// Uncommitted transaction writes.
     Transactions,
 }
 
 impl MemoryUser {
-    /// All categories, in reporting order.
     pub const ALL: [MemoryUser; 6] = [
         MemoryUser::Connections,
         MemoryUser::Replies,
@@ -60,20 +58,18 @@ pub struct MemoryBudget {
     bytes_max: usize,
     used: AtomicUsize,
     users: [Share; MemoryUser::ALL.len()],
-    /// Statistics on data spilled to disk.
     pub spilled: SpillCounters,
-    /// True while an [`Overdraft`] is held.
+    /// True while one caller has permission to exceed the memory limit ([`Overdraft`]).
     overdrawn: AtomicBool,
 }
 
-/// One category's bytes in use and number of rejected charges.
+/// The bytes in use and the number of rejected reservations for one category of memory use.
 #[derive(Debug, Default)]
 struct Share {
     used: AtomicUsize,
     rejected: AtomicU64,
 }
 
-/// A snapshot of one category's memory statistics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct MemoryShare {
     pub user: MemoryUser,
@@ -185,7 +181,6 @@ pub struct MemoryCharge {
 }
 
 impl MemoryCharge {
-    /// Creates a charge of zero bytes.
     pub fn new(budget: &Arc<MemoryBudget>, user: MemoryUser) -> MemoryCharge {
         MemoryCharge { budget: budget.clone(), user, bytes: 0 }
     }
@@ -198,8 +193,8 @@ impl MemoryCharge {
         self.bytes
     }
 
-    /// Resizes the charge to `bytes`. If the budget is exhausted, returns false without changing
-    /// the charge or counting a rejection, so the caller can fall back.
+    /// Resizes the memory reservation to `bytes`. If the budget is exhausted, returns false without
+    /// changing it or counting a rejection, so the caller can fall back.
     #[must_use]
     pub fn try_hold(&mut self, bytes: usize) -> bool {
         let more = bytes.saturating_sub(self.bytes);
@@ -211,13 +206,14 @@ impl MemoryCharge {
         true
     }
 
-    /// Resizes the charge to `bytes`, or fails and counts a rejection.
+    /// Resizes the memory reservation to `bytes`, or fails and counts a rejection.
     pub fn hold(&mut self, bytes: usize) -> Result<(), MemoryExhausted> {
         if self.try_hold(bytes) { Ok(()) } else { Err(self.reject()) }
     }
 
-    /// Like [`MemoryCharge::hold`], but may exceed the limit by an eighth. For memory that cannot be
-    /// spilled: a sort fills the whole budget before it spills, and must still be able to emit rows.
+    /// Resizes the memory reservation, allowing the budget to be exceeded by an eighth. For memory
+    /// that cannot be spilled: a sort fills the whole budget before it spills, and must still be
+    /// able to emit rows.
     pub fn hold_with_reserve(&mut self, bytes: usize) -> Result<(), MemoryExhausted> {
         let (before, limit) = (self.bytes, self.budget.bytes_max);
         self.hold_anyway(bytes);
@@ -235,8 +231,8 @@ impl MemoryCharge {
         MemoryExhausted { used: budget.used(), bytes_max: budget.bytes_max }
     }
 
-    /// Resizes the charge regardless of the limit. For memory that is already allocated, or so
-    /// small that rejecting it would only lock out an administrator.
+    /// Resizes the memory reservation regardless of the limit. For memory that is already
+    /// allocated, or so small that rejecting it would only lock out an administrator.
     pub fn hold_anyway(&mut self, bytes: usize) {
         self.budget.take_anyway(self.user, bytes.saturating_sub(self.bytes));
         self.budget.release(self.user, self.bytes.saturating_sub(bytes));
@@ -269,7 +265,8 @@ impl fmt::Display for MemoryExhausted {
 }
 
 impl From<MemoryExhausted> for CommandError {
-    /// The rejected request has had no effect, so the error is labelled retryable.
+    /// Converts a memory rejection to a client error. The rejected request has had no effect, so
+    /// the error is labelled retryable.
     fn from(rejected: MemoryExhausted) -> CommandError {
         CommandError::new(Code::IngressRequestRateLimitExceeded, rejected.to_string())
             .with_label("SystemOverloadedError")

@@ -13,13 +13,11 @@ pub enum SpillingStage {
 /// Cumulative spill statistics for one kind of stage since startup.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct SpillCounts {
-    /// Number of times a stage spilled.
     pub spills: u64,
     pub records: u64,
     pub bytes: u64,
 }
 
-/// Spill counters for each [`SpillingStage`].
 #[derive(Debug, Default)]
 pub struct SpillCounters([[AtomicU64; 3]; 3]);
 

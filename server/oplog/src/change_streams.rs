@@ -33,7 +33,6 @@ pub use stream::ChangeStream;
 
 use quire_bson::RawDoc;
 
-/// The first stage of a change stream pipeline.
 pub const STAGE: &str = "$changeStream";
 
 /// Returns whether a pipeline starts with `$changeStream`.

@@ -1,11 +1,13 @@
-//! The query language, as pure functions over BSON bytes: no I/O, no clock, no randomness of its own.
+//! MongoDB's query language, as pure functions over BSON bytes, without I/O, clocks or sources of
+//! randomness.
 //!
-//! Owns parsing and evaluating filters, updates, projections, sorts, expressions and pipeline stages,
-//! and choosing an index from a filter and index descriptions. What depends on the world (the time,
-//! `let` variables, a random seed) comes in through [`Constants`], fixed when the command began.
-//! An operator is added in one file of its family's folder and one line of that family's table.
+//! Parses and evaluates filters, updates, projections, sorts, expressions and pipeline stages, and
+//! selects indexes. External inputs (the time, `let` variables, a random seed) come from
+//! [`Constants`], which is fixed when the command starts. To add an operator, add a file next to
+//! the related operators and a line to their operator table.
 //!
-//! Each module imports only from the rows below it, and from those to its right:
+//! In this diagram, each module imports only from the rows below it, and from the modules to its
+//! right:
 //!
 //! ```text
 //! update, query_shape, pipeline

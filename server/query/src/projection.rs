@@ -23,7 +23,6 @@ mod slice;
 
 use slice::ArraySlice;
 
-/// The command whose projection rules apply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProjectionMode {
     /// `find` and `findAndModify`, which allow positional `$`, `$elemMatch` and the short form of
@@ -33,14 +32,13 @@ pub enum ProjectionMode {
     Aggregate,
 }
 
-/// Whether unnamed fields are dropped (inclusion) or kept (exclusion).
+/// Whether fields that a projection does not name are dropped (inclusion) or kept (exclusion).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ProjectionKind {
     Inclusion,
     Exclusion,
 }
 
-/// A parsed projection.
 #[derive(Clone, Debug)]
 pub struct Projection {
     kind: ProjectionKind,
@@ -159,7 +157,6 @@ impl Projection {
     }
 }
 
-/// The action for one field.
 #[derive(Clone, Debug)]
 enum Node {
     Include,
@@ -172,13 +169,12 @@ enum Node {
     Nested(Fields),
 }
 
-/// The fields at one nesting level, in specification order.
 #[derive(Clone, Debug, Default)]
 struct Fields {
     entries: NameMap<Node>,
-    /// True if a descendant is computed, so this level must exist in the result.
+    /// True if a nested field is computed, so this subdocument must exist in the result.
     computes: bool,
-    /// True if a descendant is positional.
+    /// True if a nested field uses the positional `$` operator.
     positional: bool,
 }
 

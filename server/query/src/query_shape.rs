@@ -14,7 +14,6 @@ use literals::placeholder;
 use quire_bson::{Bson, DocBuf, Document, RawDoc, RawValue, doc};
 use sha2::{Digest, Sha256};
 
-/// The shape of a read command.
 #[derive(Clone, Debug, PartialEq)]
 pub struct QueryShape {
     document: Document,
@@ -27,11 +26,13 @@ enum ShapePart {
     Conditions,
     Fields,
     Stages,
-    /// A document whose names are kept and whose values become placeholders.
+    /// The argument is a document whose field names are kept in the query shape and whose values
+    /// become placeholders.
     Variables,
-    /// Unchanged.
+    /// The argument appears unchanged in the query shape.
     Verbatim,
-    /// A type placeholder, omitted if the value is the default (null, false or zero).
+    /// The argument's value is replaced by a type placeholder, or omitted if it is the default
+    /// (null, false or zero).
     Literal,
 }
 
@@ -90,7 +91,6 @@ impl QueryShape {
         Some(QueryShape { document, hash })
     }
 
-    /// Returns the human-readable form of the shape.
     pub fn document(&self) -> &Document {
         &self.document
     }

@@ -30,7 +30,6 @@ const FIELDS_MAX: usize = 32;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SortPattern {
     fields: Vec<(String, i32)>,
-    /// The source of each field's value.
     sources: Vec<SortSource>,
     natural: Option<i32>,
     order: ValueOrder,
@@ -38,9 +37,7 @@ pub struct SortPattern {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum SortSource {
-    /// The components of a document path.
     Path(Vec<String>),
-    /// The name of a metadata field.
     Metadata(&'static str),
 }
 
@@ -116,7 +113,7 @@ impl SortPattern {
         sort
     }
 
-    /// Returns whether the pattern is exactly ascending distance.
+    /// Returns whether the sort pattern sorts only by ascending `$near` distance.
     pub fn is_by_distance(&self) -> bool {
         matches!(
             (self.sources.as_slice(), self.fields.as_slice()),
@@ -125,7 +122,8 @@ impl SortPattern {
     }
 
     fn push_metadata(&mut self, name: &'static str, direction: i32) {
-        // No index has a `$`-prefixed field, so none can appear to provide this order.
+        // Name the metadata sort field with a `$` prefix. No index has such a field, so the planner
+        // never assumes that an index provides this order.
         self.fields.push((format!("${name}"), direction));
         self.sources.push(SortSource::Metadata(name));
     }
@@ -135,7 +133,6 @@ impl SortPattern {
         SortPattern { order: order.clone(), ..SortPattern::default() }
     }
 
-    /// Returns whether the pattern has no fields.
     pub fn is_empty(&self) -> bool {
         self.fields.is_empty()
     }
@@ -167,7 +164,6 @@ impl SortPattern {
         reads
     }
 
-    /// Returns the collation of the sort.
     pub fn order(&self) -> &ValueOrder {
         &self.order
     }
@@ -200,7 +196,8 @@ fn direction(path: &str, value: RawValue<'_>) -> Result<i32> {
     let whole = match value {
         RawValue::Int32(n) => i64::from(n),
         RawValue::Int64(n) => n,
-        // `as` saturates and turns NaN into zero, neither of which is a direction.
+        // The cast saturates and turns NaN into zero, so those values are rejected below as invalid
+        // sort directions.
         RawValue::Double(x) => x as i64,
         RawValue::Decimal128(_) => match quire_bson::compare(value, RawValue::Int32(0)) {
             _ if quire_bson::compare(value, RawValue::Int32(1)).is_eq() => 1,
@@ -243,7 +240,7 @@ fn resolve_metadata(spec: RawDoc<'_>, details: &RequestedMetadata) -> Option<&'s
     })
 }
 
-/// Returns the error for a document as sort direction that is not an available `$meta`.
+/// Returns the error for a sort direction that is a document but not a usable `{$meta: …}`.
 fn meta_error(spec: RawDoc<'_>) -> CommandError {
     let Some(first) = spec.nth(0) else {
         return only_meta();
@@ -279,7 +276,6 @@ fn only_meta() -> CommandError {
     CommandError::location(17312, "$meta is the only expression supported by $sort right now")
 }
 
-/// Splits and validates a field path.
 fn split_path(path: &str) -> Result<Vec<String>> {
     crate::document::field_path::components(path).map(|parts| parts.map(str::to_owned).collect())
 }

@@ -70,7 +70,6 @@ const DIAGNOSTIC_STAGES: &[&str] = &[
 /// The size fields of `listDatabases`, which are not compared.
 const SIZES: &[&str] = &["sizeOnDisk", "totalSize", "totalSizeMb"];
 
-/// Maximum number of characters of a value to display.
 const SHOWN_CHARS_MAX: usize = 160;
 
 /// The first difference between two replies.
@@ -98,8 +97,8 @@ impl ReplyDifference {
 
 type Compared = Result<(), ReplyDifference>;
 
-/// The state for comparing two servers: their id mapping and their run times, the expected server
-/// first.
+/// The state for comparing the replies of two servers: the mapping between their generated ids, and
+/// the time span of each server's run (the reference server first).
 pub(crate) struct Comparison<'a> {
     pub(crate) names: &'a mut IdMapping,
     pub(crate) runs: [RunTime; 2],
@@ -125,7 +124,7 @@ impl Comparison<'_> {
 
     /// Learns id mappings from the same command as sent to each of the two servers.
     pub(crate) fn learn(&mut self, expected: &Document, found: &Document) {
-        // The commands differ only in ids, so the result is irrelevant.
+        // Only the id mappings learned by comparing matter here, not whether the commands differ.
         let _ = self.documents(expected, found, &[]);
     }
 
@@ -145,8 +144,8 @@ impl Comparison<'_> {
         self.documents(expected, found, REPLY_METADATA_FIELDS)
     }
 
-    /// Learns the cursor id and operation time first, since later commands need them even if the
-    /// replies differ.
+    /// Records how the two servers' cursor ids and operation times correspond. Runs before the
+    /// comparison, since later commands need the mapping even if the replies differ.
     fn learn_beforehand(&mut self, expected: &Document, found: &Document) {
         let [own, other] = [expected, found].map(|reply| {
             reply.get_document("cursor").and_then(|cursor| cursor.get_i64("id")).unwrap_or(0)
@@ -160,8 +159,8 @@ impl Comparison<'_> {
         }
     }
 
-    /// Compares fields by name. Scalars go before nested values, because they give clearer
-    /// differences and contain the ids.
+    /// Compares two documents field by field. Scalars are compared before nested values, because
+    /// they give clearer differences and contain the generated ids.
     fn documents(&mut self, expected: &Document, found: &Document, ignored: &[&str]) -> Compared {
         let counts = |field: &str| !ignored.contains(&field);
         for nested in [false, true] {
@@ -235,7 +234,8 @@ impl Comparison<'_> {
 
     fn same_id(&mut self, field: &str, expected: &Bson, found: &Bson) -> bool {
         match (GeneratedId::of(field, expected), GeneratedId::of(field, found)) {
-            // Most 64-bit integers are not cursor ids, so no mapping is learned here.
+            // Accept only a known pair of cursor ids. Most 64-bit integers are not cursor ids, so
+            // no new pair is recorded here.
             (Some(own @ GeneratedId::Cursor(_)), Some(other @ GeneratedId::Cursor(_))) => {
                 own == other || self.names.contains_pair(&own, &other)
             }

@@ -24,13 +24,12 @@ use quire_protocol::Request;
 
 const FORMAT_VERSION: i32 = 1;
 
-/// Message-level fields that are not recorded. `$clusterTime` contains a signature made with a key.
+/// Wire protocol fields that are left out of recordings. `$clusterTime` is omitted because it
+/// contains a signature made with a secret key.
 const MESSAGE_FIELDS: &[&str] = &["$clusterTime", "$db"];
 
-/// The header of a recording.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct RecordingHeader {
-    /// The emulated version, such as `8.0`.
     pub version: String,
     pub at_millis: i64,
 }
@@ -63,7 +62,6 @@ pub fn full_marker() -> Vec<u8> {
     DocBuf::from(&doc! { "full": true }).into_bytes()
 }
 
-/// The outcome of a request.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum ExchangeOutcome<T> {
     Reply(T),
@@ -73,7 +71,7 @@ pub enum ExchangeOutcome<T> {
     HangUp,
 }
 
-/// A request and its outcome, borrowed from the server for recording.
+/// A request and its reply as the server has just handled them, ready to be written to a recording.
 #[derive(Debug)]
 pub struct ServedExchange<'a> {
     pub at_millis: i64,

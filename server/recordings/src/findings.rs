@@ -6,13 +6,14 @@ use crate::request_shape;
 use std::collections::HashMap;
 use std::fmt::Write;
 
-/// A request shape whose replies differed.
+/// A group of replayed requests with the same query shape whose replies differed between the two
+/// servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
     pub question: String,
     /// How many requests of this shape had a different reply.
     pub times: u64,
-    /// The difference at the first occurrence.
+    /// The difference between the replies to the first request of this shape.
     pub difference: ReplyDifference,
 }
 

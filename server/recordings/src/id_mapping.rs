@@ -10,7 +10,6 @@ use std::collections::{HashMap, HashSet};
 /// The field that holds a change stream resume token.
 const TOKEN: &str = "_data";
 
-/// An id that a server generates.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum GeneratedId {
     ObjectId(ObjectId),
@@ -67,8 +66,8 @@ impl IdMapping {
         is_free
     }
 
-    /// Records a mapping that need not be one-to-one, since every change stream reply has a new
-    /// resume token.
+    /// Maps a resume token of one server to the other's. This mapping need not be one-to-one, since
+    /// every change stream reply has a new token.
     pub(crate) fn insert_alias(&mut self, own: GeneratedId, other: GeneratedId) {
         self.others.entry(own).or_insert(other);
     }
@@ -90,7 +89,8 @@ impl IdMapping {
         if let GeneratedId::Uuid(bytes) = &own
             && !self.others.contains_key(&own)
         {
-            // The first six bytes of a random UUID contain no version or variant bits.
+            // Salt only the first six bytes, so that the UUID's version and variant bits stay
+            // intact.
             let salt = salt.to_le_bytes().into_iter().take(6).chain(std::iter::repeat(0));
             let renewed = bytes.iter().zip(salt).map(|(byte, salt)| byte ^ salt).collect();
             self.match_or_insert(own, GeneratedId::Uuid(renewed));

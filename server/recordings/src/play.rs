@@ -52,7 +52,8 @@ impl<S: ReplayTarget> Player<S> {
     fn play(&mut self, exchange: &Exchange, recorded_since: i64) -> Result<Played, RecordingError> {
         let mut own = exchange.command.clone();
         if let Ok(concern) = own.get_document_mut("readConcern") {
-            // Replay is sequential, so causal consistency already holds.
+            // Remove `afterClusterTime`. Requests are replayed one at a time, so causal consistency
+            // already holds.
             concern.remove("afterClusterTime");
         }
         self.names.renew_session(&own, self.salt);

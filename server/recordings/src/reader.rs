@@ -8,16 +8,15 @@ use quire_bson::{DocumentLimits, validate};
 use quire_protocol::MESSAGE_BYTES_MAX;
 use std::io::{self, Read};
 
-/// Maximum size of an exchange: a request, a reply and metadata.
+/// Maximum size of one recorded entry: a request, its reply and metadata.
 const EXCHANGE_BYTES_MAX: usize = 2 * MESSAGE_BYTES_MAX + (64 << 10);
 
 const LIMITS: DocumentLimits =
     DocumentLimits { bytes_max: EXCHANGE_BYTES_MAX, depth_max: DEPTH_MAX };
 
-/// An error while reading or replaying a recording.
 #[derive(Debug, thiserror::Error)]
 pub enum RecordingError {
-    #[error("the file is not a recording")]
+    #[error("the file is not a recording of client traffic made with --record")]
     NotARecording,
     #[error("unsupported recording format version {0}; use a newer quired")]
     Newer(i32),
@@ -29,12 +28,11 @@ pub enum RecordingError {
     ServerGone(io::Error),
 }
 
-/// A streaming reader for a recording file.
 #[derive(Debug)]
 pub struct RecordingReader<R> {
     input: R,
     pub start: RecordingHeader,
-    /// Number of malformed exchanges that were skipped.
+    /// Number of malformed entries of the recording that were skipped.
     pub skipped: u64,
     /// Whether recording stopped early at the size limit.
     pub is_full: bool,
@@ -53,7 +51,6 @@ impl<R: Read> RecordingReader<R> {
         Ok(RecordingReader { input, start, skipped: 0, is_full: false })
     }
 
-    /// Returns the next exchange, or `None` at the end.
     pub fn next_exchange(&mut self) -> Result<Option<Exchange>, RecordingError> {
         while let Some(bytes) = next_document(&mut self.input)? {
             let document = validate(&bytes, LIMITS).ok();

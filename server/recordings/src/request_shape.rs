@@ -33,7 +33,8 @@ pub(crate) fn text(exchange: &Exchange) -> String {
 /// Returns the request's shape, which is the same for requests that differ only in values.
 pub(crate) fn shape(exchange: &Exchange) -> String {
     let (name, rest) = parts(&exchange.command);
-    // The collection name. For `getMore` the value is a cursor id, which is ignored.
+    // The command's first value is the collection name. For `getMore` it is a cursor id, which is
+    // left out of the shape.
     let target = exchange.command.get_str(name).unwrap_or_default();
     let rest = Bson::Document(document_shape(&rest));
     format!("{} {name} {target} {rest}", exchange.database)
@@ -59,7 +60,8 @@ fn value_shape(value: &Bson) -> Bson {
             kinds.dedup();
             Bson::Array(kinds)
         }
-        // Keep these values and field paths, since they change a query's meaning.
+        // Keep nulls, booleans, regular expressions and `$` field paths in the query shape, since
+        // they change a query's meaning.
         Bson::Null | Bson::Boolean(_) | Bson::RegularExpression(_) => value.clone(),
         Bson::String(text) if text.starts_with('$') => value.clone(),
         _ => Bson::String(format!("{:?}", value.element_type())),

@@ -1,7 +1,8 @@
 //! Decides whether timestamps from two runs are equivalent, because each was read from the clock
 //! during its run.
 
-/// Tolerance, since a clock is read slightly before or after the event that it dates.
+/// Tolerance when comparing times, since a server reads its clock slightly before or after the
+/// event that it dates.
 const TOLERANCE_MILLIS: u64 = 1000;
 
 /// The start and current time of a run, in milliseconds since the Unix epoch.
@@ -12,8 +13,9 @@ pub(crate) struct RunTime {
 }
 
 impl RunTime {
-    /// Returns whether `own` in this run is equivalent to `time` in the other. Allows for one run
-    /// being much slower, and for a clock that a test set to the same value in both.
+    /// Returns whether two times, `own` from this run and `time` from the `other` run, could have
+    /// been read from the clock at the same step of each run. One run may be much slower than the
+    /// other, or a test may have set both clocks to the same value.
     pub(crate) fn matches(self, own: i64, other: RunTime, time: i64) -> bool {
         if own == time {
             return true;
@@ -41,11 +43,11 @@ mod tests {
             (5, 5, true),
             (HOUR + 59_000, 50 * HOUR + 800, true),
             (HOUR - 900, 50 * HOUR, true),
-            // Times supplied by a client, or outside the run.
+            // Unequal times do not match if a client supplied them or they lie outside the run.
             (5, 6, false),
             (HOUR - 2_000, 50 * HOUR, false),
             (2 * HOUR, 50 * HOUR, false),
-            // A clock that a test has set.
+            // Times match if a test set both servers' clocks to about the same value.
             (90 * HOUR, 90 * HOUR + 300, true),
         ] {
             assert_eq!(recorded.matches(own, played, other), is_same, "{own} {other}");

@@ -21,13 +21,10 @@ const SEQUENCES: &[&str] = &["deletes", "documents", "nsInfo", "ops", "updates"]
 /// Maximum number of open connections, one per application.
 const CONNECTIONS_MAX: usize = 100;
 
-/// Socket read and write timeout.
 const IO_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// A replay target that is reached over TCP.
 #[derive(Debug)]
 pub struct SocketServer {
-    /// The server's `host:port`.
     address: String,
     connections: HashMap<Option<String>, ServerSocket>,
 }
@@ -59,7 +56,8 @@ impl ReplayTarget for SocketServer {
                 Ok(ExchangeOutcome::Reply(reply))
             }
             Err(error) if error.kind() == io::ErrorKind::InvalidData => Err(error),
-            // If the server is down, the next connection attempt reports it.
+            // Treat any other I/O error as a closed connection. If the server is down, the next
+            // connection attempt reports it.
             Err(_) => Ok(ExchangeOutcome::HangUp),
         }
     }
@@ -99,7 +97,6 @@ impl ServerSocket {
         Ok(reply.body().to_document())
     }
 
-    /// Reads until `reply` holds `bytes` bytes.
     fn read_up_to(&mut self, reply: &mut Vec<u8>, bytes: usize) -> io::Result<()> {
         let missing = bytes.saturating_sub(reply.len()) as u64;
         Read::take(&mut self.0, missing).read_to_end(reply)?;
@@ -168,7 +165,8 @@ mod tests {
         assert_eq!(request.sequences().count(), 0);
     }
 
-    /// Replies to every command, and closes the connection on the command `last`.
+    /// Acts as a fake server that replies to every command, and closes the connection when it
+    /// receives the command named `last`.
     fn serve(mut stream: TcpStream) {
         let mut frames = FrameBuffer::new();
         let mut part = [0; 1000];

@@ -14,12 +14,13 @@ use std::cmp::Ordering;
 use std::fmt;
 use thiserror::Error;
 
-/// Each higher-priority member adds this percentage to the election timeout. It exceeds the 15 %
-/// jitter, so the best live member campaigns first.
+/// A member's election timeout grows by this percentage for each live member with a higher
+/// priority. This exceeds the timeout's random jitter of 15 %, so the live member with the highest
+/// priority campaigns first.
 const RANK_STEP_PERCENT: u64 = 25;
 
-/// After this many failed elections, unelectable voters also stand, because one of them may be the
-/// only member with the newest entries.
+/// After this many elections without a winner, voters that cannot be primary also run for Raft
+/// leader, because one of them may be the only member with the newest entries.
 pub const FAILED_ELECTIONS_BEFORE_FALLBACK: u32 = 2;
 
 /// The reason for an election, as reported in `electionCandidateMetrics`.
@@ -50,18 +51,17 @@ pub struct CandidateStatus<'a> {
     pub state: MemberState,
     /// Whether the member is frozen by `replSetFreeze` or a recent step-down.
     pub is_frozen: bool,
-    /// Whether the member is in maintenance mode (`replSetMaintenance`).
     pub in_maintenance: bool,
     /// Number of elections without a winner since the last primary.
     pub failed_elections: u32,
 }
 
-/// The purpose for which a member stands for election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CandidacyMode {
-    /// To become primary.
+    /// The member runs for election in order to become primary.
     AsPrimary,
-    /// Only to replicate its entries and then hand over. Clients never see it as primary.
+    /// The member runs for election only to replicate its newest entries and then transfer
+    /// leadership. Clients never see it as primary.
     ForHandover,
 }
 
@@ -134,7 +134,8 @@ pub fn rank(
     u32::try_from(better.count()).unwrap_or(u32::MAX)
 }
 
-/// Returns the election timeout of a member with this rank, excluding jitter.
+/// Returns a member's election timeout, excluding jitter. `rank` is the number of live members with
+/// a higher priority.
 pub fn timeout_millis(config: &ReplicaSetConfig, rank: u32) -> u64 {
     let base = u64::try_from(config.settings.election_timeout_millis).unwrap_or(1);
     let percent = u64::from(rank).saturating_mul(RANK_STEP_PERCENT).saturating_add(100);

@@ -9,7 +9,6 @@ use crate::optime::OpTime;
 use crate::state::MemberState;
 use quire_bson::{Bson, DateTime, DocBuilder, ObjectId, RawValue};
 
-/// Whether the command was `hello` or the legacy `isMaster`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HelloVariant {
     Hello,
@@ -25,7 +24,6 @@ pub enum Hello<'a> {
     Member(HelloMember<'a>),
 }
 
-/// The `hello` state of a node that is a member of its configuration.
 #[derive(Clone, Debug)]
 pub struct HelloMember<'a> {
     pub config: &'a ReplicaSetConfig,
@@ -37,8 +35,8 @@ pub struct HelloMember<'a> {
     pub is_writable: bool,
     /// The primary's index in `config.members`, if known.
     pub primary: Option<usize>,
-    /// The term from which `electionId` is derived. `None` for a standalone server, whose term
-    /// restarts with each new data directory, so that drivers would consider it a stale primary.
+    /// The term from which `electionId` is derived. `None` for a standalone server: its term
+    /// restarts with each new data directory, which would make drivers treat it as a stale primary.
     pub term: Option<i64>,
     pub last_write: LastWrite,
     /// The TLS server name (SNI) that the client used, which selects the split horizon.

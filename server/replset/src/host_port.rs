@@ -5,7 +5,6 @@
 use quire_errors::{CommandError, Result};
 use std::fmt;
 
-/// The port used when an address has none.
 pub const DEFAULT_PORT: u16 = 27017;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
@@ -80,7 +79,6 @@ fn parse_port(text: &str, port: &str) -> Result<u16> {
             "Empty port component parsing HostAndPort from \"{text}\""
         )));
     }
-    // `parse` would accept a leading plus sign.
     if !port.bytes().all(|b| b.is_ascii_digit()) {
         return Err(CommandError::failed_to_parse(format!(
             "Bad digit while parsing port number \"{port}\" of HostAndPort \"{text}\""

@@ -12,42 +12,40 @@ use quire_bson::{Bson, DocBuf, Document, DocumentLimits, RawDoc, RawValue, doc};
 use std::collections::{BTreeMap, BTreeSet};
 use thiserror::Error;
 
-/// The Raft node id of a data directory.
 pub type RaftId = u64;
 
 /// A replica set configuration together with each member's Raft node id.
 #[derive(Clone, Debug, PartialEq)]
 pub struct BoundConfig {
     pub config: ReplicaSetConfig,
-    /// Members that have not been contacted yet have no entry.
+    /// The Raft node id of each member. Members that have not been contacted yet have no entry.
     pub nodes: BTreeMap<MemberId, RaftId>,
 }
 
-/// The Raft voters and learners.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RaftSets {
     pub voters: BTreeSet<RaftId>,
     pub learners: BTreeSet<RaftId>,
 }
 
-/// An error decoding a stored [`BoundConfig`].
 #[derive(Debug, Error)]
 #[error("failed to decode the stored replica set configuration: {0}")]
 pub struct BadBoundConfig(String);
 
-/// Why a member cannot be bound to a Raft node.
+/// Why a Raft node id cannot be assigned to a replica set member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum BindError {
-    #[error("there is no member with _id {0}")]
+    #[error("no member has _id {0}")]
     NoSuchMember(MemberId),
-    #[error("the node is already bound to the member with _id {0}")]
+    #[error("this Raft node id is already assigned to the replica set member with _id {0}")]
     BoundElsewhere(MemberId),
     #[error("the last voter cannot be replaced")]
     LastVoter,
 }
 
 impl BoundConfig {
-    /// Creates a binding, dropping nodes whose member is not in the configuration.
+    /// Pairs a configuration with its members' Raft node ids, dropping the ids of members that it
+    /// does not list.
     pub fn new(config: ReplicaSetConfig, nodes: BTreeMap<MemberId, RaftId>) -> BoundConfig {
         let mut detail = BoundConfig { config, nodes };
         detail.drop_removed_members();
@@ -87,7 +85,6 @@ impl BoundConfig {
         self.config.member(*member)
     }
 
-    /// Returns the Raft ids of the arbiters.
     pub fn arbiters(&self) -> impl Iterator<Item = RaftId> {
         let is_arbiter = |node: &RaftId| self.member_of(*node).is_some_and(|own| own.arbiter_only);
         self.nodes.values().copied().filter(is_arbiter)
@@ -105,14 +102,14 @@ impl BoundConfig {
         self.split(is_voter)
     }
 
-    /// Returns the initial sets, in which only the initiating node votes.
+    /// Returns the initial Raft voters and learners: only the node that ran `replSetInitiate`
+    /// votes.
     pub fn initial_sets(&self, initiator: RaftId) -> RaftSets {
         self.split(|node| node == initiator)
     }
 
-    /// Returns the sets under this configuration, given the previous `voters`. Those that still
-    /// have a vote remain voters; the rest are learners until [`BoundConfig::promotion`] promotes
-    /// them.
+    /// Returns the Raft voters and learners under this configuration. Previous `voters` that still
+    /// have a vote remain voters; all other nodes are learners until they are promoted.
     ///
     /// The result may have no voters, in which case the change must not be proposed.
     pub fn sets_after(&self, voters: &BTreeSet<RaftId>) -> RaftSets {
@@ -163,11 +160,11 @@ impl BoundConfig {
         Some((next, sets))
     }
 
-    /// Binds a member to the node that responds at its address. Returns `None` if it is already
-    /// bound to that node.
+    /// Records the Raft node id of the server that responds at a member's address. Returns `None`
+    /// if that id is already recorded.
     ///
-    /// If the member had a different node, its disk was wiped or replaced. The new node lacks the
-    /// old one's votes and entries, so it becomes a `newlyAdded` learner.
+    /// If the member had a different id, its disk was wiped or replaced. The new node lacks the old
+    /// one's votes and entries, so it becomes a `newlyAdded` learner.
     pub fn bound(
         &self,
         member: MemberId,
@@ -192,8 +189,8 @@ impl BoundConfig {
         Ok(Some((next, sets)))
     }
 
-    /// Carries the binding over to a new configuration. Members keep their node even if their
-    /// address changes; removed members lose it.
+    /// Carries the members' Raft node ids over to a new configuration. A member keeps its id even
+    /// if its address changes; the ids of removed members are dropped.
     pub fn with_config(&self, config: ReplicaSetConfig) -> BoundConfig {
         BoundConfig::new(config, self.nodes.clone())
     }
@@ -215,7 +212,7 @@ fn decode_nodes(doc: RawDoc<'_>) -> Result<BTreeMap<MemberId, RaftId>, BadBoundC
             match (member, element.value()) {
                 (Some(member), RawValue::Int64(node)) => Ok((member, node.cast_unsigned())),
                 _ => Err(BadBoundConfig(format!(
-                    "nodes.{} is not a valid member binding",
+                    "nodes.{} must map a member _id to a Raft node id (a 64-bit integer)",
                     element.key()
                 ))),
             }

@@ -17,8 +17,8 @@ impl Default for OpTime {
 }
 
 impl OpTime {
-    /// Sorts before all other values. Reported for members that have no entries or have never
-    /// responded.
+    /// The null optime, which sorts before all others. Reported for members that have no entries or
+    /// have never responded.
     pub const NULL: OpTime = OpTime { ts: Timestamp { time: 0, increment: 0 }, t: -1 };
 
     pub fn new(time: u32, increment: u32, term: i64) -> OpTime {

@@ -9,7 +9,6 @@ use quire_errors::{Code, CommandError, Result};
 /// Minimum `maxStalenessSeconds`. Smaller values cannot be distinguished from heartbeat delay.
 const STALENESS_MIN_SECS: i64 = 90;
 
-/// A read preference mode.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ReadPreferenceMode {
     #[default]
@@ -65,7 +64,6 @@ impl ReadPreference {
         }
     }
 
-    /// Returns whether a secondary may serve the read.
     pub fn allows_secondary(self) -> bool {
         self.mode != ReadPreferenceMode::Primary
     }
@@ -116,7 +114,6 @@ fn check_staleness(value: RawValue<'_>) -> Result<bool> {
     };
     match number.to_i64_clamped() {
         ..0 => Err(CommandError::bad_value("maxStalenessSeconds must be a non-negative integer")),
-        // Zero means no limit.
         0 => Ok(false),
         1..STALENESS_MIN_SECS => Err(CommandError::new(
             Code::MaxStalenessOutOfRange,
@@ -139,13 +136,13 @@ fn check_hedge(value: RawValue<'_>) -> Result<bool> {
 /// The member states in which a command may run.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MemberRequirement {
-    /// Only on a writable primary.
+    /// The command runs only on a writable primary.
     Primary,
-    /// Also on a secondary, if the read preference allows it.
+    /// The command runs on a primary, or on a secondary if the read preference allows it.
     SecondaryIfAllowed,
-    /// On any primary or secondary, regardless of read preference.
+    /// The command runs on any primary or secondary, regardless of read preference.
     DataBearing,
-    /// On any member, in any state.
+    /// The command runs on any member, in any state.
     Anywhere,
 }
 

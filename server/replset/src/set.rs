@@ -67,20 +67,18 @@ pub trait ReplicaSetHost: Send + Sync {
     /// Sets this member's own address and the node ids and addresses of its peers.
     fn set_members(&self, own: Option<&HostPort>, others: Vec<(RaftId, HostPort)>);
 
-    /// Sends a best-effort gossip message to a peer.
+    /// Sends a best-effort status message to a peer, outside of Raft.
     fn send_gossip(&self, node: RaftId, bytes: Vec<u8>);
 
-    /// Returns the current connection error for a peer, if any.
     fn connection_error(&self, node: RaftId) -> Option<String>;
 
-    /// Returns whether the host environment allows this member to stand for election.
+    /// Returns whether the server process currently allows this member to stand for election.
     fn allows_standing(&self) -> bool {
         true
     }
 
     fn sleep(&self, duration: Duration) -> BoxedFuture<'static, ()>;
 
-    /// Returns the wall-clock time in milliseconds since the Unix epoch.
     fn now_millis(&self) -> i64;
 
     fn random(&self) -> u64;
@@ -97,7 +95,7 @@ pub trait ReplicaSetListener: Send + Sync {
     /// Called when this member loses the primary role without a requested step-down.
     fn deposed(&self);
 
-    /// Called with a notice from a peer about its clients.
+    /// Called when another member reports its clients' snapshot reads or sessions in use.
     fn notice_received(&self, notice: PeerNotice);
 }
 
@@ -106,7 +104,6 @@ pub trait ReplicaSetListener: Send + Sync {
 pub struct MemberStartup {
     pub name: String,
     pub seeds: Vec<HostPort>,
-    /// This server's own listening address.
     pub address: HostPort,
     pub node: RaftId,
     pub process: ObjectId,
@@ -127,10 +124,11 @@ pub struct ReplicaSet {
     /// The highest cluster time reported by a client that is not authorised to advance it.
     unverified_time: AtomicU64,
     has_default_concern: AtomicBool,
-    /// The advertised address policy of a standalone server; `None` for a replica set member.
+    /// On a standalone server, the address that it advertises to clients as a single-node replica
+    /// set; `None` for a real replica set member.
     advertised: Option<AdvertisedAddress>,
-    /// Whether this standalone server's data never belonged to a replica set, so that its terms
-    /// mean nothing to clients.
+    /// Whether this is a standalone server whose data never belonged to a replica set. Its Raft
+    /// terms are then not reported to clients.
     has_ephemeral_terms: bool,
 }
 
@@ -152,7 +150,8 @@ struct Inner {
     stepping_down: bool,
     /// Whether an initiation or reconfiguration is in progress.
     configuring: bool,
-    /// The version and value of the last candidacy sent to the replica.
+    /// The election eligibility and delay last passed to Raft, with a version number that orders
+    /// the updates.
     candidacy: (u64, Option<Candidacy>),
     /// Test override of the election order among members of equal priority.
     candidate_order: Option<CandidateOrder>,
@@ -161,7 +160,7 @@ struct Inner {
     newest_before: OpTime,
     last_gossip: Option<Instant>,
     gossip_is_due: bool,
-    /// The frozen or maintenance status last gossiped to the peers.
+    /// Whether this member last reported itself to its peers as frozen or in maintenance mode.
     gossiped_ineligible: bool,
     /// When the peers were last notified of snapshot reads.
     last_snapshot_notice: Option<Instant>,
@@ -174,7 +173,6 @@ struct Inner {
     initial_sync_start: Option<(Instant, i64)>,
 }
 
-/// The last gossip received from a peer.
 struct PeerGossip {
     gossip: Gossip,
     at: Instant,
@@ -209,10 +207,10 @@ impl ReplicaSet {
         }
     }
 
-    /// Attaches the started replica and sequencer.
+    /// Attaches the Raft replica and the write path once they have started.
     pub fn attach(&self, replica: Arc<Replica>, sequencer: Arc<Sequencer>) {
-        // Start ticking now: a member without a configuration may be installing a snapshot and must
-        // retry lost requests.
+        // Start the Raft timer now: a member without a configuration may be installing a snapshot
+        // and must retry lost requests.
         replica.set_tick(local_status::tick(crate::config::ELECTION_TIMEOUT_MILLIS));
         let _ = self.parts.set(Parts { replica, sequencer });
         self.refresh_view();
@@ -229,12 +227,11 @@ impl ReplicaSet {
         &self.startup.name
     }
 
-    /// Returns this node's Raft id.
     pub fn node(&self) -> RaftId {
         self.startup.node
     }
 
-    /// Returns the current configuration with its node bindings.
+    /// Returns the current replica set configuration, together with each member's Raft node id.
     pub fn bound_config(&self) -> Option<Arc<BoundConfig>> {
         self.inner.lock().bound_config.clone()
     }
@@ -243,7 +240,8 @@ impl ReplicaSet {
         self.parts.get().ok_or_else(crate::status::not_initialized)
     }
 
-    /// Waits for a state change after generation `seen`, or until the timeout.
+    /// Waits until the member's state changes after its change counter had the value `seen`, or
+    /// until the timeout.
     async fn wait_for_change(&self, seen: u64, timeout: Duration) {
         let changed = self.progressed.changed_since(seen);
         let _ = quire_execution::wait::race(changed, self.host_env.sleep(timeout)).await;

@@ -5,23 +5,23 @@ use std::fmt;
 /// A member's state, as reported by `replSetGetStatus`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum MemberState {
-    /// Has no replica set configuration yet.
+    /// The member has no replica set configuration yet.
     Startup,
     Primary,
     Secondary,
-    /// Has data but cannot serve reads.
+    /// The member has data but cannot serve reads.
     Recovering,
-    /// Performing initial sync.
+    /// The member is performing initial sync.
     Startup2,
-    /// Has never responded.
+    /// The member has never responded.
     Unknown,
     Arbiter,
-    /// Has not responded recently.
+    /// The member has not responded recently.
     Down,
-    /// Never entered, because committed entries are not rolled back. Exists for compatibility with
-    /// MongoDB.
+    /// MongoDB's `ROLLBACK` state. Quire never enters it, because committed entries are not rolled
+    /// back.
     Rollback,
-    /// No longer in the configuration.
+    /// The member is no longer in the replica set configuration.
     Removed,
 }
 

@@ -19,7 +19,6 @@ use quire_errors::{Code, CommandError};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimedPosition {
     pub op_time: OpTime,
-    /// Milliseconds since the Unix epoch.
     pub wall_millis: i64,
 }
 
@@ -39,15 +38,12 @@ pub struct MemberPositions {
     pub recovered_from: Timestamp,
 }
 
-/// The contents of a `replSetGetStatus` reply.
 #[derive(Clone, Debug)]
 pub struct Status<'a> {
     pub config: &'a ReplicaSetConfig,
     pub state: MemberState,
-    /// Milliseconds since the Unix epoch.
     pub now_millis: i64,
     pub term: i64,
-    /// The sync source.
     pub source: Option<&'a MemberConfig>,
     pub points: MemberPositions,
     pub initial_sync: Option<InitialSync>,
@@ -55,10 +51,9 @@ pub struct Status<'a> {
     pub candidate: Option<CandidateMetrics>,
     /// `electionParticipantMetrics`: this member's last vote.
     pub participant: Option<ParticipantMetrics>,
-    /// The current Raft voters. A member with a configured vote is included only once it has caught
-    /// up.
+    /// The current Raft voters. A member configured with a vote is included only once it has caught
+    /// up with the log.
     pub voters: Vec<MemberId>,
-    /// In configuration order.
     pub members: Vec<MemberStatus<'a>>,
 }
 
@@ -94,8 +89,9 @@ impl Status<'_> {
 }
 
 impl MemberPositions {
-    /// Entries are synced on receipt, so the written and durable optimes are equal. Majority reads
-    /// see everything that is committed and applied.
+    /// Builds the `optimes` section of `replSetGetStatus`. The written and durable optimes are
+    /// equal because entries are synced on receipt, and the majority read optime is the last
+    /// committed one.
     fn to_document(self) -> Document {
         doc! {
             "lastCommittedOpTime": self.committed.op_time,

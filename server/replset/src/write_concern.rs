@@ -14,7 +14,6 @@ use quire_errors::{Code, CommandError, Result};
 const W_MAX: i64 = 50;
 const TIMEOUT_MAX_MILLIS: i64 = i32::MAX as i64;
 
-/// The `w` option of a write concern.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum W {
     Count(u32),
@@ -24,10 +23,9 @@ pub enum W {
     Tags(Vec<Constraint>),
 }
 
-/// A parsed `writeConcern` document.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct WriteConcern {
-    /// `None` selects the default write concern.
+    /// The `w` option. `None` selects the default write concern.
     pub w: Option<W>,
     pub journal: Option<bool>,
     /// `wtimeout`. Zero means no timeout.
@@ -44,7 +42,6 @@ pub struct ReplicationProgress {
     pub applied: u64,
 }
 
-/// Returns the write concern error for an expired `wtimeout`.
 pub fn timed_out() -> CommandError {
     CommandError::new(Code::WriteConcernFailed, "waiting for replication timed out")
 }
@@ -61,7 +58,7 @@ impl WriteConcern {
                 "fsync" => fsync = Some(parse_flag("fsync", value)?),
                 "wtimeout" => concern.timeout_millis = parse_timeout(value)?,
                 "provenance" => check_provenance("writeConcern", value)?,
-                // Internal fields added by sharded clusters; ignored.
+                // These internal fields are added by sharded clusters and are ignored.
                 "getLastError" | "wElectionId" | "wOpTime" => {}
                 other => {
                     return Err(fields::unknown(&format!("writeConcern.{other}")));

@@ -9,11 +9,10 @@ use std::sync::atomic::{AtomicI64, Ordering};
 /// A wall clock setting. Times are in milliseconds since the Unix epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClockSetting {
-    /// The system clock.
     Real,
-    /// Set to this time and running.
+    /// The wall clock was set to this time and keeps running.
     Running(i64),
-    /// Frozen at this time.
+    /// The wall clock is stopped at the given time.
     Frozen(i64),
 }
 

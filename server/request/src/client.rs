@@ -15,7 +15,6 @@ use std::sync::atomic::{AtomicBool, AtomicI64, Ordering};
 /// Maximum size of the handshake's client metadata document.
 const METADATA_BYTES_MAX: usize = 512;
 
-/// Maximum length of an application name.
 const APP_NAME_BYTES_MAX: usize = 128;
 
 /// Lets a running command detect that its client has disconnected.
@@ -23,13 +22,11 @@ pub trait RemoteEnd: fmt::Debug + Send + Sync {
     fn has_hung_up(&self) -> bool;
 }
 
-/// A client connection.
 #[derive(Debug)]
 pub struct Client {
     /// The `connectionId`, assigned from 1 in order of acceptance.
     pub id: i64,
     pub remote: Option<SocketAddr>,
-    /// The connection's authentication state.
     pub login: LoginState,
     /// The client's verified X.509 certificate.
     pub certificate: OnceLock<PresentedCertificate>,
@@ -39,18 +36,19 @@ pub struct Client {
     compressors: Mutex<Vec<&'static str>>,
     /// The topology version last sent by a streaming `hello` on this connection.
     streamed: Mutex<Option<i64>>,
-    /// Whether the connection has closed.
     closed: AtomicBool,
     remote_end: OnceLock<Box<dyn RemoteEnd>>,
     /// TLS handshake details; unset for unencrypted connections.
     tls: OnceLock<Box<ClientTls>>,
-    /// When each Stable API version (none, 1, 2) was last recorded for this client.
+    /// For each Stable API version (none, 1 and 2), the time at which this client's use of it was
+    /// last recorded in the server's statistics.
     declared: [AtomicI64; 3],
     /// Whether the client identified itself as another server (`internalClient`).
     internal: AtomicBool,
-    /// Whether the client has written on this member.
+    /// Whether the client has performed a write on this member.
     wrote: AtomicBool,
-    /// Outcome of the last command, for emulated versions that have `getLastError`.
+    /// Outcome of the client's last command, stored only when emulating a MongoDB version that has
+    /// `getLastError`.
     outcome: Mutex<Option<Box<LastOutcome>>>,
 }
 
@@ -75,13 +73,11 @@ impl Client {
         }
     }
 
-    /// Sets the local address that the client connected to.
     #[must_use]
     pub fn with_local_address(self, address: Option<SocketAddr>) -> Client {
         Client { local_address: address, ..self }
     }
 
-    /// Marks the connection as closed.
     pub fn mark_closed(&self) {
         self.closed.store(true, Ordering::SeqCst);
     }
@@ -113,7 +109,6 @@ impl Client {
         let _ = self.tls.set(Box::new(tls));
     }
 
-    /// Returns the TLS handshake details, if the connection is encrypted.
     pub fn tls(&self) -> Option<&ClientTls> {
         self.tls.get().map(AsRef::as_ref)
     }
@@ -122,7 +117,7 @@ impl Client {
         self.remote_end.get().is_some_and(|end| end.has_hung_up())
     }
 
-    /// The peer as `ip:port`, the way MongoDB writes it.
+    /// Returns the peer's address as `ip:port`, in MongoDB's format.
     pub fn remote_text(&self) -> String {
         self.remote.map_or_else(|| "anonymous unix socket".to_owned(), |remote| remote.to_string())
     }
@@ -172,7 +167,6 @@ impl Client {
         Ok(self.metadata.set(metadata.into()).is_ok())
     }
 
-    /// Returns the topology version last sent by a streaming `hello`.
     pub fn streamed(&self) -> Option<i64> {
         *self.streamed.lock()
     }
@@ -194,7 +188,6 @@ impl Client {
         is_due
     }
 
-    /// Marks the client as another server (`internalClient`).
     pub fn note_internal(&self) {
         self.internal.store(true, Ordering::Relaxed);
     }
@@ -224,13 +217,11 @@ impl Client {
         }
     }
 
-    /// Records the negotiated wire compressors.
     pub fn set_compressors(&self, compressors: Vec<&'static str>) {
         *self.compressors.lock() = compressors;
     }
 }
 
-/// Returns the application name in a client metadata document.
 fn app_name_in(metadata: RawDoc<'_>) -> Option<&str> {
     metadata.get("application")?.as_document()?.get("name")?.as_str()
 }

@@ -32,22 +32,24 @@ pub trait ComputePool: Send + Sync {
     /// Marks the start of a computation on this thread.
     fn on_start(&self);
 
-    /// Called periodically during a computation. A long one hands its thread's connections to
-    /// another thread and may wait for a permit; `check` fails if it must stop. Returns false if no
-    /// thread is available for it.
+    /// Called periodically during a computation. If the computation has run for long, the other
+    /// connections served by its thread move to another thread, and it may have to wait for a
+    /// compute pool permit. `check` fails if the computation must stop. Returns false if no thread
+    /// is available.
     fn on_tick(&self, check: &dyn Fn() -> Result<()>) -> Result<bool>;
 
     /// Marks that the computation has finished or is about to wait.
     fn on_end(&self);
 
-    /// Called before blocking on another process: releases the permit and moves this thread's
-    /// connections to another thread.
+    /// Called before a computation blocks on another process. Releases its compute pool permit, and
+    /// moves the connections served by this thread to another thread.
     fn blocked(&self) {}
 
     /// Waits asynchronously for a permit.
     fn permit(&self) -> BoxedFuture<'static, ComputePermit>;
 
-    /// Runs `compute` under a permit while other threads serve the connections.
+    /// Runs `compute` while holding a compute pool permit. Other threads serve this thread's
+    /// connections in the meantime.
     fn run(&self, permit: ComputePermit, compute: &mut dyn FnMut());
 }
 
@@ -88,7 +90,8 @@ impl Supervisor for BackgroundSupervisor {
     }
 
     fn on_tick(&self) -> Result<()> {
-        // There is no client to retry later, so continue even if no thread is available.
+        // Background work has no client that could retry it later, so it continues even if no
+        // compute thread is available.
         self.0.on_tick(&|| Ok(())).map(|_| ())
     }
 
@@ -101,7 +104,7 @@ impl Supervisor for BackgroundSupervisor {
 pub struct ComputeFuture<'a, T> {
     work: BoxedFuture<'a, T>,
     pool: &'a dyn ComputePool,
-    /// Taken while the work is being polled.
+    /// The request's interruption and scheduling hooks; `None` while the work is being polled.
     supervisor: Option<Arc<dyn Supervisor>>,
     used_up: u32,
     /// Set while the request waits for a compute pool permit.
@@ -160,7 +163,6 @@ mod tests {
     use std::sync::atomic::{AtomicU32, Ordering};
     use std::task::{Context, Poll, Waker};
 
-    /// Counts the permits requested and used.
     #[derive(Default)]
     struct Counting {
         granted: AtomicU32,

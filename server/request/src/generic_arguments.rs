@@ -17,7 +17,6 @@ pub fn is_generic(name: &str) -> bool {
     is_generic_key(name.as_bytes())
 }
 
-/// Returns whether a raw BSON field name is a generic argument.
 pub(crate) fn is_generic_key(name: &[u8]) -> bool {
     matches!(
         name,
@@ -81,7 +80,6 @@ pub struct GenericArguments {
     pub write_concern: Option<DocBuf>,
     /// Whether the command belongs to a transaction, including its commit or abort.
     pub in_transaction: bool,
-    /// Whether the command starts a transaction.
     pub starts_transaction: bool,
     pub read_preference: ReadPreference,
     /// The highest cluster time that the client has seen (`$clusterTime`).
@@ -96,7 +94,6 @@ impl GenericArguments {
         let (mut autocommit, mut starts) = (None, None);
         for element in body.iter().skip(1) {
             if element.key_bytes() == b"$db" {
-                // `$db` was already parsed with the message.
                 continue;
             }
             let value = element.value();
@@ -171,7 +168,6 @@ impl GenericArguments {
         }
     }
 
-    /// Returns the `maxTimeMS` limit, if any.
     pub fn time_limit(&self) -> Option<Duration> {
         self.max_time_millis.filter(|millis| *millis > 0).map(Duration::from_millis)
     }

@@ -32,7 +32,7 @@ pub struct ConnectionCounts {
 /// Network traffic totals over all connections.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct NetworkCounts {
-    /// Logical bytes, without wire compression.
+    /// Bytes received, measured after wire decompression.
     pub bytes_in: u64,
     pub bytes_out: u64,
     /// Bytes as transferred on the sockets.
@@ -41,7 +41,6 @@ pub struct NetworkCounts {
     pub requests: u64,
 }
 
-/// Bytes into and out of a codec.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CodecBytes {
     pub bytes_in: u64,
@@ -63,7 +62,7 @@ pub struct HostProcessUsage {
     pub resident_max_kib: u64,
     pub blocks_read: u64,
     pub blocks_written: u64,
-    /// Minor page faults; `page_faults` counts the major ones.
+    /// The number of minor page faults.
     pub page_reclaims: u64,
     pub page_faults: u64,
     pub voluntary_switches: u64,
@@ -87,7 +86,6 @@ pub struct DiskSpace {
 
 /// Services that the server process provides to commands.
 pub trait Host: Send + Sync {
-    /// Returns the wall-clock time.
     fn now(&self) -> SystemTime;
 
     /// Returns the wall clock's setting, which tests can change.
@@ -98,7 +96,6 @@ pub trait Host: Send + Sync {
 
     fn sleep(&self, duration: Duration) -> BoxedFuture<'static, ()>;
 
-    /// Returns random bits for cursor ids and seeds.
     fn random(&self) -> u64;
 
     /// Returns the recent lines of the `global` or `startupWarnings` log, oldest first, and the
@@ -136,7 +133,6 @@ pub trait Host: Send + Sync {
 
     fn connections(&self) -> ConnectionCounts;
 
-    /// Returns the clients of all open connections.
     fn clients(&self) -> Vec<Arc<Client>> {
         Vec::new()
     }

@@ -27,7 +27,6 @@ pub struct Ingress {
     in_flight_rejected: AtomicU64,
 }
 
-/// A token-bucket rate limiter with admission counters.
 #[derive(Debug, Default)]
 struct RateLimiter {
     bucket: TokenBucket,
@@ -37,7 +36,6 @@ struct RateLimiter {
     queued: AtomicU64,
 }
 
-/// The admission decision for a new connection.
 #[derive(Debug)]
 pub enum ConnectionVerdict {
     Open,
@@ -47,19 +45,21 @@ pub enum ConnectionVerdict {
     Rejected,
 }
 
-/// A slot in the connection queue, released on drop, and the time to wait.
+/// A connection's place in the queue of rate-limited connections, released on drop, and the time
+/// that it must wait.
 #[derive(Debug)]
 pub struct QueuedConnection {
     _slot: Option<ConnectionSlot>,
     pub after: Duration,
 }
 
-/// A slot in a bounded counter, released on drop.
+/// One unit of a bounded counter (of queued connections or requests in flight), released on drop.
 #[derive(Debug)]
 pub struct ConnectionSlot(Arc<AtomicU64>);
 
 impl ConnectionSlot {
-    /// Takes a slot, unless `max` are already taken.
+    /// Increments the counter and returns a guard, or `None` if the counter has already reached
+    /// `max`.
     fn take(slots: &Arc<AtomicU64>, max: u64) -> Option<ConnectionSlot> {
         let taken = slots.fetch_add(1, Ordering::Relaxed);
         let slot = ConnectionSlot(slots.clone());
@@ -77,7 +77,6 @@ fn count(counter: &AtomicU64) {
     counter.fetch_add(1, Ordering::Relaxed);
 }
 
-/// Reads a counter as a BSON long.
 fn load_i64(counter: &AtomicU64) -> i64 {
     i64::try_from(counter.load(Ordering::Relaxed)).unwrap_or(i64::MAX)
 }
@@ -112,7 +111,8 @@ impl Ingress {
         }
     }
 
-    /// Admits or rejects a request. It counts as in flight until the returned slot is dropped.
+    /// Applies the request rate and in-flight limits to a request. An accepted request counts as in
+    /// flight until the returned guard is dropped.
     pub fn admit(
         &self,
         parameters: &Parameters,
@@ -162,17 +162,14 @@ impl Ingress {
         None
     }
 
-    /// Returns the number of connections rejected by the rate limit.
     pub fn connections_rejected(&self) -> u64 {
         self.connections.rejected.load(Ordering::Relaxed)
     }
 
-    /// Returns the number of requests rejected by the rate limit.
     pub fn requests_rejected(&self) -> u64 {
         self.requests.rejected.load(Ordering::Relaxed)
     }
 
-    /// Returns the number of requests rejected by the in-flight limit.
     pub fn requests_over_in_flight_limit(&self) -> u64 {
         self.in_flight_rejected.load(Ordering::Relaxed)
     }

@@ -1,6 +1,6 @@
 //! The outcome of a connection's last command, for `getLastError`.
 //!
-//! Recorded only if the emulated version has that command.
+//! Recorded only when emulating a MongoDB version that has that command.
 
 use crate::arguments::integer;
 use crate::command::OperationClass;
@@ -10,7 +10,6 @@ use quire_errors::Code;
 /// The outcome of a command, as `getLastError` reports it.
 #[derive(Debug, Default)]
 pub struct LastOutcome {
-    /// Number of documents written.
     n: i64,
     /// Whether an update matched an existing document.
     updated_existing: Option<bool>,

@@ -1,6 +1,6 @@
-//! The types that describe a request: its client, its generic arguments, the properties of its command,
-//! the running operation and its reply. Also the interfaces to the process ([`host`], [`computing`]) and
-//! admission control ([`ingress`]).
+//! The types that describe a request: its client, its generic arguments, the properties of its
+//! command, the running operation and its reply. Also the interfaces to the process ([`host`],
+//! [`compute_pool`]) and admission control ([`ingress`]).
 
 pub mod adjustable_clock;
 pub mod arguments;

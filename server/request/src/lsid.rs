@@ -17,8 +17,8 @@ pub fn session_key(lsid: RawDoc<'_>) -> Result<SessionKey> {
     let (mut id, mut user) = (None, None);
     for element in lsid {
         match element.key_bytes() {
-            // Reject duplicates: code that reads only the first could attribute the session to
-            // another user.
+            // Reject duplicate `lsid` fields: code that reads only the first could attribute the
+            // session to another user.
             b"id" if id.is_some() => return Err(duplicate_field("id")),
             b"uid" if user.is_some() => return Err(duplicate_field("uid")),
             b"id" => id = Some(uuid(element.value())?),

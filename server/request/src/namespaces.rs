@@ -3,7 +3,6 @@
 use quire_documents::{Namespace, NamespaceError};
 use quire_errors::{CommandError, Result};
 
-/// Validates a client-supplied namespace.
 pub fn namespace(database: &str, collection: &str) -> Result<Namespace> {
     Namespace::new(database, collection).map_err(invalid_namespace)
 }

@@ -27,7 +27,6 @@ use quire_execution::Watch;
 use quire_execution::wait::Signal;
 use quire_query::interruption::Supervisor;
 
-/// The reason for interrupting an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(u8)]
 pub enum Stop {
@@ -39,7 +38,6 @@ pub enum Stop {
     SteppedDown = 5,
 }
 
-/// A running command.
 #[derive(Debug)]
 pub struct Operation {
     pub id: i32,
@@ -56,7 +54,7 @@ pub struct Operation {
     pub rights: OnceLock<Arc<AccessRights>>,
     /// The privileges that the operation has used so far.
     pub used_privileges: Mutex<RequiredPrivileges>,
-    /// Whether the operation has opened a writer on a user database.
+    /// Whether the operation has started to write to a user database.
     pub writes_user_data: AtomicBool,
     /// The query settings that apply to the query being run or explained.
     pub query_settings: OnceLock<Arc<QuerySettings>>,
@@ -67,11 +65,11 @@ pub struct Operation {
     stop_signal: Signal,
     hangs_up: AtomicBool,
     wrote: AtomicBool,
-    /// Set for forwarded and local-group writes, which a step-down does not interrupt.
+    /// Set for writes that a step-down does not interrupt: those forwarded to the primary, and
+    /// those to the unreplicated `local` database.
     survives_step_down: AtomicBool,
     /// Set once local execution has finished; the operation may still wait for replication.
     is_executed: AtomicBool,
-    /// The pool that runs the operation if it is CPU-intensive.
     pool: Arc<dyn ComputePool>,
     /// The budget that the operation's working memory is charged to.
     pub memory: Option<Arc<MemoryBudget>>,
@@ -79,7 +77,6 @@ pub struct Operation {
     pub stats: OperationStats,
 }
 
-/// Execution statistics of an operation.
 #[derive(Debug, Default)]
 pub struct OperationStats {
     pub keys_examined: AtomicU64,
@@ -91,9 +88,8 @@ pub struct OperationStats {
     pub inserted: AtomicU64,
     pub deleted: AtomicU64,
     pub cursor: AtomicI64,
-    /// Whether the operation spilled to disk.
     pub used_disk: AtomicBool,
-    /// Whether the operation performs a blocking sort.
+    /// Whether the operation performs a blocking (in-memory) sort.
     pub sorts: AtomicBool,
     pub plan: Mutex<Option<Cow<'static, str>>>,
     /// For `getMore`, the command that opened the cursor.
@@ -106,7 +102,6 @@ pub struct OperationStats {
 }
 
 impl Operation {
-    /// Creates an operation with default fields. It receives its id when it is registered.
     pub fn new(
         pool: Arc<dyn ComputePool>,
         client: Arc<Client>,
@@ -223,8 +218,8 @@ impl Operation {
         self.wrote.load(Ordering::Relaxed)
     }
 
-    /// Exempts the operation from interruption on step-down, because it is forwarded or writes only
-    /// to the local group.
+    /// Exempts the operation from interruption on step-down, because it is forwarded to the primary
+    /// or writes only to the unreplicated `local` database.
     pub fn survive_step_down(&self) {
         self.survives_step_down.store(true, Ordering::Relaxed);
     }
@@ -258,12 +253,10 @@ impl Operation {
 }
 
 impl OperationStats {
-    /// Records the plan summary.
     pub fn note_plan(&self, summary: impl Into<Cow<'static, str>>) {
         *self.plan.lock() = Some(summary.into());
     }
 
-    /// Records the transaction that the command belongs to.
     pub fn belongs_to(&self, transaction: &Arc<TransactionInfo>) {
         let _ = self.transaction.set(transaction.clone());
     }
@@ -312,7 +305,8 @@ impl Supervisor for Operation {
     }
 
     fn on_tick(&self) -> Result<()> {
-        // The connection task cannot poll the socket while the operation computes.
+        // Check for a disconnect here, because the connection's task cannot poll the socket while
+        // the operation is computing.
         if self.client.has_hung_up() {
             self.on_disconnect();
         }
@@ -352,12 +346,12 @@ pub fn retained_body(body: RawDoc<'_>) -> DocBuf {
     }
 }
 
-/// The registry of running operations.
 #[derive(Debug, Default)]
 pub struct Operations {
     next: AtomicI32,
     running: Mutex<BTreeMap<i32, Arc<Operation>>>,
-    /// Number of tasks waiting for operations to end. `ended` is notified only if it is non-zero.
+    /// The number of tasks waiting for operations to end. The `ended` signal is sent only if this
+    /// number is not zero.
     waiting: AtomicUsize,
     ended: Signal,
 }
@@ -395,7 +389,6 @@ impl Operations {
         running.values().filter(is_work).count()
     }
 
-    /// Waits until an operation has ended.
     pub async fn wait_until_ended(&self, id: i32) {
         self.wait_until(id, |_| false).await;
     }
@@ -428,8 +421,9 @@ impl Operations {
         }
     }
 
-    /// Interrupts writes on step-down; reads and cursors continue. While this member is still the
-    /// Raft leader, proposed writes may wait for their commit, which avoids needless retries.
+    /// Interrupts running writes when this member steps down; reads and cursors continue. If the
+    /// member is still the Raft leader, writes that are already proposed may keep waiting for their
+    /// commit, which avoids needless retries.
     pub fn stop_writes(&self, still_leads: bool) {
         for operation in self.list().iter().filter(|operation| operation.needs_primary()) {
             match still_leads {
@@ -447,7 +441,6 @@ impl Operations {
         }
     }
 
-    /// Interrupts all operations.
     pub fn stop_all(&self, reason: Stop) {
         for operation in self.list() {
             operation.stop(reason);
@@ -468,7 +461,6 @@ impl Drop for Running {
     }
 }
 
-/// Guard that counts a waiting task.
 struct WaiterGuard<'a>(&'a AtomicUsize);
 
 impl<'a> WaiterGuard<'a> {

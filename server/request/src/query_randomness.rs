@@ -20,7 +20,8 @@ impl QueryRandomness {
     /// Returns the random number stream for one command.
     pub fn for_command(&self, host: &dyn Host) -> RandomStream {
         match self.is_seeded.load(Ordering::Acquire) {
-            // Cloning forks an independent stream and advances the sequence.
+            // Cloning the seeded generator creates an independent random stream and also advances
+            // the generator.
             true => self.series.lock().clone(),
             false => RandomStream::new(host.random()),
         }

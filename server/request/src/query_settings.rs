@@ -1,6 +1,6 @@
-//! What an operator has set for all queries of one shape.
+//! Query settings (`setQuerySettings`): options that apply to all queries of one query shape.
 //!
-//! Owns what can be set. Where it is kept, and how a query hears of it, is the affair of the commands.
+//! This module parses and represents the settings; the commands store and apply them.
 
 use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_documents::Namespace;
@@ -11,10 +11,9 @@ const FRAMEWORK: &str = "queryFramework";
 const REJECT: &str = "reject";
 const COMMENT: &str = "comment";
 
-/// The settings for one query shape.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QuerySettings {
-    /// The settings document, with `indexHints` normalised to an array.
+    /// The query settings document, with `indexHints` normalised to an array.
     settings: DocBuf,
 }
 
@@ -37,7 +36,8 @@ impl QuerySettings {
             settings.append(HINTS, RawValue::Array(hints?.as_raw()));
         }
         if let Some(framework) = arguments.optional_str(FRAMEWORK)? {
-            // Validated but without effect: Quire has a single query engine.
+            // `queryFramework` is validated but has no effect, because Quire has a single query
+            // engine.
             if !matches!(framework, "classic" | "sbe") {
                 return Err(CommandError::bad_value(format!(
                     "Enumeration value '{framework}' for field 'setQuerySettings.settings.{FRAMEWORK}' \
@@ -88,7 +88,6 @@ impl QuerySettings {
         })
     }
 
-    /// Returns whether queries with this shape are rejected.
     pub fn rejects(&self) -> bool {
         self.as_raw().get(REJECT).and_then(RawValue::as_bool) == Some(true)
     }

@@ -23,10 +23,8 @@ const REDACTED: &str = "xxx";
 /// The placeholder for every value under `redactClientLogData`, as in MongoDB.
 pub const HIDDEN: &str = "###";
 
-/// Maximum length of a string before it is truncated.
 const TEXT_BYTES_MAX: usize = 1024;
 
-/// Maximum nesting depth shown.
 const DEPTH_MAX: usize = 32;
 
 /// Returns whether a command can carry passwords or authentication data. Runs for every request, so

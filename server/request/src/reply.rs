@@ -9,20 +9,19 @@ use quire_errors::CommandError;
 
 pub const WRITE_CONCERN_ERROR: &str = "writeConcernError";
 
-/// Initial buffer capacity, enough for a typical short reply.
 const INITIAL_CAPACITY: usize = 512;
 
 /// A complete reply, ready to send.
 pub struct FinishedReply {
     pub body: DocBuf,
-    /// Whether another reply follows (`moreToCome`), for which the request is run again.
+    /// True if the server will run the request again and send another reply (`moreToCome`).
     pub more: bool,
-    /// The memory charge, released once the reply has been sent.
+    /// The reply's reservation against the server's memory limit, released once the reply has been
+    /// sent.
     pub memory: ReplyMemory,
 }
 
 impl FinishedReply {
-    /// Wraps a single reply that has no memory charge.
     pub fn of(body: DocBuf) -> FinishedReply {
         FinishedReply { body, more: false, memory: ReplyMemory::default() }
     }
@@ -35,10 +34,9 @@ pub struct Reply {
     pub more: bool,
     /// A write concern error, reported alongside the results with `ok: 1`.
     pub write_concern_error: Option<CommandError>,
-    /// Whether this is the primary's reply to a forwarded command, which has already waited for its
-    /// concerns.
+    /// True if the command was forwarded to the primary and this is its reply. The primary has then
+    /// already waited for the read and write concerns.
     pub is_from_primary: bool,
-    /// The reply's memory charge.
     pub memory: ReplyMemory,
 }
 
@@ -48,7 +46,6 @@ impl Reply {
         Reply::from_builder(DocBuilder::in_buffer(Vec::with_capacity(INITIAL_CAPACITY)))
     }
 
-    /// Creates a reply from fields that are already built.
     pub fn from_builder(builder: DocBuilder) -> Reply {
         Reply {
             builder,
@@ -59,7 +56,6 @@ impl Reply {
         }
     }
 
-    /// Creates a reply whose fields `fill` appends.
     pub fn with(fill: impl FnOnce(&mut DocBuilder)) -> Reply {
         let mut reply = Reply::ok();
         fill(&mut reply.builder);
@@ -75,7 +71,6 @@ impl Reply {
         })
     }
 
-    /// Returns the current size in bytes.
     pub fn bytes(&self) -> usize {
         self.builder.len()
     }

@@ -1,19 +1,19 @@
 //! Memory accounting for replies until they have been sent.
 //!
-//! Short replies are exempt. Larger ones are charged as they grow, so that a batch can end early
-//! when memory is short.
+//! Short replies are exempt. Larger ones reserve memory from the server's budget as they grow, so
+//! that a cursor batch can end early when memory is short.
 
 use quire_errors::Result;
 use quire_memory::{MemoryBudget, MemoryCharge, MemoryExhausted, MemoryUser};
 use std::sync::Arc;
 
-/// Replies up to this size are not charged.
+/// Replies up to this size do not count against the server's memory limit.
 const SHORT_BYTES: usize = 64 << 10;
 
-/// A growing reply reserves an extra 1/`AHEAD_PARTS` of its size.
+/// When a reply grows, it reserves extra memory in advance: its size divided by this number.
 const AHEAD_PARTS: usize = 4;
 
-/// A reply's charge against the server's memory limit, released on drop.
+/// A reply's reservation against the server's memory limit, released on drop.
 #[derive(Debug, Default)]
 pub struct ReplyMemory(Option<MemoryCharge>);
 
@@ -31,8 +31,8 @@ impl ReplyMemory {
             || charge.try_hold(bytes)
     }
 
-    /// Charges for a reply that is already built. Without enough memory a read fails, but the
-    /// result of a write is still sent.
+    /// Reserves memory for a reply that is already built. Without enough memory a read fails, but
+    /// the result of a write is still sent.
     pub fn account(
         &mut self,
         bytes: usize,
@@ -49,7 +49,6 @@ impl ReplyMemory {
         Ok(())
     }
 
-    /// Returns the error for a reply that exceeds the memory limit.
     pub fn limit_error(budget: &Arc<MemoryBudget>) -> MemoryExhausted {
         MemoryCharge::new(budget, MemoryUser::Replies).reject()
     }

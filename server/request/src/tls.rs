@@ -3,7 +3,6 @@
 
 use quire_errors::CommandError;
 
-/// Client details from a TLS handshake.
 #[derive(Debug, Default)]
 pub struct ClientTls {
     /// The host name that the client requested (SNI).
@@ -57,7 +56,6 @@ pub struct TlsStatus {
     pub has_trusted_cas: bool,
 }
 
-/// Returns the error for a TLS command on a server without TLS.
 pub fn tls_not_enabled() -> CommandError {
     CommandError::illegal_operation("TLS is not enabled")
 }

@@ -8,7 +8,6 @@ use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// Metadata of an open transaction.
 #[derive(Debug)]
 pub struct TransactionInfo {
     /// The read concern as sent by the client.
@@ -42,7 +41,7 @@ impl TransactionInfo {
         }
     }
 
-    /// Records the collections that the starting commit will create.
+    /// Records the collections that the transaction will create, when its commit starts.
     pub fn record_commit(&self, created: Vec<Namespace>) {
         let _ = self.created.set(created);
     }
@@ -52,13 +51,13 @@ impl TransactionInfo {
         self.created.get().map_or(&[], Vec::as_slice)
     }
 
-    /// Returns how long the transaction has been open.
     pub fn open(&self) -> Duration {
         self.started.elapsed()
     }
 
-    /// Returns the time until the transaction expires. Also bounded by the monotonic clock, so that
-    /// its locks are released even if the wall clock is frozen or set back.
+    /// Returns the time until the transaction expires. The result is also bounded by the monotonic
+    /// clock, so that the transaction's locks are released even if the wall clock is frozen or set
+    /// back.
     pub fn time_left(&self, now_millis: i64) -> Duration {
         let until_end = |from: i64| {
             let left = self.ends_millis.saturating_sub(from);
@@ -67,7 +66,6 @@ impl TransactionInfo {
         until_end(now_millis).min(until_end(self.started_millis).saturating_sub(self.open()))
     }
 
-    /// Returns the total run time of the transaction's finished commands.
     pub fn active(&self) -> Duration {
         Duration::from_micros(self.active_micros.load(Ordering::Relaxed))
     }

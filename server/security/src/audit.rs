@@ -25,7 +25,6 @@ pub trait AuditSink: Send + Sync {
     /// failed.
     fn write(&self, record: &[u8]);
 
-    /// Starts a new audit log file.
     fn rotate(&self) -> Result<(), String>;
 }
 

@@ -31,7 +31,6 @@ impl SecurityState {
         SecurityState { access, audit_log, groups, parameters, host, process }
     }
 
-    /// Whether clients must authenticate and have privileges.
     pub fn is_enforced(&self) -> bool {
         self.access.is_enforced()
     }
@@ -41,7 +40,6 @@ impl SecurityState {
         self.access.provider_keys(&self.parameters)
     }
 
-    /// `None` if auditing is disabled.
     pub fn audit_log(&self) -> Option<&AuditLog> {
         self.audit_log.as_ref()
     }

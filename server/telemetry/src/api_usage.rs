@@ -6,13 +6,13 @@ use quire_compat::stable_api::{ApiParameters, ApiVersion};
 use quire_request::client::Client;
 use std::collections::BTreeMap;
 
-/// How long a use is reported.
+/// How long an application's use of an API version stays in `serverStatus`.
 const RETENTION_MILLIS: i64 = 24 * 60 * 60 * 1000;
 
 /// Maximum number of tracked applications. New ones are ignored until an entry expires.
 const APPLICATIONS_MAX: usize = 1_000;
 
-/// Minimum interval between recordings for one connection.
+/// Minimum interval between two updates of the API usage statistics by one connection.
 const RECORD_INTERVAL_MILLIS: i64 = 60 * 1000;
 
 /// When an application last used each API version: none, 1 and 2.
@@ -40,7 +40,7 @@ impl ApiUsage {
         if client.metadata().is_none() || !client.is_due(version, now, RECORD_INTERVAL_MILLIS) {
             return;
         }
-        // The name becomes a BSON field name, which cannot contain NUL.
+        // The application name becomes a BSON field name, which cannot contain NUL.
         let name = client.app_name().filter(|name| !name.is_empty() && !name.contains('\0'));
         let Some(name) = name else { return };
         let mut applications = self.applications.lock();

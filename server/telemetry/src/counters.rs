@@ -13,7 +13,7 @@ use std::time::Duration;
 pub const LATENCY_BOUNDS_MICROS: [u64; 12] =
     [50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 50_000, 250_000, 1_000_000, 10_000_000];
 
-/// One bucket per bound, plus an overflow bucket.
+/// The number of latency histogram buckets: one for each upper bound, plus an overflow bucket.
 pub const LATENCY_BUCKETS: usize = LATENCY_BOUNDS_MICROS.len() + 1;
 
 /// Returns the index of the histogram bucket for a latency.
@@ -21,7 +21,6 @@ pub fn latency_bucket(micros: u64) -> usize {
     LATENCY_BOUNDS_MICROS.partition_point(|&bound| bound < micros)
 }
 
-/// A latency histogram.
 #[derive(Debug, Default)]
 pub struct Latency {
     pub operations: AtomicU64,
@@ -55,8 +54,8 @@ pub struct Counters {
     /// Internal errors returned to clients.
     pub asserts_internal: AtomicU64,
     pub asserts_tripwire: AtomicU64,
-    /// Retried commands that an earlier attempt had partly or fully executed, and their statement
-    /// count.
+    /// The number of retried commands that an earlier attempt had partly or fully executed, and the
+    /// number of statements that were already executed.
     pub retried_commands: AtomicU64,
     pub retried_statements: AtomicU64,
     /// Writes of session records (`transactionsCollectionWriteCount`).
@@ -125,7 +124,6 @@ impl Counters {
         QueuedRequest(&self.queued)
     }
 
-    /// Counts a collection scan.
     pub fn scanned(&self, scan: CollectionScan) {
         if scan != CollectionScan::None {
             self.collection_scans.fetch_add(1, Ordering::Relaxed);
@@ -135,7 +133,6 @@ impl Counters {
         }
     }
 
-    /// Counts one finished command.
     pub fn finished(
         &self,
         command: &CommandProperties,
@@ -152,7 +149,6 @@ impl Counters {
         entry.1 += u64::from(error.is_some());
     }
 
-    /// Counts an error returned to a client.
     pub fn failed(&self, error: &CommandError) {
         let counter = match error.code() == Code::InternalError {
             true => &self.asserts_internal,

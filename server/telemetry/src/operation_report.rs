@@ -32,7 +32,6 @@ const COUNTED: [&str; 8] = [
 pub struct WorkDone([u64; COUNTED.len()]);
 
 impl WorkDone {
-    /// Reads an operation's current counters.
     pub fn of(stats: &OperationStats) -> WorkDone {
         let counters = [
             &stats.keys_examined,
@@ -56,7 +55,6 @@ impl WorkDone {
     }
 }
 
-/// A finished command.
 pub struct FinishedCommand<'a> {
     pub command: &'static CommandProperties,
     pub took: Duration,
@@ -76,7 +74,8 @@ pub struct FinishedStatement<'a> {
 }
 
 impl<'a> FinishedStatement<'a> {
-    /// Creates a statement with `work` and `took` zeroed; the caller fills them in.
+    /// Creates the report of a finished statement. The caller must fill in its work counters and
+    /// duration.
     pub fn new(
         class: OperationClass,
         namespace: &'a Namespace,
@@ -88,9 +87,9 @@ impl<'a> FinishedStatement<'a> {
     }
 }
 
-/// The report of a finished command or statement.
 pub struct OperationReport<'a> {
-    /// The operation type in `currentOp` and the profiler; `log_type` is the one in the log.
+    /// The operation type as `currentOp` and the profiler name it. `log_type` is its name in the
+    /// slow query log.
     pub operation: &'static str,
     pub log_type: &'static str,
     pub namespace: Cow<'a, str>,
@@ -105,7 +104,8 @@ pub struct OperationReport<'a> {
     pub plan: Option<Cow<'static, str>>,
     pub took: Duration,
     pub error: Option<&'a CommandError>,
-    /// `None` for a statement, which has no reply of its own.
+    /// The size of the reply. `None` for a single statement of an `update` or `delete`, which has
+    /// no reply of its own.
     pub reply_bytes: Option<usize>,
     /// Whether the profiler records the operation.
     pub is_profiled: bool,
@@ -208,7 +208,6 @@ impl<'a> OperationReport<'a> {
         COUNTED.into_iter().zip(self.work.0).filter(is_reported)
     }
 
-    /// Returns a reported counter by name.
     pub fn count(&self, name: &str) -> Option<u64> {
         self.counted().find(|(counted, _)| *counted == name).map(|(_, n)| n)
     }

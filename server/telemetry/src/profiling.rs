@@ -67,7 +67,8 @@ pub struct DatabaseSettings {
 pub struct Profiling {
     slow_millis: AtomicI64,
     sample_rate_bits: AtomicU64,
-    /// False while profiling was never configured, so that commands can skip the lookup.
+    /// False until profiling is first configured, so that commands can skip looking up their
+    /// database's settings.
     any: AtomicBool,
     /// Settings for databases without their own.
     default: DatabaseSettings,

@@ -26,8 +26,8 @@ const ENTRIES_MAX: usize = 1000;
 /// The query statistics collected on this member since startup.
 #[derive(Debug, Default)]
 pub struct QueryStats {
-    /// Rate limit state: the current second in the high 32 bits, and the queries admitted during it
-    /// in the low 32 bits.
+    /// Rate limit state: the current second in the high 32 bits, and the number of queries recorded
+    /// during it in the low 32 bits.
     window: AtomicU64,
     entries: Mutex<HashMap<String, QueryStatsEntry>>,
 }

@@ -34,7 +34,7 @@ pub fn record(client: &Client, reported: &OperationReport<'_>, now_millis: i64) 
         b.append_bool("cursorExhausted", true);
     }
     b.append_i32("numYield", 0);
-    // Always empty: Quire has no lock manager.
+    // `locks` is always empty, because Quire has no lock manager.
     b.append_with("locks", |_| ());
     if let Some(error) = reported.error {
         b.append_i32("ok", 0);

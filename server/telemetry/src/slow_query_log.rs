@@ -19,7 +19,8 @@ pub struct ReportTrigger {
 }
 
 impl ReportTrigger {
-    /// Returns `None` if the operation need not be reported, which is the fast path.
+    /// Returns the reasons to log or profile an operation, or `None` in the common case that there
+    /// are none.
     pub fn of(
         profiling: &Profiling,
         database: &str,

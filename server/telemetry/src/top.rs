@@ -8,7 +8,6 @@ use quire_request::command::{CommandProperties, LatencyClass, OperationClass};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Maximum number of tracked namespaces.
 const NAMESPACES_MAX: usize = 10_000;
 
 /// The total time and count of operations.
@@ -69,7 +68,6 @@ pub enum CollectionScan {
     Tailing,
 }
 
-/// The usage counters of all collections.
 #[derive(Debug, Default)]
 pub struct Top {
     collections: Mutex<BTreeMap<String, CollectionUsage>>,

@@ -1,9 +1,9 @@
 //! Session checkout for retryable writes and transactions.
 //!
-//! A session runs one command with a `txnNumber` at a time. A retry starts only once the outcome of
-//! everything proposed under its number is known, so it sees a complete session record. A newer
-//! number need not wait, because its record supersedes the old one. A guard keeps the session
-//! checked out however the command ends. Open transactions are stored here between commands.
+//! A session runs one command with a `txnNumber` at a time. A retry starts only once all earlier
+//! writes with its `txnNumber` have committed or failed, so it sees a complete session record. A
+//! higher `txnNumber` need not wait, because its record supersedes the old one. A guard keeps the
+//! session checked out until the command ends. Open transactions are stored here between commands.
 
 mod session_transaction;
 
@@ -20,8 +20,8 @@ use quire_request::lsid::format_session;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-/// Maximum number of idle sessions kept in memory. Eviction loses only transaction numbers that
-/// wrote nothing; all others are in the stored session record.
+/// The maximum number of idle sessions kept in memory. Evicting a session is safe, because every
+/// transaction number that wrote anything is also in the stored session record.
 const IDLE_MAX: usize = 65_536;
 
 /// What a transaction number (`txnNumber`) is used for.
@@ -40,17 +40,18 @@ struct Slot {
     freed: Option<Arc<Signal>>,
     /// The highest transaction number started on this member.
     number: Option<i64>,
-    /// Set if the last command ended without knowing the outcome of its proposals.
+    /// Set if the session's last command ended before it knew whether its writes had committed.
     unresolved: Option<UnresolvedProposals>,
     /// The open transaction, between its commands.
     transaction: Option<Box<SessionTransaction>>,
-    /// The highest transaction numbers with which a transaction was started and committed.
+    /// The highest transaction number that started a transaction, and the highest that committed
+    /// one.
     started: Option<i64>,
     committed: Option<i64>,
 }
 
-/// Proposals of unknown outcome: their transaction number and the latest position that they may
-/// occupy.
+/// A session's writes that were proposed to the Raft log and whose outcome is unknown. Holds their
+/// transaction number and the last log position that they can occupy.
 #[derive(Clone, Copy, Debug)]
 struct UnresolvedProposals {
     number: i64,
@@ -72,7 +73,7 @@ pub struct CheckedOutSession<'a> {
     number: i64,
     /// If a transaction with this number was started earlier, whether it committed.
     prior_outcome: Option<bool>,
-    /// Whether the command may have made a proposal whose outcome is unknown.
+    /// Whether the command may have sent a write to the log without learning whether it committed.
     is_unresolved: bool,
 }
 
@@ -122,7 +123,6 @@ impl Checkouts {
         Ok(held)
     }
 
-    /// Returns the number of cached sessions.
     pub fn count(&self) -> usize {
         self.slots.lock().len()
     }
@@ -134,8 +134,9 @@ impl Checkouts {
     ) -> Vec<(SessionKey, Box<SessionTransaction>)> {
         let mut taken = Vec::new();
         let mut slots = self.slots.lock();
-        // Fast path: this runs periodically and on every disconnect, and there may be many
-        // sessions. A transaction is counted before it is stored under the lock.
+        // Return early if no transaction is open, because this runs on every disconnect and there
+        // may be many sessions. The count of open transactions is reliable, because it is raised
+        // before a transaction is stored.
         if self.transactions.open.load(Ordering::Relaxed) == 0 {
             return taken;
         }

@@ -1,7 +1,7 @@
 //! Read concern and write concern.
 //!
 //! Parses both, and performs the waits that they require before a read and after a write. A
-//! standalone server rejects those that it cannot satisfy.
+//! standalone server rejects concerns that it cannot satisfy.
 
 mod defaults;
 mod read;
@@ -80,7 +80,8 @@ impl Concerns {
         self.snapshot.get()
     }
 
-    /// The state of `group` that the command reads outside a transaction: its snapshot, or else the latest.
+    /// Returns the read view for a command outside a transaction: the command's snapshot if it has
+    /// one, otherwise the latest data of `group`.
     pub fn view(&self, group: &RaftGroup) -> Result<ReadView> {
         match self.snapshot() {
             Some(snapshot) => view_at(snapshot),
@@ -126,12 +127,11 @@ pub async fn wait_for_read_concern(context: &SessionContext<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Whether a finished command may have written anything.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum WriteActivity {
-    /// The command may have written.
     Writes,
-    /// The command failed before writing, so its write concern is only checked for satisfiability.
+    /// The command failed before writing, so there is nothing to wait for. The server only checks
+    /// that the write concern could be satisfied.
     Nothing,
 }
 

@@ -49,7 +49,8 @@ const RETRIABLE: &[Code] = &[
     Code::Location(91331),
 ];
 
-/// Applies only to a server's internal transactions, so it is never labelled as transient.
+/// An error code for MongoDB's internal transactions only. It is retriable, but never labelled
+/// `TransientTransactionError`.
 const INTERNAL_TRANSACTION: Code = Code::Location(358);
 
 /// Errors that abort a transaction without effect, so that a new attempt may succeed.
@@ -92,10 +93,8 @@ const OVERLOADED: &[Code] = &[
 /// A request's role in a retryable write or transaction, which determines its error labels.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransactionRole {
-    /// The request has no `txnNumber`.
     None,
     RetryableWrite,
-    /// A statement in a transaction.
     InTransaction,
     /// `commitTransaction` or `abortTransaction`.
     EndsTransaction,
@@ -117,13 +116,11 @@ impl TransactionRole {
 /// The failures reported in a reply.
 #[derive(Clone, Copy, Debug)]
 pub struct ReplyFailures {
-    /// The command's error code.
     pub code: Option<Code>,
-    /// The code of the `writeConcernError`.
     pub write_concern_code: Option<Code>,
-    /// Whether the client has written before but this command wrote nothing.
+    /// Whether this command wrote nothing although its connection has written before. Selects the
+    /// `NoWritesPerformed` label.
     pub wrote_nothing: bool,
-    /// Whether the command reads a change stream.
     pub is_change_stream: bool,
 }
 
@@ -163,7 +160,8 @@ fn is_transient(role: TransactionRole, failures: &ReplyFailures) -> bool {
     let lost = code == Code::NoSuchTransaction;
     match role {
         TransactionRole::None | TransactionRole::RetryableWrite => false,
-        // After a write concern error, the outcome of the commit is unknown.
+        // `NoSuchTransaction` on a commit or abort is not transient if it comes with a write
+        // concern error, because the outcome is then unknown.
         TransactionRole::EndsTransaction => {
             TRANSIENT.contains(&code) || lost && failures.write_concern_code.is_none()
         }
@@ -272,7 +270,8 @@ mod tests {
             6, 7, 89, 91, 134, 189, 262, 9001, 10107, 11600, 11602, 13435, 13436, 384, 402, 406,
             407, 412, 50915, 91331,
         ];
-        // Conflicts, expired snapshots and stale routing information.
+        // The error codes for write conflicts, expired snapshots and stale routing information are
+        // transient.
         let transient = [24, 112, 150, 239, 246, 249, 250, 267, 272, 304, 343, 13388];
         let final_ones = [2, 11, 50, 72, 225, 256, 257, 263, 286, 290, 11000, 11601];
         for code in retriable {

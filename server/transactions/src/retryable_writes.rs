@@ -70,7 +70,8 @@ pub async fn check_out<'a>(
 }
 
 impl<'a> RetryableWrite<'a> {
-    /// Returns the identity under which the statement at `position` is recorded.
+    /// Returns the key (session, transaction number and statement id) under which the result of the
+    /// statement at `position` is stored for retries.
     pub fn statement(&self, position: usize) -> RetryableStatement<'_> {
         RetryableStatement {
             command: &self.command,
@@ -80,7 +81,8 @@ impl<'a> RetryableWrite<'a> {
         }
     }
 
-    /// Returns the identity for a `findAndModify` statement, whose reply is recorded too.
+    /// Returns the session, transaction number and statement id of a retryable `findAndModify`,
+    /// with a callback that builds the reply to store for retries.
     pub fn recording_result<'s>(
         &'s self,
         record_result: &'s RecordResult<'s>,
@@ -103,7 +105,6 @@ impl<'a> RetryableWrite<'a> {
     }
 }
 
-/// A finished retryable write.
 pub struct FinishedRetryableWrite<'a> {
     command: RetryableCommand,
     counters: &'a Counters,

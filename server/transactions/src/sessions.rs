@@ -27,7 +27,8 @@ use std::collections::HashSet;
 #[derive(Clone, Copy, Debug)]
 struct Session {
     last_use_millis: i64,
-    /// Whether the session was used since the last refresh.
+    /// Whether the session was used since session changes were last sent to
+    /// `config.system.sessions`.
     is_dirty: bool,
 }
 
@@ -50,13 +51,11 @@ impl From<SessionUses> for SessionChanges {
 #[derive(Default)]
 pub struct Sessions {
     sessions: Mutex<HashMap<SessionKey, Session>>,
-    /// Sessions ended since the last refresh. `remote_uses` holds the uses that other members
-    /// reported.
+    /// The sessions ended since the last periodic write to `config.system.sessions`.
     ended: Mutex<HashSet<SessionKey>>,
     remote_uses: Mutex<HashMap<SessionKey, i64>>,
     /// Notified when another member reports its sessions.
     pub remote_reported: Signal,
-    /// Serialises refreshes.
     refresh_lock: RefreshLock,
     pub stats: SessionStats,
 }
@@ -115,7 +114,7 @@ impl Sessions {
         }
     }
 
-    /// Refreshes a session that has a running command.
+    /// Updates the last-use time of a session that has a running command.
     fn still_used(&self, key: &SessionKey, now_millis: i64) {
         if let Some(session) = self.sessions.lock().get_mut(key) {
             *session = Session { last_use_millis: now_millis, is_dirty: true };
@@ -141,7 +140,8 @@ impl Sessions {
         self.remote_reported.notify();
     }
 
-    /// Takes the pending changes. If storing them fails, the caller must put them back.
+    /// Takes the session changes not yet written to `config.system.sessions`. If writing them
+    /// fails, the caller must put them back.
     pub fn take_changes(&self) -> SessionChanges {
         // Deduplicate: one batch must not write a session twice.
         let mut used = std::mem::take(&mut *self.remote_uses.lock());
@@ -177,7 +177,8 @@ impl Sessions {
         ended.extend(changes.ended.into_iter().take(capacity));
     }
 
-    /// Evicts sessions that have been stored and not used since, except those in `kept`.
+    /// Evicts from the cache the sessions that are in `config.system.sessions` and unused since
+    /// they were written there, except those in `kept`.
     fn evict_stored(&self, kept: &HashSet<SessionKey>) {
         self.sessions.lock().retain(|key, session| session.is_dirty || kept.contains(key));
     }
@@ -186,7 +187,6 @@ impl Sessions {
         self.sessions.lock().len()
     }
 
-    /// Returns all cached sessions, sorted by id.
     pub fn list(&self) -> Vec<SessionEntry> {
         let entry = |(key, session): (&SessionKey, &Session)| SessionEntry {
             key: *key,

@@ -1,4 +1,4 @@
-//! The state that transactions, retryable writes and concerns share.
+//! The server-wide state shared by transactions, retryable writes, and read and write concerns.
 
 use crate::checkouts::{Checkouts, SessionTransaction};
 use crate::concerns::Concerns;
@@ -21,7 +21,7 @@ pub struct TransactionManager {
     pub(crate) parameters: Arc<Parameters>,
     pub(crate) host: Arc<dyn Host>,
     pub(crate) counters: Arc<Counters>,
-    /// The budget to which open transactions are charged.
+    /// The memory budget that open transactions count against.
     pub(crate) memory: Arc<MemoryBudget>,
 }
 
@@ -47,8 +47,9 @@ impl TransactionManager {
         &self.checkouts
     }
 
-    /// Aborts the idle transactions that satisfy `matches` and returns their number. Must not be
-    /// called from a replica set listener, which the sequencer may be waiting for.
+    /// Aborts the idle transactions that satisfy `matches` and returns their number. Calling it
+    /// from a replica set event listener can deadlock, because the write path may be waiting for
+    /// that listener.
     pub fn end_transactions(
         &self,
         matches: impl Fn(&SessionKey, &SessionTransaction) -> bool,
@@ -74,7 +75,8 @@ impl TransactionManager {
     }
 }
 
-/// The parts of a running command that its transaction, its retry or its concerns depend on.
+/// The part of a command's context needed by transactions, retryable writes and read and write
+/// concerns.
 #[derive(Clone, Copy)]
 pub struct SessionContext<'a> {
     pub manager: &'a TransactionManager,
@@ -86,7 +88,6 @@ pub struct SessionContext<'a> {
 }
 
 impl<'a> SessionContext<'a> {
-    /// The Raft group of the command's database.
     pub(crate) fn group(&self) -> &'a RaftGroup {
         self.manager.groups.of(self.request.database())
     }

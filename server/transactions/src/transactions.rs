@@ -101,7 +101,8 @@ fn begin(
             .with_label("RetryableError"));
     }
     let memory = MemoryCharge::new(&manager.memory, MemoryUser::Transactions);
-    // Read the applied position before taking the view, so that the view is known to include it.
+    // Read the last applied log position before taking the snapshot, so that the snapshot is known
+    // to include it.
     let reads_latest = context.concerns.snapshot().is_none();
     let through = reads_latest.then(|| manager.groups.replicated().documents.applied());
     let view = context.concerns.view(context.group())?;
@@ -131,7 +132,8 @@ fn find(
             context.operation.stats.belongs_to(&open.info);
             Ok(open)
         }
-        // An unknown transaction number does not affect the open transaction.
+        // A request with an unknown transaction number does not affect the session's open
+        // transaction.
         Some(open) if open.number != name.1 => {
             let active = open.number;
             session.keep(open);
@@ -177,7 +179,7 @@ fn outcome(
 }
 
 /// Commits the command's transaction; repeating a commit succeeds. If the transaction has writes,
-/// `may_write` must still allow them.
+/// the `may_write` check must pass first.
 pub async fn commit(
     context: &SessionContext<'_>,
     may_write: fn(&GroupRouter) -> Result<()>,
@@ -198,7 +200,8 @@ pub async fn commit(
     transaction.open.commit(context.operation, deadline).await?;
     manager.checkouts.transactions.committed.fetch_add(1, Ordering::Relaxed);
     manager.counters.session_records.fetch_add(u64::from(has_written), Ordering::Relaxed);
-    // After a timeout the outcome is unknown; a retry waits for it and looks it up.
+    // If the commit timed out, its outcome is unknown. A retried `commitTransaction` then waits for
+    // the outcome and looks it up.
     if !deadline.has_expired() {
         session.note_committed();
         session.resolve();
@@ -216,8 +219,8 @@ async fn committed_before(
     if error.code() == Code::TransactionCommitted {
         return Ok(());
     }
-    // A stale primary may not know of the commit, and the client would rerun the transaction.
-    // Confirm leadership first.
+    // Confirm leadership before reporting that the transaction did not commit. A stale primary may
+    // not know of the commit, and the client would then run the transaction twice.
     if session.prior_outcome().is_none()
         && let Some(set) = context.manager.groups.replica_set()
     {
@@ -229,7 +232,6 @@ async fn committed_before(
     Err(error)
 }
 
-/// Aborts the command's transaction.
 pub async fn abort(context: &SessionContext<'_>) -> Result<()> {
     let name = transaction_id(context)?;
     let session = check_out(context, name, context.concerns.deadline()).await?;

@@ -14,7 +14,6 @@ use quire_bson::{Bson, DocBuf, RawDoc, RawValue, canonical_type};
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-/// Why a collation cannot be constructed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CollationError {
     #[error("unknown locale '{0}'")]
@@ -128,7 +127,6 @@ impl Collation {
 
     /// Returns whether a collation can affect comparisons with this value.
     pub fn affects(value: RawValue<'_>) -> bool {
-        // Strings, documents and arrays.
         matches!(canonical_type(value), 15 | 20 | 25)
     }
 }

@@ -11,7 +11,6 @@ use quire_bson::{ArrayBuilder, DocBuf, DocBuilder, RawDoc, RawValue};
 /// A value whose strings are replaced by collation keys.
 #[derive(Clone, Debug)]
 pub enum CollatedValue<'a> {
-    /// The value is unchanged.
     Same(RawValue<'a>),
     Text(String),
     Document(DocBuf),

@@ -44,16 +44,13 @@ const NORMALIZED: &[&str] = &[
     "si", "ta", "te", "th", "ur", "vi", "yi",
 ];
 
-/// Why a locale name was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LocaleError {
-    /// The locale is unknown or misspelled.
     Unknown,
     /// The collation variant is valid but not supported by Quire.
     Unsupported,
 }
 
-/// A parsed locale name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LocaleParts<'a> {
     language: &'a str,
@@ -65,7 +62,6 @@ pub struct LocaleParts<'a> {
     table: Option<&'static str>,
 }
 
-/// Parses an ICU locale name.
 pub fn parse(name: &str) -> Result<LocaleParts<'_>, LocaleError> {
     let (base, keywords) = match name.split_once('@') {
         Some((base, keywords)) => (base, Some(keywords)),
@@ -146,22 +142,18 @@ impl LocaleParts<'_> {
         self.language == "fr" && self.region == Some("CA")
     }
 
-    /// Returns the locale's default for `caseFirst`.
     pub fn case_first(self) -> CaseFirst {
         if matches!(self.language, "da" | "mt") { CaseFirst::Upper } else { CaseFirst::Off }
     }
 
-    /// Returns the locale's default for `alternate`.
     pub fn alternate(self) -> Alternate {
         if self.language == "th" { Alternate::Shifted } else { Alternate::NonIgnorable }
     }
 
-    /// Returns the locale's default for `normalization`.
     pub fn normalization(self) -> bool {
         NORMALIZED.contains(&self.language)
     }
 
-    /// Returns the locale's default for `backwards`.
     pub fn backwards(self) -> bool {
         self.is_canadian_french()
     }

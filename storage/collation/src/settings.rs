@@ -27,7 +27,6 @@ pub enum MaxVariable {
     Space,
 }
 
-/// An option value with a name in the collation document.
 trait Named: Copy + PartialEq + 'static {
     const NAMES: &'static [(&'static str, Self)];
 
@@ -56,21 +55,18 @@ impl Named for MaxVariable {
 }
 
 impl CaseFirst {
-    /// Parses a `caseFirst` value.
     pub fn named(name: &str) -> Option<CaseFirst> {
         Named::named(name)
     }
 }
 
 impl Alternate {
-    /// Parses an `alternate` value.
     pub fn named(name: &str) -> Option<Alternate> {
         Named::named(name)
     }
 }
 
 impl MaxVariable {
-    /// Parses a `maxVariable` value.
     pub fn named(name: &str) -> Option<MaxVariable> {
         Named::named(name)
     }
@@ -83,12 +79,13 @@ pub struct CollationSettings {
     pub locale: String,
     pub case_level: bool,
     pub case_first: CaseFirst,
-    /// 1 to 5: base letters, accents, case, punctuation, code points.
+    /// The comparison level, from 1 to 5: base letters, accents, case, punctuation, code points.
     pub strength: u8,
     pub numeric_ordering: bool,
     pub alternate: Alternate,
     pub max_variable: MaxVariable,
-    /// Only reported back to clients: text is always compared as if normalised.
+    /// The `normalization` option is only reported back to clients: text is always compared as if
+    /// normalised.
     pub normalization: bool,
     pub backwards: bool,
 }
@@ -97,7 +94,6 @@ pub struct CollationSettings {
 pub const VERSION: &str = "57.1";
 
 impl CollationSettings {
-    /// Returns the canonical document form.
     pub fn to_document(&self) -> DocBuf {
         let mut b = DocBuilder::new();
         b.append_str("locale", &self.locale);

@@ -41,9 +41,11 @@ pub struct Catalog {
     by_id: BTreeMap<CollectionId, Arc<Collection>>,
     ids: NextIds,
     snapshots: BTreeMap<Arc<str>, Arc<NamedSnapshot>>,
-    /// The layer stacks, if any collection is stored outside its own key range.
+    /// Maps collections to the stacks of copy-on-write layers (key ranges) that hold their data.
+    /// `None` unless a fork or named snapshot has created such layers.
     layers: Option<Arc<LayerMap>>,
-    /// The layers of time series collections, whose rows are stored in column blocks.
+    /// The storage key ranges of time series collections, whose rows are stored in compressed
+    /// column blocks.
     block_layers: Arc<BTreeSet<KeyLayer>>,
 }
 
@@ -67,12 +69,11 @@ impl Default for NextIds {
 }
 
 impl Catalog {
-    /// Looks up a collection or view by namespace.
     pub fn find(&self, namespace: &Namespace) -> Option<&Arc<Collection>> {
         self.find_by_name(namespace.database(), namespace.collection())
     }
 
-    /// Like [`Catalog::find`], for unvalidated names.
+    /// Looks up a collection or view by database and collection names that need not be valid.
     pub fn find_by_name(&self, database: &str, collection: &str) -> Option<&Arc<Collection>> {
         self.databases.get(database)?.collections.get(collection)
     }
@@ -116,12 +117,10 @@ impl Catalog {
         self.ids.index = self.ids.index.max(ids.index);
     }
 
-    /// Looks up a named snapshot.
     pub fn named_snapshot(&self, name: &str) -> Option<&Arc<NamedSnapshot>> {
         self.snapshots.get(name)
     }
 
-    /// Returns all named snapshots, sorted by name.
     pub fn named_snapshots(&self) -> impl Iterator<Item = (&str, &Arc<NamedSnapshot>)> {
         self.snapshots.iter().map(|(name, state)| (name.as_ref(), state))
     }
@@ -134,8 +133,9 @@ impl Catalog {
         &self.block_layers
     }
 
-    /// Recomputes the layer map. Call after creating or dropping a named snapshot, and after
-    /// changing collections while layers exist.
+    /// Recomputes the map from collections to their copy-on-write storage layers. Call after
+    /// creating or dropping a named snapshot, and after changing collections while such layers
+    /// exist.
     pub(crate) fn rebuild_layer_map(&mut self) {
         let snapshots = self.snapshots.values().flat_map(|state| &state.collections);
         let snapshots = snapshots.map(|snapshots| &snapshots.collection);
@@ -147,8 +147,9 @@ impl Catalog {
         self.block_layers = Arc::new(series.flat_map(|series| series.all_layers()).collect());
     }
 
-    /// Updates the set of time series layers after a collection changes. If layers are shared, a
-    /// full recomputation must follow.
+    /// Updates the set of storage key ranges that belong to time series collections, after a
+    /// collection changes. If named snapshots or cloned collections share data, the caller must
+    /// then call `rebuild_layer_map`.
     fn update_block_layers(&mut self, before: Option<&Collection>, now: Option<&Collection>) {
         let is_series = |collection: &&Collection| collection.time_series().is_some();
         let (before, now) = (before.filter(is_series), now.filter(is_series));

@@ -1,6 +1,6 @@
-//! Binary encoding primitives for effects, catalog records and log positions.
+//! Binary encoding primitives for log entries, catalog records and log positions.
 //!
-//! Effects may come from a peer, so the reader checks every length against the remaining input
+//! Log entries may come from a peer, so the reader checks every length against the remaining input
 //! before allocating.
 //!
 //! | type | bytes |
@@ -19,17 +19,17 @@ use quire_log::Timestamp;
 /// Why a stored record or log entry could not be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MalformedRecord {
-    #[error("unexpected end of data")]
+    #[error("unexpected end of data in a stored record")]
     Truncated,
-    #[error("unexpected trailing bytes")]
+    #[error("unexpected trailing bytes after a stored record")]
     TrailingData,
     #[error("unsupported format version {0}")]
     Format(u8),
     #[error("checksum mismatch")]
     Checksum,
-    #[error("unknown tag {0}")]
+    #[error("unknown type tag {0} in a stored record")]
     Tag(u8),
-    #[error("number out of range")]
+    #[error("a number in a stored record is out of range")]
     Number,
     #[error("invalid UTF-8")]
     Text,
@@ -41,7 +41,6 @@ pub enum MalformedRecord {
     IndexSpec,
 }
 
-/// Appends encoded values to a buffer.
 #[derive(Default)]
 pub(crate) struct BinaryWriter {
     bytes: Vec<u8>,
@@ -135,7 +134,6 @@ impl BinaryWriter {
     }
 }
 
-/// Decodes values from the front of a slice.
 pub(crate) struct BinaryReader<'a> {
     rest: &'a [u8],
     /// The checksum was verified, so documents need no validation.
@@ -157,12 +155,10 @@ impl<'a> BinaryReader<'a> {
         Ok(BinaryReader { rest: content, is_checksummed: true })
     }
 
-    /// Fails if unread bytes remain.
     pub(crate) fn end(&self) -> Result<(), MalformedRecord> {
         if self.rest.is_empty() { Ok(()) } else { Err(MalformedRecord::TrailingData) }
     }
 
-    /// Consumes and returns the remaining bytes.
     pub(crate) fn rest(&mut self) -> &'a [u8] {
         std::mem::take(&mut self.rest)
     }
@@ -210,7 +206,7 @@ impl<'a> BinaryReader<'a> {
             let byte = self.u8()?;
             n |= u64::from(byte & 0x7F) << shift;
             if byte & 0x80 == 0 {
-                // Reject padded varints, so that equal effects have equal bytes.
+                // Reject padded varints, so that every value has exactly one encoding.
                 let padded = byte == 0 && shift > 0;
                 let n = u32::try_from(n).map_err(|_| MalformedRecord::Number)?;
                 return if padded { Err(MalformedRecord::Number) } else { Ok(n as usize) };

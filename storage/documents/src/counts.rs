@@ -7,13 +7,13 @@ use crate::codec::{BinaryReader, BinaryWriter, MalformedRecord};
 const FORMAT: u8 = 1;
 const FORMAT_WITH_UNINDEXED: u8 = 2;
 
-/// The size of one collection.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CollectionCounts {
     pub documents: u64,
     /// The total size of the documents, reported as `size` by `collStats`.
     pub bytes: u64,
-    /// The number of documents missing from the insertion-order index, if there is one.
+    /// The number of documents not yet added to the hidden index that provides natural order, if
+    /// the collection has one.
     pub unindexed: u64,
 }
 

@@ -1,12 +1,12 @@
-//! Effects: the changes that a log entry makes to rows and the catalog.
+//! Effects: the document and catalog changes that a log entry contains.
 //!
-//! The leader evaluates a command and checks all constraints before proposing, so an effect holds
-//! only ids, final documents and revisions, never filters or operators. The format is append-only;
-//! a member that meets an unknown effect stops applying.
+//! The leader evaluates a command and checks all constraints before proposing it, so an effect
+//! holds only ids, final documents and write timestamps (revisions), never filters or operators.
+//! The format is append-only; a member that meets an unknown effect stops applying.
 //!
-//! A transaction is one entry: its effects in statement order, each with its own revision, followed
-//! by an [`Effect::RecordStatements`] with the result [`crate::StatementResult::Committed`]. An
-//! aborted transaction leaves nothing in the log.
+//! A transaction is one entry: its effects in statement order, each with its own timestamp,
+//! followed by an [`Effect::RecordStatements`] with the result
+//! [`crate::StatementResult::Committed`]. An aborted transaction leaves nothing in the log.
 //!
 //! A transaction too large for one entry is split into consecutive entries. Each ends with
 //! [`Effect::StagePart`] and is staged invisibly, until the next entry commits them all with
@@ -41,7 +41,7 @@ pub use names::{CollectionName, EntryNames};
 pub use part::TransactionPart;
 pub use row_update::{DiffOnlyThreshold, RowDifference, UpdatedRow, id_document};
 
-/// The payload of an entry of kind [`quire_log::EntryKind::Effects`].
+/// The payload of a log entry that changes documents or the catalog.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Effects {
     /// The leader's wall clock time, in milliseconds since the Unix epoch. Reported in the oplog.
@@ -62,7 +62,8 @@ impl Effects {
         }
     }
 
-    /// Returns the part header, if this entry is part of a multi-entry transaction.
+    /// Returns the entry's position within its transaction, if the transaction spans several log
+    /// entries.
     pub fn part(&self) -> Option<&TransactionPart> {
         match self.effects.last()? {
             Effect::StagePart(part) => Some(part),
@@ -70,7 +71,8 @@ impl Effects {
         }
     }
 
-    /// Returns the pre-image logged for the effect at `position`, if any.
+    /// Returns the pre-image (previous document) logged for the entry's change at `position`, if
+    /// any.
     pub fn image_before(&self, position: usize) -> Option<RawDoc<'_>> {
         match self.effects.get(position.checked_sub(1)?)? {
             Effect::PreImage { doc, .. } => Some(doc.as_raw()),
@@ -78,8 +80,9 @@ impl Effects {
         }
     }
 
-    /// Returns whether the entry creates, forks or drops a named snapshot. Such an entry writes no
-    /// rows, since a snapshot captures only data stored before it.
+    /// Returns whether the log entry creates or drops a named snapshot, or copies collections from
+    /// one. Such an entry must write no documents, since a snapshot captures only the data stored
+    /// by earlier entries.
     pub fn changes_snapshots(&self) -> bool {
         let writes_no_rows = |effect: &Effect| {
             effect.changes_catalog() || matches!(effect, Effect::DropDatabase { .. })
@@ -98,11 +101,10 @@ impl Effects {
     }
 }
 
-/// Metadata of the row that an effect replaces or deletes. It saves reading that row in a
-/// collection without secondary indexes.
+/// The size and insertion time of the document that a write replaces or deletes. Logging them
+/// avoids reading that document on apply, if the collection has no secondary indexes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PriorRow {
-    /// The size of the previous document.
     pub bytes: usize,
     pub inserted_at: Timestamp,
 }
@@ -111,14 +113,14 @@ pub struct PriorRow {
 /// matches, because the storage layer does not evaluate filters.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// Inserts a new row.
     InsertRow {
         collection: CollectionId,
         revision: Timestamp,
         doc: SharedDoc,
         partial: Vec<IndexId>,
     },
-    /// Replaces the document of an existing row. Without `before`, applying reads the old row.
+    /// Replaces the document of an existing row. If `before` is `None`, the old row is read from
+    /// storage when the entry is applied.
     ReplaceRow {
         collection: CollectionId,
         row_key: Vec<u8>,
@@ -136,8 +138,8 @@ pub enum Effect {
         partial: Vec<IndexId>,
         row: UpdatedRow,
     },
-    /// A row that is gone. Row keys do not tell `_id`s apart that are equal, such as `1` and `1.0`,
-    /// so the document's own goes with it, alone in a document, for the oplog's readers.
+    /// Deletes a row. Equal `_id` values such as `1` and `1.0` share a row key, so the original
+    /// `_id` is included for oplog readers, wrapped in a document.
     DeleteRow {
         collection: CollectionId,
         row_key: Vec<u8>,
@@ -145,16 +147,18 @@ pub enum Effect {
         id: Option<DocBuf>,
         before: Option<PriorRow>,
     },
-    /// The pre-image for the next effect, or for `collMod` the request and the previous options.
-    /// Changes no data; it exists in the log for change streams.
+    /// The previous version of the document that the next change modifies or, for `collMod`, the
+    /// request and the previous options. It changes no data and is logged only for change streams.
     PreImage {
         collection: CollectionId,
         doc: SharedDoc,
     },
-    /// Creates the insertion-order index of a collection keyed by `_id`, before the first
-    /// out-of-order insert. `earlier` lists the existing rows to index, with their insertion
-    /// timestamps; the optional key range covers those left unindexed. Repeated with the same
-    /// `since`, it backfills the end of that range.
+    /// Creates a hidden index of documents by insertion time, which preserves natural order in a
+    /// collection stored by `_id`. It is logged before the first insert that is out of `_id` order.
+    ///
+    /// `earlier` lists existing documents to index now, with their insertion timestamps.
+    /// `unindexed` is the key range of those left for later log entries, which repeat the same
+    /// `since` timestamp and index that range backwards from its end.
     IndexInsertionOrder {
         collection: CollectionId,
         since: Timestamp,
@@ -173,7 +177,8 @@ pub enum Effect {
     DropCollection {
         id: CollectionId,
     },
-    /// Marks that a database was dropped, after its collections. Only for oplog readers.
+    /// Records that a database was dropped, after its collections were. It changes no data and is
+    /// logged only for oplog readers.
     DropDatabase {
         name: Arc<str>,
     },
@@ -195,8 +200,9 @@ pub enum Effect {
         id: IndexId,
         spec: DocBuf,
     },
-    /// One batch of a background index build. Indexes the rows that still have the revision the
-    /// builder read; any other row was indexed by the write that changed it.
+    /// One batch of a background index build. Indexes the listed documents whose last-write
+    /// timestamp is still the one that the builder read; any other was already indexed by the write
+    /// that changed it.
     IndexRows {
         collection: CollectionId,
         index: IndexId,
@@ -222,33 +228,33 @@ pub enum Effect {
     RecordStatements {
         session: SessionKey,
         txn_number: i64,
-        /// The revision of the last write.
+        /// The timestamp of the last write that the recorded statements made.
         revision: Timestamp,
         statements: Vec<Statements>,
     },
-    /// Marks the preceding effects of this entry as part of a multi-entry transaction, staged until
-    /// commit.
+    /// Marks this entry's changes as part of a transaction that spans several log entries. They
+    /// stay invisible until it commits.
     StagePart(TransactionPart),
-    /// Commits a multi-entry transaction by applying the preceding `parts` entries. Must be the
-    /// first effect of its entry.
+    /// Commits a multi-entry transaction by applying the preceding `parts` log entries. Must be the
+    /// first change in its entry.
     PublishParts {
         parts: u32,
     },
-    /// Removes a session record, unless it was written after `revision`.
+    /// Removes a session's retryable-write record, unless the record was written after the
+    /// timestamp `revision`.
     RemoveSession {
         session: SessionKey,
         revision: Timestamp,
     },
-    /// Creates a named snapshot of collections. The name must be unused. Later writes go to new
-    /// layers with ids starting at `free`.
+    /// Creates a named snapshot of collections; the name must be unused. Their data is frozen, and
+    /// later writes go to new key ranges with ids starting at `free`.
     CreateSnapshot {
         name: Arc<str>,
         collections: Vec<CollectionId>,
         free: NextIds,
     },
-    /// Creates a collection as a copy-on-write fork of one in a named snapshot.
+    /// Creates a collection as a copy-on-write copy of a collection in a named snapshot.
     ForkCollection(ForkedCollection),
-    /// Drops a named snapshot.
     DropSnapshot {
         name: Arc<str>,
     },
@@ -259,7 +265,6 @@ pub enum Effect {
 }
 
 impl Effect {
-    /// Returns the collection that the effect changes, if any.
     pub fn collection(&self) -> Option<CollectionId> {
         match self {
             Effect::InsertRow { collection, .. }
@@ -289,8 +294,9 @@ impl Effect {
         }
     }
 
-    /// Returns whether the effect creates, forks or drops a named snapshot. An entry with such an
-    /// effect ends with one, and is applied in its own batch.
+    /// Returns whether this change creates or drops a named snapshot, or copies a collection from
+    /// one. A log entry that contains such a change must have one as its last change, and is
+    /// applied in its own write batch.
     pub fn changes_snapshots(&self) -> bool {
         matches!(
             self,
@@ -298,7 +304,7 @@ impl Effect {
         )
     }
 
-    /// Returns the revision, if the effect inserts, changes or deletes a row.
+    /// Returns the write's timestamp if this change inserts, modifies or deletes a document.
     pub fn row_revision(&self) -> Option<Timestamp> {
         match self {
             Effect::InsertRow { revision, .. }
@@ -309,13 +315,13 @@ impl Effect {
         }
     }
 
-    /// Returns whether the effect appears as an operation in a transaction's oplog entry.
+    /// Returns whether this change appears as an operation in a transaction's oplog entry.
     pub fn is_operation(&self) -> bool {
         let makes = matches!(self, Effect::CreateCollection { .. } | Effect::CreateIndex { .. });
         makes || self.row_revision().is_some()
     }
 
-    /// Returns the second collection that the effect touches: the dropped target of a rename.
+    /// Returns the collection that a rename replaces and drops, if any.
     pub fn other_collection(&self) -> Option<CollectionId> {
         match self {
             Effect::RenameCollection { drop_target, .. } => *drop_target,
@@ -323,7 +329,7 @@ impl Effect {
         }
     }
 
-    /// Returns whether the effect is part of freeing disk space, and itself needs very little.
+    /// Returns whether this change helps to free disk space, and itself needs very little.
     pub fn frees_space(&self) -> bool {
         matches!(
             self,
@@ -338,7 +344,7 @@ impl Effect {
         )
     }
 
-    /// Returns whether the effect changes the catalog, which may invalidate query plans.
+    /// Returns whether this change modifies the catalog, which may invalidate query plans.
     pub fn changes_catalog(&self) -> bool {
         match self {
             Effect::CreateCollection { .. }

@@ -1,6 +1,7 @@
 //! Numeric ids of collections and indexes, used on disk and in the log.
 //!
-//! Ids survive renames and are never reused, so a key or effect always refers to the same object.
+//! Ids survive renames and are never reused, so a storage key or log entry always refers to the
+//! same object.
 
 /// The id of a collection, stable across renames.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -30,52 +30,55 @@ use quire_geometry::GeometryError;
 use quire_keys::{IndexKind, IndexSpec};
 use quire_text::TextError;
 
-/// The cost of generating and sorting a key, besides its bytes.
+/// The number of bytes that each index key counts, in addition to its own size, against the limit
+/// on a document's index entries. It accounts for generating and sorting the key.
 const KEY_COST: usize = 8;
 
 /// Why a document cannot be indexed. Clients see the message. The leader rejects such a write, so
 /// during apply this error means corruption.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum KeyError {
-    /// Two indexed fields hold different arrays, which would need their Cartesian product. Code
-    /// 171.
+    /// Indexing fails with code 171 because two indexed fields hold different arrays, which would
+    /// need their Cartesian product.
     #[error("cannot index parallel arrays [{second}] [{first}]")]
     ParallelArrays { first: String, second: String },
-    /// A numeric path component matches both an array position and a field of its elements. Code
-    /// 16746.
+    /// Indexing fails with code 16746 because a numeric path component matches both an array
+    /// position and a field of its elements.
     #[error(
         "Ambiguous field name found in array (do not use numeric field names in embedded elements \
          in an array), field: '{field}'"
     )]
     AmbiguousField { field: String },
-    /// Code 16766.
+    /// Indexing fails with code 16766 because a hashed index field holds an array.
     #[error("hashed indexes do not currently support array values. Found array at path: {path}")]
     HashedArray { path: String },
-    /// A non-text field of a compound text index holds an array. Code 201.
+    /// Indexing fails with code 201 because a non-text field of a compound text index holds an
+    /// array.
     #[error("Field '{path}' of text index contains an array in document")]
     ArrayInTextIndex { path: String },
     #[error(transparent)]
     Text(#[from] TextError),
-    /// A value is not a valid geometry for a 2dsphere index. Code 16755.
+    /// Indexing fails with code 16755 because a value is not a valid geometry for a 2dsphere index.
     #[error("Can't extract geo keys: {0}")]
     InvalidGeometry(GeometryError),
-    /// A value is not a valid coordinate pair for a 2d index. Code 13026.
+    /// Indexing fails with code 13026 because a value is not a valid coordinate pair for a 2d
+    /// index.
     #[error("geo values must be 'legacy coordinate pairs' for 2d indexes: {0}")]
     InvalidCoordinatePair(GeometryError),
-    /// Code 16804.
+    /// Indexing fails with code 16804 because a 2d index field holds a malformed location array.
     #[error("location object expected, location array not in correct format")]
     InvalidLocationArray,
-    /// A point is outside the bounds of a 2d index. Code 13027.
+    /// Indexing fails with code 13027 because a point is outside the bounds of a 2d index.
     #[error("point not in interval of {bounds}")]
     PointOutOfBounds { bounds: String },
-    /// Code 388.
+    /// Indexing fails with code 388 because the document's index entries exceed [`KEY_COST_MAX`].
     #[error(
         "the index entries of one document must not exceed {} MiB across all indexes; each entry \
          contains the indexed values and the _id",
         KEY_COST_MAX >> 20
     )]
     TooLarge,
-    /// See [`KeyGenerator::interruptible`].
+    /// Key generation was interrupted; see [`KeyGenerator::interruptible`].
     #[error("operation was interrupted")]
     Interrupted,
 }
@@ -86,7 +89,7 @@ pub struct IndexKeys {
     bytes: Vec<u8>,
     spans: Vec<(usize, usize)>,
     multikey: u32,
-    /// The range of `bytes` that holds the type information.
+    /// The range within the key buffer that records the BSON types of the indexed values.
     types: (usize, usize),
 }
 
@@ -156,8 +159,9 @@ impl IndexKeys {
     }
 }
 
-/// Returns the keys of `doc` in `index`, ignoring its partial filter. Code that writes entries must
-/// use a [`KeyGenerator`], which also charges for the row key and the other indexes.
+/// Returns the keys of `doc` in `index`, ignoring its partial filter. Code that writes index
+/// entries must use a [`KeyGenerator`] instead, which enforces the per-document size limit across
+/// all indexes.
 pub fn keys_of(index: &Index, doc: RawDoc<'_>) -> Result<IndexKeys, KeyError> {
     KeyGenerator::new(doc, 0).keys(index)
 }
@@ -190,8 +194,8 @@ pub fn values_of(index: &Index, doc: RawDoc<'_>, key: &[u8]) -> Option<DocBuf> {
     expansion::values(&index.spec, doc, key)
 }
 
-/// Splits an index entry (without the index id) into its encoded fields and its row reference.
-/// Returns `None` if it is malformed.
+/// Splits an index entry (without the index id) into its encoded field values and the reference to
+/// its document. Returns `None` if it is malformed.
 pub(crate) fn split_entry<'a>(
     index: &Index,
     entry: &'a [u8],

@@ -1,8 +1,9 @@
-//! Copy-on-write layers, which let named snapshots and forks share a collection's data.
+//! Copy-on-write layers, which let named snapshots and database copies (forks) share a collection's
+//! data.
 //!
-//! A layer is the key range of one id, among either rows or index entries. A collection normally
-//! uses only its own id. Creating a named snapshot freezes that layer, and the collection and each
-//! fork continue in a new layer above it. Snapshots and forks therefore take constant time.
+//! A layer is the range of storage keys that start with one collection id or index id. A collection
+//! normally uses only its own id. Creating a named snapshot freezes that layer, and the collection
+//! and each copy write to a new layer above it. Snapshots and copies therefore take constant time.
 //! Unreferenced layers are deleted, and layers that no snapshot separates are merged.
 //!
 //! ```text
@@ -11,7 +12,7 @@
 //!  test1.users          ░ 12 over 3, a fork
 //! ```
 //!
-//! Effects, read views and transactions use logical ids; only this module maps them to layers.
+//! All other code uses a collection's or index's own id; only this module maps it to layers.
 //! Without named snapshots there is no [`LayerMap`], and reads and writes go directly to the
 //! engine.
 
@@ -29,11 +30,11 @@ use quire_engine::Space;
 use quire_keys::{Key, KeySpace, Range};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The tombstone value that hides a key in lower layers. No row or index entry has a one-byte
-/// value.
+/// The tombstone value that hides a key stored in an older copy-on-write layer. No document or
+/// index entry has a one-byte value.
 pub(crate) const TOMBSTONE: &[u8] = &[0];
 
-/// A layer: the key range of one collection id or index id.
+/// A copy-on-write layer: the range of storage keys that start with one collection id or index id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum KeyLayer {
     Rows(u32),
@@ -41,7 +42,8 @@ pub(crate) enum KeyLayer {
 }
 
 impl KeyLayer {
-    /// Splits a key into its layer and suffix. Returns `None` for key spaces without layers.
+    /// Splits a storage key into its copy-on-write layer (the leading id) and the rest. Returns
+    /// `None` unless it is a document or index key.
     pub(crate) fn of(key_space: Space, key: &[u8]) -> Option<(KeyLayer, &[u8])> {
         let (id, rest) = key.split_first_chunk::<4>()?;
         let id = u32::from_be_bytes(*id);
@@ -56,7 +58,6 @@ impl KeyLayer {
         }
     }
 
-    /// Returns a layer of the same kind with another id.
     pub(crate) fn with_id(self, id: u32) -> KeyLayer {
         match self {
             KeyLayer::Rows(_) => KeyLayer::Rows(id),
@@ -78,26 +79,26 @@ impl KeyLayer {
         }
     }
 
-    /// Returns the full key for a suffix in this layer.
+    /// Returns a storage key made of this layer's id followed by `rest`.
     pub(crate) fn key(self, rest: &[u8]) -> Vec<u8> {
         [&self.id().to_be_bytes(), rest].concat()
     }
 }
 
-/// Layer stacks by logical id, newest layer first. Only the newest is written. An unlisted id uses
-/// just its own layer.
+/// The stack of copy-on-write layers for each collection or index id, newest first. Only the newest
+/// layer is written. An id that is not listed has just its own layer.
 pub(crate) type Layers = BTreeMap<KeyLayer, Vec<KeyLayer>>;
 
-/// The layer stacks of all collections.
+/// The stacks of copy-on-write layers of all collections and indexes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LayerMap {
     layers: Layers,
-    /// All layers referenced by a collection or a named snapshot.
+    /// All copy-on-write layers that a collection or a named snapshot still uses.
     used: BTreeSet<KeyLayer>,
 }
 
 impl LayerMap {
-    /// Builds the map, or returns `None` if no collection uses layers.
+    /// Builds the map from ids to copy-on-write layers, or returns `None` if no collection has any.
     pub(crate) fn of<'a>(
         live: impl Iterator<Item = &'a Layers>,
         saved: impl Iterator<Item = &'a Layers>,
@@ -111,8 +112,9 @@ impl LayerMap {
         (!map.used.is_empty()).then_some(map)
     }
 
-    /// Returns the layers to search for a key, and its suffix, or `None` if the key needs no
-    /// mapping. The id of a dropped collection whose layer is still shared maps to no layers.
+    /// Returns the copy-on-write layers to search for a key, and the key without its leading
+    /// collection or index id. Returns `None` if the key can be read directly. A dropped collection
+    /// has no layers to search, even if a snapshot still shares its data.
     fn find<'k>(&self, space: Space, key: &'k [u8]) -> Option<(&[KeyLayer], &'k [u8])> {
         let (own, rest) = KeyLayer::of(space, key)?;
         match self.layers.get(&own) {
@@ -121,7 +123,7 @@ impl LayerMap {
         }
     }
 
-    /// Returns the layer stack of a logical id.
+    /// Returns the copy-on-write layers of a collection or index, newest first.
     pub(crate) fn stack(&self, own: KeyLayer) -> Vec<KeyLayer> {
         self.layers.get(&own).cloned().unwrap_or_else(|| vec![own])
     }

@@ -1,5 +1,5 @@
-//! The replicated state machine: catalog, rows and indexes, built by applying the effects in the
-//! log.
+//! The replicated state machine: catalog, rows and indexes, built by applying the row and catalog
+//! changes in the Raft log.
 //!
 //! [`Documents`] applies log entries and provides consistent read views. It is the only code that
 //! changes data, and it knows nothing of the query language, Raft or wire error codes.

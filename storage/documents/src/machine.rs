@@ -1,13 +1,15 @@
 //! The replicated state machine: applies log entries and provides read views.
 //!
-//! An entry's rows, index entries, counts, catalog changes and log position are written in one
-//! engine batch, together with neighbouring entries. A catalog change is published under the lock
-//! that views are taken under, so a reader never pairs a catalog with keys from another state. A
-//! large batch is written outside the lock, while readers see the previous snapshot.
+//! A log entry's rows, index entries, counts, catalog changes and log position are written in one
+//! storage engine batch, together with neighbouring entries. A catalog change is published under
+//! the same lock that readers hold to take a view, so a reader never pairs a catalog with data from
+//! another state. A large batch is written outside the lock, while readers see the previous
+//! snapshot.
 //!
-//! A multi-entry transaction is also one batch, which makes it atomic. Every member needs about
-//! three times its size in memory, and about a second per few hundred megabytes. Reads and
-//! heartbeats continue meanwhile, for as long as [`StateMachine::weight`] allows.
+//! A transaction that spans several log entries is also written as one batch, which makes it
+//! atomic. Applying it takes about three times its size in memory on every member, and about a
+//! second per few hundred megabytes. Reads and heartbeats continue during that time, up to a time
+//! limit derived from [`StateMachine::weight`].
 
 mod proposed;
 mod sizes;
@@ -43,8 +45,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use step::{EntryOrigin, Step, StepOutcome};
 
-/// Soft limit on the size of one engine batch. Entry sizes cannot predict it, because a small diff
-/// rewrites a whole document.
+/// Soft limit on the size of one storage write batch. The size of the log entries cannot predict
+/// it, because a small diff rewrites a whole document.
 const BATCH_BYTES_MAX: usize = 16 << 20;
 
 /// The replicated document store.
@@ -52,17 +54,19 @@ pub struct Documents {
     engine: Arc<dyn Engine>,
     visible: RwLock<VisibleState>,
     store_state: RwLock<StoreState>,
-    /// Document counts, matching the engine's contents. Locked while applying.
+    /// The document counts of each collection, as stored. The lock is held while log entries are
+    /// applied.
     counts: Mutex<BTreeMap<CollectionId, CollectionCounts>>,
     /// The progress of the Raft snapshot being installed.
     installation: Mutex<Option<SnapshotInstallState>>,
     /// Incremented when the catalog or an `admin.system.*` collection changes.
     server_data_version: AtomicU64,
     written_bytes: AtomicU64,
-    /// Set after a failed write, which may nevertheless have taken effect.
+    /// Set after a storage write returned an error, since the write may nevertheless have taken
+    /// effect.
     is_write_uncertain: AtomicBool,
-    /// The applied index at the start of the current attempt, retained while failed entries are
-    /// retried.
+    /// The last applied log index before a failed batch of entries, kept so that the retry can skip
+    /// entries that did take effect.
     retry_from: Mutex<Option<LogIndex>>,
     proposed: ProposedEffects,
     recent_blocks: Arc<DecodedBlockCache>,
@@ -72,8 +76,8 @@ pub struct Documents {
 /// The state that readers see.
 struct VisibleState {
     catalog: Arc<Catalog>,
-    /// The snapshot that matches `catalog` while a large catalog-changing batch is being written.
-    /// Otherwise readers use the engine directly.
+    /// While a large batch that changes the catalog is being written, the earlier storage snapshot
+    /// that matches `catalog`. If `None`, readers use the engine directly.
     before: Option<Arc<dyn Read>>,
 }
 
@@ -115,7 +119,8 @@ impl Documents {
         }
     }
 
-    /// Caches the effects of a proposed entry, so that applying it need not decode the payload.
+    /// Caches the decoded row and catalog changes of a proposed log entry, so that applying it need
+    /// not decode the payload.
     pub fn cache_proposed(&self, timestamp: Timestamp, payload: Bytes, effects: Effects) {
         self.proposed.insert(timestamp, payload, effects);
     }
@@ -123,15 +128,16 @@ impl Documents {
     /// Returns a snapshot of the current state.
     pub fn view(&self) -> ReadView {
         let visible = self.visible.read();
-        // The lock blocks catalog-changing batches, so the snapshot matches the catalog.
+        // Holding the lock keeps catalog changes from being written, so the storage snapshot
+        // matches the catalog.
         let reader = visible.before.as_ref().map_or_else(|| self.engine.snapshot(), Arc::clone);
         let reader = self.logical_reader(StoredKeys::Snapshot(reader), &visible.catalog);
         ReadView::new(reader, Arc::clone(&visible.catalog))
     }
 
-    /// Returns a view that reads the latest state on each call, with the current catalog. Cheaper
-    /// than a snapshot for one lookup; the sequencer checks constraints with it. Two reads may see
-    /// different states.
+    /// Returns a view that reads the latest data on each call, with the current catalog. It is
+    /// cheaper than a snapshot for a single lookup, such as a unique constraint check, but two
+    /// reads may see different states.
     pub fn live(&self) -> ReadView {
         let catalog = self.catalog();
         ReadView::new(self.logical_reader(self.live_keys(), &catalog), catalog)
@@ -141,7 +147,8 @@ impl Documents {
         StoredKeys::Live(Arc::clone(&self.engine))
     }
 
-    /// Wraps the engine in a reader that resolves layers and column blocks.
+    /// Wraps the engine in a reader that merges copy-on-write layers and expands time series column
+    /// blocks into rows.
     fn logical_reader(&self, stored: StoredKeys, catalog: &Catalog) -> Arc<dyn Read> {
         let reader = self.block_reader(stored, catalog);
         match catalog.layers() {
@@ -150,8 +157,8 @@ impl Documents {
         }
     }
 
-    /// Wraps the engine in a reader that expands time series column blocks, without resolving
-    /// layers.
+    /// Wraps the engine in a reader that expands time series column blocks into rows, but does not
+    /// merge copy-on-write layers.
     fn block_reader(&self, stored: StoredKeys, catalog: &Catalog) -> Arc<dyn Read> {
         let packed = catalog.column_block_layers();
         match packed.is_empty() {
@@ -190,7 +197,6 @@ impl Documents {
         self.server_data_version.load(Ordering::Acquire)
     }
 
-    /// Increments the server data version. Call only after the change is visible.
     fn bump_server_data_version(&self) {
         self.server_data_version.fetch_add(1, Ordering::Release);
     }
@@ -203,7 +209,7 @@ impl Documents {
         Ok(())
     }
 
-    /// Returns the layer stack of a logical id.
+    /// Returns the copy-on-write layers that hold the keys of a collection or index, newest first.
     fn layer_stack(&self, own: KeyLayer) -> Vec<KeyLayer> {
         self.with_catalog(|catalog| match catalog.layers() {
             Some(layers) => layers.stack(own),
@@ -265,7 +271,6 @@ impl Documents {
         }
     }
 
-    /// Publishes a freshly loaded state to readers.
     fn publish_loaded(
         &self,
         stored: StoreMetadata,
@@ -279,7 +284,8 @@ impl Documents {
         self.bump_server_data_version();
     }
 
-    /// Writes the outcome of a step and makes it visible.
+    /// Writes the batch produced by applying log entries to the storage engine, and makes it
+    /// visible to readers.
     fn publish(&self, outcome: StepOutcome, after: StoreState) -> Result<(), Fatal> {
         match outcome.catalog {
             None => {
@@ -317,23 +323,25 @@ impl Documents {
         Ok(())
     }
 
-    /// Advances the applied position over `entries`, applying or skipping their effects.
+    /// Advances the applied log position over `entries`. `mode` decides whether their data changes
+    /// are applied or, on an arbiter, skipped.
     fn advance(&self, entries: &[Entry], mode: ApplyMode) -> Result<(), Fatal> {
         let mut counts = self.counts.lock();
         let first = *self.retry_from.lock().get_or_insert(self.applied().index);
         self.reload_if_uncertain(&mut counts)?;
         let store_state = self.store_state();
         if store_state.completeness != Completeness::Complete {
-            // Until the log is reset to follow the installed snapshot, a restart would discard
-            // these entries.
+            // Refuse to apply entries until the log has been reset to follow the installed Raft
+            // snapshot, because a restart before then would discard them.
             return Err(retryable_error(
-                "cannot apply entries: the installed snapshot is not active yet".to_owned(),
+                "cannot apply log entries: the Raft log has not yet been reset to continue after \
+                 the installed snapshot".to_owned(),
             ));
         }
         if store_state.no_data && mode == ApplyMode::Apply {
             return Err(retryable_error(
-                "cannot apply entries: earlier effects were skipped, so an initial sync is \
-                 required"
+                "cannot apply log entries: this member skipped the data changes of earlier \
+                 entries, so an initial sync is required"
                     .to_owned(),
             ));
         }
@@ -352,8 +360,8 @@ impl Documents {
         Ok(())
     }
 
-    /// Decodes the entries that follow `position`. Entries with nothing to apply yield empty
-    /// effects.
+    /// Decodes the row and catalog changes of the log entries after `position`. Entries with
+    /// nothing to apply yield an empty list.
     fn decode(
         &self,
         entries: &[Entry],
@@ -397,10 +405,11 @@ impl Documents {
             step.with_physical_reader(&*self.engine).with_session_cache(&self.recent_sessions);
         let (mut written, mut is_isolated) = (0, false);
         for (entry, content) in entries.iter().zip(payloads) {
-            // A commit reads its staged parts from the engine, so they must be written first.
+            // The commit of a transaction that spans several log entries reads the earlier entries
+            // from storage, so the batch that stores them must be written first.
             let reads_staged = content.published_parts().is_some() && written > 0;
-            // A named snapshot entry needs its own batch: it captures stored data, and later writes
-            // go to other layers.
+            // An entry that changes named snapshots needs its own batch: it captures the stored
+            // data, and later writes go to new copy-on-write layers.
             let is_between = written > 0 && (is_isolated || content.changes_snapshots());
             if reads_staged || is_between || step.bytes() > BATCH_BYTES_MAX {
                 break;
@@ -475,20 +484,19 @@ impl Documents {
     }
 }
 
-/// Whether the effects of entries are applied or skipped.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum ApplyMode {
     Apply,
     Skip,
 }
 
-/// Returns the total payload size of the entries.
 fn payload_bytes(entries: &[Entry]) -> usize {
     entries.iter().map(|entry| entry.payload.len()).fold(0, usize::saturating_add)
 }
 
 impl StoreState {
-    /// Returns the size of the staged transaction parts that this entry commits.
+    /// If a log entry commits a transaction that spans several entries, returns the stored size of
+    /// the earlier entries; otherwise zero.
     fn published_by(&self, content: Option<&Effects>) -> usize {
         let publishes = content.is_some_and(|content| content.published_parts().is_some());
         self.staged.filter(|_| publishes).map_or(0, |staged| staged.bytes)
@@ -535,7 +543,8 @@ impl StateMachine for Documents {
                 && Effects::decode(&entry.payload)
                     .is_ok_and(|content| content.published_parts().is_some())
         };
-        // Any parts not staged yet are among `entries`, and so already counted.
+        // For a transaction that spans several log entries, add only the entries that are already
+        // stored. The rest are in `entries`, whose size is counted below.
         let more = if staged > 0 && entries.iter().any(publishes) { staged } else { 0 };
         payload_bytes(entries).saturating_add(more)
     }

@@ -50,7 +50,7 @@ impl Namespace {
         Ok(Namespace { database: database.into(), collection: collection.into() })
     }
 
-    /// Splits `database.collection` at its first dot.
+    /// Parses `database.collection`, splitting at the first dot.
     pub fn parse(full: &str) -> Result<Namespace, NamespaceError> {
         let (database, collection) =
             full.split_once('.').ok_or_else(|| NamespaceError::Collection(full.to_owned()))?;
@@ -65,7 +65,6 @@ impl Namespace {
         &self.collection
     }
 
-    /// Returns whether this is a `system.*` collection.
     pub fn is_system(&self) -> bool {
         self.collection.starts_with("system.")
     }
@@ -95,7 +94,6 @@ impl Namespace {
     }
 }
 
-/// Validates a database name.
 pub fn check_database(name: &str) -> Result<(), NamespaceError> {
     let is_forbidden = |byte| matches!(byte, b'/' | b'\\' | b'.' | b' ' | b'"' | b'$' | b'\0');
     let is_short = (1..=DATABASE_BYTES_MAX).contains(&name.len());

@@ -15,10 +15,10 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// The version of the on-disk format, recorded in the first key of the store. No lower version was released.
+/// The version of the on-disk format, recorded in the first key of the store. No lower version was
+/// ever released.
 pub(crate) const FORMAT_VERSION: u32 = 3;
 
-/// Why a store cannot be opened.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum OpenError {
     #[error(
@@ -49,11 +49,13 @@ pub(crate) struct StoreMetadata {
 pub(crate) struct StoreState {
     pub(crate) applied: AppliedPosition,
     pub(crate) completeness: Completeness,
-    /// Whether effects were skipped, so that the data is incomplete.
+    /// True if this member skipped the writes in some log entries, as an arbiter does, so that its
+    /// data is incomplete.
     pub(crate) no_data: bool,
     /// The payload of the last configuration entry.
     pub(crate) configuration: Option<Arc<[u8]>>,
-    /// The staged entries of an uncommitted multi-entry transaction.
+    /// The log entries stored so far for a large transaction that spans several entries and has not
+    /// committed yet.
     pub(crate) staged: Option<StagedEntries>,
 }
 
@@ -72,7 +74,8 @@ impl StoreMetadata {
         StoreMetadata { store_state, ..StoreMetadata::default() }
     }
 
-    /// Loads the metadata, ignoring the snapshot installation marker.
+    /// Loads the store's metadata, ignoring the on-disk marker that says a Raft snapshot is being
+    /// installed.
     pub(crate) fn load_as(
         reader: &dyn Read,
         completeness: Completeness,
@@ -93,8 +96,8 @@ impl StoreMetadata {
     }
 }
 
-/// Checks that this version can read the store. Writes the current format version to an empty or
-/// older store.
+/// Checks that this server can read the store's on-disk format. Writes the current format version
+/// to an empty store.
 pub(crate) fn check_format(engine: &dyn Engine) -> Result<(), OpenError> {
     let meta = space(KeySpace::Meta);
     let key = Key::FormatVersion.encode();
@@ -121,7 +124,8 @@ pub(crate) fn check_format(engine: &dyn Engine) -> Result<(), OpenError> {
     out.u32(FORMAT_VERSION);
     let mut batch = Batch::new();
     batch.put(meta, &key, &out.finish());
-    // No sync is needed: writes become durable in order, so this precedes any later durable write.
+    // The format version needs no sync: writes become durable in order, so it reaches the disk
+    // before any later write does.
     engine.write(&batch, Durability::Unsynced)?;
     Ok(())
 }
@@ -175,7 +179,6 @@ fn load_counts(reader: &dyn Read) -> Result<BTreeMap<CollectionId, CollectionCou
     Ok(all)
 }
 
-/// A key and its value.
 type Pair = (Vec<u8>, Vec<u8>);
 
 fn scan_meta(reader: &dyn Read, range: &Range) -> Result<Vec<Pair>, EngineError> {
@@ -188,7 +191,6 @@ fn scan_meta(reader: &dyn Read, range: &Range) -> Result<Vec<Pair>, EngineError>
     Ok(found)
 }
 
-/// Reads the applied log position.
 pub(crate) fn read_applied(reader: &dyn Read) -> Result<AppliedPosition, EngineError> {
     match reader.get(space(KeySpace::Meta), &Key::Applied.encode())? {
         Some(bytes) => decode_applied(&bytes),
@@ -196,7 +198,6 @@ pub(crate) fn read_applied(reader: &dyn Read) -> Result<AppliedPosition, EngineE
     }
 }
 
-/// Adds the applied log position to a batch.
 pub(crate) fn put_applied(batch: &mut Batch, applied: AppliedPosition) {
     let write = |out: &mut BinaryWriter| {
         out.u64(applied.index.0);
@@ -217,7 +218,7 @@ pub(crate) fn decode_applied(bytes: &[u8]) -> Result<AppliedPosition, EngineErro
         Ok(AppliedPosition { index, term, timestamp })
     };
     read().map_err(|why: MalformedRecord| {
-        EngineError::Corruption(format!("corrupt applied position: {why}"))
+        EngineError::Corruption(format!("corrupt record of the last applied log position: {why}"))
     })
 }
 

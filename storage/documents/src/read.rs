@@ -20,34 +20,33 @@ use quire_log::AppliedPosition;
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
-/// A readable state: either a snapshot or the live state (see [`crate::Documents`]).
+/// A consistent view of the documents, indexes and catalog: either a snapshot or the live state
+/// (see [`crate::Documents`]).
 #[derive(Clone)]
 pub struct ReadView {
     reader: Arc<dyn Read>,
     catalog: Arc<Catalog>,
 }
 
-/// A row scan callback, which receives the row key and the row.
 pub type VisitRow<'v> = dyn FnMut(&[u8], Row<'_>) -> ControlFlow<()> + 'v;
 
-/// An index entry returned by a scan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct IndexEntry<'a> {
-    /// The full entry key, which a scan can resume after.
+    /// The full key of the index entry. A scan can resume after this key.
     pub key: &'a [u8],
-    /// The encoded index fields, a prefix of `key`.
+    /// The encoded values of the indexed fields. They form the start of the index entry's key.
     pub fields: &'a [u8],
-    /// The row key, a suffix of `key`.
+    /// The key of the row that the index entry points to. It forms the end of the index entry's
+    /// key.
     pub row_key: &'a [u8],
-    /// What is noted of the values besides: see [`crate::IndexKeys::types`].
+    /// The BSON type information that the key encoding loses; see [`crate::IndexKeys::types`].
     pub types: &'a [u8],
 }
 
-/// An index scan callback.
 pub type VisitEntry<'v> = dyn FnMut(IndexEntry<'_>) -> ControlFlow<()> + 'v;
 
-/// A callback that a scan invokes periodically while skipping layer tombstones, with a key it can
-/// resume after. It can stop the scan.
+/// A callback that a scan invokes periodically while it skips deleted keys, with a key after which
+/// the scan can resume. The callback can stop the scan.
 pub type VisitSkipped<'v> = dyn FnMut(&[u8]) -> ControlFlow<()> + 'v;
 
 impl ReadView {
@@ -59,7 +58,6 @@ impl ReadView {
         &self.catalog
     }
 
-    /// Reads the applied log position from the view.
     pub fn applied(&self) -> Result<AppliedPosition, EngineError> {
         read_applied(self.reader.as_ref())
     }
@@ -177,11 +175,11 @@ impl ReadView {
         Arc::clone(&self.reader)
     }
 
-    /// Scans index entries until the visitor breaks. Entry keys start with the encoded fields, so a
-    /// value's entries form a prefix range.
+    /// Scans index entries until the visitor breaks. Entry keys start with the encoded index
+    /// fields, so the entries for one value form a prefix range.
     ///
-    /// If rows are keyed by `_id`, the `_id` index is read from the rows. An index without stored
-    /// entries yields nothing: see [`Index::is_usable`].
+    /// If documents are stored in `_id` order, the `_id` index is read from the documents
+    /// themselves. An index without stored entries yields nothing: see [`Index::is_usable`].
     pub fn scan_index(
         &self,
         index: &Index,
@@ -258,7 +256,7 @@ impl ReadView {
         outcome
     }
 
-    /// Scans ranges of full keys, which include the id prefix.
+    /// Scans ranges of storage engine keys, which include the collection or index id as a prefix.
     fn scan_full(
         &self,
         keys: KeySpace,
@@ -309,7 +307,8 @@ impl ReadView {
     }
 }
 
-/// Converts a range of row or entry keys to full keys by prefixing `id`.
+/// Converts a range of document or index keys to storage engine keys, by prefixing the collection
+/// or index `id`.
 pub(crate) fn prefixed_range(all: Range, id: u32, range: &Range) -> Range {
     let prefixed = |bound: &Bound<Vec<u8>>, open: Bound<Vec<u8>>| match bound {
         Bound::Included(key) => Bound::Included([&id.to_be_bytes(), key.as_slice()].concat()),
@@ -319,7 +318,6 @@ pub(crate) fn prefixed_range(all: Range, id: u32, range: &Range) -> Range {
     Range { lower: prefixed(&range.lower, all.lower), upper: prefixed(&range.upper, all.upper) }
 }
 
-/// Strips the id prefix from a full key.
 fn without_id(key: &[u8]) -> &[u8] {
     key.get(4..).unwrap_or_default()
 }

@@ -1,4 +1,5 @@
-//! The stored encoding of a row.
+//! The stored encoding of a row: a document with its timestamps.
+//!
 //!
 //! | bytes | content |
 //! |---|---|
@@ -6,9 +7,6 @@
 //! | 8 | revision: the timestamp of the last write, little-endian |
 //! | 8 | format 2 only: the insertion timestamp, little-endian |
 //! | rest | the document |
-//!
-//! Stores of format version 1 have only format 1 rows, so there the last update counts as the
-//! insertion.
 
 use quire_bson::RawDoc;
 use quire_log::Timestamp;
@@ -17,12 +15,12 @@ const AS_INSERTED: u8 = 1;
 const UPDATED: u8 = 2;
 const HEADER_BYTES_MAX: usize = 17;
 
-/// A stored document with its revision and insertion timestamp.
+/// A stored document with the timestamps of its last write (its revision) and of its insertion.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Row<'a> {
     /// The timestamp of the row's last write, identical on all members.
     pub revision: Timestamp,
-    /// The revision that inserted the row.
+    /// The timestamp of the write that inserted the document.
     pub inserted_at: Timestamp,
     pub doc: RawDoc<'a>,
 }
@@ -40,7 +38,6 @@ impl<'a> Row<'a> {
         out.extend_from_slice(doc);
     }
 
-    /// Decodes a row. Returns `None` if the bytes are malformed.
     pub(crate) fn decode(bytes: &'a [u8]) -> Option<Row<'a>> {
         let (&format, rest) = bytes.split_first()?;
         let (revision, rest) = split_time(rest)?;
@@ -50,14 +47,14 @@ impl<'a> Row<'a> {
             _ => return None,
         };
         let parsed = RawDoc::from_validated(doc);
-        // `from_validated` substitutes a static empty document for bad framing, so compare the
-        // pointers.
+        // If the bytes are not a well-framed document, `from_validated` returns a static empty
+        // document instead. Comparing the pointers detects that.
         let whole = std::ptr::eq(parsed.as_bytes(), doc);
         whole.then_some(Row { revision, inserted_at, doc: parsed })
     }
 }
 
-/// Formats a key for a message. Keys can be megabytes long.
+/// Formats a key for an error message, truncated because keys can be megabytes long.
 pub(crate) fn abbreviated(key: &[u8]) -> String {
     match key.get(..64).filter(|start| start.len() < key.len()) {
         Some(start) => format!("{start:02x?}... ({} bytes)", key.len()),

@@ -1,13 +1,15 @@
-//! The row reference at the end of an index entry.
+//! The suffix of an index entry, which identifies the entry's document (row) and orders entries
+//! with equal keys.
+//!
 //!
 //! | bytes | used for |
 //! |---|---|
-//! | row key | a row older than the insertion-order index, or a collection without one |
+//! | row key | a row inserted before the collection began to track insertion order, or in a collection that does not track it |
 //! | FF, insertion timestamp (big-endian u64), row key | any other row |
 //!
-//! No `_id` key starts with FF, so among equal index keys the older rows sort first, by row key,
-//! and the rest follow in insertion order. Rows keyed by revision have eight-byte keys and no
-//! prefix.
+//! No `_id` key starts with FF, so among equal index keys the rows of the first form sort first, by
+//! row key, and the rest follow in insertion order. In a collection whose row keys are eight-byte
+//! timestamps, the first form is always used.
 
 use quire_engine::Direction;
 use quire_log::Timestamp;
@@ -46,8 +48,8 @@ impl<'k> RowReference<'k> {
     }
 }
 
-/// Returns the position in the insertion-order index at which a scan in `direction` resumes after
-/// the row inserted at the given timestamp.
+/// Returns the key at which a natural-order scan in `direction` resumes after the document inserted
+/// at the given timestamp.
 pub fn resume_position_after(inserted_at: Timestamp, direction: Direction) -> Vec<u8> {
     let mut position = vec![TIMESTAMP_MARKER];
     position.extend_from_slice(&inserted_at.0.to_be_bytes());
@@ -57,7 +59,7 @@ pub fn resume_position_after(inserted_at: Timestamp, direction: Direction) -> Ve
     position
 }
 
-/// Returns the insertion timestamp at a position in the insertion-order index.
+/// Returns the insertion timestamp encoded in the resume position of a natural-order scan.
 pub fn insertion_timestamp_at(position: &[u8]) -> Option<Timestamp> {
     let ([TIMESTAMP_MARKER, inserted_at @ ..], _) = position.split_first_chunk::<HEAD_BYTES>()?
     else {

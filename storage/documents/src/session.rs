@@ -33,7 +33,6 @@ const ID_BYTES: usize = 16;
 /// The identity of a logical session.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct SessionKey {
-    /// The session's UUID.
     pub id: [u8; ID_BYTES],
     /// The digest of the owning user's name.
     pub user: [u8; SESSION_BYTES - ID_BYTES],
@@ -62,12 +61,12 @@ impl SessionKey {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StatementResult {
     Inserted,
-    /// One document was updated.
     Updated,
     /// An upsert inserted a document; holds only its `_id`.
     Upserted(DocBuf),
     Deleted,
-    /// The transaction with this number committed. This is the only statement in its record.
+    /// The session's transaction committed. A session record that holds this result holds no other
+    /// statement.
     Committed,
     /// A `findAndModify` changed a document; holds the reply.
     FindAndModify {
@@ -78,7 +77,6 @@ pub enum StatementResult {
     },
 }
 
-/// What a `findAndModify` did to its document.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FindAndModifyChange {
     Updated,
@@ -94,7 +92,7 @@ pub struct Statements {
     pub result: StatementResult,
 }
 
-/// Minimum encoded size of a run: first id, count and tag.
+/// Minimum encoded size of a run of statements: first statement id, count and result tag.
 const RUN_BYTES_MIN: usize = 6;
 
 mod tag {
@@ -120,7 +118,8 @@ impl FindAndModifyChange {
 }
 
 impl Statements {
-    /// Appends a statement, extending the last run if possible.
+    /// Appends a statement's result to a session record, merging it into the last run of statements
+    /// if its id is consecutive and its result the same.
     pub fn push(list: &mut Vec<Statements>, id: i32, result: StatementResult) {
         if let Some(last) = list.last_mut()
             && last.result == result
@@ -137,7 +136,7 @@ impl Statements {
         vec![Statements { first: 0, count: 1, result: StatementResult::Committed }]
     }
 
-    /// Returns the id that follows the run.
+    /// Returns the statement id that follows this run of statements.
     fn next(&self) -> Option<i32> {
         self.first.checked_add_unsigned(self.count)
     }
@@ -146,7 +145,6 @@ impl Statements {
         id >= self.first && self.next().is_none_or(|next| id < next)
     }
 
-    /// Estimates the encoded size.
     pub(crate) fn encoded_bytes(&self) -> usize {
         let more = match &self.result {
             StatementResult::Upserted(doc) | StatementResult::FindAndModify { reply: doc, .. } => {
@@ -217,18 +215,17 @@ fn read_one(input: &mut BinaryReader<'_>) -> Result<Statements, MalformedRecord>
     Ok(Statements { first, count, result })
 }
 
-/// The header of a session record. For most commands it is the whole record.
+/// The header of a session's record of executed statements. For most commands it holds the whole
+/// record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionHeader {
-    /// The transaction number (`txnNumber`).
     pub txn_number: i64,
-    /// The revision of the last write.
+    /// The timestamp of the session's last write.
     pub revision: Timestamp,
-    /// The Raft term of the last write.
     pub term: Term,
     /// The leader's wall clock time at the last write, in milliseconds since the Unix epoch.
     pub wall_millis: i64,
-    /// The number of further parts.
+    /// The number of additional keys that hold the rest of this session's record.
     pub(crate) parts: u32,
     pub(crate) first: Vec<Statements>,
 }

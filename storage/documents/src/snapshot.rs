@@ -1,14 +1,15 @@
 //! Raft snapshots (initial sync): copies the whole state from one store to another in chunks.
 //!
-//! A snapshot is a stream of logical keys and values, so it is independent of the storage engine. A
-//! marker keeps an incomplete one from being used. The receiver passes through these states, each
-//! durable before the next begins:
+//! A snapshot is a stream of logical keys and values, so it is independent of the storage engine.
+//! An on-disk marker keeps an incomplete snapshot from being used. The receiver passes through
+//! these states, each durable before the next begins:
 //!
-//! | marker | applied position | contents |
+//!
+//! | marker | applied log position | data |
 //! |---|---|---|
-//! | none | its own | complete |
+//! | none | the receiver's own | complete |
 //! | installing | none | partial, not visible |
-//! | installed | the snapshot's | complete, but the log has yet to be reset |
+//! | installed | the snapshot's | complete, but the Raft log has yet to be reset |
 
 mod chunk;
 mod export;
@@ -20,8 +21,9 @@ pub(crate) use install::SnapshotInstallState;
 
 use quire_keys::{Key, KeySpace};
 
-/// Returns whether a key is sent as snapshot data. Store-local keys are not, and the applied
-/// position is sent separately because writing it completes the installation.
+/// Returns whether a storage key is included in a Raft snapshot's data. Keys that describe only the
+/// local store are not. The applied log position is sent separately, because writing it completes
+/// the installation.
 fn is_snapshot_key(space: KeySpace, key: &[u8]) -> bool {
     !matches!(
         Key::decode(space, key),

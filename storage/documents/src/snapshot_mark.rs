@@ -9,7 +9,8 @@ use quire_log::Completeness;
 const INSTALLING: u8 = 1;
 const INSTALLED: u8 = 2;
 
-/// Writes the marker for `completeness` to a batch, or deletes it for a complete state.
+/// Adds to a batch the on-disk marker that records how far a Raft snapshot installation has got.
+/// Deletes the marker if the state is complete.
 pub(crate) fn put_mark(batch: &mut Batch, completeness: Completeness) {
     let (meta, key) = (space(KeySpace::Meta), Key::InstallProgress.encode());
     let mark = match completeness {
@@ -22,7 +23,6 @@ pub(crate) fn put_mark(batch: &mut Batch, completeness: Completeness) {
     batch.put(meta, &key, &out.finish());
 }
 
-/// Reads the snapshot installation marker.
 pub(crate) fn read_mark(reader: &dyn Read) -> Result<Completeness, EngineError> {
     let Some(bytes) = reader.get(space(KeySpace::Meta), &Key::InstallProgress.encode())? else {
         return Ok(Completeness::Complete);

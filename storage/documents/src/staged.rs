@@ -1,8 +1,8 @@
-//! The staged entries of an uncommitted multi-entry transaction.
+//! The log entries of a large transaction that spans several entries and has not committed yet.
 //!
-//! They are stored verbatim under hidden keys and count as applied, so they survive restarts, are
-//! included in Raft snapshots, and can be purged from the log. The next entry that is not a part
-//! commits or aborts the transaction.
+//! The entries are stored verbatim under hidden keys and count as applied, so they survive
+//! restarts, are included in Raft snapshots, and can be purged from the log. The next entry that is
+//! not part of the transaction's data commits or aborts it.
 
 use crate::engine_keys::{key_range, space};
 use quire_engine::{Direction, EngineError, Read};
@@ -10,17 +10,15 @@ use quire_keys::{Key, KeySpace};
 use quire_log::{Entry, LogIndex};
 use std::ops::ControlFlow;
 
-/// A contiguous range of staged log entries.
+/// The contiguous range of log entries stored so far for an uncommitted multi-entry transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StagedEntries {
     first: u64,
     last: u64,
-    /// The total size of their payloads.
     pub(crate) bytes: usize,
 }
 
 impl StagedEntries {
-    /// Loads the staged range from a store.
     pub(crate) fn load(reader: &dyn Read) -> Result<Option<StagedEntries>, EngineError> {
         let mut staged: Option<StagedEntries> = None;
         let (meta, range) = (space(KeySpace::Meta), Key::all_staged());
@@ -33,7 +31,7 @@ impl StagedEntries {
         Ok(staged)
     }
 
-    /// Returns the staged range extended by `entry`.
+    /// Returns the range of an uncommitted transaction's stored log entries, extended by `entry`.
     pub(crate) fn followed_by(staged: Option<StagedEntries>, entry: &Entry) -> StagedEntries {
         StagedEntries::with(staged, entry.index.0, entry.payload.len())
     }
@@ -43,13 +41,14 @@ impl StagedEntries {
         StagedEntries { first, last: index, bytes: before.saturating_add(bytes) }
     }
 
-    /// Returns whether exactly `count` entries are staged and they directly precede `index`.
+    /// Returns whether exactly `count` entries of an uncommitted transaction are stored, and they
+    /// directly precede log index `index`.
     pub(crate) fn directly_precede(&self, index: LogIndex, count: u32) -> bool {
         self.last.checked_add(1) == Some(index.0)
             && index.0.checked_sub(u64::from(count)) == Some(self.first)
     }
 
-    /// Returns the keys of the staged entries in log order.
+    /// Returns the storage keys of the uncommitted transaction's log entries, in log order.
     pub(crate) fn keys(&self) -> impl Iterator<Item = Vec<u8>> + use<> {
         (self.first..=self.last).map(|index| Key::StagedEntry { index }.encode())
     }

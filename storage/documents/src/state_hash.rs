@@ -15,7 +15,6 @@ use std::ops::ControlFlow;
 pub type StateHash = [u8; 16];
 
 impl Documents {
-    /// Returns the [`ReadView::state_hash`] of the current state.
     pub fn state_hash(&self) -> Result<StateHash, EngineError> {
         self.view().state_hash()
     }
@@ -29,7 +28,8 @@ impl ReadView {
         for key_space in KeySpace::ALL {
             let all = key_range(&Range::ALL);
             self.reader().scan(space(key_space), all, Direction::Forward, &mut |key, value| {
-                // These two keys describe the local store, not the replicated state.
+                // The format version and the snapshot installation marker describe the local store,
+                // not the replicated state, so they are not hashed.
                 let own = Key::decode(key_space, key);
                 if !matches!(own, Some(Key::FormatVersion | Key::InstallProgress)) {
                     hash.update([key_space.number()]);

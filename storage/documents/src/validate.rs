@@ -1,8 +1,9 @@
-//! Checks that a collection's rows, index entries and counts are consistent, for the `validate`
-//! command and crash tests.
+//! Checks that a collection's documents, index entries and counts are consistent, for the
+//! `validate` command and crash tests.
 //!
-//! Read-only, in bounded memory and linear time: each row's keys are generated once and looked up.
-//! An index is searched for stray entries only if it has more than were matched.
+//! The check is read-only and takes bounded memory and linear time: each document's index keys are
+//! generated once and looked up. An index is searched for stray entries only if it has more entries
+//! than those lookups found.
 
 mod entries;
 
@@ -19,32 +20,32 @@ use quire_keys::{KeySpace, Range};
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-/// The maximum number of findings with a stored message. All findings are counted.
+/// Maximum number of validation errors whose message is kept. Further errors are only counted.
 const FINDINGS_MAX: usize = 100;
 
 /// The number of rows or entries looked up per batch.
 const CHUNK: usize = 512;
 
-/// A chunk also ends once its keys take this many bytes.
+/// Maximum total key size of one validation chunk, in bytes.
 const CHUNK_BYTES: usize = 4 << 20;
 
-/// The number of entries in each index that match a row.
+/// For each index, the number of its entries that validation has matched to a row.
 type MatchedEntries = BTreeMap<IndexId, u64>;
 
 /// Evaluates a partial index's filter on a document. Supplied by the query layer; without it,
 /// partial indexes are not checked for missing entries.
 pub type PartialIndexTest<'m> = dyn Fn(&Index, RawDoc<'_>) -> bool + 'm;
 
-/// The result of validating a collection.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ValidationReport {
     /// The documents and bytes actually scanned.
     pub counts: CollectionCounts,
     /// The number of entries per index name.
     pub keys_per_index: BTreeMap<String, u64>,
-    /// The number of findings.
+    /// The number of validation errors found.
     pub errors: u64,
-    /// Messages for the first findings, each with the index concerned, if any.
+    /// The messages of the first validation errors, each with the name of the index concerned, if
+    /// any.
     pub findings: Vec<(Option<String>, String)>,
 }
 
@@ -62,7 +63,6 @@ impl ValidationReport {
 }
 
 impl ReadView {
-    /// Validates a collection and all its indexes.
     pub fn validate(
         &self,
         collection: &Collection,
@@ -78,7 +78,8 @@ impl ReadView {
             let walked = report.counts;
             report.add(
                 None,
-                format!("stored counts {counted:?} do not match the scanned rows {walked:?}"),
+                format!("the collection's stored counts {counted:?} do not match the counts from a \
+                     full scan {walked:?}"),
             );
         }
         for index in &collection.indexes {
@@ -166,7 +167,8 @@ impl ReadView {
                 let why = match stored {
                     None if *is_required => "missing index entry",
                     Some(stored) if *stored != **types => {
-                        "index entry has other types than its row"
+                        "index entry records other types (BSON types of the key values) than its \
+                         document has"
                     }
                     _ => return,
                 };
@@ -178,7 +180,7 @@ impl ReadView {
         Ok(())
     }
 
-    /// Returns the number of entries in an index, and checks that those of a unique index differ.
+    /// Returns the number of entries in an index, and checks a unique index for duplicate keys.
     fn count_entries(
         &self,
         index: &Index,
@@ -229,16 +231,16 @@ impl ReadView {
                     keys.as_ref().is_some_and(|keys| keys.contains(fields))
                 };
                 let finding = match row {
-                    None => "index entry refers to a missing row",
-                    Some(row) if !has_key(row.doc) => "index entry matches no key of the row",
+                    None => "index entry refers to a missing row (stored document)",
+                    Some(row) if !has_key(row.doc) => "index entry matches no key of the row (stored document) that it refers to",
                     Some(row) if is_wanted(index, row.doc, partial_test) == Some(false) => {
-                        "index entry refers to a row that does not match the partial filter"
+                        "index entry refers to a document that does not match the partial filter"
                     }
                     Some(row)
                         if key_of(collection, index, fields, row_key, row).as_ref()
                             != Some(key) =>
                     {
-                        "index entry has the wrong insertion timestamp"
+                        "index entry has an insertion timestamp that differs from its document's"
                     }
                     Some(_) => return,
                 };
@@ -260,7 +262,7 @@ fn check_row(
     expected: &mut ExpectedEntries,
 ) {
     let Some(row) = Row::decode(value) else {
-        report.add(None, format!("row {} cannot be read", abbreviated(row_key)));
+        report.add(None, format!("the document with storage key {} cannot be read", abbreviated(row_key)));
         return;
     };
     report.counts.add(row.doc.as_bytes().len());
@@ -271,7 +273,7 @@ fn check_row(
     if by_id && collection.row_key(row.doc, row.revision) != row_key {
         report.add(
             None,
-            format!("row {} has an _id that does not match its key", abbreviated(row_key)),
+            format!("the document with storage key {} has an _id that does not match its key", abbreviated(row_key)),
         );
     }
     if !expected.add_insertion_entry(collection, row_key, row) {
@@ -291,7 +293,8 @@ fn check_row(
             report.add(
                 Some(index),
                 format!(
-                    "row {} has an array in a field that is not marked multikey",
+                    "the document with storage key {} has an array in a field that is not marked \
+                     multikey",
                     abbreviated(row_key)
                 ),
             );

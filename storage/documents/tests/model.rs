@@ -1,8 +1,8 @@
 //! Model-based test of the state machine against a plain map.
 //!
-//! A simulated leader generates valid effects from the model. The rows and their insertion order
-//! must match the model, every collection must validate, and the stored bytes must not depend on
-//! batching, crashes or snapshot installation.
+//! A simulated leader generates valid row and catalog changes from the model. The rows and their
+//! insertion order must match the model, every collection must validate, and the stored bytes must
+//! not depend on batching, crashes or snapshot installation.
 
 #![allow(clippy::unwrap_used)]
 
@@ -53,7 +53,7 @@ enum Action {
         collection: usize,
         index: usize,
     },
-    /// Scans a collection for an index build, whose batch a later `Build` proposes.
+    /// Scans a collection for an index build. A later `Build` action proposes the scanned rows.
     Scan {
         collection: usize,
     },
@@ -64,7 +64,8 @@ enum Action {
         session: u8,
         record: Option<u8>,
     },
-    /// Backfills the last unindexed rows into the insertion-order index.
+    /// Adds the last rows that are still missing to the internal index that provides `$natural`
+    /// (insertion) order.
     Backfill {
         collection: usize,
         rows: usize,
@@ -109,7 +110,7 @@ struct ModelRow {
 
 type Rows = BTreeMap<Vec<u8>, ModelRow>;
 
-/// The simulated leader: the model state and the effects proposed so far.
+/// The simulated leader: the model state and the changes proposed to the log so far.
 #[derive(Default)]
 struct Leader {
     catalog: Catalog,
@@ -195,13 +196,15 @@ impl Leader {
         Some((**id, (*key).clone(), (*row).clone()))
     }
 
-    /// The optional description of the replaced row. It is omitted half of the time, to cover both paths.
+    /// Returns the size and insertion time of a replaced row, or `None` half of the time, so that
+    /// applying is tested with and without them.
     fn prior_row(&self, before: &ModelRow) -> Option<PriorRow> {
         let (bytes, inserted_at) = (DocBuf::from(&before.doc).as_bytes().len(), before.inserted_at);
         self.clock.is_multiple_of(2).then_some(PriorRow { bytes, inserted_at })
     }
 
-    /// Creates the insertion-order index if the next row would be out of key order.
+    /// Starts the internal index that records insertion order, if the next row would not be
+    /// inserted in `_id` order.
     fn start_insertion_index(&mut self, id: CollectionId, next: i32, shape: u8) {
         let Some(collection) = self.catalog.collection(id) else { return };
         let rows = self.rows.get(&id).into_iter().flatten();
@@ -374,8 +377,8 @@ impl Leader {
         secondary.map(move |index| plain(&index))
     }
 
-    /// Proposes the oldest scan's batch for every index. If `ready`, also adds the current rows and
-    /// completes the build.
+    /// Proposes index entries for the rows that the oldest unfinished index build has scanned, for
+    /// every index. If `ready` is set, also indexes the current rows and completes the build.
     fn build(&mut self, ready: bool) {
         if self.builds.is_empty() {
             return;
@@ -387,7 +390,8 @@ impl Leader {
         }
         for (index, partial) in self.indexes(collection).collect::<Vec<_>>() {
             let mut rows = rows.clone();
-            // The builder evaluates the partial filter on the revision that it read.
+            // The index builder evaluates the partial filter on the version of the row that it
+            // scanned.
             rows.retain(|(key, at)| {
                 let current = now.get(key).filter(|row| row.revision == *at);
                 current.is_none_or(|row| !partial || row.doc.contains_key("p"))
@@ -400,7 +404,6 @@ impl Leader {
     }
 }
 
-/// Evaluates the filter that all partial indexes in this test share.
 fn wants(index: &Index, doc: &Document) -> bool {
     index.spec.partial_filter.is_some() && doc.contains_key("p")
 }
@@ -423,7 +426,7 @@ fn document(id: i32, shape: u8, value: i32) -> Document {
     doc
 }
 
-/// Splits the effects into entries, cycling through `sizes`.
+/// Splits the changes into log entries, cycling through `sizes` for the number of changes in each.
 fn entries(effects: &[Effect], sizes: &[usize]) -> Vec<Entry> {
     let mut rest = effects;
     let mut entries = Vec::new();
@@ -454,7 +457,6 @@ fn open(engine: &Arc<MemoryEngine>) -> Documents {
     Documents::open(Arc::clone(engine) as Arc<dyn Engine>).unwrap()
 }
 
-/// Returns all keys and values of all key spaces.
 fn bytes(engine: &MemoryEngine) -> Vec<(u8, Vec<u8>, Vec<u8>)> {
     let mut all = Vec::new();
     for space in KeySpace::ALL {
@@ -509,7 +511,6 @@ fn assert_matches_model(leader: &Leader, documents: &Documents) {
     assert_eq!(found, leader.sessions.len());
 }
 
-/// Returns a collection's row keys in natural order.
 fn natural_order(view: &ReadView, collection: &Collection) -> Vec<Vec<u8>> {
     let mut keys = Vec::new();
     let range = match &collection.insertion_order {
@@ -559,13 +560,13 @@ proptest! {
         }
         let entries = entries(&leader.effects, &sizes);
 
-        // All entries in one batch.
+        // Apply all entries in one batch.
         let whole = new_engine();
         let at_once = open(&whole);
         at_once.apply(&entries).unwrap();
         assert_matches_model(&leader, &at_once);
 
-        // One entry at a time.
+        // Apply one entry at a time.
         let single = new_engine();
         let one_by_one = open(&single);
         for entry in &entries {
@@ -574,7 +575,8 @@ proptest! {
         prop_assert_eq!(bytes(&single), bytes(&whole));
         prop_assert_eq!(one_by_one.catalog(), at_once.catalog());
 
-        // In groups, with crashes that lose unsynced batches, replaying from the durable position.
+        // Apply entries in groups, with crashes that lose unsynced batches and replay from the
+        // durable position.
         let mut engine = new_engine();
         let mut documents = open(&engine);
         let mut crashes = crashes.into_iter();
@@ -599,7 +601,7 @@ proptest! {
         prop_assert_eq!(bytes(&engine), bytes(&whole));
         prop_assert_eq!(documents.catalog(), at_once.catalog());
 
-        // By installing a snapshot over an older state, then applying the remaining entries.
+        // Install a snapshot over an older state, then apply the remaining entries.
         let middle = entries.len() / 2;
         let source = open(&new_engine());
         source.apply(&entries[..middle]).unwrap();

@@ -62,7 +62,6 @@ fn fill(documents: &Documents, name: &str, rows: i32) {
     }
 }
 
-/// Opens a copy of the store as a power loss would leave it.
 fn after_power_cut(from: &Path, to: &Path) -> Documents {
     copy_power_cut(from, to).unwrap();
     open(to)

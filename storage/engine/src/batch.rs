@@ -37,7 +37,6 @@ struct Record {
     second_end: usize,
 }
 
-/// An atomic list of writes. Later operations override earlier ones.
 #[derive(Clone, Debug, Default)]
 pub struct Batch {
     arena: Vec<u8>,
@@ -49,13 +48,12 @@ impl Batch {
         Batch::default()
     }
 
-    /// Creates a batch with capacity for `bytes` bytes of keys and values.
     pub fn with_capacity(bytes: usize) -> Batch {
         Batch { arena: Vec::with_capacity(bytes), records: Vec::new() }
     }
 
-    /// Like [`Batch::put`], but the closures append the key and value directly to the batch's
-    /// buffer.
+    /// Adds a put whose key and value the closures write directly into the batch's buffer, avoiding
+    /// a copy.
     pub fn put_with(
         &mut self,
         space: Space,
@@ -77,7 +75,6 @@ impl Batch {
         self.push(Kind::Delete, space, key, &[]);
     }
 
-    /// Deletes the keys in `from..to`.
     pub fn delete_range(&mut self, space: Space, from: &[u8], to: &[u8]) {
         self.push(Kind::DeleteRange, space, from, to);
     }
@@ -100,12 +97,10 @@ impl Batch {
         self.records.push(Record { kind, space, first_end, second_end: self.arena.len() });
     }
 
-    /// Returns the operations in order.
     pub fn iter(&self) -> impl Iterator<Item = (Space, BatchOperation<'_>)> {
         (0..self.len()).filter_map(|index| self.get(index))
     }
 
-    /// Returns the operation at a zero-based index.
     pub fn get(&self, index: usize) -> Option<(Space, BatchOperation<'_>)> {
         let record = self.records.get(index)?;
         let before = index.checked_sub(1).and_then(|before| self.records.get(before));
@@ -128,7 +123,6 @@ impl Batch {
         self.records.is_empty()
     }
 
-    /// Returns the total size of all keys and values.
     pub fn bytes(&self) -> usize {
         self.arena.len()
     }

@@ -64,8 +64,8 @@ pub enum Durability {
 /// Scan callback that receives each key and value. Returning `Break` stops the scan.
 pub type EntryVisitor<'a> = dyn FnMut(&[u8], &[u8]) -> ControlFlow<()> + 'a;
 
-/// Progress callback that periodically receives the current key while a scan skips hidden entries.
-/// Returning `Break` stops the scan.
+/// A progress callback that periodically receives the current key while a scan skips entries that
+/// its reader cannot see. Returning `Break` stops the scan.
 pub type ScanProgressVisitor<'a> = dyn FnMut(&[u8]) -> ControlFlow<()> + 'a;
 
 /// Read access to the live engine or to a snapshot of it.
@@ -96,9 +96,9 @@ pub trait Read: Send + Sync {
         visit: &mut EntryVisitor<'_>,
     ) -> EngineResult<()>;
 
-    /// Like [`Read::scan`], but interruptible while entries are being skipped. A reader that hides
-    /// many stored entries reports its position to the progress callback; all visible entries up to
-    /// that position have been visited.
+    /// Scans a range, and stays interruptible while skipping stored entries that this reader hides.
+    /// The progress callback receives the current key; all visible entries up to that key have been
+    /// visited.
     fn scan_with_progress(
         &self,
         space: Space,
@@ -144,12 +144,10 @@ pub trait Read: Send + Sync {
     }
 }
 
-/// An ordered key-value store with atomic write batches.
 pub trait Engine: Read {
     /// Returns a snapshot of the current state, unaffected by later writes.
     fn snapshot(&self) -> Arc<dyn Read>;
 
-    /// Applies the batch atomically.
     fn write(&self, batch: &Batch, durability: Durability) -> EngineResult<()>;
 
     /// Makes all earlier writes durable.

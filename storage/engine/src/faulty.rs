@@ -14,8 +14,7 @@ use std::sync::Arc;
 /// The kinds of calls that are counted and can fail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EngineCall {
-    /// `get_with`, `get_many`, `scan`, `get_durable`, `compact` and `verify_checksums`, including
-    /// calls on snapshots.
+    /// Any read call on the engine or its snapshots, including `compact` and `verify_checksums`.
     Read,
     Write,
     Flush,
@@ -31,11 +30,10 @@ pub enum FailedCallEffect {
     Complete,
 }
 
-/// A fault to inject into an engine call.
 #[derive(Clone, Debug)]
 pub struct EngineFault {
     pub call: EngineCall,
-    /// Which call fails: 1 is the next one of its kind.
+    /// Which call fails: 1 means the next call of this kind, 2 the one after it, and so on.
     pub nth: u64,
     /// If true, all later calls of this kind also fail until [`FaultyEngine::heal`] is called.
     pub persistent: bool,
@@ -52,10 +50,12 @@ impl EngineFault {
 
 /// Decides which calls of a [`Faulty`] engine fail.
 pub trait FaultSource: Send + Sync + 'static {
-    /// If false, snapshots are not wrapped and keep the inner engine's optimised scans.
+    /// Whether reads can fail. If false, snapshots are not wrapped and keep the inner engine's
+    /// optimised scans.
     const FAILS_READS: bool;
 
-    /// Called before each call of the engine. Returns the error and the effect of a call that must fail.
+    /// Called before each engine call. If the call must fail, returns the error and whether the
+    /// call still takes effect.
     fn next_fault(&self, call: EngineCall) -> Option<(EngineError, FailedCallEffect)>;
 }
 
@@ -130,7 +130,6 @@ impl<T: ?Sized> Faulty<T> {
 }
 
 impl<T: ?Sized, S: FaultSource> Faulty<T, S> {
-    /// Wraps an engine whose faults come from `source`.
     pub fn with_source(inner: Arc<T>, source: S) -> Faulty<T, S> {
         Faulty { inner, source: Arc::new(source) }
     }

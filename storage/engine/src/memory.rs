@@ -29,13 +29,11 @@ struct State {
     unsynced: Vec<Batch>,
 }
 
-/// An in-memory engine. Its data is lost when it is dropped.
 pub struct MemoryEngine {
     state: Mutex<State>,
 }
 
 impl MemoryEngine {
-    /// Creates an empty store with `spaces` key spaces.
     pub fn new(spaces: usize) -> MemoryEngine {
         MemoryEngine::from_image(Image { spaces: vec![Keys::new_sync(); spaces] })
     }

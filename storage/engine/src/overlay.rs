@@ -180,8 +180,9 @@ impl Read for Overlay {
         pass: &mut ScanProgressVisitor<'_>,
     ) -> EngineResult<()> {
         match self.changes.contains_key(&space) {
-            // Progress cannot be reported: the merge visits a buffered change only after the base
-            // scan has yielded a later key.
+            // If the overlay has buffered changes, scan without reporting progress. A buffered
+            // change is visited only after the scan of the base state has passed its key, so
+            // resuming from a reported position could miss it.
             true => self.scan(space, range, direction, visit),
             false => self.base.scan_with_progress(space, range, direction, visit, pass),
         }
@@ -227,7 +228,6 @@ mod tests {
         batch
     }
 
-    /// Returns the first `wanted` entries of a range.
     fn read(
         reader: &dyn Read,
         (from, to): (u8, u8),

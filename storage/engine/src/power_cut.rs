@@ -19,7 +19,6 @@ pub fn copy_power_cut(from: &Path, to: &Path) -> io::Result<()> {
     }
 }
 
-/// Returns the name and size of each file, sorted.
 fn listing(directory: &Path) -> io::Result<Vec<(std::ffi::OsString, u64)>> {
     let mut files = Vec::new();
     for file in fs::read_dir(directory)? {

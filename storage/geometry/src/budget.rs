@@ -8,27 +8,27 @@ use crate::{FlatPoint, GeometryError, Result};
 use std::cell::Cell;
 use std::collections::{BTreeSet, HashMap};
 
-/// A few seconds of work: a thousand holes among a quarter of a million vertices, or seven thousand
-/// square holes.
+/// The default budget, a few seconds of CPU time: enough for 1,000 holes among 250,000 vertices, or
+/// 7,000 square holes.
 const COMPARISONS_MAX: usize = 1 << 28;
 
-/// Adding one vertex to an S2 shape index, in comparisons.
+/// The cost of adding one vertex to an S2 shape index, in comparisons.
 const VERTEX_COMPARISONS: usize = 256;
 
-/// Covering one line or polygon with cells, in comparisons.
+/// The cost of covering one line or polygon with cells, in comparisons.
 const COVERING_COMPARISONS: usize = 16_384;
 
-/// Testing two nearby edges of a polygon for a crossing, in comparisons.
+/// The cost of testing two nearby polygon edges for a crossing, in comparisons.
 const CROSSING_COMPARISONS: usize = 4;
 
-/// Lines are not tested for crossings. Overlapping edges only enlarge their shape index, which costs
-/// this many times less.
+/// Nearby edges cost this many times less in a line than in a polygon, because lines are not tested
+/// for self-intersection.
 const LINE_DISCOUNT: usize = 32;
 
 /// Up to this many edges, quadratic work is negligible.
 pub(crate) const FEW_EDGES: usize = 256;
 
-/// The remaining work, in comparisons of two edges.
+/// The remaining budget for geometry computations, in edge comparisons.
 #[derive(Debug)]
 pub struct GeometryBudget(Cell<usize>);
 
@@ -43,7 +43,7 @@ impl GeometryBudget {
         GeometryBudget(Cell::new(comparisons))
     }
 
-    /// Zero once a shape has been rejected as too expensive.
+    /// Returns the remaining comparisons, or zero once a shape has been rejected as too expensive.
     pub fn remaining(&self) -> usize {
         self.0.get()
     }
@@ -77,10 +77,11 @@ impl GeometryBudget {
     }
 }
 
-/// Estimates how many pairs of edges share a cell of an S2 shape index, in linear time.
+/// Estimates, in linear time, how many pairs of edges share a cell of an S2 shape index.
 ///
-/// Hierarchical spatial hashing: each edge is counted in the cubes around it, in a grid whose spacing
-/// matches its length. Each vertex then looks up its own cube in every grid that is in use.
+/// It uses several 3D grids with different cube sizes. Each edge is counted in the cubes around it,
+/// in the grid whose cube size matches the edge's length. Each vertex then looks up the count for
+/// its own cube in every grid.
 fn nearby_edge_pairs(chains: &[impl AsRef<[FlatPoint]>]) -> usize {
     let points = || chains.iter().flat_map(|chain| chain.as_ref());
     if points().count() <= FEW_EDGES {
@@ -97,7 +98,8 @@ fn nearby_edge_pairs(chains: &[impl AsRef<[FlatPoint]>]) -> usize {
         }
         let level = ((1.0 / length) as u32).clamp(1, 1 << 30).ilog2();
         levels.insert(level);
-        // The margin covers the curvature of the edge, and vertices just across the border of a cube.
+        // Widen the edge's bounding box to allow for its curvature, and for vertices just inside a
+        // neighbouring grid cube.
         let (low, high) = (|n: usize| a[n].min(b[n]), |n: usize| a[n].max(b[n]));
         let span = |n| cube(level, low(n) - length / 4.0)..=cube(level, high(n) + length / 4.0);
         for x in span(0) {

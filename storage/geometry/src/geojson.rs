@@ -43,7 +43,6 @@ fn has_document(coordinates: RawValue<'_>) -> bool {
     }
 }
 
-/// Parses a GeoJSON geometry object.
 pub(crate) fn shape(doc: RawDoc<'_>, budget: &GeometryBudget) -> Result<SphereShape> {
     let kind = doc.get("type").and_then(RawValue::as_str);
     let Some(kind) = kind else {
@@ -163,7 +162,6 @@ fn points(value: RawValue<'_>) -> Result<Vec<FlatPoint>> {
     each(value, point)
 }
 
-/// Parses a polygon's exterior ring and holes.
 fn rings(value: RawValue<'_>) -> Result<Vec<Vec<FlatPoint>>> {
     each(value, points)
 }

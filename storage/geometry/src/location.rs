@@ -3,7 +3,6 @@
 use crate::{FlatPoint, GeometryBudget, GeometryError, Result, SphereShape, geojson};
 use quire_bson::RawValue;
 
-/// A geometry stored in a document.
 #[derive(Debug)]
 pub enum Location {
     /// A legacy coordinate pair: `[x, y]`, or a document that starts with two numbers.

@@ -8,22 +8,18 @@ use crate::{
 };
 use quire_bson::{RawDoc, RawValue};
 
-/// The Earth's radius in metres.
 const EARTH_RADIUS_METRES: f64 = 6_378_100.0;
 
-/// The unit of a geospatial distance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DistanceMeasure {
-    /// Coordinate units on the plane.
     Plane,
-    /// Radians on the sphere.
     Radians,
-    /// Metres on the Earth's surface.
     Metres,
 }
 
 impl DistanceMeasure {
-    /// Returns the width of the first search ring: about 100 m in this unit.
+    /// Returns the width of the first ring of an expanding `$near` search: about 100 m in this
+    /// distance unit.
     fn first_step(self) -> f64 {
         match self {
             DistanceMeasure::Plane => 0.001,
@@ -74,7 +70,6 @@ impl NearQuery {
         Ok(NearQuery { center, measure, on_sphere, min_distance: 0.0, max_distance: f64::INFINITY })
     }
 
-    /// Sets the minimum and maximum distances.
     pub fn between(self, min_distance: f64, max_distance: f64) -> Result<NearQuery> {
         if min_distance.is_nan()
             || max_distance.is_nan()
@@ -102,10 +97,10 @@ impl NearQuery {
         }
         let step = (ring.max_distance - self.min_distance) * if had_results { 2.0 } else { 8.0 };
         let end = self.min_distance + step;
-        // With a huge minimum distance, the step can be lost to rounding.
+        // If the minimum distance is huge, adding the ring width may not change the radius because
+        // of rounding. That ring is then the last.
         let is_last = step >= self.measure.last_step() || end <= ring.max_distance;
         let max_distance = if is_last { self.max_distance } else { self.max_distance.min(end) };
-        // Rings must not overlap.
         Some(NearQuery { min_distance: ring.max_distance.next_up(), max_distance, ..*self })
     }
 
@@ -126,7 +121,8 @@ impl NearQuery {
             Some(center) => {
                 let shape = location.on_sphere().ok().filter(|shape| !shape.is_strict())?;
                 let metres = shape.distance(center) * EARTH_RADIUS_METRES;
-                // Convert via metres, to reproduce MongoDB's rounding exactly.
+                // Convert the distance to radians via metres, to reproduce MongoDB's rounding
+                // exactly.
                 if self.measure == DistanceMeasure::Metres {
                     metres
                 } else {
@@ -136,7 +132,6 @@ impl NearQuery {
         })
     }
 
-    /// Returns whether `distance` is within the minimum and maximum distances.
     pub fn is_in_range(&self, distance: f64) -> bool {
         self.min_distance <= distance && distance <= self.max_distance
     }

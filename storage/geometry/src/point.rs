@@ -46,10 +46,10 @@ impl FlatPoint {
         self.x.abs() <= 180.0 && self.y.abs() <= 90.0
     }
 
-    /// Returns the Euclidean distance to `other`.
     pub(crate) fn distance(self, other: FlatPoint) -> f64 {
         let (x, y) = (self.x - other.x, self.y - other.y);
-        // Along an axis, avoid the rounding error of squaring and taking the root.
+        // If the points share a coordinate, avoid the rounding error of squaring and taking the
+        // root.
         match (x == 0.0, y == 0.0) {
             (true, _) => y.abs(),
             (_, true) => x.abs(),

@@ -16,7 +16,6 @@ pub enum GeoRelation {
     Intersects,
 }
 
-/// A parsed `$geoWithin` or `$geoIntersects` predicate.
 #[derive(Debug)]
 pub struct GeoPredicate {
     relation: GeoRelation,
@@ -30,7 +29,6 @@ enum QueryRegion {
 }
 
 impl GeoPredicate {
-    /// Parses the operand of `$geoWithin` or `$geoIntersects`.
     pub fn parse(relation: GeoRelation, operand: RawDoc<'_>) -> Result<GeoPredicate> {
         // `$uniqueDocs` is deprecated and has no effect.
         let named = operand.iter().filter(|element| element.key() != "$uniqueDocs");

@@ -54,7 +54,6 @@ impl SphereShape {
         Ok(SphereShape::of(vec![SpherePart::point(degrees)?]))
     }
 
-    /// Creates a spherical cap with `radius` in radians.
     pub(crate) fn cap(center: FlatPoint, radius: f64) -> Result<SphereShape> {
         let center = SpherePoint::new(center)?;
         let radius = Angle::from_radians(radius.min(std::f64::consts::PI));
@@ -90,7 +89,6 @@ impl SphereShape {
         matches!(self.parts.as_slice(), [SpherePart::Cap(_)])
     }
 
-    /// Returns the coordinates if the shape is a single point.
     pub(crate) fn as_point(&self) -> Option<FlatPoint> {
         match self.parts.as_slice() {
             [SpherePart::Point(point)] => Some(point.degrees),
@@ -155,7 +153,6 @@ fn ring(points: &[FlatPoint]) -> Result<Loop> {
     if points.first() != points.last() {
         return Err(GeometryError::new("Loop is not closed"));
     }
-    // The last vertex repeats the first.
     vertices.pop();
     if vertices.len() < 3 {
         return Err(GeometryError::new("Loop must have at least 3 different vertices"));
@@ -185,8 +182,9 @@ fn checked(loops: Vec<Loop>) -> Result<Polygon> {
     }
 }
 
-/// `find_self_intersection` collects all pairs of touching edges before it examines any, which takes
-/// quadratic memory. A valid polygon has only a few such pairs for each edge.
+/// Returns whether a polygon has far more pairs of touching edges than a valid one can.
+/// `find_self_intersection` collects all such pairs before examining any, which takes quadratic
+/// memory.
 fn has_excessive_crossings(polygon: &Polygon) -> bool {
     let index = polygon.shape_index();
     let edges = index.num_edges();

@@ -24,7 +24,6 @@ fn point(x: f64, y: f64) -> Bson {
     geojson("Point", Bson::Array(vec![x.into(), y.into()]))
 }
 
-/// Returns a counter-clockwise square centred on a point.
 fn square(x: f64, y: f64, half: f64) -> Bson {
     let (left, right, low, high) = (x - half, x + half, y - half, y + half);
     let ring = [(left, low), (right, low), (right, high), (left, high), (left, low)];
@@ -64,7 +63,8 @@ fn invalid_shapes_are_rejected() {
         Bson::Array(vec![1.into(), 2.into(), "up".into()]),
         Bson::Document(doc! { "lng": 1, "lat": 2 }),
         geojson("LineString", pairs(&[(0.0, 0.0), (0.0, 0.0), (1.0, 1.0)])),
-        // Not exactly antipodal in floating point, so this line is valid.
+        // The two points are not exactly antipodal in floating point, so the line between them is
+        // valid.
         geojson("LineString", pairs(&[(0.0, 0.0), (180.0, 0.0)])),
         ring(&[(0.0, 0.0), (1.0, 0.0), (1.0, 0.0), (1.0, 1.0), (0.0, 1.0), (0.0, 0.0)]),
         Bson::Document(doc! { "type": "GeometryCollection", "geometries": [point(0.0, 0.0)] }),
@@ -74,7 +74,8 @@ fn invalid_shapes_are_rejected() {
     }
 }
 
-/// Without a limit, validating one document could take minutes and could not be interrupted.
+/// Polygons with too many holes must be rejected, since validating one could take minutes and
+/// cannot be interrupted.
 #[test]
 fn hole_count_is_limited_by_budget() {
     let ring = |x: f64, y: f64, half: f64| {
@@ -129,7 +130,6 @@ fn within_requires_full_containment() {
     }
 }
 
-/// Returns the distance to a geometry if it is within the query's limits.
 fn distance(from: &NearQuery, to: &Bson) -> Option<f64> {
     with(to, |to| from.distance(to)).filter(|distance| from.is_in_range(*distance))
 }
@@ -222,7 +222,8 @@ fn object_points_allowed_in_documents_not_queries() {
     }
 }
 
-/// The cell filter must be exact enough that non-matching documents are not fetched.
+/// The filter on a geospatial index's cell ids must be exact enough that documents outside the
+/// query circle are not fetched.
 #[test]
 fn cell_filter_matches_circle_containment() {
     let circle = Bson::Array(vec![Bson::Array(vec![10.into(), 50.into()]), 0.01.into()]);
@@ -243,7 +244,8 @@ fn cell_filter_matches_circle_containment() {
     let ring = near.between(0.01, 0.02).unwrap().cell_filter().unwrap();
     let passes = |x: f64| ring.may_match(cells(&point(x, 50.0))[0]);
     assert_eq!([10.0, 10.8, 11.0, 11.7, 11.9].map(passes), [false, false, true, true, false]);
-    // Circles of a hemisphere or more have no cell filter.
+    // For a circle that covers a hemisphere or more, index entries are not filtered by their
+    // geospatial cell id.
     let max = Bson::Array(vec![Bson::Array(vec![10.into(), 50.into()]), 2.into()]);
     assert!(predicate(GeoRelation::Within, &doc! { "$centerSphere": max }).cell_filter().is_none());
 }

@@ -12,15 +12,12 @@ use std::sync::Arc;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum IndexKind {
-    /// A regular or hashed index on field values.
     Plain,
     /// A wildcard index, with an entry for each field path of a document.
     Wildcard(Arc<WildcardScope>),
     /// A full-text index, with an entry for each term.
     Text(Arc<TextRules>),
-    /// A `2dsphere` geospatial index.
     Sphere,
-    /// A `2d` geospatial index.
     Plane(PlaneGrid),
     /// An unrecognised index type. It has no entries.
     Unknown,

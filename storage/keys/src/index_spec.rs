@@ -16,7 +16,6 @@ pub const FIELDS_MAX: usize = 32;
 /// Name of the virtual field that holds the path in a wildcard index entry.
 pub const PATH_FIELD: &str = "$_path";
 
-/// Name of the `_id` index.
 const ID_INDEX_NAME: &str = "_id_";
 
 /// How one field of an index key is encoded.
@@ -24,11 +23,11 @@ const ID_INDEX_NAME: &str = "_id_";
 pub enum FieldOrder {
     Ascending,
     Descending,
-    /// Supports only equality and rejects arrays. Stores the value itself, since hashing it has no
-    /// benefit here.
+    /// A hashed index field, which supports only equality and rejects arrays. The index stores the
+    /// value itself, since hashing it has no benefit here.
     Hashed,
-    /// The term of a text index. The key has one such field, however many document fields are
-    /// indexed.
+    /// The field of a text index key that holds the search term. The key has one such field,
+    /// however many document fields are indexed.
     Terms,
     /// The field path in a wildcard index entry; the next key field holds the value.
     Paths,
@@ -46,7 +45,6 @@ pub struct IndexField {
     pub order: FieldOrder,
 }
 
-/// An index specification, in both its original and parsed form.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct IndexSpec {
     /// The specification as returned by `listIndexes`.
@@ -69,7 +67,6 @@ pub struct IndexSpec {
     pub order: ValueOrder,
 }
 
-/// An invalid index specification.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum SpecError {
     #[error("the index specification has no name")]
@@ -110,7 +107,6 @@ impl IndexSpec {
         })
     }
 
-    /// Returns the specification of the default `_id` index.
     pub fn on_id() -> IndexSpec {
         let mut builder = DocBuilder::new();
         builder.append_i32("v", 2);
@@ -144,8 +140,8 @@ impl IndexSpec {
         IndexSpec::parse(builder.finish())
     }
 
-    /// Returns a specification with no key fields, whose entries are distinguished only by their
-    /// row.
+    /// Returns an index specification with no key fields. The entries of such an index differ only
+    /// in the row that they point to.
     pub fn without_fields(name: &str) -> IndexSpec {
         let on_id = IndexSpec::on_id();
         IndexSpec {
@@ -157,7 +153,6 @@ impl IndexSpec {
         }
     }
 
-    /// Returns the original key pattern.
     pub fn key(&self) -> RawDoc<'_> {
         let key = self.document.as_raw().get("key").and_then(RawValue::as_document);
         key.unwrap_or(RawDoc::EMPTY)
@@ -167,7 +162,6 @@ impl IndexSpec {
         self.name == ID_INDEX_NAME
     }
 
-    /// Returns the text index options, or `None` for other index types.
     pub fn text_rules(&self) -> Option<&Arc<TextRules>> {
         match &self.kind {
             IndexKind::Text(rules) => Some(rules),
@@ -177,12 +171,10 @@ impl IndexSpec {
 }
 
 impl IndexField {
-    /// Returns whether this is a `2d` or `2dsphere` field.
     pub fn is_geospatial(&self) -> bool {
         matches!(self.order, FieldOrder::Sphere | FieldOrder::Plane)
     }
 
-    /// True when the path has more than one component.
     pub fn is_dotted(&self) -> bool {
         self.path.contains('.')
     }
@@ -254,7 +246,6 @@ fn order_of(value: RawValue<'_>) -> FieldOrder {
     }
 }
 
-/// Interprets a boolean or numeric flag.
 fn is_true(value: RawValue<'_>) -> bool {
     match value {
         RawValue::Boolean(flag) => flag,

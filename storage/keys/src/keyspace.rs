@@ -10,7 +10,7 @@
 //! | 0 meta | `02` | counters that allocate collection and index ids |
 //! | 0 meta | `03` | payload of the last applied configuration entry |
 //! | 0 meta | `04` | progress of a snapshot install; present only while the snapshot is not yet in use |
-//! | 0 meta | `05` | empty; present only while the store has skipped effects |
+//! | 0 meta | `05` | empty; present only if log entries were skipped, so that data is missing |
 //! | 0 meta | `06` entry u64 | payload of a log entry staged until its transaction ends |
 //! | 0 meta | `07` name | a named snapshot and its collections |
 //! | 0 meta | `10` collection u32 | catalog record of the collection |
@@ -53,7 +53,6 @@ impl KeySpace {
         }
     }
 
-    /// Returns the column family name.
     pub const fn name(self) -> &'static str {
         match self {
             KeySpace::Meta => "meta",
@@ -78,7 +77,6 @@ const COUNTS: u8 = 0x11;
 /// Length of a session key: a 16-byte UUID and a 32-byte user digest.
 pub const SESSION_BYTES: usize = 48;
 
-/// A decoded key of the data store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Key<'a> {
     FormatVersion,
@@ -86,9 +84,10 @@ pub enum Key<'a> {
     Counters,
     Configuration,
     InstallProgress,
-    /// Marker that is present while the store has skipped effects and so lacks data.
+    /// A marker key that is present if the store skipped the data changes of some log entries, and
+    /// so is incomplete.
     NoData,
-    /// A log entry whose effects are staged until its transaction ends.
+    /// A log entry of a large transaction, stored unapplied until the transaction ends.
     StagedEntry {
         index: u64,
     },
@@ -106,7 +105,7 @@ pub enum Key<'a> {
         collection: u32,
         row_key: &'a [u8],
     },
-    /// `entry` is the encoded field values followed by the row reference.
+    /// An index entry. `entry` is the encoded field values, followed by a pointer to the row.
     Index {
         index: u32,
         entry: &'a [u8],
@@ -145,7 +144,6 @@ impl<'a> Key<'a> {
         out
     }
 
-    /// Appends the encoded key to `out`.
     pub fn encode_into(&self, out: &mut Vec<u8>) {
         match *self {
             Key::FormatVersion => out.push(FORMAT_VERSION),
@@ -193,32 +191,26 @@ impl<'a> Key<'a> {
         }
     }
 
-    /// Returns the key range of all staged log entries.
     pub fn all_staged() -> Range {
         Range::of_prefix(&[STAGED_ENTRY])
     }
 
-    /// Returns the key range of all named snapshots.
     pub fn all_named_snapshots() -> Range {
         Range::of_prefix(&[NAMED_SNAPSHOT])
     }
 
-    /// Returns the key range of all catalog records.
     pub fn all_collections() -> Range {
         Range::of_prefix(&[COLLECTION])
     }
 
-    /// Returns the key range of all collection counts.
     pub fn all_counts() -> Range {
         Range::of_prefix(&[COUNTS])
     }
 
-    /// Returns the key range of a collection's rows.
     pub fn rows_of(collection: u32) -> Range {
         Range::of_prefix(&collection.to_be_bytes())
     }
 
-    /// Returns the key range of an index's entries.
     pub fn entries_of(index: u32) -> Range {
         Range::of_prefix(&index.to_be_bytes())
     }

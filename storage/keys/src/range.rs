@@ -5,7 +5,6 @@
 
 use std::ops::Bound;
 
-/// A key range with owned bounds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Range {
     pub lower: Bound<Vec<u8>>,
@@ -25,7 +24,7 @@ impl Range {
     pub fn after_prefix(mut self, prefix: &[u8]) -> Range {
         self.lower = match successor(prefix) {
             Some(next) => Bound::Included(next),
-            // No key sorts after a prefix that has no successor.
+            // The prefix is empty or all `FF`, so no key sorts after the keys that start with it.
             None => return Range::empty(),
         };
         self
@@ -42,7 +41,6 @@ impl Range {
         Range { lower: Bound::Included(Vec::new()), upper: Bound::Excluded(Vec::new()) }
     }
 
-    /// Returns true if the range can contain no key.
     pub fn is_empty(&self) -> bool {
         match (&self.lower, &self.upper) {
             (Bound::Included(lower), Bound::Included(upper)) => lower > upper,
@@ -74,7 +72,6 @@ impl Range {
         above && below
     }
 
-    /// Returns the bounds as borrowed slices.
     pub fn bounds(&self) -> (Bound<&[u8]>, Bound<&[u8]>) {
         let view = |bound| Bound::map(bound, Vec::as_slice);
         (view(self.lower.as_ref()), view(self.upper.as_ref()))

@@ -27,14 +27,12 @@ const CHECKSUM_OFFSET: usize = 18;
 /// Size of the header that precedes an entry's payload.
 pub(crate) const ENTRY_HEADER_BYTES: usize = CHECKSUM_OFFSET + CHECKSUM_BYTES;
 
-/// Why a log record could not be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum LogDecodeError {
     Corrupt(&'static str),
     NewerFormat(u8),
 }
 
-/// Appends the encoded entry to `out`.
 pub(crate) fn write_entry(entry: &Entry, out: &mut Vec<u8>) {
     let start = out.len();
     out.push(FORMAT);

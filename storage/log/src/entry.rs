@@ -22,7 +22,6 @@ impl std::fmt::Display for LogIndex {
     }
 }
 
-/// A Raft election term.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Term(pub u64);
 
@@ -72,10 +71,11 @@ pub enum EntryKind {
 pub struct Entry {
     pub index: LogIndex,
     pub term: Term,
-    /// The timestamp of the entry's last effect.
+    /// The timestamp of the last change in the entry.
     pub timestamp: Timestamp,
     pub kind: EntryKind,
-    /// Reference-counted, so that the log, the Raft core and outgoing messages share one buffer.
+    /// The entry's payload. It is reference-counted, so that the log, the Raft core and outgoing
+    /// messages share one buffer.
     pub payload: Bytes,
 }
 

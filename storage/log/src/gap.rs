@@ -2,9 +2,9 @@
 
 use crate::{LogIndex, Term};
 
-/// The last position of acknowledged entries that are missing from the log.
+/// The position of the last log entry that this member acknowledged but has since lost.
 ///
-/// A member with a gap can still vote safely: it rejects candidates whose log ends before this
+/// A member with such a gap can still vote safely: it rejects candidates whose log ends before this
 /// position, as if it still had the entries. It must not become leader until it has recovered them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Gap {
@@ -13,7 +13,8 @@ pub struct Gap {
 }
 
 impl Gap {
-    /// A gap of unknown extent, which no entry can close.
+    /// Represents an unknown number of lost log entries. No log position counts as having recovered
+    /// them.
     pub const UNKNOWN: Gap = Gap { through: LogIndex(u64::MAX), term: Term(u64::MAX) };
 
     /// Returns whether a log ending at this position contains all lost entries or a later leader's

@@ -1,8 +1,8 @@
 //! The interface between the replicated log and the state machine.
 //!
 //! The state machine receives committed entries in order and applies each exactly once, by writing
-//! the applied position in the same batch as the effects. Applying returns no result: the proposer
-//! has already validated the effects, so it can only succeed or fail locally.
+//! the applied position in the same batch as the entry's data changes. Applying returns no result:
+//! the proposer has already validated the changes, so applying can fail only for local reasons.
 
 use crate::{Entry, LogIndex, Term, Timestamp};
 
@@ -29,7 +29,8 @@ pub enum FatalKind {
     Retryable,
     /// The disk is full. The member retries.
     NoSpace,
-    /// The state is damaged or does not match the entry. The member needs another member's state.
+    /// The state is corrupt or does not match the entry. The member must resynchronise from another
+    /// member.
     Corruption,
 }
 
@@ -44,7 +45,8 @@ impl Fatal {
 pub enum Completeness {
     #[default]
     Complete,
-    /// A snapshot has been fully installed, but the log has not yet been restarted after it.
+    /// A Raft snapshot has been fully installed, but the log has not yet been reset to start at the
+    /// snapshot's position.
     Installed,
     /// A snapshot install is in progress or was interrupted. The data is invalid.
     Partial,
@@ -52,7 +54,6 @@ pub enum Completeness {
 
 /// A point-in-time snapshot of the state machine, read in chunks by a single reader.
 pub trait SnapshotExport: Send {
-    /// Returns the log position of the snapshot.
     fn applied(&self) -> AppliedPosition;
 
     /// Returns the next chunk of about `bytes_max` bytes, or `None` at the end. An indivisible item
@@ -63,7 +64,7 @@ pub trait SnapshotExport: Send {
 /// The replicated state machine. Applying entries and installing snapshots must happen on a single
 /// thread.
 pub trait StateMachine: Send + Sync {
-    /// Returns the position up to which effects are visible to readers.
+    /// Returns the log position up to which changes are visible to readers.
     fn applied(&self) -> AppliedPosition;
 
     /// Returns the applied index that would survive a power failure. The log must retain all later
@@ -81,8 +82,8 @@ pub trait StateMachine: Send + Sync {
         entries.iter().map(|entry| entry.payload.len()).fold(0, usize::saturating_add)
     }
 
-    /// Returns the size of applied entries that are staged and take effect only with a later entry,
-    /// however small that entry is.
+    /// Returns the size of the stored log entries of a multi-entry transaction that has not
+    /// committed yet. They all take effect with the commit entry, however small that entry is.
     fn staged_bytes(&self) -> usize {
         0
     }
@@ -91,14 +92,15 @@ pub trait StateMachine: Send + Sync {
     /// unless the state is complete.
     fn apply(&self, entries: &[Entry]) -> Result<(), Fatal>;
 
-    /// Advances the applied position without executing the entries' effects. If any effects are
-    /// skipped, the state is durably marked as having no data and cannot apply entries any more.
+    /// Advances the applied log position without making the entries' data changes, as an arbiter
+    /// does. If any change is skipped, the state is durably marked as having no data and cannot
+    /// apply entries any more.
     fn skip_entries(&self, _: &[Entry]) -> Result<(), Fatal> {
-        Err(Fatal::retryable("this state machine cannot skip effects"))
+        Err(Fatal::retryable("this state machine cannot skip the data changes in log entries"))
     }
 
-    /// Returns true if effects were skipped, so that only the position and configuration are valid.
-    /// Only installing a full snapshot restores the data.
+    /// Returns true if data changes in the log were skipped, as on an arbiter, so that only the log
+    /// position and configuration are valid. Only installing a full snapshot restores the data.
     fn has_no_data(&self) -> bool {
         false
     }
@@ -116,7 +118,7 @@ pub trait StateMachine: Send + Sync {
     /// included in snapshots.
     fn configuration(&self) -> Option<Vec<u8>>;
 
-    /// Returns a snapshot of the current state. Fails during a partial install.
+    /// Returns a snapshot of the current state. Fails while another snapshot is being installed.
     fn export(&self) -> Result<Box<dyn SnapshotExport>, Fatal>;
 
     /// Returns a snapshot of only the position and configuration. Installing it produces a state
@@ -134,10 +136,11 @@ pub trait StateMachine: Send + Sync {
     fn install_chunk(&self, chunk: &[u8]) -> Result<(), Fatal>;
 
     /// Makes the installed snapshot durable and visible, and sets `applied()` to its position.
-    /// Views opened earlier are unaffected. The log must be restarted next.
+    /// Views opened earlier are unaffected. The caller must then reset the log to start at that
+    /// position.
     fn finish_install(&self) -> Result<AppliedPosition, Fatal>;
 
-    /// Durably marks the state as complete once the log has been restarted after the snapshot.
-    /// Idempotent.
+    /// Durably marks the state as complete, once the log has been reset to start at the installed
+    /// snapshot's position. Idempotent.
     fn log_restarted(&self) -> Result<(), Fatal>;
 }

@@ -33,7 +33,7 @@ pub(crate) fn check_order(
 pub(crate) fn check_committed_stays(commit: LogIndex, last: LogIndex) -> Result<(), LogError> {
     if commit > last {
         return Err(LogError::Io(format!(
-            "cannot end the log at entry {last}: entry {commit} is committed"
+            "cannot truncate the Raft log after entry {last}: entry {commit} is committed"
         )));
     }
     Ok(())

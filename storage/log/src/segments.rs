@@ -69,16 +69,18 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// smaller.
 pub const SEGMENT_BYTES: u64 = 16 << 20;
 
-/// Largest frame buffer retained between appends; enough for a thousand 1 KB documents.
+/// The maximum size of the write buffer that is kept between log appends. It is enough for a
+/// thousand 1 KB documents.
 const MAX_RETAINED_BUFFER_BYTES: usize = 2 << 20;
 
 /// A log stored in segment files, to which it needs exclusive access.
 pub struct SegmentLog {
     preparer: Preallocator,
     opened: SegmentHandleCache,
-    /// Serialises log modifications. Held from before the file write until `state` is updated.
+    /// Serialises modifications of the log. The lock is held from before the file write until
+    /// `state` is updated.
     writer: Mutex<Writer>,
-    /// Never held during file I/O.
+    /// The log's in-memory metadata. This lock is never held during file I/O.
     state: RwLock<SegmentsState>,
     ack_file: AckFile,
     counts: Counts,
@@ -86,12 +88,13 @@ pub struct SegmentLog {
 
 struct Writer {
     frame: Vec<u8>,
-    /// The last position written to the acknowledgement file.
+    /// The log position last written to the file that records how far appends were acknowledged.
     last_recorded: FramePosition,
     /// Offset of the next frame in the active segment.
     end: usize,
     next_frame: u64,
-    /// Set after a failed write, when the active segment's contents after `end` are unknown.
+    /// Set after a failed write, when the contents of the active segment file after its last valid
+    /// append are unknown.
     tail_unknown: bool,
 }
 
@@ -132,7 +135,9 @@ impl SegmentLog {
         };
         log.persist_reconciled_state(reconciled)?;
         if is_copy {
-            // Persist the unknown gap before clearing the copy marker.
+            // The log files were copied from elsewhere, so they may lack acknowledged entries.
+            // Durably record that possible loss before removing the marker that identifies the
+            // files as a copy.
             log.ack_file.sync()?;
             files.mark_original()?;
         }
@@ -175,7 +180,7 @@ impl SegmentLog {
             begun = Some(next);
         }
         let at = build_frame((offset, salt), head, entries, frame)?;
-        // This also syncs the header of a new segment.
+        // Syncing the appended data also syncs the segment's header, if the segment is new.
         if let Err(error) = file.write_at(offset as u64, frame).and_then(|()| file.sync()) {
             return Err(self.handle_write_error(writer, begun.as_ref(), error));
         }
@@ -294,7 +299,6 @@ impl SegmentLog {
                     loaded.add(number, contents);
                 }
                 Err(error) if self.state.read().has(number) => return Err(error),
-                // The segment was purged concurrently; retry.
                 Err(_) => {}
             }
         }
@@ -344,7 +348,6 @@ impl LogStore for SegmentLog {
                 match self.read_part(part, &mut entries) {
                     Ok(()) => {}
                     Err(error) if self.state.read().has(number) => return Err(error),
-                    // The segment was purged concurrently; retry.
                     Err(_) => continue 'looking,
                 }
             }
@@ -427,7 +430,8 @@ impl LogStore for SegmentLog {
         writer.check_tail()?;
         let mut mark = self.log_end().mark;
         rules::check_committed_stays(mark.hard_state.commit, index)?;
-        // Everything in a snapshot is committed.
+        // Advance the commit index to the snapshot's position, because everything in a snapshot is
+        // committed.
         mark.hard_state.commit = index;
         mark.compacted = (index, term);
         let time = Timestamp::ZERO;
@@ -481,7 +485,8 @@ impl LogStore for SegmentLog {
     }
 }
 
-/// Returns an unpredictable salt, so that clients cannot craft payloads that mask to zeros.
+/// Returns an unpredictable salt for the mask that is applied to log data on disk, so that clients
+/// cannot craft payloads that are stored as zeros and look like a torn write.
 fn new_salt() -> u64 {
     RandomState::new().build_hasher().finish()
 }

@@ -49,7 +49,7 @@ pub trait LogStore: Send + Sync {
     /// the log.
     fn term(&self, index: LogIndex) -> Result<Option<Term>, LogError>;
 
-    /// [`LogStore::term`] for an index that must be in the log.
+    /// Like [`LogStore::term`], but reports corruption if the entry is not in the log.
     fn required_term(&self, index: LogIndex) -> Result<Term, LogError> {
         self.term(index)?.ok_or_else(|| LogError::Corruption(format!("entry {index} has no term")))
     }
@@ -61,12 +61,12 @@ pub trait LogStore: Send + Sync {
     /// the end. Adjacent entries without a timestamp may count as older.
     fn first_since(&self, time: Timestamp) -> Result<LogIndex, LogError>;
 
-    /// Returns a lower bound on [`LogStore::first_since`] without reading entries.
+    /// Returns a lower bound on the index of the first entry at or after `time`, without reading
+    /// any entries.
     fn first_since_lower_bound(&self, time: Timestamp) -> Result<LogIndex, LogError>;
 
     fn hard_state(&self) -> HardState;
 
-    /// Returns this node's Raft id, if one has been assigned.
     fn identity(&self) -> Option<u64>;
 
     /// Durably assigns the node's Raft id. Rejects zero and any change of id, since votes and
@@ -90,13 +90,13 @@ pub trait LogStore: Send + Sync {
     /// append, with its commit index capped at the last entry.
     fn reopen(&self, keep_through: LogIndex) -> Result<(), LogError>;
 
-    /// Returns the acknowledged entries that were lost, if any. The gap closes when the log catches
-    /// up.
+    /// Returns the range of entries that this node acknowledged but then lost, if any. The record
+    /// is cleared once the log has caught up.
     fn gap(&self) -> Option<Gap> {
         None
     }
 
-    /// Durably sets or clears the gap.
+    /// Durably sets or clears the record of entries that this node acknowledged but then lost.
     fn set_gap(&self, _: Option<Gap>) -> Result<(), LogError> {
         Ok(())
     }

@@ -13,10 +13,8 @@ pub struct TextLanguage(Option<&'static KnownLanguage>);
 
 struct KnownLanguage {
     name: &'static str,
-    /// Two-letter language code, accepted as an alias.
     code: &'static str,
     stemmer: Algorithm,
-    /// Name of the language's list in the `stop_words` crate.
     stop_list: &'static str,
     stop_words: OnceLock<HashSet<&'static str>>,
 }
@@ -30,14 +28,14 @@ const fn known(
     KnownLanguage { name, code, stemmer, stop_list, stop_words: OnceLock::new() }
 }
 
-/// Longer words are not stemmed. No language has such words, and the stemmers take time that is
-/// quadratic in the length of a word.
+/// Maximum length of a word that is stemmed. No language has longer words, and stemming takes time
+/// quadratic in the word's length.
 const STEMMED_BYTES_MAX: usize = 512;
 
 const NONE: &str = "none";
 const ENGLISH: &str = "english";
 
-/// The first entry is the default language.
+/// The supported text search languages. The first is the default.
 static KNOWN: [KnownLanguage; 15] = [
     known(ENGLISH, "en", Algorithm::English, "en"),
     known("danish", "da", Algorithm::Danish, "da"),
@@ -97,7 +95,6 @@ impl TextLanguage {
         self.0.is_some_and(|known| matches!(known.stemmer, Algorithm::Turkish))
     }
 
-    /// Returns the stem of a word.
     pub(crate) fn stem(self, word: &str) -> Cow<'_, str> {
         let Some(known) = self.0.filter(|_| word.len() <= STEMMED_BYTES_MAX) else {
             return Cow::Borrowed(word);
@@ -108,7 +105,6 @@ impl TextLanguage {
         stem.unwrap_or(Cow::Borrowed(word))
     }
 
-    /// Returns whether a lower-case word is a stop word.
     pub(crate) fn is_stop_word(self, word: &str) -> bool {
         self.0.is_some_and(|known| known.stop_words().contains(word))
     }
@@ -160,7 +156,8 @@ mod tests {
         assert!(TextLanguage::find("klingon").is_none() && TextLanguage::find("").is_none());
     }
 
-    /// Stems are stored in indexes, so changing them changes the on-disk format.
+    /// Pins known stems: they are stored in text indexes, so changing them changes the on-disk
+    /// format.
     #[test]
     fn stems_are_stable() {
         for (name, word, stem) in [

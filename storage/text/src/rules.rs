@@ -18,13 +18,11 @@ pub const TERM_BYTES_MAX: usize = 4 << 20;
 /// The wildcard weight key, which indexes every string in a document.
 const WILDCARD_FIELD: &str = "$**";
 
-/// A document's terms and their scores.
 pub type TermScores = BTreeMap<String, f64>;
 
 /// The options of a text index: indexed fields, weights and language.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct TextRules {
-    /// Weights by field path.
     weights: BTreeMap<String, u32>,
     /// If true, strings in all other fields are indexed with weight 1.
     is_wildcard: bool,
@@ -36,21 +34,20 @@ pub struct TextRules {
 /// Why a document cannot be added to a text index. The message is returned to the client.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum TextError {
-    /// Code 17261.
+    /// Indexing fails with code 17261 because the language override field is not a string.
     #[error("found language override field in document with non-string type")]
     LanguageType,
-    /// Code 17262.
+    /// Indexing fails with code 17262 because the language override names an unsupported language.
     #[error("language override unsupported: {0}")]
     Language(String),
-    /// Code 16732.
+    /// Indexing fails with code 16732 because the document has too many distinct terms.
     #[error("too many unique keys for a single document to have a text index, max = {TERMS_MAX}")]
     Terms,
-    /// Code 16733.
+    /// Indexing fails with code 16733 because the document's terms are too large in total.
     #[error("trying to index text where term list is too big, max = {}mb", TERM_BYTES_MAX >> 20)]
     TermBytes,
 }
 
-/// An indexed string with its weight and language.
 #[derive(Clone, Copy)]
 pub(crate) struct WeightedText<'d> {
     pub(crate) text: &'d str,
@@ -79,7 +76,6 @@ impl TextRules {
         }
     }
 
-    /// Returns the default language for searches and documents.
     pub fn language(&self) -> TextLanguage {
         self.language
     }
@@ -196,7 +192,6 @@ impl TextWalk<'_, '_> {
         }
     }
 
-    /// Returns whether the current path or a path under it is weighted.
     fn is_weighted_path(&self) -> bool {
         self.rules.weights.contains_key(&self.path) || self.rules.has_below(&self.path)
     }

@@ -119,7 +119,8 @@ impl MatchState<'_, '_> {
         WeightedText { text, language, .. }: WeightedText<'_>,
     ) -> ControlFlow<()> {
         let TextSearch { form, wanted, negated, negated_phrases, .. } = self.search;
-        // Skip stop words as the index does, since another word's stem may equal one.
+        // Skip stop words, as the index does, since a stop word may equal the stem of a search
+        // term.
         if !self.has_term {
             let has_term =
                 each_token(text, language, *form, StopWordMode::SkipStopWords, &mut |word| {

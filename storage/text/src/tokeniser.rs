@@ -15,11 +15,9 @@ pub struct TextSensitivity {
     pub diacritic_sensitive: bool,
 }
 
-/// Whether the tokeniser keeps stop words.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum StopWordMode {
     All,
-    /// Skips stop words such as `the`.
     SkipStopWords,
 }
 

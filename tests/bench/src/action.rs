@@ -8,13 +8,10 @@ use std::sync::LazyLock;
 /// Number of documents that share one value of the indexed field.
 pub(crate) const GROUP_DOCUMENTS: u64 = 100;
 
-/// Number of documents in a bulk insert.
 pub(crate) const BATCH_DOCUMENTS: u16 = 1000;
 
-/// One benchmark operation.
 #[derive(Clone, Copy)]
 pub(crate) enum BenchAction {
-    /// Finds a document by `_id`.
     Find(i64),
     /// Reads a range of documents in `_id` order.
     Range { from: i64, count: u16 },
@@ -24,7 +21,6 @@ pub(crate) enum BenchAction {
     TextSearch(u64),
     /// A geospatial query for all documents within a circle.
     SearchCircle(QueryCircle, GeoSurface),
-    /// Inserts one document into a collection with five indexes.
     InsertOrder,
     /// Inserts `count` documents with the given kind of `_id`.
     Insert { ids: Ids, count: u16 },
@@ -62,19 +58,17 @@ impl BenchAction {
     }
 }
 
-/// The kind of `_id` for inserted documents.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Ids {
     /// ObjectIds, as drivers generate them, into an initially empty collection.
     Objects,
-    /// Integers that follow those of the loaded documents.
+    /// Integer `_id`s that continue after those of the preloaded documents.
     Numbers,
 }
 
 /// An analytical query over a whole collection.
 pub(crate) struct Analysis {
     pub(crate) dataset: Dataset,
-    /// `find` or `aggregate`.
     pub(crate) command: &'static str,
     /// The command's fields after its name, encoded once.
     pub(crate) fields: LazyLock<DocBuf>,
@@ -82,7 +76,6 @@ pub(crate) struct Analysis {
     pub(crate) documents_min: usize,
 }
 
-/// An infinite stream of actions for one connection.
 pub(crate) trait Actions: Send {
     fn next(&mut self) -> BenchAction;
 }

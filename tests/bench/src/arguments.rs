@@ -9,12 +9,13 @@ use quire_tests::{TestFailure, TestResult};
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Maximum number of connections. Stream numbers have 16 bits, and so do a machine's ports.
+/// Maximum number of benchmark connections, bounded by the 16-bit connection numbers and TCP ports.
 const CONNECTIONS_MAX: u16 = 20_000;
 
 pub(crate) enum BenchInvocation {
     Help,
-    /// Runs as the canned-reply server for a workload. The benchmark starts itself in this mode.
+    /// Runs as a stub server that sends fixed replies for a workload. The benchmark starts a copy
+    /// of itself in this mode.
     Canned(&'static BenchWorkload),
     Run(BenchOptions),
 }
@@ -116,7 +117,6 @@ pub(crate) fn parse(arguments: impl Iterator<Item = String>) -> TestResult<Bench
     Ok(BenchInvocation::Run(options))
 }
 
-/// Applies one flag. Returns `None` for an unknown flag or an invalid value.
 fn set(
     options: &mut BenchOptions,
     explicit: &mut ExplicitOptions,

@@ -6,10 +6,8 @@
 use quire_bson::{DocBuf, DocBuilder};
 use quire_tests::Random;
 
-/// The size of every document.
 pub(crate) const DOCUMENT_BYTES: usize = 108;
 
-/// Number of terms per document.
 const TERMS: u64 = 8;
 
 /// Average number of documents that contain a term. A two-term search finds about a hundred.
@@ -19,7 +17,6 @@ const SYLLABLES: u32 = 4;
 const CONSONANTS: &[u8; 14] = b"bdfgklmnprstvz";
 const VOWELS: &[u8; 4] = b"aiou";
 
-/// Generates document `id` of a dataset with `records` documents.
 pub(crate) fn document(id: i64, records: u64) -> DocBuf {
     let mut random = Random::new(id.cast_unsigned().wrapping_add(501));
     let words: Vec<String> = (0..TERMS).map(|_| random_term(&mut random, records)).collect();
@@ -33,7 +30,6 @@ fn random_term(random: &mut Random, records: u64) -> String {
     word(random.below_u64((records * TERMS / DOCUMENTS_PER_TERM).max(1)))
 }
 
-/// Returns two random search terms.
 pub(crate) fn two_terms(seed: u64, records: u64) -> [String; 2] {
     let mut random = Random::new(seed);
     [random_term(&mut random, records), random_term(&mut random, records)]

@@ -5,7 +5,6 @@
 use quire_bson::{DocBuf, DocBuilder};
 use quire_tests::Random;
 
-/// The size of every document.
 pub(crate) const DOCUMENT_BYTES: usize = 254;
 
 /// Average number of documents per user.
@@ -16,11 +15,10 @@ const CITIES: [&str; 8] = ["Berlin", "Lyon", "Porto", "Gdansk", "Turin", "Malmo"
 const WORDS: [&str; 8] =
     ["gift ", "express ", "fragile ", "return ", "invoice ", "pickup ", "weekly ", "bulk "];
 
-/// 2026-01-01T00:00:00Z.
+/// The earliest order date: 2026-01-01T00:00:00Z.
 const FIRST_CREATED_MILLIS: i64 = 1_767_225_600_000;
 const YEAR_MILLIS: u64 = 365 * 86_400_000;
 
-/// Generates document `id` of a dataset with `records` documents.
 pub(crate) fn document(id: i64, records: u64) -> DocBuf {
     let mut random = Random::new(id.cast_unsigned().wrapping_add(77));
     let mut pick = |bound: u64| random.below_u64(bound);
@@ -34,7 +32,7 @@ pub(crate) fn document(id: i64, records: u64) -> DocBuf {
     builder.append_i64("created", FIRST_CREATED_MILLIS + pick(YEAR_MILLIS) as i64);
     builder.append_str("city", choice(&CITIES, pick(8)));
     builder.append_str("email", &format!("u{:08}@example.org", pick(users)));
-    // The last field's type byte, name, length and terminator.
+    // Bytes of BSON overhead for the `note` field: type byte, name, length and terminator.
     let overhead = 1 + "note\0".len() + 4 + 1;
     let remaining = DOCUMENT_BYTES.saturating_sub(builder.len() + overhead);
     let mut note = String::new();

@@ -16,7 +16,6 @@ use std::time::Duration;
 /// Reply timeout, long enough for a large index build.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// Number of documents per insert while loading.
 const LOAD_BATCH_DOCUMENTS: usize = 2000;
 
 pub(crate) struct BenchClient {
@@ -33,7 +32,6 @@ impl BenchClient {
         Ok(BenchClient { stream, frames: FrameBuffer::new(), next_request: 1 })
     }
 
-    /// Runs a command and returns its reply, or an error if it failed.
     pub(crate) fn command(
         &mut self,
         database: &str,
@@ -57,7 +55,6 @@ impl BenchClient {
         self.stream.write_all(&out).map_err(TestFailure::during("sending a request"))
     }
 
-    /// Sends a request and returns its reply, or an error if it failed.
     fn run(
         &mut self,
         body: RawDoc<'_>,

@@ -28,7 +28,6 @@ impl Pinned {
         Ok(pinned)
     }
 
-    /// Returns the CPU, for pinning the generator thread.
     pub(crate) fn cpu(&self) -> CpuSet {
         self.cpu
     }
@@ -43,7 +42,6 @@ impl Drop for Pinned {
     }
 }
 
-/// Pins the calling thread to the given CPUs.
 pub(crate) fn pin_this_thread(cpus: &CpuSet) -> TestResult<()> {
     Ok(sched_setaffinity(None, cpus).map_err(std::io::Error::from)?)
 }

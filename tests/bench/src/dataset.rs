@@ -114,7 +114,8 @@ pub(crate) fn groups(records: u64) -> u64 {
     (records / GROUP_DOCUMENTS).max(1)
 }
 
-/// Assigns groups round-robin, so that groups are equally large and adjacent documents differ.
+/// Returns the value of the indexed field for a document. Values are assigned round-robin, so that
+/// all are equally common and adjacent documents differ.
 fn group_of(id: i64, records: u64) -> i64 {
     id.checked_rem(groups(records).cast_signed()).unwrap_or(0)
 }

@@ -6,7 +6,6 @@
 use quire_bson::{DocBuilder, ObjectId, RawDoc, RawValue};
 use quire_tests::Random;
 
-/// The size of every document.
 pub(crate) const DOCUMENT_BYTES: usize = 1024;
 
 /// Offset of the `_id` value, after the document length, the type byte and `_id\0`.
@@ -59,12 +58,10 @@ impl BenchDocuments {
     }
 }
 
-/// Returns random text of letters, digits, `-` and `_`.
 pub(crate) fn text(random: &mut Random, letters: usize) -> String {
     (0..letters).map(|_| char::from(LETTERS[random.below(LETTERS.len())])).collect()
 }
 
-/// Splits concatenated benchmark documents.
 pub(crate) fn split(bytes: &[u8]) -> Vec<RawDoc<'_>> {
     bytes.chunks_exact(DOCUMENT_BYTES).map(RawDoc::from_validated).collect()
 }
@@ -75,7 +72,7 @@ fn template(id: RawValue<'_>, random: &mut Random) -> Vec<u8> {
     for field in 0..9 {
         builder.append_str(&format!("field{field}"), &text(random, 80));
     }
-    // The last field's type byte, name, length and terminator.
+    // Bytes of BSON overhead for the `note` field: type byte, name, length and terminator.
     let overhead = 1 + "field9\0".len() + 4 + 1;
     let rest = DOCUMENT_BYTES.saturating_sub(builder.len() + overhead);
     builder.append_str("field9", &text(random, rest));

@@ -24,9 +24,11 @@ use std::time::Duration;
 pub(crate) struct BenchEnvironment<'a> {
     options: &'a BenchOptions,
     zipf: Arc<Zipf>,
-    /// The server variants to measure, by name. The first is the subject.
+    /// The server builds or configurations to measure, by name. The first is the one under test;
+    /// the others are compared with it.
     launches: Vec<(&'static str, ServerLaunch)>,
-    /// Servers for workloads on a loaded dataset, one per variant.
+    /// Servers for workloads on a preloaded dataset, one for each build or configuration that is
+    /// measured.
     filled: Vec<Subject>,
     /// Servers for workloads that start with an empty store.
     growing: Vec<Subject>,
@@ -34,7 +36,7 @@ pub(crate) struct BenchEnvironment<'a> {
     /// Servers for the TLS workloads.
     encrypted: Vec<Subject>,
     certificates: TestCertificates,
-    /// The canned-reply server for the current workload.
+    /// A baseline server that sends one fixed reply to every request of the current workload.
     wire: Option<CannedServer>,
     in_process: InProcess<'a>,
 }
@@ -51,7 +53,6 @@ enum Server {
     Set(Members),
 }
 
-/// The kind of deployment that a workload needs.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Deployment {
     Filled,
@@ -64,8 +65,8 @@ impl Deployment {
     fn of(workload: &BenchWorkload) -> Deployment {
         match (workload.members, workload.dataset) {
             _ if workload.uses_tls => Deployment::Encrypted,
-            // Use a separate server: the second collection would take cache space from later
-            // workloads.
+            // Run transactional workloads on a separate server, because the second collection that
+            // they use would take cache space from later workloads.
             (1, Some(_)) if workload.is_transactional() => Deployment::Set,
             (1, Some(_)) => Deployment::Filled,
             (1, None) => Deployment::Growing,
@@ -115,7 +116,8 @@ impl<'a> BenchEnvironment<'a> {
         self.wire = None;
     }
 
-    /// Returns a target for each server variant, started and loaded for the workload.
+    /// Returns a benchmark target for each server build or configuration, started and loaded for
+    /// the workload.
     pub(crate) fn variants(
         &mut self,
         workload: &BenchWorkload,
@@ -129,7 +131,7 @@ impl<'a> BenchEnvironment<'a> {
             .collect()
     }
 
-    /// Returns the target for the subject alone.
+    /// Returns the benchmark target for the main server under test only.
     pub(crate) fn subject(&mut self, workload: &BenchWorkload) -> TestResult<Option<BenchTarget>> {
         self.ensure(workload)?;
         self.deployment(Deployment::of(workload)).first().map(Subject::target).transpose()
@@ -196,7 +198,8 @@ impl<'a> BenchEnvironment<'a> {
         Store::new(self.options.records, self.zipf.clone())
     }
 
-    /// Returns a canned server that always sends the reply to this workload's first request.
+    /// Returns a baseline server that answers every request with the reply to the workload's first
+    /// request.
     pub(crate) fn wire(&mut self, workload: &BenchWorkload) -> TestResult<BenchTarget> {
         let running = match self.wire.take() {
             Some(running) => running,

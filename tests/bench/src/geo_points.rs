@@ -7,7 +7,6 @@
 use quire_bson::{DocBuf, DocBuilder, RawValue};
 use quire_tests::Random;
 
-/// The size of every document.
 pub(crate) const DOCUMENT_BYTES: usize = 76;
 
 /// The maximum absolute coordinate, in degrees.
@@ -24,7 +23,6 @@ pub(crate) struct QueryCircle {
     pub(crate) radius: f64,
 }
 
-/// Generates document `id`.
 pub(crate) fn document(id: i64) -> DocBuf {
     let mut random = Random::new(id.cast_unsigned().wrapping_add(907));
     let (x, y) = (coordinate(&mut random), coordinate(&mut random));
@@ -84,7 +82,6 @@ mod tests {
             let QueryCircle { x, y, radius } = random_circle(&mut random, records.cast_unsigned());
             seen += points.iter().filter(|(px, py)| (px - x).hypot(py - y) <= radius).count();
         }
-        // Circles at the edge are partly empty.
         assert!((1000..2500).contains(&seen), "{seen}");
     }
 }

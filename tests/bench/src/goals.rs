@@ -7,7 +7,6 @@ use crate::stats::WorkloadStats;
 /// A target value relative to a baseline.
 pub(crate) struct Goal {
     pub(crate) connections: u16,
-    /// The baseline's name.
     pub(crate) of: &'static str,
     pub(crate) metric: GoalMetric,
     pub(crate) threshold: f64,
@@ -15,11 +14,13 @@ pub(crate) struct Goal {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum GoalMetric {
-    /// Ratio of operations per second; higher is better.
+    /// The goal compares the server's operations per second with the baseline's, as a ratio; higher
+    /// is better.
     Throughput,
-    /// Ratio of server CPU time per operation; lower is better.
+    /// The goal compares the server's CPU time per operation with the baseline's, as a ratio; lower
+    /// is better.
     Cpu,
-    /// Median latency above the baseline's, in microseconds; lower is better.
+    /// The goal limits how far the server's median latency exceeds the baseline's, in microseconds.
     Median,
 }
 
@@ -43,7 +44,6 @@ impl GoalMetric {
 /// A goal and its measured value.
 pub(crate) struct GoalResult<'a> {
     pub(crate) goal: &'a Goal,
-    /// `None` if the run did not measure it.
     pub(crate) measured_value: Option<f64>,
 }
 

@@ -35,12 +35,11 @@ impl Histogram {
         self.total += other.total;
     }
 
-    /// Returns the number of recorded durations.
     pub(crate) fn total(&self) -> u64 {
         self.total
     }
 
-    /// Returns the quantile `share`, between 0 and 1.
+    /// Returns the latency at the given quantile, which must be between 0 and 1.
     pub(crate) fn quantile(&self, share: f64) -> Duration {
         let wanted = ((self.total as f64 * share).ceil() as u64).max(1);
         let mut passed = 0;
@@ -57,7 +56,8 @@ impl Histogram {
 fn bucket(nanos: u64) -> usize {
     let magnitude = nanos.checked_ilog2().unwrap_or(0);
     let shift = magnitude.saturating_sub(SUB_BITS);
-    // Below 64 the shift is 0 and a bucket holds one value; above, the leading bit is implied.
+    // Values below 64 each have their own bucket. Larger values share one with those that have the
+    // same seven leading bits.
     let within = usize::try_from(nanos >> shift).unwrap_or(0);
     shift as usize * SUB_BUCKETS + within
 }

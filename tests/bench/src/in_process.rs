@@ -1,5 +1,5 @@
-//! The in-process baseline: the storage engine and the log, called directly from one thread with
-//! the server's keys, sizes and settings.
+//! The in-process baseline, which calls the storage engine and the log directly from one thread,
+//! without a server. It uses the same keys, sizes and settings as the server.
 
 use crate::action::GROUP_DOCUMENTS;
 use crate::dataset::{Dataset, groups};
@@ -24,13 +24,12 @@ const SPACES: &[&str] = &["meta", "rows", "index", "sessions"];
 const ROWS: Space = Space(KeySpace::Rows.number());
 const COLLECTION: u32 = 1;
 
-/// The format byte and revision that precede the document in a row.
+/// The format byte and last-write timestamp that precede the document in a stored row.
 const ROW_HEAD: [u8; 9] = [1, 0, 0, 0, 0, 0, 0, 0, 0];
 
 /// One operation of the in-process baseline.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum MeasuredWork {
-    /// A point lookup.
     Get,
     /// A seek followed by reading a hundred rows.
     Range,
@@ -38,7 +37,6 @@ pub(crate) enum MeasuredWork {
     MultiGet,
     /// Inserts this many rows: one synced log entry and one unsynced engine batch.
     Commit(u16),
-    /// A full scan.
     Scan,
     /// A full scan that counts rows by the value of a field.
     ScanAndGroup(&'static str),

@@ -21,12 +21,9 @@ pub(crate) const DATABASE: &str = "bench";
 /// A batch size larger than any search result, so that no `getMore` is needed.
 const FOUND_MAX: i32 = 4 * GROUP_DOCUMENTS as i32;
 
-/// The write concern of benchmark writes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Concern {
-    /// `{w: 1, j: true}`
     Journalled,
-    /// `{w: "majority", j: true}`
     Majority,
 }
 
@@ -47,7 +44,7 @@ impl RequestWriter {
     pub(crate) fn new(stream: Stream, concern: Concern) -> RequestWriter {
         RequestWriter {
             random: stream.random(),
-            // Start above the transaction numbers that this session used in earlier windows.
+            // Start above the transaction numbers that this session used in earlier measurements.
             transaction: i64::from(stream.window) << 32,
             stream,
             concern,
@@ -58,7 +55,6 @@ impl RequestWriter {
         }
     }
 
-    /// Appends the request for an action to `out`.
     pub(crate) fn write(&mut self, action: BenchAction, request_id: i32, out: &mut Vec<u8>) {
         let request = |body: &DocBuf, sequences: &[(&str, &[RawDoc<'_>])], out: &mut Vec<u8>| {
             MsgRequest { request_id, flags: MessageFlags::NONE, body: body.as_raw(), sequences }
@@ -220,7 +216,6 @@ impl RequestWriter {
 
     fn append_session(&self, builder: &mut DocBuilder) {
         let mut session = [0; 16];
-        // UUID version 4, variant 1.
         session[6] = 0x40;
         session[8] = 0x80;
         session[14..].copy_from_slice(&self.stream.connection.to_be_bytes());
@@ -229,7 +224,6 @@ impl RequestWriter {
         });
     }
 
-    /// Builds an ordered write command with the write concern.
     fn write_command(&self, name: &str, dataset: Dataset) -> DocBuf {
         self.command(name, dataset, |builder| {
             builder.append_bool("ordered", true);
@@ -298,7 +292,8 @@ pub(crate) fn fault(action: BenchAction, reply: RawDoc<'_>) -> Option<&'static s
         BenchAction::Find(_) => batch_fault(reply, 1),
         BenchAction::Group(_) => batch_fault(reply, GROUP_DOCUMENTS as usize),
         BenchAction::Analysis(analysis) => batch_fault(reply, analysis.documents_min),
-        // A range near the end returns fewer documents, and search results vary randomly.
+        // A range query near the end of the collection returns fewer documents, and the number of
+        // search results varies randomly.
         BenchAction::Range { .. } | BenchAction::TextSearch(_) | BenchAction::SearchCircle(..) => {
             batch_fault(reply, 1)
         }
@@ -316,7 +311,8 @@ pub(crate) fn fault(action: BenchAction, reply: RawDoc<'_>) -> Option<&'static s
     }
 }
 
-/// Returns a valid reply to an action, for the canned server.
+/// Returns a valid reply to a benchmark request, for the baseline server that only sends fixed
+/// replies.
 pub(crate) fn canned_reply(action: BenchAction) -> DocBuf {
     match action {
         BenchAction::Find(_) => canned_batch(1),

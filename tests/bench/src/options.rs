@@ -8,10 +8,10 @@ use std::time::Duration;
 pub(crate) struct BenchOptions {
     pub(crate) workloads: Vec<&'static BenchWorkload>,
     pub(crate) measures: Vec<&'static Measure>,
-    /// Connection counts that override each workload's own, unless empty.
+    /// Connection counts to use instead of each workload's defaults; empty means use the defaults.
     pub(crate) connections: Vec<u16>,
     pub(crate) rounds: u32,
-    /// The length of one measurement window.
+    /// The duration of one measurement.
     pub(crate) window: Duration,
     /// Number of documents in each loaded collection.
     pub(crate) records: u64,
@@ -24,6 +24,5 @@ pub(crate) struct BenchOptions {
     pub(crate) other: Option<PathBuf>,
     pub(crate) with_fail_points: bool,
     pub(crate) through_driver: bool,
-    /// Whether to skip all baselines.
     pub(crate) without_baselines: bool,
 }

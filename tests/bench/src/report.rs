@@ -176,7 +176,7 @@ fn json_of_goal(
     Ok(())
 }
 
-/// Returns a window's metrics by name.
+/// Returns the metrics of one measurement, by name.
 fn named_metrics(window: &Window) -> Vec<(&'static str, f64)> {
     let mut stats = vec![
         ("operations_per_second", window.per_second),

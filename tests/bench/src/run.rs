@@ -1,5 +1,5 @@
 //! Runs the benchmark rounds, alternating between the server and its baselines at each connection
-//! count, and computes each window's metrics.
+//! count, and computes the metrics of each measurement.
 
 use crate::cpu_affinity::Pinned;
 use crate::disk::{self, WritePattern};
@@ -15,7 +15,7 @@ use crate::workloads::{BenchBaseline, BenchWorkload};
 use quire_tests::{TestFailure, TestResult};
 use std::time::Duration;
 
-/// The warm-up time before each window.
+/// The warm-up time before each measurement.
 const WARM_UP: Duration = Duration::from_millis(300);
 
 pub(crate) fn run(options: &BenchOptions) -> TestResult<()> {
@@ -40,18 +40,19 @@ pub(crate) fn run(options: &BenchOptions) -> TestResult<()> {
 struct Run<'a> {
     options: &'a BenchOptions,
     environment: BenchEnvironment<'a>,
-    /// Number of windows so far. It seeds the requests, so that no two windows send the same ones.
+    /// Number of measurements so far. It seeds the request generator, so that no two measurements
+    /// send the same requests.
     windows: u32,
 }
 
-/// A target that is measured at every connection count.
+/// A server or baseline system that is benchmarked at every connection count.
 struct Runner {
     name: &'static str,
     target: BenchTarget,
     workload: &'static BenchWorkload,
 }
 
-/// The resource counters that are sampled at the start and end of a window.
+/// The resource counters that are sampled at the start and end of a measurement.
 struct Sample {
     server: ProcessUsage,
     own: ProcessUsage,
@@ -60,7 +61,6 @@ struct Sample {
 }
 
 impl Run<'_> {
-    /// Measures one workload at each connection count.
     fn measure(
         &mut self,
         workload: &'static BenchWorkload,
@@ -83,18 +83,18 @@ impl Run<'_> {
         Ok(connections.iter().copied().zip(stats).collect())
     }
 
-    /// Returns a workload's baselines, or none if baselines are disabled.
     fn baselines(&self, workload: &BenchWorkload) -> &'static [BenchBaseline] {
         if self.options.without_baselines { &[] } else { workload.baselines }
     }
 
-    /// Returns the targets to measure in turn, the subject first.
+    /// Returns the systems to benchmark in turn: the server under test, then its baselines.
     fn runners(&mut self, workload: &'static BenchWorkload) -> TestResult<Vec<Runner>> {
         let mut runners: Vec<Runner> = Vec::new();
         for (name, target) in self.environment.variants(workload)? {
             runners.push(Runner { name, target, workload });
         }
-        // Transactions are excluded, because the driver would use its own session.
+        // Transaction workloads are not run through the official driver, because it would use its
+        // own session.
         if self.options.through_driver
             && !workload.is_transactional()
             && !workload.uses_tls
@@ -220,8 +220,8 @@ impl Run<'_> {
         }
         let documents = workload.documents_per_operation(self.options.records);
         let mut window = Window::new(latencies, *took, documents);
-        // Requests may finish after the final sample, so scale the counters to the full elapsed
-        // time.
+        // Requests may finish after the resource counters were last sampled, so scale the counters
+        // up to the full elapsed time.
         let longer = took.as_secs_f64() / self.options.window.as_secs_f64();
         let count = latencies.total() as f64;
         let per_document =

@@ -6,7 +6,6 @@ use std::path::{Path, PathBuf};
 
 const PREFIX: &str = "quire-bench-";
 
-/// A directory that is removed recursively on drop.
 pub(crate) struct ScratchDirectory {
     path: PathBuf,
 }

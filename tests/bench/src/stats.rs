@@ -1,13 +1,15 @@
-//! Benchmark statistics: medians over rounds, and medians of per-round ratios against baselines.
+//! Benchmark statistics: medians over repeated rounds, and the server's median ratio to each
+//! baseline.
 //!
-//! Each ratio is taken within a round, between consecutive measurement windows, because machine
-//! performance varies more between rounds than within one.
+//! Each ratio compares consecutive measurements within one round, because machine performance
+//! varies more between rounds than within one.
 
 use crate::histogram::Histogram;
 use crate::process::Disturbance;
 use std::time::Duration;
 
-/// A round is disturbed if other processes used more than this share of the CPU.
+/// A benchmark round is considered unreliable if other processes used more than this share of the
+/// CPU.
 const BACKGROUND_MAX: f64 = 0.12;
 const STEAL_MAX: f64 = 0.02;
 
@@ -19,7 +21,6 @@ pub(crate) struct Window {
     pub(crate) p50_us: f64,
     pub(crate) p99_us: f64,
     pub(crate) p999_us: f64,
-    /// `None` if the target is not a separate process.
     pub(crate) process: Option<ProcessStats>,
 }
 
@@ -49,7 +50,8 @@ impl Window {
     }
 }
 
-/// The measurement windows of one round at one connection count.
+/// The measurements of the server and its baselines in one benchmark round, at one connection
+/// count.
 #[derive(Clone, Debug)]
 pub(crate) struct MeasuredRound {
     pub(crate) subject: Window,
@@ -70,7 +72,6 @@ impl MeasuredRound {
 #[derive(Clone, Debug)]
 pub(crate) struct WorkloadStats {
     pub(crate) rounds: usize,
-    /// Number of undisturbed rounds.
     pub(crate) quiet_rounds: usize,
     pub(crate) subject: Window,
     pub(crate) baselines: Vec<BaselineStats>,
@@ -80,15 +81,16 @@ pub(crate) struct WorkloadStats {
 pub(crate) struct BaselineStats {
     pub(crate) name: &'static str,
     pub(crate) window: Window,
-    /// The subject's throughput divided by this baseline's.
+    /// The throughput of the server under test divided by this baseline's.
     pub(crate) throughput_ratio: f64,
-    /// The subject's CPU time per operation divided by this baseline's.
+    /// The CPU time per operation of the server under test divided by this baseline's.
     pub(crate) cpu_ratio: Option<f64>,
 }
 
 impl WorkloadStats {
-    /// Computes the statistics. Disturbed rounds are excluded if most rounds were quiet; otherwise
-    /// all are used and [`WorkloadStats::is_disturbed`] returns `true`.
+    /// Computes a workload's statistics. Rounds with too much CPU use by other processes are
+    /// excluded if they are a minority; otherwise all rounds are used and
+    /// [`WorkloadStats::is_disturbed`] returns `true`.
     pub(crate) fn of(rounds: &[MeasuredRound]) -> WorkloadStats {
         let quiet: Vec<&MeasuredRound> = rounds.iter().filter(|round| round.is_quiet()).collect();
         let quiet_rounds = quiet.len();

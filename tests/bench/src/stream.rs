@@ -1,7 +1,7 @@
-//! The identity of each connection's request stream, and the key distributions over a target's
-//! documents.
+//! Per-connection state for generating benchmark requests, and the distributions from which
+//! document `_id`s are drawn.
 //!
-//! `_id`s are allocated so that no two streams insert the same one.
+//! `_id`s are allocated so that no two connections insert the same one.
 
 use crate::zipf::Zipf;
 use quire_tests::Random;
@@ -12,10 +12,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 /// flight.
 const IN_FLIGHT_MAX: u64 = 1000;
 
-/// The request stream of one connection in one window.
+/// The state for generating one connection's requests during one measurement.
 #[derive(Clone)]
 pub(crate) struct Stream {
-    /// The index of the window within the run.
     pub(crate) window: u32,
     pub(crate) connection: u16,
     pub(crate) store: Arc<Store>,
@@ -25,10 +24,9 @@ pub(crate) struct Stream {
 pub(crate) struct Store {
     /// Number of documents in each loaded collection.
     pub(crate) records: u64,
-    /// The next `_id` to insert.
     tail: AtomicU64,
-    /// The next `_id` for orders. It is a separate counter, so that readers of recent documents
-    /// find no gaps.
+    /// The next `_id` for the workload that inserts orders. It has a separate counter, so that
+    /// readers of recent documents find no gaps in their `_id`s.
     orders_tail: AtomicU64,
     zipf: Arc<Zipf>,
 }

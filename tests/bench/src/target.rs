@@ -1,6 +1,5 @@
-//! The target of a measurement window: its address, protocol and processes.
-//!
-//! A target does not own its processes.
+//! A server or baseline system being benchmarked: its address, protocol and process ids. The
+//! processes are owned elsewhere.
 
 use crate::stream::Store;
 use rustls::ClientConfig;
@@ -20,8 +19,6 @@ pub(crate) struct BenchTarget {
 #[derive(Clone, Debug)]
 pub(crate) enum TargetProtocol {
     OpMsg,
-    /// OP_MSG over TLS.
     Encrypted(Arc<ClientConfig>),
-    /// OP_MSG through the official Rust driver.
     Driver,
 }

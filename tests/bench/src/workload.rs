@@ -10,14 +10,12 @@ pub(crate) struct BenchWorkload {
     pub(crate) name: &'static str,
     /// A one-line description for the report, ending with the consistency or durability guarantee.
     pub(crate) summary: &'static str,
-    /// The default connection counts.
     pub(crate) connections: &'static [u16],
     /// Number of nodes. With more than one, writes use majority write concern.
     pub(crate) members: usize,
-    /// Whether requests use TLS.
     pub(crate) uses_tls: bool,
-    /// The preloaded dataset. Without one the store starts empty and grows, so a single node is
-    /// restarted each round.
+    /// The dataset to load before measuring. Without one, the database starts empty and grows, so a
+    /// single-node server is restarted for each round.
     pub(crate) dataset: Option<Dataset>,
     pub(crate) actions: fn(Stream) -> Box<dyn Actions>,
     pub(crate) counted: CountingUnit,
@@ -30,24 +28,27 @@ pub(crate) struct BenchWorkload {
 /// The unit in which a workload's metrics are counted.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CountingUnit {
-    /// Per request, regardless of the number of documents.
+    /// Metrics are counted per request, regardless of the number of documents.
     Request,
-    /// Per transaction, which consists of several requests.
+    /// Metrics are counted per transaction, which consists of several requests.
     Transaction,
     Documents(u64),
-    /// Per document of the collection.
+    /// Metrics are counted per document in the scanned collection.
     Collection,
 }
 
-/// A baseline that is measured alternately with the server.
+/// A reference system that is benchmarked alternately with the server, for comparison.
 pub(crate) enum BenchBaseline {
-    /// The canned-reply server: the network upper bound.
+    /// A server that sends fixed replies, which shows the highest throughput that the network layer
+    /// allows.
     Wire,
-    /// The storage engine, and for writes the log, called directly from one thread.
+    /// A baseline without a server: one thread calls the storage engine directly, and also the log
+    /// for writes.
     InProcess(MeasuredWork),
-    /// `fdatasync` of the same number of bytes.
+    /// Writes and syncs (`fdatasync`) as many bytes as one benchmark request makes durable.
     Disk,
-    /// The server itself running another workload, reported under that workload's name.
+    /// A baseline in which the same server runs another workload. It is reported under that
+    /// workload's name.
     Own(&'static BenchWorkload),
 }
 

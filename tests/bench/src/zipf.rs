@@ -21,9 +21,8 @@ impl Zipf {
         Zipf { count, zeta, alpha, eta: (1.0 - tail) / (1.0 - zeta_of(2) / zeta) }
     }
 
-    /// Draws a zero-based rank.
+    /// Draws a Zipfian-distributed rank, where 0 is the most popular.
     pub(crate) fn rank(&self, random: &mut Random) -> u64 {
-        // Use 53 bits, the precision of a double.
         let uniform = (random.number() >> 11) as f64 / (1u64 << 53) as f64;
         let scaled = uniform * self.zeta;
         if scaled < 1.0 {
@@ -51,7 +50,7 @@ mod tests {
             assert!(rank < 1000);
             first_ten += u32::from(rank < 10);
         }
-        // The first ten terms are 0.386 of the total.
+        // The ten most popular of 1,000 ranks should get about 38.6 % of the draws.
         assert!((36_000..41_000).contains(&first_ten), "{first_ten}");
     }
 }

@@ -18,7 +18,6 @@ mod members;
 pub(crate) use crate::proxy::NODES;
 pub(crate) use disks::NodeDiskFault;
 
-/// The replica set name.
 pub(crate) const SET: &str = "chaos";
 
 /// Timeout for the replica set to become healthy, generous enough for a busy machine.
@@ -34,11 +33,10 @@ pub(crate) struct Cluster {
     security: Option<ClusterSecurity>,
     /// The nodes on which the disk fail point is enabled.
     failing_disks: [bool; NODES],
-    /// Whether the configuration differs from the initial one.
+    /// Whether the replica set configuration may differ from the initial one.
     is_reconfigured: bool,
 }
 
-/// Whether the nodes are reached directly or through proxies.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Network {
     Direct,
@@ -109,7 +107,6 @@ impl Cluster {
         &self.public_ports
     }
 
-    /// Starts a node unless it is running.
     pub(crate) async fn start_node(&mut self, node: usize) -> TestResult<()> {
         self.nodes[node].start().await?;
         self.processes.set(node, self.nodes[node].process_id());
@@ -239,7 +236,6 @@ impl Cluster {
     }
 }
 
-/// Returns a free port for each node.
 fn free_ports() -> Vec<u16> {
     (0..NODES).map(|_| free_port()).collect()
 }

@@ -15,7 +15,8 @@ const EXIT_PROBLEM_FOUND: u8 = 1;
 const EXIT_HARNESS_FAILED: u8 = 2;
 const EXIT_LOW_COVERAGE: u8 = 3;
 
-/// Runs at least this long must meet the higher coverage requirements below.
+/// A chaos run at least this long must also reach minimum counts of each kind of fault and of
+/// completed operations.
 const FULL_LENGTH: Duration = Duration::from_secs(600);
 const TIMES_EACH: u32 = 3;
 const OPERATIONS: u64 = 10_000;
@@ -24,7 +25,6 @@ fn main() -> ExitCode {
     match run() {
         Ok(code) => code,
         Err(failure) => {
-            // Standard error may be closed; the exit code still reports the failure.
             let _ = writeln!(std::io::stderr().lock(), "quire-chaos: {failure}");
             ExitCode::from(EXIT_HARNESS_FAILED)
         }

@@ -19,7 +19,6 @@ pub(crate) struct ClusterMember {
     port: u16,
 }
 
-/// A member's reply to a command.
 pub(crate) enum MemberCommandResult {
     Ok(Document),
     /// The command failed with this code and message.
@@ -86,7 +85,6 @@ impl ClusterMember {
         }
     }
 
-    /// Runs a command that must succeed.
     pub(crate) async fn run(&self, database: &str, command: Document) -> TestResult<Document> {
         let name = command.keys().next().cloned().unwrap_or_default();
         match self.try_run(database, command).await? {

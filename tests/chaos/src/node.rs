@@ -19,16 +19,16 @@ const READY_MARKER: &str = "\"id\":23016,";
 /// Identifies log lines with severity error or fatal, which include panics.
 const ERROR_MARKERS: [&str; 2] = ["\"s\":\"E\"", "\"s\":\"F\""];
 
-/// Ids of the errors that a full disk is expected to cause: in the log, the data store and
-/// snapshots.
+/// The log message ids of the errors that a full disk is expected to cause in the Raft log, the
+/// data store and snapshots.
 const DISK_FULL_ERRORS: [&str; 4] =
     ["\"id\":7100002,", "\"id\":7100004,", "\"id\":7200013,", "\"id\":7200015,"];
 
-/// The binary and flags with which a node is started.
 #[derive(Clone, Debug)]
 pub(crate) struct NodeLaunch {
     pub(crate) binary: PathBuf,
-    /// The flags for every start, except the port and data directory.
+    /// The command line flags passed every time the node starts, apart from the port and data
+    /// directory.
     pub(crate) flags: Vec<String>,
 }
 
@@ -128,7 +128,6 @@ impl ChaosNode {
         Ok(())
     }
 
-    /// Sends SIGTERM.
     pub(crate) fn terminate(&self) -> TestResult<()> {
         self.signal(Signal::TERM)
     }

@@ -10,7 +10,6 @@ pub(crate) struct Scratch {
 }
 
 impl Scratch {
-    /// Creates an empty directory in `parent`.
     pub(crate) fn new(parent: &Path, purpose: &str) -> TestResult<Scratch> {
         let path = parent.join(format!("{purpose}-{}", std::process::id()));
         if path.exists() {
@@ -18,7 +17,6 @@ impl Scratch {
         }
         fs::create_dir_all(&path)
             .map_err(TestFailure::during(format!("creating {}", path.display())))?;
-        // Keep the directory unless the run is marked as passed.
         Ok(Scratch { path, keep: true })
     }
 

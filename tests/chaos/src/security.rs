@@ -32,18 +32,19 @@ impl ClusterSecurity {
         flags
     }
 
-    /// The command that creates the workloads' user.
+    /// Returns the command that creates the workload user.
     pub(crate) fn create_user() -> Document {
         let roles = ["readWriteAnyDatabase", "dbAdminAnyDatabase", "clusterMonitor"];
         doc! { "createUser": USER, "pwd": PASSWORD, "roles": roles.to_vec() }
     }
 
-    /// Logs in as the workloads' user.
+    /// Configures a client to log in as the workload user.
     pub(crate) fn configure_worker(&self, options: &mut ClientOptions) {
         self.configure(options, "admin", USER, PASSWORD);
     }
 
-    /// Logs in with the key, which also works on a member that has no users yet.
+    /// Configures a client to log in with the key file's key, which also works on a member that has
+    /// no users yet.
     pub(crate) fn configure_harness(&self, options: &mut ClientOptions) {
         self.configure(options, "local", "__system", KEY);
     }

@@ -41,7 +41,7 @@ use std::collections::BTreeMap;
 use streams::reported_transactions;
 use versions::Versions;
 
-/// Maximum number of list, read and stream anomalies to report.
+/// Maximum number of anomalies to report, not counting a dependency cycle.
 const FOUND_MAX: usize = 10;
 
 /// Returns the violations of snapshot isolation in a history, given the final lists by key. At most

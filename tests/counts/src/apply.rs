@@ -1,7 +1,8 @@
-//! Applying what the log brings: an entry with 1,000 new rows of 254 bytes, or an update of a long one.
+//! Instruction-count benchmarks for applying log entries: an insert of 1,000 rows of 254 bytes, and
+//! an update of a large document.
 //!
-//! Owns the entries. Decoding one is part of applying it; making one is counted with it, and is little
-//! beside it: its rows are copies of one.
+//! The counts include decoding each entry. They also include building it, which is cheap because
+//! its rows are copies of one template.
 
 use crate::requests::texts;
 use quire_bson::{DocBuf, RawValue, doc};
@@ -15,7 +16,7 @@ use quire_log::{Entry, EntryKind, LogIndex, StateMachine, Term, Timestamp};
 use std::sync::Arc;
 
 const EFFECTS: u32 = 1000;
-/// Where the value of a document's `_id` stands: behind the length, the type and `_id\0`.
+/// The offset of the `_id` value in a document, after the length, the type byte and `_id\0`.
 const ID_AT: usize = 9;
 const COLLECTION: CollectionId = CollectionId(1);
 
@@ -30,7 +31,7 @@ pub(crate) fn apply(times: u32) -> Result<(), String> {
     Ok(())
 }
 
-/// What a follower does for an update of a long document.
+/// Applies an update of a large document, as a follower does.
 pub(crate) fn apply_update(times: u32) -> Result<(), String> {
     let mut follower = Follower::new()?;
     let doc = DocBuf::from(&texts(0, 163));
@@ -51,7 +52,7 @@ pub(crate) fn apply_update(times: u32) -> Result<(), String> {
     Ok(())
 }
 
-/// A state over an engine in memory with one collection, to which entries are applied.
+/// A state machine on an in-memory engine, with one collection.
 struct Follower {
     documents: Documents,
     next: u64,

@@ -12,7 +12,6 @@ use quire_request::host::{
 use quire_request::tls::TlsHost;
 use std::time::{Duration, SystemTime};
 
-/// 2026-01-01T00:00:00Z.
 const NOW_MILLIS: i64 = 1_767_225_600_000;
 
 pub(crate) struct StillHost;
@@ -34,7 +33,7 @@ impl Host for StillHost {
 
     fn set_clock(&self, _: ClockSetting) {}
 
-    /// Nothing that is counted waits for time to pass.
+    /// Never completes: no benchmark waits for a timer.
     fn sleep(&self, _: Duration) -> BoxedFuture<'static, ()> {
         Box::pin(std::future::pending())
     }

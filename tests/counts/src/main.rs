@@ -11,7 +11,7 @@ mod transactions;
 
 use std::process::ExitCode;
 
-/// A thing to do so many times.
+/// A benchmark, which takes the number of iterations to run.
 type Case = fn(u32) -> Result<(), String>;
 
 const CASES: &[(&str, Case)] = &[

@@ -1,6 +1,6 @@
-//! A server in this process: memory engines, no sockets.
+//! An in-process server with in-memory engines and no sockets.
 //!
-//! Owns the way of a request from its bytes to those of its reply, as the daemon has it.
+//! It follows the daemon's request path, from decoding the message to encoding the reply.
 
 use crate::host::StillHost;
 use quire_bson::ObjectId;
@@ -40,7 +40,8 @@ impl CountedNode {
         let applied = Arc::new(Signal::default());
         let machine = Arc::new(NotifyingStateMachine::new(documents.clone(), applied.clone()));
         let history = machine.history().clone();
-        // However slow the counting makes it: the same thread does the same work in every run.
+        // Always sync the log on the calling thread, however slow instrumentation makes it, so that
+        // each thread does the same work in every run.
         let options =
             ReplicaOptions { inline_sync_max: Duration::MAX, ..ReplicaOptions::default() };
         let replica = Replica::open(Arc::new(log), machine, options).map_err(text)?;
@@ -59,7 +60,7 @@ impl CountedNode {
     pub(crate) fn answer(&mut self, message: &[u8]) -> Result<&[u8], String> {
         let request = decode(message.to_vec(), DecodeLimits::default())
             .map_err(|rejected| format!("{rejected:?}"))?;
-        // Pinned where it is made: it is large, and a move would count as a copy of all of it.
+        // Pin the future in place: it is large, and moving it would add a copy to the count.
         let response = drive(pin!(run(&self.server, &self.client, &request)));
         let Response::Answer(answer) = response else {
             return Err("timed out waiting for a handshake reply".to_owned());
@@ -102,7 +103,6 @@ impl Wake for Unpark {
     }
 }
 
-/// Runs a future to completion on the current thread.
 fn drive<T>(mut future: Pin<&mut impl Future<Output = T>>) -> T {
     let waker = Waker::from(Arc::new(Unpark(std::thread::current())));
     let mut context = Context::from_waker(&waker);

@@ -1,7 +1,7 @@
-//! Whole requests: decoded, planned, carried out over an engine in memory, and answered in bytes.
+//! Instruction-count benchmarks for complete requests: decoding, planning, execution on an
+//! in-memory engine, and encoding the reply.
 //!
-//! Owns the requests, in the form in which drivers send them, and the check that each was answered
-//! as it should be.
+//! Requests have the form that drivers send, and each reply is verified.
 
 use crate::node::CountedNode;
 use quire_bson::{DocBuf, Document, RawDoc, RawValue, as_exact_i64, doc};
@@ -11,10 +11,11 @@ const DOCUMENTS: i64 = 1000;
 const LONG: i64 = 100;
 const SCANNED: i64 = 10_000;
 
-/// What stands for an `_id` in a message that is used again.
+/// A placeholder `_id` that is overwritten each time a message is reused.
 const PLACEHOLDER: i64 = 0x1122_3344_5566_7788;
 
-/// The body of a message that is not compressed, behind header, flags and the section's kind.
+/// The offset of the body in an uncompressed OP_MSG, after the header, the flags and the section
+/// kind.
 const BODY_AT: usize = 16 + 4 + 1;
 
 /// `findOne` by `_id` among documents of 1 KiB.
@@ -32,7 +33,7 @@ pub(crate) fn find(times: u32) -> Result<(), String> {
     Ok(())
 }
 
-/// `findOne` by the field of one index among ten, of which two are partial.
+/// `findOne` by an indexed field, on a collection with ten indexes, two of them partial.
 pub(crate) fn find_by_index(times: u32) -> Result<(), String> {
     let mut node = loaded(DOCUMENTS, small)?;
     let plain = ["user", "qty", "price", "created", "city", "email", "note"];
@@ -53,7 +54,7 @@ pub(crate) fn find_by_index(times: u32) -> Result<(), String> {
     Ok(())
 }
 
-/// `insertOne` of 1 KiB.
+/// `insertOne` of a 1 KiB document.
 pub(crate) fn insert(times: u32) -> Result<(), String> {
     let mut node = loaded(DOCUMENTS, large)?;
     let document = DocBuf::from(&large(PLACEHOLDER));
@@ -77,7 +78,7 @@ pub(crate) fn update(times: u32) -> Result<(), String> {
     increment(times, DOCUMENTS, large)
 }
 
-/// The same among documents of 16 KiB.
+/// `updateOne` by `_id` with `$inc`, on 16 KiB documents.
 pub(crate) fn update_long(times: u32) -> Result<(), String> {
     increment(times, LONG, long)
 }
@@ -97,7 +98,7 @@ fn increment(times: u32, count: i64, document: fn(i64) -> Document) -> Result<()
     Ok(())
 }
 
-/// A filter on three fields over 10,000 documents, of which one fits.
+/// A collection scan of 10,000 documents with a three-field filter that matches one.
 pub(crate) fn scan(times: u32) -> Result<(), String> {
     let mut node = loaded(SCANNED, small)?;
     let filter = doc! { "status": "closed", "age": { "$gt": 45 }, "qty": 9_999 };
@@ -117,7 +118,7 @@ fn long(id: i64) -> Document {
     texts(id, 163)
 }
 
-/// Ten texts, each of so many times ten letters.
+/// Returns a document with ten string fields of `10 * tens` letters each.
 pub(crate) fn texts(id: i64, tens: usize) -> Document {
     let mut document = doc! { "_id": id, "n": 0_i64 };
     for field in 0..10 {
@@ -146,7 +147,7 @@ fn loaded(count: i64, document: fn(i64) -> Document) -> Result<CountedNode, Stri
     Ok(node)
 }
 
-/// A command as a driver sends it.
+/// Encodes a command as a driver would send it.
 fn message(mut command: Document, sequences: &[(&str, &[RawDoc<'_>])]) -> Vec<u8> {
     let session = quire_bson::Bson::Binary(quire_bson::Binary {
         subtype: quire_bson::BinarySubtype::Uuid,
@@ -161,7 +162,7 @@ fn message(mut command: Document, sequences: &[(&str, &[RawDoc<'_>])]) -> Vec<u8
     message
 }
 
-/// The document of a reply that says success.
+/// Returns the body of a reply, or an error unless it has `ok: 1`.
 fn body(reply: &[u8]) -> Result<RawDoc<'_>, String> {
     let body = RawDoc::from_validated(reply.get(BODY_AT..).unwrap_or_default());
     match number(body, "ok") {

@@ -1,7 +1,7 @@
-//! Transactions of two updates in two collections.
+//! Instruction-count benchmark for a transaction that updates two collections.
 //!
-//! Owns that case alone. Only a set has transactions, so its server is that of the command tests. What it costs
-//! to make the requests and to read the replies counts too.
+//! Transactions need a replica set, so this uses the command tests' server. The count includes
+//! building the requests and reading the replies.
 
 use crate::requests::texts;
 use quire_bson::{Binary, BinarySubtype, Document, doc};
@@ -9,7 +9,7 @@ use quire_rig::Rig;
 
 const DOCUMENTS: i64 = 100;
 
-/// Two `updateOne` by `_id` with `$inc`, and their commit.
+/// Runs transactions of two `updateOne` calls with `$inc`, and commits each.
 pub(crate) fn transaction(times: u32) -> Result<(), String> {
     let rig = Rig::primary();
     for collection in ["first", "second"] {

@@ -27,7 +27,6 @@ pub(crate) struct InMemoryForeignCollections {
     stored: StoredCollections,
     reading: ForeignReadMode,
     open: BTreeMap<usize, VecDeque<DocBuf>>,
-    /// Size of the collection scanned by each cursor.
     sizes: Vec<ForeignSize>,
 }
 
@@ -68,8 +67,9 @@ impl ForeignCollections for InMemoryForeignCollections {
         Ok(ForeignCursor { id, is_collection_scan, is_in_id_order: false })
     }
 
-    /// Reports the size in yielding mode only. A known size lets a stage load the whole collection
-    /// instead of querying it.
+    /// Reports the collection size only in the test mode in which cursors yield after every
+    /// document. A known size lets a stage load the whole collection instead of querying it, so
+    /// this fuzzes both join strategies.
     fn size(&mut self, cursor: &ForeignCursor) -> Result<Option<ForeignSize>> {
         Ok(self.sizes.get(cursor.id).copied().filter(|_| self.reading.yielding))
     }

@@ -58,7 +58,7 @@ fn check_bytes(payload: &[u8]) {
     let payload = Bytes::copy_from_slice(payload);
     let entry = Entry { payload: payload.clone(), ..next_entry(&documents, Vec::new()) };
     let applied = documents.apply(&[entry]);
-    // Effects that decode but do not match the empty state are reported as corruption.
+    // A log entry that decodes but cannot be applied to the empty store is reported as corruption.
     let was_read = applied.err().is_none_or(|error| error.kind == FatalKind::Corruption);
     assert_eq!(was_read, Effects::decode(&payload).is_ok());
     if was_read {

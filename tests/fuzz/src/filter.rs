@@ -15,7 +15,6 @@ pub(crate) fn check(input: &[u8]) {
     let documents: Vec<Document> = (0..3).map(|id| stored(&mut choices, id)).collect();
     limited(&mut choices, || {
         let Some(filter) = parse(&written, &constants) else { return };
-        // Random predicates are nondeterministic.
         let is_random =
             written.to_string().contains("$sampleRate") || written.to_string().contains("$rand");
         let shown = filter.to_bson();

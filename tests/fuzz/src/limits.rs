@@ -14,14 +14,12 @@ const STEPS_MAX: u32 = 200_000;
 
 const BYTES_MAX: usize = 64 << 20;
 
-/// A case-insensitive collation.
 static CASELESS: LazyLock<ValueOrder> = LazyLock::new(|| {
     let spec = doc! { "locale": "en", "strength": 2 };
     let found = collation(quire_bson::DocBuf::from(&spec).as_raw());
     ValueOrder::new(found.expect("a collation"))
 });
 
-/// Generates the per-request constants.
 pub(crate) fn constants(choices: &mut Choices<'_>) -> Arc<Constants> {
     Arc::new(Constants {
         now_millis: 1_709_208_000_500,
@@ -38,14 +36,14 @@ pub(crate) fn constants(choices: &mut Choices<'_>) -> Arc<Constants> {
     })
 }
 
-/// Interrupts a computation after a fixed number of checkpoints.
+/// Interrupts a computation after a fixed number of interruption checks.
 struct StepLimit {
     left: AtomicU32,
 }
 
 impl StepLimit {
     fn step(&self) -> Result<()> {
-        // Make the next checkpoint consult the supervisor too.
+        // Simulate a timer tick, so that the next interruption check counts as a step too.
         advance_epoch();
         let left = self
             .left
@@ -68,7 +66,7 @@ impl Supervisor for StepLimit {
 }
 
 /// Runs `compute` under a step limit. One run in eight is interrupted early, at an arbitrary
-/// checkpoint.
+/// interruption check.
 pub(crate) fn limited<T>(choices: &mut Choices<'_>, compute: impl FnOnce() -> T) -> T {
     let left = if choices.one_in(8) { choices.byte().into() } else { STEPS_MAX };
     let mut supervisor: Option<Arc<dyn Supervisor>> =

@@ -1,6 +1,6 @@
-//! Fuzz target for Raft peer messages. On any input a member keeps running or halts cleanly, and
-//! retains its committed entries. A plausible forged message can replace its state or
-//! configuration; peer authentication guards against that.
+//! Fuzz target for Raft peer messages. On any input a member must keep running or halt cleanly, and
+//! must retain its committed entries. The exception is a plausible forged message, which can
+//! replace its state or configuration; peer authentication guards against that.
 
 use crate::inputs::{Choices, message};
 use crate::state::{engine, entry, open};
@@ -16,7 +16,6 @@ use std::sync::Arc;
 
 const SEGMENT_BYTES: u64 = 16 << 10;
 
-/// Maximum number of events per input.
 const EVENTS_MAX: usize = 40;
 
 pub(crate) fn check(input: &[u8]) {

@@ -59,7 +59,8 @@ impl PipelineCase<'_> {
             assert!(valid.is_ok(), "{written} produced an invalid document: {valid:?}");
         }
         let text = written.to_string();
-        // Random operators are nondeterministic.
+        // Skip the comparison for pipelines with `$rand` or `$sample`, whose output differs between
+        // runs.
         if text.contains("$rand") || text.contains("$sample") {
             return;
         }
@@ -95,7 +96,8 @@ impl PipelineCase<'_> {
             Ok(found) => {
                 assert_eq!(found, expected, "{written}, {how}, over {documents:?} and {others:?}");
             }
-            // Interrupted, or out of memory.
+            // Tolerate interruptions, memory limits, and errors from a predicate that the optimiser
+            // moved earlier.
             Err(error)
                 if may_fail
                     || matches!(

@@ -15,7 +15,6 @@ use quire_x509::{OcspRequest, X509Certificate};
 const MESSAGE_BYTES_MAX: usize = 16 << 10;
 const LOGIN_BYTES_MAX: usize = 64 << 10;
 
-/// Size of one simulated socket read.
 const READ_BYTES: usize = 1400;
 
 /// Memory allowance for error messages and read-ahead.
@@ -72,7 +71,8 @@ fn check_certificate(input: &[u8]) {
     let Some((certificate, ocsp_response)) = rest.split_at_checked(length) else { return };
     let Some(certificate) = X509Certificate::read(certificate) else { return };
     if let Some(subject) = certificate.subject() {
-        // The subject becomes a user name and is logged.
+        // A certificate subject must have no control characters, because it becomes a user name and
+        // is logged.
         assert!(!subject.text().chars().any(char::is_control), "{:?}", subject.text());
     }
     let _ = (certificate.roles(), certificate.ocsp_responder());

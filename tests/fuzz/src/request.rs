@@ -13,7 +13,8 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::LazyLock;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-/// Below the number of failed logins that triggers throttling.
+/// Maximum requests per fuzz input. It is below the number of failed logins that triggers
+/// throttling.
 const REQUESTS_MAX: usize = 8;
 
 /// A value stored in a document that the client must never see.
@@ -26,7 +27,6 @@ const PROVIDER: &str = r#"[{
     "authorizationClaim": "groups"
 }]"#;
 
-/// Other commands that the client tries.
 const OTHER_COMMANDS: &[&str] = &[
     "find",
     "aggregate",
@@ -91,7 +91,7 @@ pub(crate) fn check(input: &[u8]) {
     SERVER.host.audited.lock().clear();
 }
 
-/// Sends the bytes as a request, if they decode as one.
+/// Sends the bytes to the server if they decode as a request.
 fn send_raw(connection: &Rig, bytes: &[u8]) -> Option<Document> {
     let request = decode(bytes.to_vec(), DecodeLimits::default()).ok()?;
     Some(connection.respond(&request).body.as_raw().to_document())

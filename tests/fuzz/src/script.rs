@@ -1,7 +1,9 @@
-//! Scripts: any script fails with a script error or returns valid BSON, and no reply of a worker panics the server.
+//! Fuzzes server-side JavaScript: every script must fail with a script error or return valid BSON,
+//! and no worker reply may panic the server.
 //!
-//! The engine runs unsandboxed here, so the scripts attack the conversion of values and leave the engine's own memory
-//! safety alone. `tests/drivers/python/test_scripts.py` fuzzes that against real worker processes.
+//! The engine runs unsandboxed here, so the scripts target value conversion, not the engine's
+//! memory safety. `tests/drivers/python/test_scripts.py` fuzzes the engine in real worker
+//! processes.
 
 use crate::inputs::{Choices, stored};
 use quire_bson::validate::{DocumentLimits, validate};
@@ -38,7 +40,8 @@ const ATOMS: &[&str] = &[
     "[, 1]",
 ];
 
-/// Each `@` is replaced by an expression. `KIND` is the symbol under which the prelude stores the parts of BSON types.
+/// JavaScript templates in which each `@` is replaced by a generated expression. `KIND` is the
+/// symbol under which BSON wrapper objects store their contents.
 const FORMS: &[&str] = &[
     "[@, @]",
     "({ [@]: @ })",

@@ -7,7 +7,6 @@ use quire_keys::KeySpace;
 use quire_log::{Entry, EntryKind, LogIndex, StateMachine, Term, Timestamp};
 use std::sync::Arc;
 
-/// The collection that every test store starts with.
 pub(crate) const COLLECTION: CollectionId = CollectionId(1);
 
 pub(crate) fn engine() -> Arc<dyn Engine> {
@@ -19,7 +18,8 @@ pub(crate) fn open(engine: &Arc<dyn Engine>) -> Documents {
         .unwrap_or_else(|error| panic!("failed to open the document store: {error}"))
 }
 
-/// Builds an effects entry whose timestamp is derived from its log index.
+/// Builds a log entry with these row and catalog changes, and a timestamp derived from its log
+/// index.
 pub(crate) fn entry(index: u64, effects: Vec<Effect>) -> Entry {
     let payload = Effects { effects, ..Effects::default() }.encode();
     Entry {

@@ -27,7 +27,8 @@ pub(crate) fn check(input: &[u8]) {
         let outcome = update.apply(before.as_raw(), position);
         if let Ok(UpdateOutcome::Changed { doc: after, .. }) = &outcome {
             assert_valid(after, &written);
-            // An equal number of another type is the same `_id`.
+            // Compare `_id`s by value, since an update may change the numeric type of an equal
+            // `_id`.
             let id = after.as_raw().get("_id").unwrap_or(RawValue::Null);
             assert!(compare(id, RawValue::Int32(1)).is_eq(), "{written}");
             let again = update.apply(before.as_raw(), position);

@@ -8,14 +8,12 @@ use std::fs;
 use std::panic::catch_unwind;
 use std::path::{Path, PathBuf};
 
-/// Number of generated inputs per target.
 const INPUTS: usize = 3000;
 
 fn corpus() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("corpus")
 }
 
-/// Reads the checked-in corpus of a target.
 fn seeds(name: &str) -> Vec<Vec<u8>> {
     let directory = corpus().join(name);
     let entries = fs::read_dir(&directory).unwrap_or_else(|error| panic!("{directory:?}: {error}"));
@@ -24,7 +22,6 @@ fn seeds(name: &str) -> Vec<Vec<u8>> {
     paths.iter().map(|path| fs::read(path).expect("readable")).collect()
 }
 
-/// Deterministic pseudo-random generator (SplitMix64).
 struct SplitMix64(u64);
 
 impl SplitMix64 {

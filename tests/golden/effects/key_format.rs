@@ -54,7 +54,6 @@ pub struct KeyFormatter<'a> {
 }
 
 impl KeyFormatter<'_> {
-    /// Returns the formatted key and its formatted value.
     pub fn key(&self, space: KeySpace, bytes: &[u8]) -> (String, String) {
         match Key::decode(space, bytes).expect("a known key") {
             Key::FormatVersion => ("format version".to_owned(), String::new()),
@@ -120,7 +119,8 @@ impl KeyFormatter<'_> {
         (name, text)
     }
 
-    /// Formats a row's `_id`, or its timestamp if the collection is keyed by revision.
+    /// Formats a row's `_id`, or its insertion timestamp if the collection's rows are keyed by
+    /// that, as in a capped collection.
     fn row_key(&self, collection: &Collection, mut row_key: &[u8]) -> String {
         match row_key.try_into() {
             Ok(time) if collection.layout == Layout::ByRevision => {
@@ -133,8 +133,8 @@ impl KeyFormatter<'_> {
     fn entry(&self, id: u32, mut entry: &[u8]) -> String {
         let (collection, index) = self.index(id);
         let mut name = match index.storage {
-            // The `_id` index is the rows themselves, so its id is reused for the insertion-order
-            // index.
+            // The `_id` index has no entries of its own, since rows are keyed by `_id`. Its id is
+            // reused for the internal index that records insertion order.
             IndexStorage::Rows => format!("insertion order {}", collection.namespace),
             _ => format!("index {} {}", collection.namespace, index.spec.name),
         };

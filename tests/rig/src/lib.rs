@@ -3,7 +3,7 @@
 //! Commands and replies are documents, and go through the same decoding, dispatch and commit path
 //! as over the network.
 
-#![allow(clippy::unwrap_used)] // Panicking is the right way for a fixture to fail a test.
+#![allow(clippy::unwrap_used)] // `unwrap` is allowed because panicking is the right way for a fixture to fail a test.
 
 pub mod login;
 mod set;
@@ -76,7 +76,6 @@ impl Rig {
         Rig::on(Arc::default(), |parts| ServerParts { workspace, ..parts })
     }
 
-    /// Creates a server with JavaScript enabled.
     pub fn with_scripts() -> Rig {
         let engine = quire_javascript::JavaScript::unsandboxed();
         Rig::on(Arc::default(), |parts| ServerParts {
@@ -92,7 +91,6 @@ impl Rig {
         Rig::on(host, |parts| ServerParts { audit_log: Some(audit_log), ..parts })
     }
 
-    /// Creates a server with the given startup parameters.
     pub fn with_parameters(values: &[(&str, &str)]) -> Rig {
         Rig::on(Arc::default(), |parts| ServerParts { parameters: parameters(values), ..parts })
     }
@@ -115,7 +113,6 @@ impl Rig {
         Rig::on(host, |parts| ServerParts { access, parameters, audit_log, ..parts })
     }
 
-    /// Opens another connection to the same server.
     pub fn connect(&self) -> Rig {
         self.connect_from(None)
     }
@@ -136,7 +133,6 @@ impl Rig {
         Rig { server: self.server.clone(), client: Arc::new(client), host: self.host.clone() }
     }
 
-    /// Returns whether a request may run JavaScript.
     pub fn may_run_scripts(&self, request: &Request) -> bool {
         quire_dispatch::may_run_scripts(&self.server, request)
     }
@@ -280,13 +276,11 @@ pub fn lsid(n: u8) -> Document {
     doc! {"id": Binary { subtype: BinarySubtype::Uuid, bytes: vec![n; 16] }}
 }
 
-/// Adds a session id and `txnNumber` to a command.
 pub fn with_txn_number(mut command: Document, number: i64) -> Document {
     command.extend(doc! {"lsid": lsid(1), "txnNumber": number});
     command
 }
 
-/// Returns the documents of a reply's `firstBatch`.
 pub fn first_batch(reply: &Document) -> Vec<Document> {
     let batch = reply.get_document("cursor").and_then(|cursor| cursor.get_array("firstBatch"));
     batch.unwrap().iter().map(|doc| doc.as_document().unwrap().clone()).collect()
@@ -297,7 +291,6 @@ pub fn request(database: &str, command: Document, sequences: &[(&str, &[Document
     flagged_request(database, command, sequences, MessageFlags::NONE)
 }
 
-/// Builds a request with the given OP_MSG flags.
 pub fn flagged_request(
     database: &str,
     mut command: Document,
@@ -377,7 +370,6 @@ fn facts() -> ServerInfo {
     }
 }
 
-/// Returns the reply. Panics if the connection was closed instead.
 #[track_caller]
 pub fn answer(response: Response) -> FinishedReply {
     match response {
@@ -389,7 +381,6 @@ pub fn answer(response: Response) -> FinishedReply {
 /// A fake host whose clock moves only when a test advances it. Timers use real time.
 pub struct FakeHost {
     now_millis: AtomicI64,
-    /// The clock setting made by a command.
     dial: AdjustableClock,
     random: AtomicU64,
     /// The request made by the `shutdown` command.
@@ -400,13 +391,12 @@ pub struct FakeHost {
     pub retention: Mutex<Option<Retention>>,
     /// The records written to the audit log.
     pub audited: Mutex<Vec<Document>>,
-    /// The TLS context, if a test installs one.
     pub tls: OnceLock<Box<dyn TlsHost>>,
     /// The HTTP response bodies to serve, by URL.
     pub web: Mutex<HashMap<String, String>>,
 }
 
-/// 2026-01-01T00:00:00Z.
+/// The earliest order date: 2026-01-01T00:00:00Z.
 const START_MILLIS: i64 = 1_767_225_600_000;
 
 impl Default for FakeHost {
@@ -436,7 +426,6 @@ impl AuditSink for FakeHost {
 }
 
 impl FakeHost {
-    /// Moves the clock forward.
     pub fn advance(&self, by: Duration) {
         self.now_millis.fetch_add(i64::try_from(by.as_millis()).unwrap(), Ordering::Relaxed);
     }
@@ -482,7 +471,7 @@ impl Host for FakeHost {
         }))
     }
 
-    /// Returns a deterministic, well-mixed sequence.
+    /// Returns the next number of a deterministic pseudo-random sequence.
     fn random(&self) -> u64 {
         let n = self.random.fetch_add(1, Ordering::Relaxed).wrapping_add(1);
         let mixed = n.wrapping_mul(0x9E37_79B9_7F4A_7C15);
@@ -583,7 +572,6 @@ impl Wake for Unpark {
     }
 }
 
-/// Runs a future to completion on the current thread.
 pub fn block_on<T>(future: impl Future<Output = T>) -> T {
     let waker = Waker::from(Arc::new(Unpark(std::thread::current())));
     let mut cx = Context::from_waker(&waker);

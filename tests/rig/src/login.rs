@@ -39,7 +39,6 @@ impl Rig {
     }
 }
 
-/// Wraps bytes as generic BSON binary data.
 pub fn binary(bytes: Vec<u8>) -> Binary {
     Binary { subtype: BinarySubtype::Generic, bytes }
 }

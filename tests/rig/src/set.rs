@@ -31,7 +31,8 @@ impl Rig {
         Rig::uninitiated(EmulatedVersion::default(), |parts| parts)
     }
 
-    /// Creates an uninitiated member with a local group for the `local` database.
+    /// Creates an uninitiated replica set member with a separate, unreplicated store for the
+    /// `local` database.
     pub fn with_local_group() -> Rig {
         Rig::uninitiated(EmulatedVersion::default(), |parts| ServerParts {
             own_group: local_group(),
@@ -75,7 +76,6 @@ impl Rig {
         Rig { server, client: Arc::new(Client::new(1, None)), host }
     }
 
-    /// Creates the primary of a single-node replica set.
     pub fn primary() -> Rig {
         let rig = Rig::without_configuration();
         rig.ok("admin", doc! {"replSetInitiate": {}});
@@ -92,7 +92,7 @@ impl Rig {
         rig
     }
 
-    /// Creates a primary with a local group and an audit log.
+    /// Creates a primary with an audit log and an unreplicated `local` database.
     pub fn audited_primary() -> Rig {
         let host = Arc::new(FakeHost::default());
         let log = AuditLog::new(host.clone(), AuditFormat::Bson, None).unwrap();
@@ -131,7 +131,8 @@ impl Rig {
 
     pub fn step_down(&self) {
         self.ok("admin", doc! {"replSetStepDown": 600, "force": true});
-        // The member notices at its next tick that it has no leader.
+        // Poll until the member reports itself as a secondary, since it notices only at its next
+        // Raft tick that it has no leader.
         for _ in 0..200 {
             let hello = self.ok("admin", doc! {"isMaster": 1});
             if hello.get_bool("secondary").unwrap() {
@@ -143,7 +144,6 @@ impl Rig {
     }
 }
 
-/// Creates an in-memory local group.
 fn local_group() -> Option<LocalGroup> {
     let group = super::parts(&Arc::default(), EmulatedVersion::default(), None).group;
     Some(LocalGroup::new(move || Ok(group.clone()), |open| open()))
@@ -159,7 +159,6 @@ fn founding() -> MemberStartup {
     }
 }
 
-/// Starts the Raft replica of a replica set member.
 pub(super) fn join(
     log: Arc<dyn LogStore>,
     machine: Arc<dyn StateMachine>,

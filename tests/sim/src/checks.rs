@@ -35,7 +35,7 @@ pub struct Checks {
     pub history: history::ClientHistory,
     /// Number of snapshots installed completely.
     pub snapshots: u64,
-    /// The first term of the forced configuration, if there is one.
+    /// The first term after a forced reconfiguration, if one has happened.
     forced_from: Option<Term>,
     /// Members with a damaged log, which may contain unreadable entries that they have not yet
     /// detected.
@@ -51,7 +51,6 @@ struct LogContents {
 }
 
 impl Checks {
-    /// Returns the first recorded violation.
     pub fn violation(&self) -> Option<&str> {
         self.violation.as_deref()
     }
@@ -127,7 +126,8 @@ impl Checks {
         self.note(verdict);
         self.durable.appended(node, entries, hard);
         if self.forced_from.is_some() && hard.commit == LogIndex::ZERO {
-            // The member is abandoning its old history and knows no committed entry in the new one.
+            // After a forced reconfiguration, a member that discards its old log legitimately
+            // resets its commit index.
             self.monotonic.restarted(node);
         }
     }
@@ -149,8 +149,8 @@ impl Checks {
         self.durable.restarted_after(node, after);
     }
 
-    /// Records a forced reconfiguration. Entries that only other members hold are lost, and two
-    /// histories diverge from the survivor's log.
+    /// Records a forced reconfiguration. The log of the member that it was forced on becomes
+    /// authoritative, and entries that only other members hold are lost.
     pub fn forced(&mut self, from: Term, log: &dyn LogStore, applied: LogIndex, commit: LogIndex) {
         let tail = match entries_from(log, applied.next().max(log.first_index())) {
             Ok(entries) => entries,
@@ -166,8 +166,8 @@ impl Checks {
         self.forced_from.is_some_and(|from| term >= from)
     }
 
-    /// Records a write acknowledged by the leader of `term`, with the lists that its transaction
-    /// read.
+    /// Records a write acknowledged by the leader of `term`, together with the test's append-only
+    /// lists as its transaction read them.
     pub fn acknowledged(&mut self, id: OperationId, term: Term, seen: SeenLists) {
         let forced = self.is_forced(term);
         self.history.acknowledged(id, forced, seen);
@@ -206,7 +206,8 @@ impl Checks {
         }
     }
 
-    /// Checks a member's state after one step.
+    /// Checks the Raft invariants against a member's state after it has processed its pending
+    /// input.
     pub fn observe(&mut self, observation: &MemberObservation<'_>) {
         let MemberObservation { node, role, term, commit, .. } = *observation;
         let verdict = self.monotonic.term(node, term);
@@ -219,13 +220,13 @@ impl Checks {
             let verdict = self.commit.leads(node, term, &self.durable, self.is_forced(term));
             self.note(verdict);
         }
-        // A member that led during this step committed in its term as leader.
+        // If the member was leader at any point while processing, attribute its commits to the term
+        // in which it led.
         let forced = self.is_forced(observation.led.unwrap_or(term));
         let verdict = self.commit.committed(observation, &self.durable, forced);
         self.note(verdict);
     }
 
-    /// Returns the number of terms that had a leader.
     pub fn elections(&self) -> u64 {
         self.leaders.terms()
     }

@@ -17,7 +17,8 @@ struct Operation {
     id: OperationId,
     key: i32,
     begun: u64,
-    /// The evaluated statement and the process that evaluated it.
+    /// The write as computed against a node's data, and the id of the node process that computed
+    /// it.
     evaluated: Option<((u64, u64), Box<EvaluatedStatement>)>,
 }
 
@@ -25,7 +26,7 @@ struct Waiting {
     slot: usize,
     ticket: Ticket,
     since: Micros,
-    /// The lists read by the committing transaction.
+    /// The contents of the test's append-only lists as the committing transaction read them.
     seen: SeenLists,
 }
 
@@ -44,12 +45,12 @@ impl RunClient {
         self.operation.is_none()
     }
 
-    /// Returns the id and list key of the current operation.
     pub fn current_operation(&self) -> Option<(OperationId, i32)> {
         self.operation.as_ref().map(|operation| (operation.id, operation.key))
     }
 
-    /// Waits for the commit of a transaction that read `seen`.
+    /// Makes the simulated client wait for a transaction to commit. `seen` holds the data that the
+    /// transaction read.
     pub fn wait_for(&mut self, slot: usize, ticket: Ticket, since: Micros, seen: SeenLists) {
         self.waiting = Some(Waiting { slot, ticket, since, seen });
     }
@@ -61,7 +62,8 @@ impl RunClient {
     }
 }
 
-/// Number of lists written concurrently, and the approximate number of appends to each.
+/// The number of lists that simulated clients append to concurrently, and the approximate number of
+/// appends to each list.
 const LISTS: u64 = CONCURRENT_LISTS as u64;
 const LIST_OPERATIONS: u64 = 25;
 
@@ -157,7 +159,8 @@ impl World {
         self.step_node(slot);
     }
 
-    /// Evaluates the append unless already evaluated, then executes it now or on the next retry.
+    /// Computes the client's append against the node's data, unless that is already done. Submits
+    /// it now or, to provoke write conflicts, on the client's next attempt.
     fn request_append(&mut self, client: usize, slot: usize) {
         let now = self.now;
         let (state, node) = (&mut self.clients[client], &mut self.nodes[slot]);
@@ -226,7 +229,7 @@ impl World {
     ) {
         let Some(operation) = &self.clients[client].operation else { return };
         let Operation { kind, id, key, begun, .. } = *operation;
-        // A client whose entry was lost retries.
+        // If the proposal was lost, leave the operation pending so that the client retries it.
         let Ok(Committed { term, .. }) = outcome else { return };
         let Some(running) = &self.nodes[slot].running else { return };
         match kind {

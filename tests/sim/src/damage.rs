@@ -29,9 +29,9 @@ impl World {
         self.log_event(|world| format!("{}: log damaged: {kind:?}", world.nodes[slot].id));
     }
 
-    /// Restores a whole disk from an older backup: a file copy, which the member can detect, or a
-    /// machine snapshot, which it cannot. The snapshot is used only when all members are caught up
-    /// and another member leads.
+    /// Restores a member's whole disk from an older backup. The backup is either a file copy, which
+    /// the member can detect, or a machine snapshot, which it cannot. A machine snapshot is used
+    /// only when all members are caught up and another member is the leader.
     pub fn restore_from_backup(&mut self, slot: usize) {
         let is_snapshot = self.random.chance(300);
         let ends = self.nodes.iter().map(|node| {

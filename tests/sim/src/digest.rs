@@ -22,7 +22,6 @@ impl TraceHash {
     }
 }
 
-/// Hashes a sequence of byte strings.
 pub fn digest(parts: &[&[u8]]) -> u64 {
     let mut hash = TraceHash::default();
     for part in parts {

@@ -13,7 +13,7 @@ use quire_log::{FileDamage, FileEffect, FileFault, MemorySegments, SegmentFiles,
 use std::io::ErrorKind;
 use std::sync::Arc;
 
-/// Small, so that a run rolls over many segments.
+/// The log segment size: small, so that a run rolls over many segments.
 const SEGMENT_BYTES: u64 = 16 << 10;
 
 struct Store {
@@ -63,14 +63,14 @@ impl RunDisk {
         RunDisk::with(Arc::new(self.log.copy()), self.data.after_power_loss(seed))
     }
 
-    /// Makes a copy undetectable as such, like a restored machine snapshot.
+    /// Makes a copied disk indistinguishable from the original, like a restored virtual machine
+    /// snapshot.
     pub fn mark_as_original(&self) {
-        // Only sets a flag in memory, so it cannot fail.
         let _ = self.log.mark_original();
     }
 
-    /// Returns the disk after a crash that damages the log, or rolls it back to process start if
-    /// `damage` is `None`. Only flushed data survives.
+    /// Returns the disk after a crash that damages the log. If `damage` is `None`, the log is
+    /// instead rolled back to its state at process start. The data store keeps only flushed writes.
     #[must_use]
     pub fn with_damaged_log(&self, damage: Option<FileDamage>, seed: u64) -> RunDisk {
         self.log.heal();
@@ -89,7 +89,8 @@ impl RunDisk {
                 let log = Arc::new(self.log.after_crash(seed));
                 RunDisk::with(log, self.data.after_power_loss(seed.rotate_left(32)))
             }
-            // The page cache survives, including writes that will never reach the disk.
+            // After a process crash the operating system's page cache survives, so unsynced log
+            // writes are still readable.
             None => {
                 self.log.heal();
                 RunDisk::with(self.log.clone(), self.data.reopened())
@@ -134,7 +135,8 @@ impl RunDisk {
                 "log I/O fails permanently"
             }
             1 => {
-                // The first recovery attempts also run out of space.
+                // Make the fault repeat, so that the first attempts to recover the log also run out
+                // of space.
                 self.log.fail(FileFault { times: 1 + random.below(4), ..of_file });
                 "log disk is temporarily full"
             }

@@ -168,7 +168,8 @@ impl World {
         }
     }
 
-    /// Wipes a disk if the replica set can afford it: all other members are up and caught up.
+    /// Wipes a member's disk, but only if all other members are up and caught up, so that no
+    /// committed write is lost.
     fn wipe(&mut self, slot: usize) {
         if !self.may_lose(slot) {
             return;
@@ -199,7 +200,7 @@ impl World {
             let remains = |voters: &std::collections::BTreeSet<u64>| {
                 voters.iter().filter(|voter| !lost(voter)).count() * 2 > voters.len()
             };
-            // A node that is not yet a member may lag.
+            // A node outside the replica set configuration need not be caught up.
             let outside = !members.contains(node.id);
             outside || (settled && !view.partial && !members.is_joint() && remains(&members.voters))
         })

@@ -1,7 +1,7 @@
 //! Fault injection: loss of a majority, followed by a forced reconfiguration.
 //!
-//! The operator makes one survivor authoritative and adds the other members as learners. They
-//! return later with whatever data they have.
+//! The simulated operator makes one surviving member the only voter, and adds the other members as
+//! learners. They return later with whatever data they have.
 
 use crate::node::RunNode;
 use crate::world::World;
@@ -81,7 +81,8 @@ impl World {
             return false;
         };
         if let Some(running) = &node.running {
-            // The survivor campaigns immediately, in the second term of the new incarnation.
+            // The surviving member starts an election as soon as it is reconfigured, so the forced
+            // configuration began one term earlier.
             let from = Term(running.member.term().0 - 1);
             let applied = running.documents.applied().index;
             let committed = running.member.committed();

@@ -14,18 +14,16 @@ use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-/// States are compared at log indexes that are multiples of this.
+/// Members' data is compared at log indexes that are multiples of this.
 const COMPARED_EVERY: u64 = 16;
 
 pub struct InstrumentedLog {
     pub node: u64,
     pub inner: Arc<dyn LogStore>,
     pub checks: Arc<Mutex<Checks>>,
-    /// Number of syncs so far.
     pub syncs: AtomicU64,
     /// Countdown to an injected read failure; zero disables it.
     pub failing_read: AtomicU64,
-    /// Whether an injected read failure has occurred.
     pub has_failed: AtomicBool,
 }
 
@@ -149,12 +147,13 @@ impl StateMachine for InstrumentedState {
         for part in entries.chunk_by(|entry, _| entry.index.0 % COMPARED_EVERY != 0) {
             let Some(last) = part.last() else { continue };
             if last.index <= self.below.applied().index {
-                // An earlier attempt already applied this part.
+                // An earlier attempt already applied these entries.
                 continue;
             }
             self.checks.lock().applying(self.node, part);
             self.below.apply(part).inspect_err(|error| {
-                // The member would resynchronise and so hide that an effect did not match its state.
+                // Report a log entry that does not match the member's data as a violation.
+                // Otherwise the member would hide the bug by resynchronising.
                 if error.kind == FatalKind::Corruption {
                     self.checks.lock().note(Err(format!(
                         "effects did not match the state of {}: {error}",

@@ -43,7 +43,6 @@ pub struct RunStats {
     pub damages: u64,
     pub snapshots: u64,
     pub memberships: u64,
-    /// Number of forced reconfigurations.
     pub forced: u64,
     /// Number of acknowledged entries lost through forced reconfiguration.
     pub lost_by_force: u64,
@@ -53,7 +52,6 @@ pub struct RunStats {
     pub write_conflicts: u64,
     /// Number of session record removals proposed.
     pub expired_sessions: u64,
-    /// Number of transaction commits attempted.
     pub transactions: u64,
     /// Number of transactions split across several log entries.
     pub split_transactions: u64,

@@ -1,8 +1,9 @@
-//! The simulated workload: lists, a note of each session's last operation, and bank accounts.
+//! The data of the simulated workload: list documents, bank accounts, and a marker document
+//! ("note") that records each session's last operation.
 //!
-//! One log entry appends an operation to a list and records a note in another collection, so one
-//! without the other reveals a partial batch. Transactions also transfer money between two
-//! accounts; the balances must sum to zero in every visible state.
+//! Each operation appends its id to a list and writes its marker in one log entry, so finding only
+//! one of the two reveals a partially applied entry. Transactions also transfer money between two
+//! accounts, and the balances must always sum to zero.
 
 use crate::checks::OperationId;
 use quire_bson::{Bson, DocBuf, RawDoc, RawValue, doc};
@@ -22,7 +23,6 @@ const LISTS: &str = "lists";
 const NOTES: &str = "notes";
 const ACCOUNTS: &str = "accounts";
 
-/// The collections that clients write to.
 #[derive(Clone)]
 pub struct WorkloadCollections {
     pub lists: Arc<Collection>,
@@ -31,7 +31,8 @@ pub struct WorkloadCollections {
 }
 
 impl WorkloadCollections {
-    /// Returns `None` until [`set_up`] has been applied.
+    /// Looks up the workload's collections. Returns `None` until the changes from [`set_up`] have
+    /// been applied.
     pub fn find(catalog: &Catalog) -> Option<WorkloadCollections> {
         let [lists, notes, accounts] = [LISTS, NOTES, ACCOUNTS].map(|name| find(catalog, name));
         Some(WorkloadCollections { lists: lists?, notes: notes?, accounts: accounts? })
@@ -42,7 +43,7 @@ fn find(catalog: &Catalog, name: &str) -> Option<Arc<Collection>> {
     catalog.find_by_name("sim", name).cloned()
 }
 
-/// Returns the effects that create the collections and their indexes.
+/// Returns the catalog changes that create the workload's collections and their indexes.
 pub fn set_up(catalog: &Catalog) -> Vec<Effect> {
     let next = catalog.next_ids();
     let (mut effects, mut index) = (Vec::new(), next.index);
@@ -76,8 +77,8 @@ fn create(id: CollectionId, name: &str, id_index: IndexId) -> Option<Effect> {
     })
 }
 
-/// Returns the next step in an index's create, build, drop cycle. Empty if the collection is
-/// missing or cannot be read.
+/// Returns the changes for the next step in a cycle that creates, builds and drops an index.
+/// Returns none if the collection is missing or cannot be read.
 pub fn next_index_step(documents: &Documents) -> Vec<Effect> {
     let view = documents.view();
     let Some(notes) = find(view.catalog(), NOTES) else { return Vec::new() };
@@ -110,7 +111,6 @@ pub fn list_with(before: Option<RawDoc<'_>>, key: i32, id: OperationId) -> DocBu
     DocBuf::from(&doc! { "_id": key, "ops": ops, "last": id.to_number() })
 }
 
-/// Returns the note document for an operation.
 pub fn note_of(id: OperationId) -> DocBuf {
     let id = id.to_number();
     DocBuf::from(&doc! { "_id": id, "a": [id % 7, id % 11], "s": "note".repeat(8) })
@@ -132,7 +132,8 @@ pub fn total_balance(view: &ReadView) -> Result<i64, EngineError> {
     Ok(sum)
 }
 
-/// Returns the keys of the other lists that are written concurrently with `key`.
+/// Returns the keys of the other list documents that clients write at the same time as the list
+/// `key`.
 pub fn sibling_keys(key: i32) -> impl Iterator<Item = i32> {
     let first = key - key % CONCURRENT_LISTS;
     (first..first + CONCURRENT_LISTS).filter(move |other| *other != key)
@@ -158,20 +159,20 @@ pub struct Statement {
 const STATEMENTS: u32 = 3;
 
 impl Statement {
-    /// Operations within a session are numbered from one.
+    /// Maps a client operation to a statement of a retryable write. Operations within a session are
+    /// numbered from one.
     pub fn of(OperationId(session, number): OperationId) -> Statement {
         let before = number.saturating_sub(1);
         let id = i32::try_from(before % STATEMENTS).unwrap_or_default();
         Statement { session, command: i64::from(before / STATEMENTS) + 1, id }
     }
 
-    /// Maps an operation of a transactional session, where each operation has its own transaction
-    /// number.
+    /// Maps a client operation to a transaction: in a session that uses transactions, each
+    /// operation has its own transaction number.
     pub fn of_transaction(OperationId(session, number): OperationId) -> Statement {
         Statement { session, command: i64::from(number), id: 0 }
     }
 
-    /// Returns the session key and transaction number.
     pub fn name(self) -> (SessionKey, i64) {
         (session_key(self.session), self.command)
     }
@@ -183,7 +184,8 @@ impl Statement {
         StatementRecord { session, txn_number: self.command, epoch, statements }
     }
 
-    /// Returns whether the statement took effect. A later transaction number implies that it did.
+    /// Returns whether the session record shows that the statement took effect. A higher
+    /// transaction number in the record implies that it did.
     pub fn is_recorded(self, view: &ReadView) -> Result<bool, EngineError> {
         let session = session_key(self.session);
         let Some(header) = view.session_header(&session)? else { return Ok(false) };
@@ -214,7 +216,8 @@ pub fn read_list(view: &ReadView, key: i32) -> Result<Option<Vec<i64>>, EngineEr
     Ok(Some(list))
 }
 
-/// Reads all lists. A failed scan omits some, which the checks detect.
+/// Reads all of the workload's list documents. If the scan fails, some are omitted, and the
+/// invariant checks report them as missing.
 pub fn read_lists(documents: &Documents) -> BTreeMap<i32, Vec<i64>> {
     let mut lists = BTreeMap::new();
     let _ = scan(&documents.view(), LISTS, &mut |doc| {
@@ -234,7 +237,8 @@ pub fn find_partial_operation(documents: &Documents) -> Option<i64> {
         noted.extend(doc.get("_id").and_then(|id| id.to_bson().as_i64()));
     })
     .ok()?;
-    // A session's next operation deletes its previous note.
+    // Only each session's newest operation must have a marker document, because the next operation
+    // deletes the previous one.
     let newest: BTreeMap<i64, i64> = listed.iter().map(|id| (id >> 32, *id)).collect();
     let not_noted = newest.into_values().find(|id| !noted.contains(id));
     not_noted.or_else(|| noted.difference(&listed).next().copied())

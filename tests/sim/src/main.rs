@@ -44,7 +44,6 @@ fn main() -> ExitCode {
     match done {
         Ok(()) => ExitCode::SUCCESS,
         Err(what) => {
-            // Ignore a closed stderr.
             let _ = writeln!(std::io::stderr().lock(), "{what}");
             ExitCode::FAILURE
         }
@@ -63,8 +62,8 @@ fn replay(seed: u64) -> Result<(), String> {
 fn explore(Arguments { seconds, from, count, .. }: Arguments) -> Result<(), String> {
     let clock = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
     let first = from.unwrap_or(clock.as_secs().wrapping_mul(1_000_000));
-    // Injected faults cause panics, and violations are reported in the outcome. A replay prints the
-    // panics.
+    // Silence panic messages: injected faults cause expected panics, and violations are reported in
+    // the outcome. Replaying a seed still prints them.
     std::panic::set_hook(Box::new(|_| {}));
     let begun = Instant::now();
     let mut stats = RunStats::default();

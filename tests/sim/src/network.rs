@@ -5,7 +5,7 @@ use crate::random::RunRandom;
 use std::collections::BTreeSet;
 
 pub struct RunNetwork {
-    /// Blocked links as (from, to) node slots.
+    /// The blocked network links, as pairs of sender and receiver node index.
     cut: BTreeSet<(usize, usize)>,
     pub reliable: bool,
 }

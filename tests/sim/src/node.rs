@@ -21,11 +21,11 @@ pub struct RunNode {
     /// An earlier backup of the whole disk.
     pub backup: Option<RunDisk>,
     pub running: Option<RunningNode>,
-    /// Number of times the node has been started.
     pub starts: u64,
     /// The node is blocked until this time.
     pub busy_until: Micros,
-    /// The view published before a slow sync, used for heartbeats until the sync ends.
+    /// The member's status from before a slow disk sync, used to send heartbeats until the sync
+    /// ends.
     pub stalled_view: Option<MemberView>,
     /// Clock skew in seconds.
     pub clock_seconds: i64,
@@ -42,7 +42,6 @@ pub struct RunningNode {
     pub primary: Primary,
 }
 
-/// Options for starting a node.
 pub struct NodeStartOptions<'a> {
     pub checks: &'a Arc<Mutex<Checks>>,
     pub planted: Option<Planted>,
@@ -86,7 +85,7 @@ impl RunNode {
 
     pub fn start(&mut self, with: &NodeStartOptions<'_>) -> Result<(), String> {
         let log: Arc<dyn LogStore> = Arc::new(self.disk.open_log(with.planted)?);
-        // If the disk fails here, opening the member fails too.
+        // Ignore a disk error here, since opening the member below then fails too.
         let _ = log.set_identity(self.id);
         with.checks.lock().started(self.id, log.as_ref(), self.starts == 0);
         let log = with.planted.map_or(log.clone(), |rule| rule.log(log));

@@ -16,7 +16,8 @@ use std::sync::atomic::Ordering;
 /// Heartbeat interval of a member that is stalled in a sync.
 const HEARTBEAT: Micros = 2 * TICK;
 
-/// Collects the messages of one step, each with whether a sync preceded it.
+/// Collects the messages that a member sends while processing its input, each with whether a log
+/// sync preceded it.
 struct Outbox {
     log: Arc<InstrumentedLog>,
     syncs: u64,
@@ -31,7 +32,7 @@ impl Transport for Outbox {
 }
 
 impl World {
-    /// Returns the slot of the writable leader with the highest term.
+    /// Returns the node index of the writable leader with the highest term.
     pub fn leader(&self) -> Option<usize> {
         let members = self.nodes.iter().filter_map(|node| Some((node, node.running.as_ref()?)));
         let leaders = members.filter(|(_, running)| running.member.view().writable);
@@ -83,7 +84,7 @@ impl World {
         if received.is_none() {
             return;
         }
-        // Sometimes batch several messages into one step.
+        // Sometimes delay the member's processing, so that it handles several messages at once.
         if self.random.chance(200) {
             let pause = self.random.below(2 * MILLI);
             self.after(pause, Event::Settle(to));
@@ -116,7 +117,7 @@ impl World {
         }
     }
 
-    /// Returns the sync latency of a step and whether it is a stall.
+    /// Returns a random duration for a member's log syncs, and whether it is an injected stall.
     fn latency(&mut self, synced: u64) -> (Micros, bool) {
         if synced == 0 {
             return (0, false);
@@ -251,7 +252,8 @@ impl World {
             return self.crash(slot, None);
         }
         if has_voted && planted == Some(Planted::ForgetVote) {
-            // A random crash rarely hits the moment at which the vote matters, so force one.
+            // With the planted bug that forgets votes, crash right after a vote, since a random
+            // crash rarely hits that moment.
             self.crash(slot, None);
             return self.start(slot);
         }

@@ -37,8 +37,9 @@ impl World {
         self.expire_sessions(slot);
     }
 
-    /// Expires the sessions that no client will retry. The server decides by age; the simulation
-    /// uses exact knowledge, so that invariants do not depend on a clock.
+    /// Expires the sessions whose writes no client will retry. The real server expires sessions by
+    /// age, but the simulator knows exactly which are finished, so its invariants do not depend on
+    /// a clock.
     fn expire_sessions(&mut self, slot: usize) {
         let too_early = self.planted == Some(Planted::ForgetTooEarly);
         let chance = if too_early { 1_000 } else { self.options.session_expiries };
@@ -108,7 +109,8 @@ impl World {
         let learner = self.random.pick(&learners).copied();
         let removed = self.random.pick(&others).copied();
         if now.incarnation > 0 {
-            // A random change could give votes to members that still follow the abandoned history.
+            // Make no random membership changes after a forced reconfiguration: they could give
+            // votes to members that still have the discarded log.
             return None;
         }
         match self.random.below(6) {
@@ -136,8 +138,8 @@ impl World {
         }
     }
 
-    /// Promotes a learner after a forced reconfiguration. The learner must have replicated from the
-    /// new leader, or it might vote in the abandoned history.
+    /// Promotes a learner to voter after a forced reconfiguration. The learner must have replicated
+    /// from the new leader, or it might vote based on the discarded log.
     fn next_voter(&mut self, leader: usize, now: &Membership) -> Option<Membership> {
         let peers = self.nodes.get(leader)?.running.as_ref()?.member.view().peers.clone();
         let follows = |id: &u64| {
@@ -152,7 +154,8 @@ impl World {
         Some(next)
     }
 
-    /// Returns the joint configuration that adds all initial voters.
+    /// Returns the Raft joint configuration that adds all of the simulation's initial voters to the
+    /// new replica set.
     fn first_membership(&self, now: &Membership) -> Option<Membership> {
         let count = usize::try_from(self.options.voters).unwrap_or_default();
         let voters: BTreeSet<u64> = self.nodes.iter().take(count).map(|node| node.id).collect();

@@ -10,7 +10,6 @@ pub type Micros = u64;
 
 pub const MILLI: Micros = 1_000;
 
-/// Duration of one Raft tick.
 pub const TICK: Micros = 50 * MILLI;
 
 pub const ELECTION_TIMEOUT: Micros = TICK * quire_consensus::ELECTION_TICKS as u64;
@@ -38,7 +37,6 @@ pub struct RunOptions {
     /// Number of applied entries that the log retains.
     pub retained: u64,
     pub checkpoint_pause: Micros,
-    /// Size of a snapshot chunk.
     pub chunk_bytes: usize,
     pub crashes: u64,
     pub partitions: u64,
@@ -51,22 +49,22 @@ pub struct RunOptions {
     pub forces: u64,
     /// Chance of expiring sessions, per thousand operator steps.
     pub session_expiries: u64,
-    /// Weight of disks losing synced data or being restored from a backup.
+    /// Relative frequency of disks losing synced data or being restored from a backup.
     pub damages: u64,
-    /// Weight of forged messages.
+    /// Relative frequency of forged peer messages.
     pub forgeries: u64,
-    /// Syncs that exceed an election timeout, per thousand.
+    /// How many of every thousand log syncs take longer than an election timeout.
     pub stalls: u64,
-    /// Writes that pause between evaluation and sequencing, per thousand.
+    /// How many of every thousand writes pause between being computed and being submitted, which
+    /// provokes write conflicts.
     pub lingers: u64,
-    /// Sessions that use transactions, out of ten.
+    /// How many of every ten sessions use transactions.
     pub transactions: u32,
     /// Whether each row of a transaction is a separate log entry, as for an oversized transaction.
     pub split_transactions: bool,
 }
 
 impl RunOptions {
-    /// Draws the options of a run from its random generator.
     pub fn draw(random: &mut RunRandom) -> RunOptions {
         let mut some = |of: u64, weight: u64| if random.below(10) < of { weight } else { 0 };
         let (crashes, partitions, disks) = (some(7, 10), some(7, 8), some(5, 8));
@@ -99,8 +97,8 @@ impl RunOptions {
             wipes,
             pauses,
             forces,
-            // Drawn last, so that adding these options did not change the earlier draws of existing
-            // seeds.
+            // These options are drawn last from the random generator, so that known seeds keep
+            // their values for the other options.
             session_expiries: if random.below(10) < 5 { 300 } else { 0 },
             damages: if random.below(10) < 4 { 8 } else { 0 },
             forgeries: if random.below(10) < 4 { 8 } else { 0 },
@@ -111,9 +109,9 @@ impl RunOptions {
         }
     }
 
-    /// Returns whether the session uses transactions.
     pub fn has_transactions(&self, session: u32) -> bool {
-        // Multiply so that the first few sessions include both kinds.
+        // Scramble the session number, so that the first few sessions include some with and some
+        // without transactions.
         session.wrapping_mul(7) % 10 < self.transactions
     }
 

@@ -1,7 +1,8 @@
-//! The leader's write path in the simulation, built on the server's concurrency control core.
+//! The leader's write path in the simulation, built on the server's concurrency control code.
 //!
-//! As in the server, a statement is first evaluated against applied and pending writes, and
-//! sequenced later, when it may conflict with others.
+//! As in the server, a statement's writes are first computed from the applied data and the pending
+//! writes. A later step checks them for conflicts with other statements and appends them to the
+//! log.
 
 mod transfers;
 
@@ -31,22 +32,22 @@ use transfers::OpenTransfer;
 pub struct Primary {
     documents: Arc<Documents>,
     control: ConcurrencyControl,
-    /// Incremented whenever proposed entries are lost.
+    /// A counter that is incremented whenever proposed log entries are lost.
     epoch: u64,
     /// Each session's last proposed write, until its outcome is known.
     in_flight: BTreeMap<u32, ProposedPosition>,
-    /// Open transactions by session.
     open: BTreeMap<u32, OpenTransfer>,
     planted: Option<Planted>,
     sizes: EntrySizes,
 }
 
-/// Makes every second session omit documents from the log, as if they were large.
+/// Returns the size above which an update is logged only as a diff. It is zero for every second
+/// session, so that diff-only logging gets tested with small documents.
 fn left_out_from(session: u32) -> DiffOnlyThreshold {
     if session.is_multiple_of(2) { DiffOnlyThreshold(0) } else { DiffOnlyThreshold::REPLICATED }
 }
 
-/// A statement that has been evaluated but not yet sequenced.
+/// A statement whose writes have been computed but not yet checked for conflicts and proposed.
 pub struct EvaluatedStatement {
     session: u32,
     into: WorkloadCollections,
@@ -64,24 +65,25 @@ pub enum Delay {
     Busy,
 }
 
-/// The result of evaluating a statement.
 pub enum Evaluation {
     Write(Box<EvaluatedStatement>),
-    /// The statement has already taken effect.
+    /// The retried statement has already taken effect.
     Done,
     /// The statement must wait for other work to finish.
     Wait,
 }
 
 impl Primary {
-    /// With `split_transactions`, each row of a transaction gets its own log entry.
+    /// Creates the simulated leader's write path. With `split_transactions`, each document that a
+    /// transaction writes gets its own log entry.
     pub fn new(
         documents: Arc<Documents>,
         planted: Option<Planted>,
         split_transactions: bool,
     ) -> Primary {
         let mut control = ConcurrencyControl::new(progress(&documents, 0));
-        // The `SplitTransaction` bug needs a single entry to split.
+        // Keep each transaction in one log entry if the `SplitTransaction` bug is planted, because
+        // that bug splits the entry itself.
         let sizes = match split_transactions && planted != Some(Planted::SplitTransaction) {
             true => EntrySizes { whole_bytes_max: 0, part_bytes: 0 },
             false => EntrySizes::default(),
@@ -112,7 +114,8 @@ impl Primary {
         self.control.advance_past(last);
     }
 
-    /// Evaluates the append of an operation to the list under `key`.
+    /// Computes the writes of a client operation, which appends its id to the list document under
+    /// `key`.
     pub fn evaluate(&mut self, id: OperationId, key: i32) -> Evaluation {
         self.catch_up();
         let OperationId(session, number) = id;
@@ -137,7 +140,8 @@ impl Primary {
         let list = |before: Option<RawDoc<'_>>| Some(list_with(before, key, id));
         let list = self.change(&into.lists, list_key(key), list);
         let note = self.change(&into.notes, note_key(id), |_| Some(note_of(id)));
-        // The previous note may have been lost in a forced reconfiguration.
+        // The marker document that records the client's previous operation may be missing, because
+        // a forced reconfiguration can lose writes.
         let old = self.change(&into.notes, note_key(before), |_| None);
         let (Ok(Some(list)), Ok(note), Ok(old)) = (list, note, old) else {
             return Evaluation::Wait;
@@ -166,7 +170,7 @@ impl Primary {
         Lookup::applied(&self.documents.live(), as_of, collection.id, row_key)
     }
 
-    /// Sequences an evaluated statement and proposes its entry.
+    /// Checks an evaluated statement for conflicts and proposes its log entry.
     pub fn execute(
         &mut self,
         member: &mut Member,
@@ -203,7 +207,8 @@ impl Primary {
     }
 
     fn propose(&mut self, member: &mut Member, entry: &PlannedEntry) -> Ticket {
-        // If the member rejects the entry, it reports a loss before accepting another.
+        // Record the log entry as pending before submitting it to Raft. If Raft rejects it, the
+        // member reports the loss before it accepts another entry.
         self.control.note_proposed(entry);
         for (time, part) in &entry.parts {
             drop(member.submit(*time, part.encode()));
@@ -235,7 +240,7 @@ impl Primary {
         Some(self.append(member, seconds, effects))
     }
 
-    /// Proposes the next step of the index create, build, drop cycle.
+    /// Proposes the next step of a cycle that creates, builds and drops an index.
     pub fn change_indexes(&mut self, member: &mut Member, seconds: u32) -> Option<Ticket> {
         self.catch_up();
         self.control.check_not_busy().ok()?;
@@ -244,9 +249,9 @@ impl Primary {
         (!effects.is_empty()).then(|| self.append(member, seconds, effects))
     }
 
-    /// Proposes removal of the applied session records selected by the predicate, and returns their
-    /// number. A session that writes concurrently keeps its record, because the effect names the
-    /// revision that was read.
+    /// Proposes removing the session records that the predicate selects, and returns their number.
+    /// A session that writes concurrently keeps its record, because the removal applies only to the
+    /// version that was read.
     pub fn expire_sessions(
         &mut self,
         member: &mut Member,

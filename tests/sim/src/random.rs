@@ -3,7 +3,6 @@
 //! Independent consumers fork their own stream, so that an extra draw in one does not shift the
 //! others.
 
-/// SplitMix64 generator.
 pub struct RunRandom(u64);
 
 impl RunRandom {

@@ -26,7 +26,8 @@ impl World {
                     return self.step_node(slot);
                 }
                 TransferStep::Done => {
-                    // An earlier attempt committed, and its reads are no longer known.
+                    // An earlier attempt at this transaction committed. Record it as acknowledged,
+                    // but with no reads, because what that attempt read is no longer known.
                     self.checks.lock().acknowledged(operation.0, member.term(), SeenLists::new());
                     return self.clients[client].finish();
                 }

@@ -89,7 +89,6 @@ impl World {
         if self.narrate {
             use std::io::Write;
             let seconds = self.now as f64 / 1e6;
-            // Ignore a closed stdout.
             let _ = writeln!(std::io::stdout().lock(), "{seconds:9.4} {}", line(self));
         }
     }
@@ -175,7 +174,8 @@ impl World {
         }
     }
 
-    /// Processes events until `done` holds. Returns false on a violation or at time `end`.
+    /// Processes simulation events until `done` returns true. Returns false if an invariant is
+    /// violated or the time `end` is reached first.
     pub fn until(&mut self, end: Micros, done: impl Fn(&World) -> bool) -> bool {
         while self.violation().is_none() {
             let Some(next) = self.queue.first_entry() else { return false };
@@ -226,7 +226,8 @@ impl World {
         let started = node.start(&with);
         if let Err(what) = started {
             let is_damaged = self.checks.lock().is_damaged(self.nodes[slot].id);
-            // An operator would see the error and replace the disk.
+            // If the node cannot start because its disk was damaged on purpose, replace the disk,
+            // as an operator would.
             return if is_damaged { self.replace(slot) } else { self.fail(what) };
         }
         self.log_event(|world| format!("{} starts", world.nodes[slot].id));

@@ -7,7 +7,8 @@ use quire_sim::{Planted, RunOutcome, RunStats, run, run_on_slow_disks};
 /// Seeds that run on every change. `make sim` tries fresh ones.
 const SEEDS: std::ops::Range<u64> = 1..33;
 
-/// Number of seeds within which a planted bug must be detected (under a minute).
+/// The simulator must detect each planted bug within this many seeds. Running them takes under a
+/// minute.
 const FOUND_WITHIN: u64 = 200;
 
 #[test]

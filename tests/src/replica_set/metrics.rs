@@ -15,7 +15,6 @@ const SERVING_ADMIN: i64 = 7_100_041;
 const QUIET_PERIOD: Duration = Duration::from_millis(300);
 
 impl TestReplicaSet {
-    /// Returns the address of a member's admin port.
     pub fn admin_address(&self, slot: usize) -> SocketAddr {
         let line = self.daemon(slot).logged(SERVING_ADMIN);
         let text = line.pointer("/attr/address").and_then(|a| a.as_str()).expect("an address");
@@ -50,7 +49,6 @@ impl TestReplicaSet {
         })
     }
 
-    /// Returns a member's `dbHash` of the test database.
     pub fn hash(&self, slot: usize) -> String {
         let reply = self.connect(slot).ok("test", doc! { "dbHash": 1 });
         reply.get_str("md5").expect("a hash").to_owned()

@@ -5,10 +5,8 @@ use quire_bson::{DocBuf, Document, doc};
 use quire_protocol::{Compressor, MessageFlags, compress};
 use quire_tests::message;
 
-/// The server's expected reaction to a malformed message.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum AbuseOutcome {
-    /// Closes the connection without a reply.
     Closed,
     /// Replies with this error code and keeps the connection open.
     Code(i32),
@@ -155,7 +153,6 @@ fn with_length(mut bytes: Vec<u8>, length: i32) -> Vec<u8> {
     bytes
 }
 
-/// Prepends a header with the correct length to any payload.
 fn framed(op_code: i32, payload: &[u8]) -> Vec<u8> {
     let length = i32::try_from(16 + payload.len()).expect("short");
     let header = [length, 1, 0, op_code].map(i32::to_le_bytes).concat();
@@ -176,12 +173,10 @@ fn query(namespace: &str, flags: i32, to_return: i32, document: &Document) -> Ve
     framed(OP_QUERY, &payload)
 }
 
-/// Builds a body section (kind 0).
 fn body(document: &Document) -> Vec<u8> {
     [&[0], DocBuf::from(document).as_bytes()].concat()
 }
 
-/// Builds a body section from raw BSON elements.
 fn raw_body(elements: &[u8]) -> Vec<u8> {
     [&[0], wrapped(elements).as_slice()].concat()
 }
@@ -200,7 +195,6 @@ fn string(text: &str) -> Vec<u8> {
     [&length.to_le_bytes(), text.as_bytes(), &[0]].concat()
 }
 
-/// Builds a body section with documents nested `levels` deep.
 fn nested(levels: usize) -> Vec<u8> {
     // The innermost document is 5 bytes, and each level adds 8: tag, key, length and terminator.
     let mut bytes = vec![0];
@@ -215,7 +209,6 @@ fn nested(levels: usize) -> Vec<u8> {
     bytes
 }
 
-/// Builds a document sequence section (kind 1).
 fn sequence(name: &str, documents: &[Document]) -> Vec<u8> {
     let mut content = name.as_bytes().to_vec();
     content.push(0);

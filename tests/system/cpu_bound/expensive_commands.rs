@@ -5,19 +5,15 @@ use quire_tests::Connection;
 
 pub(super) const DATABASE: &str = "expensive";
 
-/// A named CPU-bound command.
 pub(super) struct ExpensiveCommand {
     pub(super) name: &'static str,
     pub(super) command: fn() -> Document,
 }
 
-/// Length of the array in the test document.
 const ITEMS: i32 = 100_000;
 
-/// Number of non-matching `$or` branches.
 const MISSES: i32 = 100_000;
 
-/// Creates the test document and collections.
 pub(super) fn prepare(connection: &mut Connection) {
     let items: Vec<Document> = (0..ITEMS).map(|v| doc! { "v": v }).collect();
     let long = "a".repeat(8 << 20);

@@ -1,5 +1,5 @@
-//! One writer's record of its acknowledged rows and its write in flight, for verification after a
-//! crash.
+//! One writer's record of its acknowledged writes and of the write still awaiting a reply, for
+//! verification after a crash.
 
 use quire_bson::{Document, doc};
 use std::collections::BTreeMap;
@@ -7,14 +7,11 @@ use std::collections::BTreeMap;
 /// Size of each writer's id range.
 const IDS_PER_WRITER: i64 = 1_000_000_000;
 
-/// The expected state of a row.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub(super) struct LedgerRow {
-    /// Number of updates to this row.
     pub(super) version: i64,
 }
 
-/// A write that has not been acknowledged.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct InFlightWrite {
     pub(super) id: i64,
@@ -35,13 +32,13 @@ impl WriteLedger {
         WriteLedger { first_id, next_id: first_id, rows: BTreeMap::new(), in_flight: None }
     }
 
-    /// Returns the row's document, which is derived from its id and version.
+    /// Returns the expected document for a row, derived from its id and update count.
     pub(super) fn document(id: i64, row: LedgerRow) -> Document {
         let payload = (id ^ row.version).wrapping_mul(0x9E37_79B9) % 1_000;
         doc! { "_id": id, "unique": id, "version": row.version, "payload": payload }
     }
 
-    /// Applies the write in flight to the ledger.
+    /// Records the write in flight as acknowledged.
     pub(super) fn acknowledge(&mut self) {
         if let Some(InFlightWrite { id, new_row }) = self.in_flight.take() {
             match new_row {
@@ -51,8 +48,8 @@ impl WriteLedger {
         }
     }
 
-    /// Verifies this writer's rows in `all`, resolves the write in flight from what is found, and
-    /// returns the row count.
+    /// Verifies this writer's rows among the documents `all`, and returns their number. Also
+    /// determines whether the write that had no reply at the crash took effect.
     pub(super) fn verify(&mut self, all: &[Document], when: &str) -> usize {
         let mut found: BTreeMap<i64, &Document> = all
             .iter()

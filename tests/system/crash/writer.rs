@@ -27,7 +27,6 @@ impl<'a> CrashWriter<'a> {
             assert_eq!(failure(&reply), None, "{reply}");
             assert_eq!(reply.get_i32("n").ok(), Some(1), "{reply}");
             self.ledger.acknowledge();
-            // The receiver may have stopped counting.
             let _ = acknowledge.send(());
             if iteration % 16 == 0 && !self.check_duplicate_rejected(id) {
                 return;

@@ -117,7 +117,7 @@ fn ahead_and_partitioned_members_follow_forced_config() {
     assert_eq!(set.count_on(survivor), 10);
     set.wait_for_state(ahead, "SECONDARY");
     set.wait_for_count(ahead, 10);
-    // These two form a majority without the paused old primary.
+    // The survivor and one other member form a majority without the paused old primary.
     set.insert(survivor, 100..105, 2);
     set.resume(primary);
     set.wait_for_count(primary, 15);
@@ -133,7 +133,6 @@ fn ahead_and_partitioned_members_follow_forced_config() {
     }
     assert_eq!(discarded_entries(&set, survivor), Vec::<Vec<i64>>::new());
 
-    // The replica set is healthy again and can fail over.
     set.kill(survivor);
     let next = set.primary();
     assert_eq!(set.count_on(next), 16);

@@ -44,7 +44,6 @@ fn send_forged_vote_request(set: &TestReplicaSet, to: usize, from: usize) {
     };
     let bytes = Message::Consensus(vote).encode();
     let length = u32::try_from(bytes.len()).expect("short").to_be_bytes();
-    // The member may already have closed the connection.
     let _ = connection.send_bytes(&[&length[..], &bytes].concat());
     std::thread::sleep(Duration::from_millis(50));
 }

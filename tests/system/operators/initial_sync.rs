@@ -1,14 +1,13 @@
-//! Initial sync by snapshot: progress reporting and interrupted transfers.
+//! Tests of initial sync by Raft snapshot: progress reporting and interrupted transfers.
 //!
-//! The log is kept too short for catching up. A member is paused before it is killed, so that its
-//! server log proves that the transfer was in progress.
+//! The log is kept too short for a new member to catch up from it. The receiver is paused before a
+//! crash is simulated, so that its server log can prove that the transfer had not finished.
 
 use super::write_load::while_writing;
 use quire_bson::{Document, doc};
 use quire_tests::{TestReplicaSet, members_of};
 use std::time::Duration;
 
-/// Enough documents to make the transfer take noticeable time.
 const DOCUMENTS: i32 = 400;
 const FILLER_BYTES: usize = 100_000;
 
@@ -64,7 +63,7 @@ fn bytes_copied(set: &TestReplicaSet, slot: usize) -> Option<i64> {
 /// Waits until a snapshot transfer starts, then pauses the receiver.
 fn pause_during_snapshot(set: &mut TestReplicaSet, receiver: usize) {
     set.daemon(receiver).logged(SNAPSHOT_STARTED);
-    // Long enough for some chunks to arrive, but not all.
+    // Wait long enough for some snapshot chunks to arrive, but not all.
     std::thread::sleep(Duration::from_millis(20));
     set.pause(receiver);
     assert!(

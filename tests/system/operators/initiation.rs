@@ -3,7 +3,7 @@
 use quire_bson::{Document, doc};
 use quire_tests::{TestReplicaSet, free_port};
 
-/// Starts three processes with seed lists in `--replSet`, as in the guide.
+/// Starts three processes with seed lists in `--replSet`, as in PyMongo's guide.
 fn start_with_seed_lists() -> TestReplicaSet {
     let ports = [free_port(), free_port(), free_port()];
     let mut set = TestReplicaSet::uninitiated(0, &[]);

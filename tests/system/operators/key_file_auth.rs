@@ -98,7 +98,6 @@ fn causal_reads_work_on_secured_secondary() {
     let (mut writer, mut reader) = (set.connect(primary), set.connect(secondary));
     for id in 0..50 {
         let wrote = writer.ok("test", doc! { "insert": "kept", "documents": [{ "_id": id }] });
-        // Send the fields that drivers add in a causally consistent session.
         let time = wrote.get_timestamp("operationTime").expect("a time");
         let mut find = doc! { "find": "kept", "filter": { "_id": id } };
         find.insert("readConcern", doc! { "afterClusterTime": time });

@@ -112,7 +112,8 @@ fn damaged_log_loses_no_majority_writes() {
         damage(set.data(damaged));
         set.start(damaged);
         set.start(behind);
-        // These two form a majority, but neither has the acknowledged writes.
+        // The damaged and the lagging member form a majority, but neither has the acknowledged
+        // writes, so they must not elect a primary.
         set.wait_until(&format!("{what}: the damaged member reports the damage"), |set| {
             own_status(set, damaged)
                 .is_some_and(|own| !own.get_str("infoMessage").unwrap_or("").is_empty())
@@ -163,7 +164,8 @@ fn restored_backup_cannot_elect_stale_primary() {
     }
 }
 
-/// When all data directories are moved, every member detects a copy, but none is stale.
+/// If every member's data directory is copied, each member suspects that it was restored from a
+/// backup. None has lost data, so they must still elect a primary.
 #[test]
 fn replica_set_survives_copying_all_directories() {
     let mut set = TestReplicaSet::started(3);

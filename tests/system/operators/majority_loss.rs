@@ -50,7 +50,6 @@ fn isolated_primary_steps_down_and_fails_writes() {
     assert!([189, 10107, 11602, 91, 13435].contains(&code), "{code} {message}");
     let labels = reply.get_array("errorLabels").map(|labels| format!("{labels:?}"));
     assert!(labels.is_ok_and(|labels| labels.contains("RetryableWriteError")), "{reply}");
-    // The former primary now rejects writes.
     let (code, message) =
         writer.fails("test", doc! { "insert": "kept", "documents": [{ "_id": 98 }] });
     assert_eq!(code, 10107, "{message}");
@@ -59,8 +58,8 @@ fn isolated_primary_steps_down_and_fails_writes() {
     for other in &others {
         set.resume(*other);
     }
-    // The write had been sent to the other members, so it may or may not survive, but all members
-    // must agree.
+    // The failed write had already been sent to the other members, so it may or may not survive,
+    // but all members must agree.
     set.wait_until_healthy();
     let next = set.primary();
     set.insert(next, 200..201, 3);

@@ -48,14 +48,12 @@ fn hidden_member_replicates_but_is_unlisted() {
     assert_eq!(tags.get_str("use").ok(), Some("backup"));
 }
 
-/// Returns the total size of the files under a directory.
 fn bytes_under(path: &Path) -> u64 {
     let entries = std::fs::read_dir(path).expect("a directory");
     entries
         .map(|entry| entry.expect("an entry"))
         .map(|entry| match entry.metadata() {
             Ok(known) if known.is_dir() => bytes_under(&entry.path()),
-            // A file may be deleted concurrently.
             known => known.map_or(0, |known| known.len()),
         })
         .sum()
@@ -67,7 +65,6 @@ fn bytes_of_data(set: &TestReplicaSet, index: usize) -> u64 {
     bytes_under(data) - bytes_under(&data.join("log"))
 }
 
-/// Adds a running process as a member with the given configuration fields.
 fn add(set: &TestReplicaSet, primary: usize, index: usize, id: i32, fields: &Document) {
     let host = set.host(index);
     let reply = set.reconfigure(primary, |config| {
@@ -121,15 +118,14 @@ fn with_data(args: &[&str]) -> (TestReplicaSet, usize, usize) {
         writer.ok("test", doc! { "insert": "large", "documents": [{ "_id": id, "text": text }] });
     }
     set.admin(primary, doc! { "fsync": 1 });
-    // Adding an arbiter that changes the implicit default write concern requires an explicit
-    // default.
+    // MongoDB requires an explicit default write concern before adding an arbiter that would change
+    // the implicit default.
     let concern = doc! { "setDefaultRWConcern": 1, "defaultWriteConcern": { "w": 1 } };
     set.admin(primary, concern);
     let index = set.add_started(args);
     (set, primary, index)
 }
 
-/// Returns a pseudo-random printable character for a document and position.
 fn letter(id: i32, index: usize) -> char {
     let mixed =
         (u64::from(id.unsigned_abs()) << 32 | index as u64).wrapping_mul(0x9E37_79B9_7F4A_7C15);
@@ -139,7 +135,6 @@ fn letter(id: i32, index: usize) -> char {
 
 #[test]
 fn new_arbiter_receives_no_data() {
-    // Test with both a truncated and a complete log.
     for args in [&SHORT_LOG[..], &[]] {
         let (set, primary, index) = with_data(args);
         add(&set, primary, index, 2, &doc! { "arbiterOnly": true, "priority": 0 });
@@ -242,7 +237,7 @@ fn delayed_member_applies_writes_late() {
 
 #[test]
 fn delayed_member_acknowledges_majority_before_applying() {
-    // The delay is longer than the test, so nothing is applied.
+    // `secondaryDelaySecs` is longer than the test, so the delayed member applies nothing.
     let mut set = TestReplicaSet::started_with(3, &[], |config| {
         with_member(config, 2, doc! { "priority": 0, "hidden": true, "secondaryDelaySecs": 60 });
     });
@@ -255,7 +250,6 @@ fn delayed_member_acknowledges_majority_before_applying() {
         set.connect(primary).ok("test", command);
     }
     assert_eq!(set.count_on(2), 0, "the delayed member applied the writes early");
-    // The restarted secondary catches up on the writes.
     set.start(1 - primary);
     set.wait_for_state(1 - primary, "SECONDARY");
     set.wait_for_count(1 - primary, 3);

@@ -3,7 +3,6 @@
 use quire_bson::doc;
 use quire_tests::{TestReplicaSet, members_of};
 
-/// Slot of the member that votes but cannot be elected.
 const NON_ELECTABLE: usize = 2;
 
 /// Kills the primary while only the non-electable voter has the newest entries, and checks that the

@@ -31,7 +31,8 @@ fn state_commands_require_matching_role() {
     let secondary = set.secondaries()[0];
     let mut on_primary = set.connect(primary);
     let mut on_secondary = set.connect(secondary);
-    // The step-down period is shorter than the catch-up period.
+    // `replSetStepDown` is rejected if the step-down period is shorter than
+    // `secondaryCatchUpPeriodSecs`.
     let hasty = doc! { "replSetStepDown": 5, "secondaryCatchUpPeriodSecs": 10 };
     assert_eq!(on_primary.fails("admin", hasty).0, 2);
     assert_eq!(on_secondary.fails("admin", doc! { "replSetStepDown": 60 }).0, 10107);

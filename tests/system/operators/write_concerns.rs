@@ -3,7 +3,6 @@
 use quire_bson::{Bson, Document, doc};
 use quire_tests::{Connection, TestReplicaSet, failure, members_of};
 
-/// Slot of the only member tagged `west`.
 const WEST: usize = 2;
 
 /// Starts two members tagged `east` and one non-electable member tagged `west`.
@@ -56,7 +55,6 @@ fn tag_write_concern_waits_for_distinct_tags() {
     // An invalid command fails immediately, without waiting for the write concern.
     let nonsense = doc! { "insert": "c", "documents": 5, "writeConcern": { "w": "both" } };
     assert_eq!(client.fails("test", nonsense).0, 14);
-    // Other write concerns are unaffected.
     let reply = insert(&mut client, 4, "majority", 60_000);
     assert_eq!(failure(&reply), None, "{reply}");
     set.resume(WEST);

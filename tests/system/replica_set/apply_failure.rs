@@ -7,14 +7,14 @@ use std::time::{Duration, Instant};
 
 const STATE_CHANGED: i32 = 11602;
 
-/// An idle primary writes a no-op after ten seconds, so a slower run cannot check the entry count.
+/// The test checks the number of log entries only if it ran within this time, because an idle
+/// primary adds a no-op entry after ten seconds.
 const IDLE: Duration = Duration::from_secs(8);
 
 fn insert(id: i32) -> Document {
     doc! { "insert": "kept", "documents": [{ "_id": id }] }
 }
 
-/// Sets the mode of the fail point that makes applying entries fail.
 fn set_fail_apply(set: &TestReplicaSet, slot: usize, mode: &str) {
     set.admin(slot, doc! { "configureFailPoint": "quireFailApply", "mode": mode });
 }

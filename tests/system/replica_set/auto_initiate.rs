@@ -12,7 +12,6 @@ fn set_id(config: &Document) -> String {
     settings.get_object_id("replicaSetId").expect("a replicaSetId").to_hex()
 }
 
-/// Starts three members with `--replSetInitiate`.
 fn start_auto_initiated() -> TestReplicaSet {
     let ports = [free_port(), free_port(), free_port()];
     let hosts = ports.map(|port| format!("127.0.0.1:{port}")).join(",");
@@ -56,7 +55,6 @@ fn initiation_waits_and_logs_reason_once() {
         .with(&[directory.path()])
         .start();
     daemon.logged(POSTPONED);
-    // Wait for several more attempts.
     std::thread::sleep(std::time::Duration::from_millis(1_500));
     let hello = daemon.connect().ok("admin", quire_bson::doc! { "hello": 1 });
     assert_eq!(hello.get_bool("isWritablePrimary").ok(), Some(false), "{hello}");

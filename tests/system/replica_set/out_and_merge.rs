@@ -19,7 +19,6 @@ fn aggregate(stages: &[Document]) -> Document {
     doc! { "aggregate": "source", "pipeline": stages.to_vec(), "cursor": {} }
 }
 
-/// Returns the collection names on one member.
 fn names(set: &TestReplicaSet, slot: usize) -> Vec<String> {
     let list = doc! {
         "listCollections": 1, "nameOnly": true,

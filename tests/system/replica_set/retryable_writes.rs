@@ -5,10 +5,9 @@ use quire_tests::{Connection, HANG_TIMEOUT, TestReplicaSet, failure, members_of}
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-/// Log id for the start of a snapshot transfer.
+/// The id of the server log message that a member has started to install a Raft snapshot.
 const SNAPSHOT_STARTED: i64 = 7_200_010;
 
-/// Adds a session id and a transaction number to a command.
 fn retryable(mut command: Document, session: u8, number: i64) -> Document {
     let id = Binary { subtype: BinarySubtype::Uuid, bytes: vec![session; 16] };
     command.insert("lsid", doc! { "id": id });
@@ -49,7 +48,6 @@ fn write(set: &TestReplicaSet, primary: usize) -> Vec<(Document, Document)> {
     commands().into_iter().map(replies).collect()
 }
 
-/// Removes the cluster time fields from a reply.
 fn without_cluster_time(mut reply: Document) -> Document {
     for name in ["$clusterTime", "operationTime"] {
         reply.remove(name);
@@ -123,7 +121,8 @@ fn retry_is_recognised_after_initial_sync() {
     set.wait_for_state(new, "SECONDARY");
     set.daemon(new).logged(SNAPSHOT_STARTED);
     set.wait_until_all_vote();
-    // The member cannot stand until it knows that it is a voter.
+    // Retry `replSetStepUp`, because the new member cannot stand for election until it learns that
+    // it is a voter.
     set.wait_until("it stands for election", |set| {
         let replies = set.connect(new).reply("admin", doc! { "replSetStepUp": 1 });
         failure(&replies).is_none()
@@ -201,7 +200,8 @@ fn retried_writes_apply_once_across_failovers() {
 #[test]
 fn retry_waits_for_committed_unapplied_write() {
     let args = ["--setParameter", "enableTestCommands=1"];
-    // Use a timeout long enough to inspect the failing primary before it transfers leadership.
+    // Use an election timeout long enough to inspect the failing primary before it transfers
+    // leadership.
     let set = TestReplicaSet::started_with(3, &args, |config| {
         config.insert("settings", doc! { "electionTimeoutMillis": 10_000 });
     });

@@ -7,7 +7,6 @@ fn lsid(n: u8) -> Document {
     doc! { "id": Binary { subtype: BinarySubtype::Uuid, bytes: vec![n; 16] } }
 }
 
-/// Counts the stored sessions as seen by one member.
 fn stored_on(set: &TestReplicaSet, slot: usize) -> usize {
     let command = doc! {
         "aggregate": "system.sessions", "pipeline": [{ "$listSessions": { "allUsers": true } }],

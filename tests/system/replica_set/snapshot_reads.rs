@@ -47,7 +47,6 @@ fn read(connection: &mut Connection, at: Option<Timestamp>) -> (Timestamp, usize
     (snapshot, count)
 }
 
-/// Stops the writer on drop, including during a panic.
 struct StopOnDrop<'a>(&'a AtomicBool);
 
 impl Drop for StopOnDrop<'_> {

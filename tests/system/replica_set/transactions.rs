@@ -39,7 +39,6 @@ fn started(args: &[&str]) -> (TestReplicaSet, usize) {
     (set, primary)
 }
 
-/// Increments both documents in a new transaction, without committing it.
 fn increment_both(client: &mut Connection, session: u8) {
     client.ok("test", within(increment(1), session, true));
     client.ok("test", within(increment(2), session, false));
@@ -66,7 +65,7 @@ fn failover_keeps_only_committed_transactions() {
     let lost = client.reply("admin", commit(2));
     assert_eq!(failure(&lost).map(|(code, _)| code), Some(251), "{lost}");
     assert!(is_transient(&lost), "{lost}");
-    // The lost transaction's row locks are released.
+    // The transaction that was lost in the failover must no longer hold locks on its documents.
     client.ok("test", increment(1));
     assert_eq!(contents(&set, next), [2, 1]);
 }
@@ -80,14 +79,15 @@ fn stale_primary_does_not_deny_commit() {
     let mut client = set.connect(next);
     increment_both(&mut client, 1);
     client.ok("admin", commit(1));
-    // Queue the commit, so that it is the first thing that the resumed primary reads.
+    // Send the commit while the old primary is paused, so that it is the first request that it
+    // reads on resuming.
     let response = std::thread::scope(|scope| {
         let request = scope.spawn(|| stale.command("admin", commit(1)));
         std::thread::sleep(std::time::Duration::from_millis(100));
         set.resume(primary);
         request.join().expect("the client thread finishes")
     });
-    // The stale primary may also close the connection.
+    // The stale primary may close the connection instead of replying.
     let response = response.unwrap_or_default();
     assert!(
         !is_transient(&response),
@@ -110,7 +110,6 @@ fn write_large(client: &mut Connection, session: u8) {
     }
 }
 
-/// Returns a member's counter values and its total document count.
 fn seen_on(set: &TestReplicaSet, slot: usize) -> (Vec<i32>, i32) {
     let small = doc! { "find": "kept", "filter": { "_id": { "$lt": 1000 } }, "sort": { "_id": 1 } };
     let found = set.connect(slot).documents("test", small);
@@ -149,7 +148,6 @@ fn large_commit_is_atomic_across_failover() {
         client.ok("admin", commit(2));
     }
     assert_eq!(seen_on(&set, next), (vec![1, 1], 2 + LARGE));
-    // The old primary's log contains the start of the interrupted commit.
     set.start(primary);
     set.wait_until_healthy();
     set.wait_until_equal();

@@ -5,11 +5,10 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use std::str::Split;
 
-/// Maximum message size, checked before parsing. The user name is the longest part, and escaping
-/// can triple it.
+/// Maximum size of a SCRAM message, checked before parsing. The user name is the longest part, and
+/// escaping can triple its length.
 const MESSAGE_BYTES_MAX: usize = 4096;
 
-/// The unread attributes of a SCRAM message.
 pub(crate) struct Attributes<'a> {
     rest: Split<'a, char>,
 }

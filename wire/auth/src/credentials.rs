@@ -148,7 +148,6 @@ pub(crate) fn check_iterations(iterations: u32) -> Result<(), ScramError> {
     }
 }
 
-/// XORs two slices of equal length.
 pub(crate) fn xor(one: &[u8], other: &[u8]) -> SecretBytes {
     Zeroizing::new(one.iter().zip(other).map(|(a, b)| a ^ b).collect())
 }

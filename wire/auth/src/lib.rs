@@ -26,11 +26,8 @@ pub use stringprep::saslprep;
 pub use token::{TokenClaims, TokenError, TokenKeys, TokenOrigin, TokenRules};
 pub use zeroize::{Zeroize, Zeroizing};
 
-/// Name of the mechanism that authenticates a client by its TLS certificate.
 pub const X509: &str = "MONGODB-X509";
 
-/// Name of the mechanism that authenticates a client by an OpenID Connect token.
 pub const OIDC: &str = "MONGODB-OIDC";
 
-/// Bytes that are zeroised on drop.
 pub type SecretBytes = Zeroizing<Vec<u8>>;

@@ -29,7 +29,6 @@ impl ScramMechanism {
         ScramMechanism::ALL.into_iter().find(|mechanism| mechanism.name() == name)
     }
 
-    /// Returns the length of keys and proofs.
     pub fn digest_bytes(self) -> usize {
         match self {
             ScramMechanism::Sha1 => 20,

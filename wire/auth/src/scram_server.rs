@@ -29,8 +29,8 @@ impl ScramServerStart {
             return Err(ScramError::Malformed("message too short"));
         };
         match binding {
-            // "n": the client has no channel binding. "y": it has, but assumes that the server has
-            // not.
+            // Accept the channel binding flags "n" (the client does not support it) and "y" (the
+            // client supports it, but assumes that the server does not).
             "n" | "y" => {}
             _ if binding.starts_with("p=") => return Err(ScramError::ChannelBinding),
             _ => return Err(ScramError::Malformed("invalid channel binding flag")),

@@ -7,10 +7,8 @@ use crate::{
 };
 use proptest::prelude::*;
 
-/// A published test vector.
 struct TestVector {
     mechanism: ScramMechanism,
-    /// The password after preparation.
     prepared: String,
     iterations: u32,
     salt: &'static str,
@@ -209,7 +207,6 @@ fn mismatched_client_final_is_rejected() {
     assert_eq!(ends("c=eSws,r=clientserver"), ScramError::ChannelBinding);
     assert!(matches!(ends("r=clientserver"), ScramError::Malformed(_)));
     assert!(matches!(judge("c=biws,r=clientserver"), ScramError::Malformed(_)));
-    // A truncated proof fails like any other wrong proof.
     assert_eq!(judge("c=biws,r=clientserver,p=AAAA"), ScramError::WrongProof);
 }
 

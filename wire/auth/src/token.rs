@@ -14,7 +14,7 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use keys::TokenAlgorithm;
 use serde_json::{Map, Value};
 
-/// Longer tokens are rejected before parsing.
+/// Maximum size of a JWT. Longer tokens are rejected before parsing.
 const TOKEN_BYTES_MAX: usize = 64 << 10;
 
 /// Why a JWT was rejected. For the log only.
@@ -59,7 +59,6 @@ pub struct TokenClaims {
 pub struct TokenOrigin {
     pub issuer: String,
     pub audience: Vec<String>,
-    /// The id of the signing key (`kid`).
     pub key: Option<String>,
 }
 
@@ -78,9 +77,7 @@ impl TokenOrigin {
     }
 }
 
-/// A JWT split into its base64 segments.
 struct TokenParts<'a> {
-    /// The signing input: header and claims.
     signed: &'a str,
     header: &'a str,
     claims: &'a str,
@@ -107,7 +104,7 @@ impl TokenClaims {
     ) -> Result<TokenClaims, TokenError> {
         let TokenParts { signed, header, claims, signature } = TokenParts::split(token)?;
         let header = object(header)?;
-        // No critical header extension is supported, so the token must be rejected.
+        // Reject a JWT with a `crit` header, because no critical header extension is supported.
         if header.contains_key("crit") {
             return Err(TokenError::Algorithm);
         }
@@ -123,7 +120,6 @@ impl TokenClaims {
         self.claims.get(name)
     }
 
-    /// Returns a string claim.
     pub fn text(&self, name: &str) -> Option<&str> {
         self.claims.get(name)?.as_str()
     }
@@ -155,7 +151,7 @@ fn validate_claims(
 ) -> Result<TokenClaims, TokenError> {
     let seconds = |name: &str| {
         let value = claims.get(name)?;
-        // Some providers send fractional seconds.
+        // Some identity providers send JWT timestamps with fractional seconds.
         value.as_i64().or_else(|| value.as_f64().map(|seconds| seconds as i64))
     };
     if claims.get("iss").and_then(Value::as_str) != Some(rules.issuer) {

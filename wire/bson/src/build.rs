@@ -10,7 +10,6 @@ use bson::{Bson, Document};
 /// Initial buffer capacity, which avoids reallocation for short documents.
 const INITIAL_CAPACITY: usize = 64;
 
-/// An owned, encoded BSON document.
 #[derive(Clone, PartialEq, Eq)]
 pub struct DocBuf {
     bytes: Vec<u8>,
@@ -149,7 +148,6 @@ impl DocBuilder {
         }
     }
 
-    /// Copies a run of encoded elements.
     pub(crate) fn append_elements(&mut self, elements: &[u8]) {
         self.bytes.extend_from_slice(elements);
     }
@@ -299,7 +297,6 @@ impl ArrayBuilder {
         ArrayBuilder { inner: DocBuilder::new(), next: 0 }
     }
 
-    /// Ends a detached array.
     pub fn finish(self) -> DocBuf {
         self.inner.finish()
     }
@@ -309,7 +306,6 @@ impl ArrayBuilder {
         self.inner.close(parent)
     }
 
-    /// Reserves capacity for `bytes` more bytes.
     pub fn reserve(&mut self, bytes: usize) {
         self.inner.bytes.reserve(bytes);
     }
@@ -375,7 +371,6 @@ impl ArrayBuilder {
 
 /// An array index formatted as a field name, without allocating.
 struct PositionKey {
-    /// Decimal digits, right-aligned. Ten suffice for any `u32`.
     digits: [u8; 10],
     start: usize,
 }

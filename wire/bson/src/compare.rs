@@ -67,7 +67,6 @@ pub fn compare(a: RawValue<'_>, b: RawValue<'_>) -> Ordering {
     compare_at(a, b, 0)
 }
 
-/// Compares two documents element by element.
 pub fn compare_docs(a: RawDoc<'_>, b: RawDoc<'_>) -> Ordering {
     docs_at(a, b, 0)
 }
@@ -115,7 +114,8 @@ fn compare_scalars_of_one_class(a: RawValue<'_>, b: RawValue<'_>) -> Ordering {
 
 fn docs_at(a: RawDoc<'_>, b: RawDoc<'_>, depth: usize) -> Ordering {
     if depth > DEPTH_MAX {
-        // Validation rejects this depth. Fall back to byte order instead of recursing.
+        // Validation rejects documents nested this deeply, so fall back to byte order instead of
+        // recursing further.
         return a.as_bytes().cmp(b.as_bytes());
     }
     let mut right = b.iter();

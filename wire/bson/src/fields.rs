@@ -16,9 +16,11 @@ const NUMERIC_TYPES: &str = "[long, int, decimal, double]";
 pub struct FieldReader<'a> {
     /// The name of the document in error messages.
     path: &'static str,
-    /// Names are kept as bytes, which avoids validating them as UTF-8 again.
+    /// The document's field names and values. Names are kept as bytes, which avoids validating them
+    /// as UTF-8 again.
     fields: Vec<(&'a [u8], RawValue<'a>)>,
-    /// In a command, an unknown `jsonSchema` field has its own error.
+    /// Whether the document is part of a command, where MongoDB has a special error for an unknown
+    /// `jsonSchema` field.
     is_in_command: bool,
 }
 
@@ -56,7 +58,7 @@ impl<'a> FieldReader<'a> {
         format!("{}.{}", self.path, String::from_utf8_lossy(key))
     }
 
-    /// Takes a field of any type.
+    /// Removes and returns a field of any type.
     pub fn take(&mut self, name: &str) -> Option<RawValue<'a>> {
         let position = self.fields.iter().position(|(key, _)| *key == name.as_bytes())?;
         Some(self.fields.remove(position).1)
@@ -72,7 +74,7 @@ impl<'a> FieldReader<'a> {
         self.fields.iter().find(|(key, _)| *key == name.as_bytes()).map(|(_, value)| *value)
     }
 
-    /// Accepts a field that has no effect here.
+    /// Accepts a field and ignores its value.
     pub fn ignore(&mut self, name: &str) {
         self.take(name);
     }
@@ -218,17 +220,14 @@ pub fn wrong_type(path: &str, value: RawValue<'_>, expected: &str) -> CommandErr
     ))
 }
 
-/// The error for a required field that is absent.
 pub fn missing(path: &str) -> CommandError {
     CommandError::location(40414, format!("BSON field '{path}' is missing but a required field"))
 }
 
-/// The error for a field that the parser does not know.
 pub fn unknown(path: &str) -> CommandError {
     CommandError::location(40415, format!("BSON field '{path}' is an unknown field."))
 }
 
-/// The error for a field that occurs twice.
 pub fn duplicate(path: &str) -> CommandError {
     CommandError::location(40413, format!("BSON field '{path}' is a duplicate field"))
 }

@@ -35,7 +35,8 @@ pub fn key_word(key: &[u8]) -> u64 {
     }
 }
 
-/// Returns whether the 8-byte prefix contains the entire key, which is so if its last byte is zero.
+/// Returns whether `word`, the zero-padded first eight bytes of a field name, holds the whole name.
+/// It does if its last byte is zero.
 #[inline]
 pub(crate) fn is_whole_key(word: u64) -> bool {
     word < 1 << 56
@@ -73,7 +74,6 @@ pub(crate) fn memchr_nul(bytes: &[u8]) -> Option<usize> {
     rest.iter().position(|&b| b == 0).map(|at| 8 * words.len() + at)
 }
 
-/// Reads a little-endian int32 at offset `at`.
 #[inline]
 pub(crate) fn i32_at(bytes: &[u8], at: usize) -> Option<i32> {
     let four = bytes.get(at..at.checked_add(4)?)?;
@@ -102,7 +102,7 @@ pub(crate) fn value_length(tag: u8, body: &[u8]) -> Option<usize> {
 #[derive(Clone, Copy)]
 enum Length {
     Fixed(u8),
-    /// By an int32 prefix, plus this many bytes that the prefix does not count.
+    /// The length is an int32 prefix plus this many bytes that the prefix does not count.
     Prefixed(u8),
     TwoCStrings,
     Unknown,

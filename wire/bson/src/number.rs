@@ -13,7 +13,6 @@ use std::cmp::Ordering;
 /// 2^63, the smallest double greater than every int64.
 const I64_END: f64 = 9_223_372_036_854_775_808.0;
 
-/// A BSON number.
 #[derive(Clone, Copy, Debug)]
 pub enum Number {
     Int32(i32),
@@ -23,7 +22,6 @@ pub enum Number {
 }
 
 impl Number {
-    /// Returns `None` if the value is not numeric.
     #[inline]
     pub fn from_raw(value: RawValue<'_>) -> Option<Number> {
         Some(match value {
@@ -48,7 +46,6 @@ impl Number {
         })
     }
 
-    /// Returns `None` if the value is not numeric.
     pub fn from_bson(value: &Bson) -> Option<Number> {
         Some(match value {
             Bson::Int32(n) => Number::Int32(*n),
@@ -216,7 +213,7 @@ fn compare_i64_to_double(a: i64, b: f64) -> Ordering {
     if b >= I64_END {
         return Ordering::Less;
     }
-    // In range the integer part converts exactly, and the fraction decides a tie.
+    // Within range, the integer part converts exactly and the fraction breaks ties.
     a.cmp(&(b.trunc() as i64)).then_with(|| compare_doubles(0.0, b.fract()))
 }
 

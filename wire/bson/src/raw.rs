@@ -132,7 +132,6 @@ impl<'a> RawElement<'a> {
         self.tag
     }
 
-    /// Returns the encoded value.
     #[inline]
     pub fn value_bytes(self) -> &'a [u8] {
         self.value
@@ -162,13 +161,14 @@ impl<'a> Elements<'a> {
         self.rest.get(..length).unwrap_or_default()
     }
 
-    /// Returns the size of the remaining elements, which identifies a position without borrowing.
+    /// Returns the byte size of the remaining elements, which identifies the iterator's position
+    /// without borrowing the document.
     pub fn bytes_left(&self) -> usize {
         self.rest.len()
     }
 
-    /// Skips, in constant time, to where [`Elements::bytes_left`] returned `bytes_left` for the same
-    /// document.
+    /// Moves the iterator, in constant time, to a position that [`Elements::bytes_left`] returned
+    /// earlier for the same document.
     #[must_use]
     pub fn resumed_at(self, bytes_left: usize) -> Elements<'a> {
         Elements { rest: self.rest.split_at(self.rest.len().saturating_sub(bytes_left)).1 }
@@ -221,7 +221,6 @@ pub enum RawValue<'a> {
     Undefined,
     ObjectId(ObjectId),
     Boolean(bool),
-    /// Milliseconds since the Unix epoch.
     DateTime(i64),
     Null,
     Regex {
@@ -304,7 +303,6 @@ impl<'a> RawValue<'a> {
         })
     }
 
-    /// Returns the BSON type tag.
     pub fn tag(self) -> u8 {
         match self {
             RawValue::Double(_) => 0x01,
@@ -438,7 +436,6 @@ fn regex(pattern: &str, options: &str) -> Bson {
     }
 }
 
-/// Decodes the less common BSON types.
 fn decode_rare(tag: u8, bytes: &[u8]) -> Option<RawValue<'_>> {
     Some(match tag {
         0x05 => RawValue::Binary { subtype: *bytes.get(4)?, bytes: bytes.get(5..)? },

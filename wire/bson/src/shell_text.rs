@@ -87,7 +87,6 @@ fn write_value(out: &mut String, value: RawValue<'_>) {
     };
 }
 
-/// Formats a UUID in the standard hyphenated form.
 pub fn uuid_text(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(36);
     for (n, byte) in bytes.iter().enumerate() {

@@ -39,13 +39,11 @@ pub struct DocumentLimits {
 }
 
 impl Default for DocumentLimits {
-    /// Returns the limits for documents in wire protocol messages.
     fn default() -> DocumentLimits {
         DocumentLimits { bytes_max: BYTES_MAX, depth_max: DEPTH_MAX }
     }
 }
 
-/// A BSON validation error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InvalidBson {
     pub reason: InvalidReason,
@@ -53,7 +51,6 @@ pub struct InvalidBson {
     pub offset: usize,
 }
 
-/// The kind of BSON validation error.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum InvalidReason {
     /// The length prefix is below five or beyond the limit.
@@ -151,7 +148,8 @@ pub fn is_nested_deeper_than(doc: RawDoc<'_>, levels_max: usize) -> bool {
     doc.as_bytes().len() / LEVEL_BYTES_MIN >= levels_max && has_more_levels(doc, levels_max)
 }
 
-/// Recurses at most `levels_max` deep, and skips subdocuments that are too short to exceed it.
+/// Returns whether `doc` nests more than `levels_max` levels. Recurses at most that deep, and skips
+/// subdocuments that are too short to exceed it.
 fn has_more_levels(doc: RawDoc<'_>, levels_max: usize) -> bool {
     // The type is checked first: decoding would validate the UTF-8 of every string again.
     doc.iter().any(|element| {
@@ -308,7 +306,8 @@ impl Validator<'_> {
         let Some((length, first_eight)) = key_at(available) else {
             return Err(self.error(InvalidReason::Unterminated));
         };
-        // Fast path: keys are usually short ASCII, which their 8-byte prefix already shows.
+        // Fast path: field names are usually short and ASCII. In that case, checking their first
+        // eight bytes replaces UTF-8 validation.
         let is_ascii = first_eight & NON_ASCII_MASK == 0
             && available.get(8..length).is_none_or(<[u8]>::is_ascii);
         if !is_ascii && !available.get(..length).is_some_and(is_utf8) {

@@ -5,7 +5,6 @@
 
 macro_rules! codes {
     ($($name:ident = $number:literal,)+) => {
-        /// A MongoDB error code.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
         #[allow(non_camel_case_types, missing_docs)]
         pub enum Code {

@@ -5,7 +5,6 @@
 
 use crate::Code;
 
-/// A result whose error is reported to the client.
 pub type Result<T, E = CommandError> = std::result::Result<T, E>;
 
 /// A command failure: MongoDB error code, message, error labels and extra reply fields.

@@ -26,7 +26,6 @@ pub struct MsgRequest<'a> {
 }
 
 impl MsgRequest<'_> {
-    /// Appends the message to `out`.
     pub fn write(&self, out: &mut Vec<u8>) {
         let start = out.len();
         header(self.request_id, OpCode::Msg).write(out);
@@ -58,14 +57,13 @@ impl MsgRequest<'_> {
 pub struct QueryRequest<'a> {
     pub request_id: i32,
     pub flags: i32,
-    /// `<database>.$cmd`
+    /// The namespace of the command: `<database>.$cmd`.
     pub namespace: &'a str,
     pub number_to_return: i32,
     pub body: RawDoc<'a>,
 }
 
 impl QueryRequest<'_> {
-    /// Appends the message to `out`.
     pub fn write(&self, out: &mut Vec<u8>) {
         let start = out.len();
         header(self.request_id, OpCode::Query).write(out);
@@ -92,7 +90,6 @@ pub fn compress(out: &mut Vec<u8>, start: usize, compressor: Compressor) {
     }
 }
 
-/// Why a reply could not be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ReplyDecodeError {
     #[error(transparent)]
@@ -161,7 +158,6 @@ impl ClientReply {
         RawDoc::from_validated(self.message.get(self.body.clone()).unwrap_or_default())
     }
 
-    /// Returns the compressor that the reply used, if any.
     pub fn compressor(&self) -> Option<Compressor> {
         self.compressor
     }

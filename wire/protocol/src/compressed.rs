@@ -63,7 +63,8 @@ pub(crate) fn decompress_message(
         return Err(broken);
     }
     let inner = Header { message_bytes: HEADER_BYTES + length, op_code, ..outer };
-    // One spare byte reveals a stream that is longer than declared.
+    // Reserve one extra byte, to detect compressed data that expands to more than its declared
+    // size.
     let mut out = Vec::with_capacity(inner.message_bytes + 1);
     inner.write(&mut out);
     compressor.decompress(payload, &mut out, length).ok_or(broken)?;

@@ -15,7 +15,8 @@ pub enum Compressor {
     Zstd = 3,
 }
 
-/// Commands that carry secrets or precede compression negotiation.
+/// Commands that are never compressed, because they carry secrets or precede compression
+/// negotiation.
 const NEVER_COMPRESSED: &[&str] = &[
     "hello",
     "isMaster",
@@ -65,8 +66,8 @@ impl Compressor {
     /// Returns whether `input` bytes could decompress to `output` bytes, so that an impossible
     /// declared size is rejected before allocating.
     pub(crate) fn can_expand_to(self, input: usize, output: usize) -> bool {
-        // At best Snappy expands 3 bytes to 64, and deflate 2 bits to 258 bytes. Zstandard has no
-        // such bound, but its output buffer is only reserved, not touched.
+        // At most, Snappy expands 3 bytes to 64, and deflate expands 2 bits to 258 bytes. Zstandard
+        // has no such bound, but its output buffer uses no memory until it is written.
         let ratio_max = match self {
             Compressor::Noop => 1,
             Compressor::Snappy => 22,
@@ -136,7 +137,6 @@ fn decompress_zstd(input: &[u8], out: &mut Vec<u8>, length: usize) -> Option<()>
     Some(())
 }
 
-/// A set of compressors.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Compressors(u8);
 

@@ -10,7 +10,6 @@ use std::ops::Range;
 /// Size of an empty document: length prefix and terminator.
 const DOCUMENT_BYTES_MIN: usize = 5;
 
-/// A read position in a message, or in one section of it.
 pub(crate) struct MessageCursor<'a> {
     bytes: &'a [u8],
     at: usize,
@@ -67,7 +66,6 @@ impl<'a> MessageCursor<'a> {
         Ok(part)
     }
 
-    /// Returns the current offset.
     pub(crate) fn at(&self) -> usize {
         self.at
     }

@@ -186,7 +186,6 @@ fn decode_legacy(
 fn database(message: &[u8], sections: &Sections) -> CommandResult<Range<usize>> {
     let Sections { body, sequences } = sections;
     let document = RawDoc::from_validated(message.get(body.clone()).unwrap_or_default());
-    // Skip the document's length prefix.
     let mut at = body.start + 4;
     let mut found = None;
     for field in document.iter() {
@@ -204,7 +203,6 @@ fn database(message: &[u8], sections: &Sections) -> CommandResult<Range<usize>> 
             let message = format!("wrong type for field ($db) {type_name} != string");
             return Err(CommandError::location(13111, message));
         };
-        // Skip the string's length prefix.
         found = Some(value_at + 4..value_at + 4 + text.len());
     }
     found.ok_or_else(|| CommandError::location(40571, "OP_MSG requests require a $db argument"))

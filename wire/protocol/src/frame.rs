@@ -9,10 +9,9 @@ use crate::tls_detection::is_tls_handshake;
 use crate::violation::Violation;
 use quire_errors::CommandError;
 
-/// Whether the first message in a buffer is complete.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum FrameProgress {
-    /// At least this many bytes are missing.
+    /// The first message is incomplete by at least this many bytes.
     Missing(usize),
     /// The first message is complete and has this length.
     Complete(usize),
@@ -33,8 +32,8 @@ const FIRST_READ_BYTES: usize = 512;
 /// Minimum growth of the buffer once the initial capacity is exceeded.
 const READ_BYTES_MIN: usize = 4 * 1024;
 
-/// Limit on capacity reserved ahead of a small amount of data, and on the size of a recycled
-/// buffer.
+/// Maximum capacity that the receive buffer reserves in advance while little of a message has
+/// arrived. Also the largest buffer that is kept for reuse.
 const READ_BYTES_MAX: usize = 64 * 1024;
 
 /// Once this much of a message has arrived, its full length is reserved. That avoids further
@@ -51,9 +50,11 @@ pub struct FrameBuffer {
     /// Offset of the first unconsumed message.
     start: usize,
     spare: Vec<u8>,
-    /// Bytes of a skipped message that remain to be discarded.
+    /// The number of bytes that must still be read and discarded from a message that was rejected
+    /// for lack of memory.
     skipped: usize,
-    /// Set after the first message; TLS detection applies only before it.
+    /// Whether a complete message has been received. TLS detection applies only before the first
+    /// one.
     has_seen_message: bool,
 }
 
@@ -112,8 +113,9 @@ impl FrameBuffer {
         if self.start == 0 && length == self.bytes.len() {
             return Ok(Some(std::mem::replace(&mut self.bytes, std::mem::take(&mut self.spare))));
         }
-        // More data follows, so copy the message out. Each byte is copied once, however many
-        // messages one read returned.
+        // The receive buffer holds more than this message, so copy the message out instead of
+        // handing over the buffer. Each byte is copied once, however many messages one socket read
+        // returned.
         let mut message = std::mem::take(&mut self.spare);
         message.extend_from_slice(received.get(..length).unwrap_or_default());
         self.start += length;
@@ -124,8 +126,9 @@ impl FrameBuffer {
         Ok(Some(message))
     }
 
-    /// Discards the incomplete next message, including bytes yet to arrive, when there is no memory
-    /// for it. Returns the error reply, or `None` if too little has arrived to address one.
+    /// Discards the partly received message, including bytes yet to arrive, when there is no memory
+    /// for it. Returns the error reply to send, or `None` if too little of its header has arrived
+    /// to build one.
     pub fn skip_message(&mut self, error: CommandError) -> Option<MessageRejection> {
         let received = self.bytes.get(self.start..).unwrap_or_default();
         let rejection = MessageRejection::for_partial_message(received, error)?;

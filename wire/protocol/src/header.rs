@@ -14,10 +14,10 @@ pub const HEADER_BYTES: usize = 16;
 /// Maximum message size, including the header (`maxMessageSizeBytes` in `hello`).
 pub const MESSAGE_BYTES_MAX: usize = 48_000_000;
 
-/// `GET ` read as a message length, which identifies an HTTP request sent to this port.
+/// The bytes `GET ` interpreted as a message length. This value identifies an HTTP request sent to
+/// the MongoDB port.
 const HTTP_GET: i32 = i32::from_le_bytes(*b"GET ");
 
-/// The known wire protocol op codes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[repr(i32)]
 pub enum OpCode {
@@ -103,7 +103,6 @@ pub(crate) fn message_length(
     }
 }
 
-/// Reads a little-endian int32 at offset `at`.
 pub(crate) fn i32_at(bytes: &[u8], at: usize) -> Option<i32> {
     let four = bytes.get(at..at.checked_add(4)?)?;
     Some(i32::from_le_bytes(four.try_into().ok()?))

@@ -88,7 +88,7 @@ pub(crate) fn translate(message: &[u8], header: Header, op_code: OpCode) -> Resu
         OpCode::Update => update(message, &mut cursor)?,
         OpCode::Delete => delete(message, &mut cursor)?,
         OpCode::Reply | OpCode::Compressed | OpCode::Msg => {
-            return Err(CommandError::internal("not a legacy op code"));
+            return Err(CommandError::internal("the message does not have a legacy op code such as OP_QUERY or OP_INSERT"));
         }
     };
     Ok(encode(command, header.request_id))
@@ -204,7 +204,8 @@ fn get_more<'a>(message: &'a [u8], cursor: &mut MessageCursor<'a>) -> Result<Com
         body.append_i64("batchSize", i64::from(wanted).abs());
     }
     let kind = RequestKind::Documents { exhaust: false, returned: 0 };
-    // Read preference was already checked when the cursor was opened.
+    // Allow OP_GET_MORE on a secondary, because the read preference was checked when the cursor was
+    // opened.
     Ok(Command { database, body, documents: Vec::new(), kind, secondary_ok: true })
 }
 
@@ -234,7 +235,7 @@ fn insert<'a>(
     let mut documents = vec![document(message, cursor)?];
     while !cursor.at_end() {
         if documents.len() >= DOCUMENTS_MAX {
-            // The `insert` command has the same batch limit.
+            // OP_INSERT has the same batch size limit as the `insert` command.
             let message = format!("Write batch sizes must be between 1 and {DOCUMENTS_MAX}.");
             return Err(CommandError::new(Code::InvalidLength, message));
         }

@@ -8,7 +8,6 @@ use crate::header::MESSAGE_BYTES_MAX;
 pub struct DecodeLimits {
     /// Maximum message size including the header, both before and after decompression.
     pub message_bytes_max: usize,
-    /// The accepted compressors.
     pub compressors: Compressors,
     /// Whether request checksums are verified and replies carry one. Otherwise checksums are
     /// ignored.

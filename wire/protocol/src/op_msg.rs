@@ -13,7 +13,8 @@ use crate::violation::Violation;
 use quire_errors::{Code, CommandError};
 use std::ops::Range;
 
-/// The flags of an OP_MSG. Bits 0 to 15 must be understood, bits 16 to 31 may be ignored.
+/// The flags of an OP_MSG. A receiver must reject unknown flags in bits 0 to 15, and may ignore
+/// those in bits 16 to 31.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct MessageFlags(u32);
 
@@ -27,7 +28,7 @@ impl MessageFlags {
 
     const REQUIRED: u32 = 0xFFFF;
 
-    /// Checks that no required bit is unknown.
+    /// Parses the flag bits, rejecting unknown required bits.
     pub(crate) fn parse(bits: u32) -> Result<MessageFlags, Violation> {
         let known = MessageFlags::CHECKSUM_PRESENT.0 | MessageFlags::MORE_TO_COME.0;
         if bits & MessageFlags::REQUIRED & !known == 0 {
@@ -45,13 +46,11 @@ impl MessageFlags {
         self.0 & other.0 == other.0
     }
 
-    /// Returns the flags with `other` set if `wanted` is true.
     #[must_use]
     pub fn with(self, other: MessageFlags, wanted: bool) -> MessageFlags {
         if wanted { MessageFlags(self.0 | other.0) } else { self }
     }
 
-    /// Returns the flags with `other` cleared.
     #[must_use]
     pub fn without(self, other: MessageFlags) -> MessageFlags {
         MessageFlags(self.0 & !other.0)
@@ -61,15 +60,14 @@ impl MessageFlags {
 const FLAGS_BYTES: usize = 4;
 const CHECKSUM_BYTES: usize = 4;
 
-/// Maximum number of document sequences (`bulkWrite` uses `ops` and `nsInfo`). More close the
-/// connection.
+/// Maximum number of document sequences in a message (`bulkWrite` uses two). A message with more
+/// closes the connection.
 const SEQUENCES_MAX: usize = 2;
 
 /// A document sequence (section kind 1), as offsets into its message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Sequence {
     pub(crate) name: Range<usize>,
-    /// The concatenated documents.
     pub(crate) documents: Range<usize>,
     pub(crate) count: usize,
 }

@@ -16,7 +16,7 @@ use quire_bson::{RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use std::ops::Range;
 
-/// The commands allowed in an OP_QUERY.
+/// The commands that may be sent as OP_QUERY even when legacy op codes are disabled.
 const ALLOWED: &[&str] = &[
     "hello",
     "isMaster",
@@ -44,7 +44,6 @@ pub(crate) struct CommandQuery {
     pub(crate) secondary_ok: bool,
 }
 
-/// A parsed OP_QUERY.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum LegacyQuery {
     Command(CommandQuery),

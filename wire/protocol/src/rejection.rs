@@ -34,18 +34,17 @@ pub const HTTP_RESPONSE: &[u8] = b"HTTP/1.0 200 OK\r\nConnection: close\r\n\
 /// The error reply to a rejected message.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MessageRejection {
-    /// `None` if the sender expects no reply (`moreToCome`).
+    /// How to address the error reply; `None` if the sender expects no reply (`moreToCome`).
     pub reply_to: Option<ReplyTo>,
     pub error: CommandError,
     shape: ErrorReplyFormat,
 }
 
-/// The format of an error document.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ErrorReplyFormat {
-    /// `{ok: 0, errmsg, code, codeName}`
+    /// A command error reply: `{ok: 0, errmsg, code, codeName}`.
     Command,
-    /// `{$err, code, ok: 0}`, for legacy OP_QUERY and OP_GET_MORE reads.
+    /// A legacy error reply, for OP_QUERY and OP_GET_MORE reads: `{$err, code, ok: 0}`.
     QueryFailure,
 }
 

@@ -10,7 +10,6 @@ use crate::op_msg::{self, MessageFlags};
 use crate::op_reply;
 use quire_bson::DocBuilder;
 
-/// OP_REPLY response flags.
 const QUERY_FAILURE: i32 = 1 << 1;
 const AWAIT_CAPABLE: i32 = 1 << 3;
 
@@ -133,7 +132,8 @@ impl OpenReply {
             }
             Form::Reply { flags } => {
                 out.extend_from_slice(&flags.to_le_bytes());
-                // cursor id 0, starting from 0, one document
+                // The OP_REPLY fields for a command reply: cursor id 0, starting from 0, one
+                // document.
                 out.extend_from_slice(&[0; 12]);
                 out.extend_from_slice(&1i32.to_le_bytes());
                 MessageFlags::NONE
@@ -164,7 +164,8 @@ impl OpenReply {
     ) -> Result<(), ReplyTooLarge> {
         debug_assert!(
             self.is_body_verbatim(),
-            "the body needs compression, a checksum or rewriting"
+            "the reply body cannot be sent separately if it needs compression, a checksum or \
+             rewriting"
         );
         let reply_bytes = out.len().saturating_sub(self.start).saturating_add(body_bytes);
         if reply_bytes > message_bytes_max {

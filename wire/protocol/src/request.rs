@@ -26,7 +26,6 @@ pub enum RequestKind {
     Unanswered,
 }
 
-/// A validated request that owns its message.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Request {
     pub(crate) message: Vec<u8>,
@@ -87,7 +86,6 @@ impl Request {
         self.secondary_ok
     }
 
-    /// Returns the command document.
     pub fn body(&self) -> RawDoc<'_> {
         RawDoc::from_validated(self.slice(&self.body))
     }
@@ -100,7 +98,8 @@ impl Request {
             let side = if field.key() == name { &mut taken } else { &mut kept };
             side.append_element(field);
         }
-        // Append the new body and keep the old one, which the database range still points into.
+        // Append the new command body instead of replacing the old one, because the database name
+        // is stored as a byte range within the old body.
         let body_start = self.message.len();
         self.message.extend_from_slice(kept.finish().as_bytes());
         self.body = body_start..self.message.len();

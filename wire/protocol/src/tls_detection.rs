@@ -7,8 +7,9 @@ const HANDSHAKE_RECORD: [u8; 2] = [22, 3];
 /// Offset and allowed values of the record's minor version (TLS 1.0 and later).
 const MINOR: (usize, std::ops::RangeInclusive<u8>) = (2, 1..=3);
 
-/// Offsets and values of the ClientHello type and its major version. In a wire message these bytes
-/// belong to `requestID` and to `responseTo`, which is zero in requests.
+/// The offsets and expected values of two bytes of a TLS ClientHello: its handshake type and major
+/// version. In a MongoDB message these bytes belong to `requestID` and to `responseTo`, which is
+/// zero in requests.
 const CLIENT_HELLO: (usize, u8) = (5, 1);
 const MAJOR: (usize, u8) = (9, 3);
 
@@ -39,14 +40,15 @@ mod tests {
             assert_eq!(is_tls_handshake(&HELLO[..cut]), None, "{cut} bytes");
         }
         assert_eq!(is_tls_handshake(b"GET / HTTP/1.1\r\n"), Some(false));
-        // A wire message with the same length and request id, but `responseTo` zero.
+        // Zeroing `responseTo` turns the ClientHello bytes into a plausible MongoDB message, which
+        // must not be detected as TLS.
         let mut message = HELLO;
         message[8..12].fill(0);
         assert_eq!(is_tls_handshake(&message), Some(false));
     }
 
-    /// A ClientHello starts with a valid message length, so the server would otherwise wait for the
-    /// rest.
+    /// A TLS ClientHello on a plaintext connection must fail at once. Its first bytes form a valid
+    /// message length, so the server would otherwise wait for the rest of that message.
     #[test]
     fn tls_on_plaintext_connection_fails_immediately() {
         let mut frames = FrameBuffer::new();
@@ -54,7 +56,8 @@ mod tests {
         assert_eq!(frames.next_message(MESSAGE_BYTES_MAX), Err(Violation::Tls));
     }
 
-    /// A reply's length and `responseTo` can happen to look like a ClientHello.
+    /// TLS detection must apply only to the first message, because a later reply's length and
+    /// `responseTo` can happen to look like a ClientHello.
     #[test]
     fn tls_detection_stops_after_first_message() {
         let mut frames = FrameBuffer::new();

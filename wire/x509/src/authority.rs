@@ -9,11 +9,9 @@ use rcgen::{
 /// A newly generated, self-signed test CA.
 pub struct TestAuthority {
     issuer: Issuer<'static, KeyPair>,
-    /// The CA certificate, in PEM.
     pub pem: String,
 }
 
-/// The subject of a test certificate.
 #[derive(Clone, Copy, Debug)]
 pub struct TestSubject<'a> {
     pub name: &'a str,

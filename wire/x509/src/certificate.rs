@@ -29,7 +29,7 @@ pub struct CertificateRole {
 }
 
 impl X509Certificate {
-    /// Returns `None` unless `bytes` is a DER-encoded certificate.
+    /// Parses a DER-encoded certificate. Returns `None` if it is malformed.
     pub fn read(bytes: &[u8]) -> Option<X509Certificate> {
         let parsed = CertificateInner::<Raw>::from_der(bytes).ok()?;
         let validity = parsed.tbs_certificate().validity();
@@ -42,7 +42,7 @@ impl X509Certificate {
         self.parsed.tbs_certificate()
     }
 
-    /// Returns `None` if an attribute of the subject is not a string.
+    /// Returns the certificate's subject name, or `None` if one of its attributes is not a string.
     pub fn subject(&self) -> Option<DistinguishedName> {
         DistinguishedName::read(self.fields().subject())
     }
@@ -57,16 +57,19 @@ impl X509Certificate {
         Some(found.extn_value.as_bytes())
     }
 
-    /// Whether it has subject alternative names, in which case the common name is not a host name.
+    /// Whether the certificate has subject alternative names, in which case its common name is not
+    /// used as a host name.
     pub fn has_alternative_names(&self) -> bool {
         self.extension(SubjectAltName::OID).is_some()
     }
 
-    /// Returns `None` if the roles extension is absent or malformed.
+    /// Returns the roles in the certificate's MongoDB roles extension, or `None` if the extension
+    /// is absent or malformed.
     pub fn roles(&self) -> Option<Vec<CertificateRole>> {
         let set =
             AnyRef::from_der(self.extension(ROLES)?).ok().filter(|it| it.tag() == Tag::Set)?;
-        // Decoded as a sequence, because decoding a set would sort the roles.
+        // Decode the ASN.1 set of roles as a sequence, because decoding it as a set would reorder
+        // the roles.
         let roles = AnyRef::new(Tag::Sequence, set.value()).ok()?;
         let roles: Vec<Vec<AnyRef<'_>>> = roles.decode_as().ok()?;
         let role = |fields: &Vec<AnyRef<'_>>| {

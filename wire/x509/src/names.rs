@@ -18,7 +18,7 @@ pub struct DistinguishedName {
 /// One attribute of a distinguished name, such as `CN=client`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NameAttribute {
-    /// The short name, or the dotted OID if it has none.
+    /// The attribute's short name, such as `CN`, or its dotted OID if it has none.
     pub name: String,
     pub value: String,
 }
@@ -50,7 +50,7 @@ const NAMES: &[(&str, &str)] = &[
 const ESCAPED: &[char] = &[',', '+', '"', '\\', '<', '>', ';'];
 
 impl DistinguishedName {
-    /// Returns `None` if an attribute is not a string.
+    /// Converts a parsed distinguished name. Returns `None` if an attribute is not a string.
     pub(crate) fn read(name: &Name) -> Option<DistinguishedName> {
         let rdns = name.iter_rdn().map(|rdn| rdn.iter().map(attribute).collect());
         Some(DistinguishedName { rdns: rdns.collect::<Option<_>>()? })
@@ -98,7 +98,7 @@ pub(crate) fn text_of(value: AnyRef<'_>) -> Option<String> {
         | Tag::PrintableString
         | Tag::Ia5String
         | Tag::VisibleString => String::from_utf8(value.value().to_vec()).ok(),
-        // In practice this is Latin-1, which is also how OpenSSL reads it.
+        // In practice a TeletexString holds Latin-1, which is also how OpenSSL reads it.
         Tag::TeletexString => Some(value.value().iter().copied().map(char::from).collect()),
         Tag::BmpString => Some(value.decode_as::<BmpString>().ok()?.to_string()),
         _ => None,

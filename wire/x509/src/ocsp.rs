@@ -23,7 +23,8 @@ struct CertId {
     serial_number: SerialNumber<Raw>,
 }
 
-/// A response with any other status has no body, and fails to decode.
+/// Only the OCSP status "successful" is declared: a response with any other status has no body, and
+/// fails to decode.
 #[derive(Clone, Copy, Enumerated)]
 #[repr(u8)]
 enum ResponseStatus {
@@ -74,7 +75,6 @@ pub struct OcspRequest {
     serial: SerialNumber<Raw>,
 }
 
-/// The revocation status of a certificate.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OcspStatus {
     Good,
@@ -106,11 +106,13 @@ impl OcspRequest {
             issuer_key_hash: hash(key.raw_bytes())?,
             serial_number: serial.clone(),
         };
-        // OCSPRequest, TBSRequest, requestList and Request: each is a sequence with one element.
+        // The certificate id is wrapped in four ASN.1 sequences of one element each: OCSPRequest,
+        // TBSRequest, requestList and Request.
         Some(OcspRequest { bytes: [[[[id]]]].to_der().ok()?, serial })
     }
 
-    /// Returns `None` unless `bytes` is a successful response that covers the certificate.
+    /// Parses the OCSP response to this request. Returns `None` unless it is successful and covers
+    /// the requested certificate.
     pub fn parse_response(&self, bytes: &[u8]) -> Option<OcspResponse> {
         let body = Response::from_der(bytes).ok()?.body;
         let signed = Vec::<AnyRef<'_>>::from_der(body.response.as_bytes()).ok()?;

@@ -132,7 +132,6 @@ fn ocsp_responder_is_read_from_authority_information_access() {
     assert_eq!(responder.as_deref(), Some("http://ocsp"));
 }
 
-/// Builds an OCSP response to a request.
 fn ocsp_response(request: &OcspRequest, status: &[u8], until: Option<&str>) -> Vec<u8> {
     // The certificate id is nested in four sequences.
     let mut id = request.bytes.as_slice();

@@ -26,7 +26,6 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::with(|reply| append(reply, &user)))
 }
 
-/// Parses the arguments and authenticates the client by its certificate.
 pub fn log_in(
     context: &Context<'_>,
     arguments: &mut FieldReader<'_>,
@@ -44,7 +43,6 @@ pub fn log_in(
     log_in_with_certificate(context.server.security(), context.client, claimed, is_speculative)
 }
 
-/// Appends the authenticated user to the reply.
 pub fn append(b: &mut DocBuilder, user: &UserName) {
     b.append_str("dbname", &user.database);
     b.append_str("user", &user.user);

@@ -85,7 +85,7 @@ pub fn user_name(context: &Context<'_>) -> Result<UserName> {
 fn new_id(context: &Context<'_>) -> Binary {
     let bits = || context.server.host().random();
     let mut bytes = [bits().to_be_bytes(), bits().to_be_bytes()].concat();
-    // Set the version 4 and variant bits of the UUID.
+    // Set the UUID's version (4) and variant bits.
     for (at, kept, set) in [(6, 0x0F, 0x40), (8, 0x3F, 0x80)] {
         if let Some(byte) = bytes.get_mut(at) {
             *byte = *byte & kept | set;

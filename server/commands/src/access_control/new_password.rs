@@ -38,7 +38,6 @@ impl NewPassword {
         self.text.is_some()
     }
 
-    /// Returns the mechanisms to create credentials for.
     fn wanted(&self) -> Result<Vec<ScramMechanism>> {
         let wanted = match &self.mechanisms {
             Some(named) => named.clone(),
@@ -90,7 +89,6 @@ impl NewPassword {
     }
 }
 
-/// A SCRAM mechanism with its salt and iteration count.
 type ScramDerivation = (ScramMechanism, Vec<u8>, u32);
 
 fn derive(

@@ -6,7 +6,6 @@ use quire_bson::{RawDoc, RawValue};
 use quire_errors::Result;
 use quire_request::command::{AccessRequest, AccessTarget, PrivilegeAction, RequiredPrivileges};
 
-/// Returns the command's database as a privilege target.
 pub fn command_database(access: &AccessRequest<'_>) -> AccessTarget {
     AccessTarget::database(access.database())
 }

@@ -71,8 +71,8 @@ enum GrantChange {
 /// Maximum compare-and-swap attempts when a role is modified concurrently.
 const ATTEMPTS_MAX: usize = 100;
 
-/// Grants or revokes privileges by compare-and-swap on the whole list, because privileges on one
-/// resource are merged into one entry.
+/// Grants or revokes privileges of a role. Privileges on the same resource must be merged into one
+/// entry, so the role's whole privilege list is replaced by compare-and-swap.
 async fn change_privileges(context: &Context<'_>, grant: GrantChange) -> Result<Reply> {
     let name = changed_role_name(context)?;
     let mut arguments = context.arguments()?;
@@ -96,8 +96,8 @@ async fn change_privileges(context: &Context<'_>, grant: GrantChange) -> Result<
         if Principals::Roles.update(context, &seen, &set).await? > 0 {
             return Ok(Reply::ok());
         }
-        // An imported role may store its privileges in a different form; normalise it so that the
-        // next comparison can match.
+        // An imported role may store its privileges in a non-canonical form. Rewrite them in
+        // canonical form, so that the next compare-and-swap can match.
         let rewritten = doc! { "$set": { "privileges": privilege_documents(&before) } };
         change(context, &name, &rewritten).await?;
     }
@@ -118,7 +118,7 @@ async fn change_roles(context: &Context<'_>, grant: GrantChange) -> Result<Reply
             check_inherited(context, &name, &roles)?;
             doc! { "$addToSet": { "roles": { "$each": role_documents(&roles) } } }
         }
-        // Revoked roles need not exist.
+        // A role can be revoked even if it does not exist.
         GrantChange::Remove => doc! { "$pull": { "roles": { "$in": role_documents(&roles) } } },
     };
     change(context, &name, &update).await?;

@@ -34,7 +34,8 @@ fn named(value: RawValue<'_>, database: &str) -> Result<Option<Vec<RoleName>>> {
     }
 }
 
-/// Requires `viewRole`, except for roles that the user holds.
+/// Adds `viewRole` to the privileges that `rolesInfo` requires, except for roles that the user
+/// holds.
 fn required_privileges(
     access: &AccessRequest<'_>,
     required: &mut RequiredPrivileges,
@@ -104,7 +105,6 @@ fn of_database(context: &Context<'_>, with_builtin: bool) -> Result<Vec<RoleName
     Ok(names)
 }
 
-/// Describes one role, or returns `None` if it does not exist.
 fn describe(
     context: &Context<'_>,
     name: &RoleName,

@@ -44,7 +44,6 @@ async fn start(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::with(|reply| append(reply, &begun)))
 }
 
-/// Parses the arguments of `saslStart` and starts the conversation.
 fn begin(
     context: &Context<'_>,
     arguments: &mut FieldReader<'_>,
@@ -53,7 +52,7 @@ fn begin(
 ) -> Result<SaslReply> {
     let mechanism = arguments.str("mechanism")?;
     let payload = payload(arguments)?;
-    // A successful authentication always authorises the user.
+    // `autoAuthorize` is ignored, because a successful authentication always authorises the user.
     arguments.ignore("autoAuthorize");
     let options = arguments.optional_doc("options")?.unwrap_or(RawDoc::EMPTY);
     let skip_empty_exchange =
@@ -106,7 +105,6 @@ fn payload(arguments: &mut FieldReader<'_>) -> Result<Vec<u8>> {
     }
 }
 
-/// Appends the fields of a SASL reply.
 fn append(b: &mut DocBuilder, answer: &SaslReply) {
     b.append_i32("conversationId", answer.conversation);
     b.append_bool("done", answer.done);

@@ -1,7 +1,5 @@
-//! The documents of users and roles.
-//!
-//! Owns writing them, by the way that all documents go. What is read of them is the affair of
-//! `quire-security`, which every request asks for it.
+//! Writes the stored documents of users and roles, through the ordinary write path.
+//! `quire-security` reads them.
 
 use quire_access::{RoleName, is_builtin};
 use quire_bson::{DocBuf, Document, RawDoc, RawValue};
@@ -21,7 +19,6 @@ const DATABASE: &str = "admin";
 /// Maximum total size of the users or roles returned in one reply.
 const RESULT_BYTES_MAX: usize = 16 << 20;
 
-/// Selects the user collection or the role collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Principals {
     Users,
@@ -60,7 +57,6 @@ impl Principals {
         self.change(context, filter, change, true).await
     }
 
-    /// Replaces the document that matches `filter`.
     pub async fn replace(
         self,
         context: &Context<'_>,
@@ -142,7 +138,6 @@ pub fn documents_of(
     stopped.map(|()| found)
 }
 
-/// Fails if any of the roles does not exist.
 pub fn check_roles(context: &Context<'_>, roles: &[RoleName]) -> Result<()> {
     for role in roles {
         let exists = is_builtin(role)
@@ -154,7 +149,6 @@ pub fn check_roles(context: &Context<'_>, roles: &[RoleName]) -> Result<()> {
     Ok(())
 }
 
-/// Returns the `RoleNotFound` error.
 pub fn missing_role(role: &RoleName) -> CommandError {
     CommandError::new(Code::RoleNotFound, format!("Could not find role: {role}"))
 }

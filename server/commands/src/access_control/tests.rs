@@ -24,7 +24,6 @@ fn secured() -> (Rig, Rig) {
     (rig, root)
 }
 
-/// Creates a user in `admin` with roles on `db`, and connects as that user.
 fn connect(root: &Rig, user: &str, roles: &[&str]) -> Rig {
     let roles: Vec<Document> = roles.iter().map(|role| doc! {"role": *role, "db": "db"}).collect();
     root.ok("admin", doc! {"createUser": user, "pwd": "p", "roles": roles});
@@ -93,7 +92,8 @@ fn speculative_authentication_starts_scram() {
     assert_eq!(proving.confirm(last.get_binary_generic("payload").unwrap()), Ok(()));
     client.ok("db", doc! {"find": "c"});
     assert_eq!(client.rejected("admin", go_on).0, 17, "the conversation is over");
-    // A speculative authentication that cannot start is ignored, as drivers expect.
+    // A `speculativeAuthenticate` request that cannot be started is ignored without failing the
+    // handshake, as drivers expect.
     let other = doc! {"saslStart": 1, "mechanism": "PLAIN", "payload": "", "db": "admin"};
     let reply = client.ok("admin", doc! {"hello": 1, "speculativeAuthenticate": other});
     assert!(reply.get("speculativeAuthenticate").is_none());
@@ -352,7 +352,7 @@ fn cursors_and_sessions_belong_to_their_user() {
     a.ok("db", doc! {"getMore": id, "collection": "c"});
     let id = open(&a);
     root.ok("db", doc! {"killCursors": "c", "cursors": [id]});
-    // The same id under another user is a different session.
+    // The same session id used by another user identifies a different session.
     let lsid = doc! {"id": root.ok("admin", doc! {"startSession": 1}).get_document("id").unwrap().get("id")};
     let sessions = root.server.sessions().count();
     for rig in [&a, &b] {
@@ -576,7 +576,6 @@ fn x509_authenticates_certificate_subject() {
     assert_eq!(known.ok("$external", login()).get_str("user").ok(), Some("CN=known"));
     known.ok("db", doc! {"find": "c"});
     assert_eq!(code(&known, doc! {"insert": "c", "documents": [{}]}), 13);
-    // Roles from the certificate, with speculative authentication.
     let granted = come("CN=granted", Some(vec![RoleName::new("readWrite", "db")]));
     for database in [Some("$external"), None] {
         let mut speculative = login();

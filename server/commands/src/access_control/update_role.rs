@@ -32,7 +32,8 @@ fn required_privileges(
     required: &mut RequiredPrivileges,
 ) -> Result<()> {
     use PrivilegeAction::{GrantRole, RevokeRole};
-    // The privileges being replaced may target any database.
+    // `revokeRole` is required on all databases, because the privileges being replaced may target
+    // any of them.
     required.add(AccessTarget::AnyNormal, &[RevokeRole]);
     required_privileges::on_restrictions(access, required);
     if present(access.body(), "privileges").is_some() {
@@ -42,7 +43,7 @@ fn required_privileges(
 }
 
 async fn run(context: &Context<'_>) -> Result<Reply> {
-    // Built-in roles are not stored, so they fail as not found.
+    // Built-in roles are not stored, so updating one fails with `RoleNotFound`.
     let name = role_name(context)?;
     let mut arguments = context.arguments()?;
     let privileges = arguments.optional_array("privileges")?;
@@ -72,7 +73,6 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::ok())
 }
 
-/// Applies an update to a role. Fails if the role does not exist.
 pub async fn change(context: &Context<'_>, name: &RoleName, change: &Document) -> Result<()> {
     match Principals::Roles.update(context, &doc! { "_id": name.id() }, change).await? {
         0 => Err(missing_role(name)),

@@ -49,7 +49,8 @@ fn required_privileges(
         }
     }
     if present(body, "roles").is_some() {
-        // The roles being replaced may belong to any database.
+        // `revokeRole` is required on all databases, because the roles being replaced may belong to
+        // any of them.
         required.add(AccessTarget::AnyNormal, &[RevokeRole]);
         required_privileges::on_roles(access, "roles", GrantRole, required)?;
     }
@@ -57,7 +58,6 @@ fn required_privileges(
     Ok(())
 }
 
-/// Returns whether the command targets the authenticated user.
 fn is_self(access: &AccessRequest<'_>) -> bool {
     let named = access.named().as_str().map(|user| UserName::new(user, access.database()));
     named.is_some() && named.as_ref() == access.user
@@ -97,8 +97,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::ok())
 }
 
-/// Removes the credentials for mechanisms not in `kept`. Adding a mechanism requires a new
-/// password.
+/// Removes a user's credentials for the SCRAM mechanisms that are not in `kept`. Adding a mechanism
+/// is rejected, because it requires a new password.
 fn drop_mechanisms(
     context: &Context<'_>,
     name: &UserName,
@@ -120,7 +120,8 @@ fn drop_mechanisms(
     Ok(())
 }
 
-/// Adds the replacement of `authenticationRestrictions` to an update; an empty list removes them.
+/// Adds to an update the change that replaces `authenticationRestrictions`, or that removes the
+/// field if the new list is empty.
 pub fn change_restrictions(
     restrictions: RawDoc<'_>,
     set: &mut Document,
@@ -135,7 +136,6 @@ pub fn change_restrictions(
     Ok(())
 }
 
-/// Builds an update document from `$set` and `$unset` fields.
 pub fn changes(set: Document, unset: Document) -> Document {
     let parts = [("$set", set), ("$unset", unset)];
     let parts = parts.into_iter().filter(|(_, fields)| !fields.is_empty());
@@ -150,12 +150,10 @@ pub async fn change(context: &Context<'_>, name: &UserName, change: &Document) -
     }
 }
 
-/// Returns the `UserNotFound` error.
 pub fn missing(name: &UserName) -> CommandError {
     CommandError::new(Code::UserNotFound, format!("User {name} not found"))
 }
 
-/// Encodes role names as `{role, db}` documents.
 pub fn role_documents<'a>(
     roles: impl IntoIterator<Item = &'a quire_access::RoleName>,
 ) -> Vec<Document> {
@@ -164,7 +162,6 @@ pub fn role_documents<'a>(
     roles.into_iter().map(document).collect()
 }
 
-/// Rejects an empty array argument.
 pub fn require_non_empty(command: &str, field: &str, array: RawDoc<'_>) -> Result<()> {
     match array.is_empty() {
         false => Ok(()),

@@ -35,13 +35,15 @@ enum UserSelection {
 }
 
 impl UserSelection {
-    /// Parses a name, `{user, db}`, an array of these, `1` or `{forAllDBs: true}`.
+    /// Parses the `usersInfo` argument: a user name, `{user, db}`, an array of either, `1` or
+    /// `{forAllDBs: true}`.
     fn read(value: RawValue<'_>, database: &str) -> Result<UserSelection> {
         match value {
             RawValue::Document(all) if all.get("forAllDBs").is_some_and(is_true) => {
                 Ok(UserSelection::All)
             }
-            // MongoDB builds an empty `$or` here and reports its error.
+            // For an empty array of users, MongoDB builds an empty `$or` filter and returns that
+            // filter's error, which is copied here.
             RawValue::Array(names) if names.is_empty() => {
                 Err(CommandError::bad_value("$and/$or/$nor must be a nonempty array"))
             }
@@ -74,7 +76,7 @@ fn read_name(value: RawValue<'_>, database: &str) -> Result<UserName> {
         RawValue::Document(named) => named,
         _ => return Err(invalid("must be either a string or an object".to_owned())),
     };
-    // MongoDB's message also lacks the closing quote.
+    // The missing closing quote in this error message is deliberate: it matches MongoDB's message.
     if let Some(unknown) = named.iter().find(|field| !matches!(field.key(), "user" | "db")) {
         return Err(invalid(format!("contains an unknown field named: '{}", unknown.key())));
     }
@@ -111,7 +113,6 @@ fn required_privileges(
     Ok(())
 }
 
-/// The optional fields to include for each user.
 #[derive(Clone, Copy)]
 struct UsersInfoOptions {
     credentials: bool,
@@ -160,7 +161,6 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-/// Returns the sort key of a user: name, then database.
 fn name_of(user: &DocBuf) -> (&str, &str) {
     let text = |field: &str| user.as_raw().get(field).and_then(RawValue::as_str);
     (text("user").unwrap_or_default(), text("db").unwrap_or_default())

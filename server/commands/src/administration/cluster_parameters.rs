@@ -27,10 +27,8 @@ pub const SET: Command = Command::new(
 )
 .in_admin();
 
-/// The definition of a cluster parameter.
 struct Parameter {
     setting: SharedSetting<'static>,
-    /// Returns the parameter's default fields.
     defaults: fn() -> Document,
     /// Validates a new value and returns the fields to store.
     read: fn(RawDoc<'_>) -> Result<Document>,
@@ -59,7 +57,6 @@ const READS: &str = "readOperations";
 
 const PARAMETERS: [&Parameter; 2] = [&CHANGE_STREAMS, &MAX_TIME];
 
-/// The field that records when a parameter was set.
 const TIME: &str = "clusterParameterTime";
 
 /// Returns the time limit for reads without `maxTimeMS`.
@@ -71,8 +68,8 @@ pub fn default_read_limit(server: &Server) -> Result<Option<Duration>> {
     Ok(millis.filter(|millis| *millis > 0).map(Duration::from_millis))
 }
 
-/// Returns how many seconds pre-images and post-images stay available; `None` means as long as the
-/// log retains them.
+/// Returns for how many seconds change stream pre-images and post-images stay available; `None`
+/// means for as long as the replicated log retains them.
 pub fn image_lifetime(server: &Server) -> Result<Option<u32>> {
     let seconds = CHANGE_STREAMS.setting.read_with(server.groups(), |doc| {
         let seconds = doc.get(IMAGES)?.as_document()?.get(EXPIRY)?;
@@ -102,7 +99,7 @@ fn get(context: &Context<'_>) -> Result<Reply> {
                 RawValue::String(name) => find(name),
                 other => Err(wrong_type(other)),
             };
-            // A type error takes precedence over an unknown name.
+            // An element of the wrong type is reported before an unknown parameter name.
             if let Some(wrong) = names.iter().find(|name| name.value().as_str().is_none()) {
                 return Err(wrong_type(wrong.value()));
             }
@@ -128,7 +125,7 @@ fn current(server: &Server, parameter: &Parameter) -> Result<Document> {
 }
 
 async fn set(context: &Context<'_>) -> Result<Reply> {
-    // MongoDB ignores all other fields.
+    // Extra fields of the command are ignored, as in MongoDB.
     let RawValue::Document(value_doc) = context.target() else {
         return Err(context.arguments()?.wrong_target(context.target(), "object"));
     };

@@ -1,7 +1,7 @@
 //! `setFeatureCompatibilityVersion`.
 //!
-//! Quire has a single data format, so only the emulated version's own value is accepted. Upgrade
-//! scripts run this command as their last step.
+//! Quire has a single data format, so the command accepts only the version of MongoDB that the
+//! server emulates. It exists because upgrade scripts run it as their last step.
 
 use quire_bson::RawValue;
 use quire_compat::emulated_version::{Behaviour, EmulatedVersion};

@@ -29,12 +29,14 @@ pub const UNLOCK: Command = Command::new(
 )
 .in_admin();
 
-/// Default time to wait for running writes before the lock fails, as in MongoDB.
+/// How long `fsync` with `lock: true` waits for running writes by default before it fails. The
+/// value is MongoDB's.
 const DEFAULT_LOCK_TIMEOUT: Duration = Duration::from_secs(90);
 
 async fn fsync(context: &Context<'_>) -> Result<Reply> {
     let mut args = context.arguments()?;
-    // As in MongoDB, any truthy value locks and unknown fields are ignored.
+    // As in MongoDB, any truthy value of `lock` takes the fsync lock, and unknown fields are
+    // ignored.
     let lock = args.take("lock").is_some_and(is_true);
     let timeout = args.optional_count("fsyncLockAcquisitionTimeoutMillis")?;
     let timeout = timeout.map_or(DEFAULT_LOCK_TIMEOUT, Duration::from_millis);
@@ -68,7 +70,7 @@ async fn fsync(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-/// Holds the fsync lock and releases it on drop, unless it is kept.
+/// Holds the fsync lock and releases it on drop, unless `keep` was called.
 pub(crate) struct FsyncLockGuard<'a> {
     context: &'a Context<'a>,
     count: u32,
@@ -98,7 +100,7 @@ impl Drop for FsyncLockGuard<'_> {
 /// was not locked.
 fn release(server: &Server) -> Option<u32> {
     let left: Vec<_> = server.groups().all().map(|group| group.sequencer.fsync_unlock()).collect();
-    // Report the count of the replicated group, which comes first.
+    // Report the remaining lock count of the replicated Raft group, which is first in the list.
     left.into_iter().next().flatten()
 }
 

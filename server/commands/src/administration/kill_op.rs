@@ -32,7 +32,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     let Ok(id) = i32::try_from(id) else {
         return Err(CommandError::location(26823, format!("invalid op : {id}")));
     };
-    // An unknown or finished operation is not an error.
+    // Killing an unknown or finished operation is not an error.
     if let Some(operation) = context.server.operations().find(id) {
         let is_own =
             is_owner(context.server.security(), context.client, operation.client.login.digest());

@@ -14,8 +14,8 @@ pub const COMMAND: Command = Command::new(
 )
 .in_admin();
 
-/// The audit event is written by the general command auditing. Without an audit log, the message
-/// goes to the server log.
+/// Writes the application's message to the server log if no audit log is configured. With an audit
+/// log, the message is recorded when the command itself is audited.
 fn run(context: &Context<'_>) -> Result<Reply> {
     let arguments = context.arguments()?;
     let target = context.target();

@@ -28,7 +28,8 @@ pub const CONN_POOL_SYNC: Command = Command::new(
 
 pub const DROP_CONNECTIONS: Command = Command::new(
     "dropConnections",
-    "No-op: there are no pooled connections to drop; replica set members are rejected",
+    "No-op: there are no pooled connections to drop. Fails if a specified host is a replica set \
+     member",
     Authorization::On(Resource::Cluster, &[PrivilegeAction::DropConnections]),
     DataUse::None,
     Handler::Sync(drop_connections),
@@ -47,8 +48,8 @@ fn auto_compact(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::ok())
 }
 
-/// Rejects replica set members, whose single replication link cannot be dropped, and ignores other
-/// hosts.
+/// Runs `dropConnections`. Fails if a host is a replica set member, because the replication
+/// connection cannot be dropped. Other hosts are ignored.
 fn drop_connections(context: &Context<'_>) -> Result<Reply> {
     let mut arguments = context.arguments()?;
     let hosts = arguments.array("hostAndPort")?;

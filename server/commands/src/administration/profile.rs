@@ -40,12 +40,11 @@ fn required_privileges(
     Ok(())
 }
 
-/// The requested changes to the profiler settings.
 struct Change {
     level: Option<ProfilingLevel>,
     slow_millis: Option<i64>,
     sample_rate: Option<f64>,
-    /// `Some(None)` removes the filter; `None` leaves it unchanged.
+    /// The new profiler filter: `Some(None)` removes the filter, and `None` leaves it unchanged.
     filter: Option<Option<Arc<ProfileFilter>>>,
 }
 
@@ -55,7 +54,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let before = profiling.settings(context.database());
     let (slow_millis, sample_rate) = (profiling.slow_millis(), profiling.sample_rate());
     let records = matches!(change.level, Some(ProfilingLevel::Slow | ProfilingLevel::All));
-    // Profiler records are replicated, so a non-primary member only writes log lines.
+    // `system.profile` is a replicated collection, so a secondary cannot write to it and only logs
+    // slow operations.
     if records && context.server.groups().accepts_writes() {
         quire_context::profiler::ensure_collection(context.server, context.database()).await?;
     }
@@ -98,7 +98,7 @@ fn parse(context: &Context<'_>) -> Result<Change> {
         }
     };
     args.finish()?;
-    // Any level other than 0, 1 or 2 leaves the level unchanged.
+    // A requested level other than 0, 1 or 2 leaves the profiling level unchanged.
     Ok(Change { level: ProfilingLevel::of_number(level), slow_millis, sample_rate, filter })
 }
 

@@ -55,7 +55,6 @@ mod tests {
     use quire_request::tls::{TlsHost, TlsStatus};
     use quire_rig::Rig;
 
-    /// A TLS host whose certificates can be rotated only once.
     struct RotateOnce(Mutex<Vec<String>>);
 
     impl TlsHost for RotateOnce {

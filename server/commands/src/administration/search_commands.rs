@@ -1,7 +1,7 @@
 //! Search index commands. They validate their arguments and then fail, because Quire has no search
 //! service.
 //!
-//! Clients distinguish this error from an unknown command.
+//! They exist because clients treat "search is not available" differently from "unknown command".
 
 use quire_bson::FieldReader;
 use quire_context::{Command, Context, Handler};
@@ -77,7 +77,6 @@ fn reject_named(context: &Context<'_>) -> Result<Reply> {
     reject(context.arguments()?)
 }
 
-/// Validates the `name` and `id` arguments and fails as unsupported.
 fn reject(mut arguments: FieldReader<'_>) -> Result<Reply> {
     arguments.optional_str("name")?;
     arguments.optional_str("id")?;

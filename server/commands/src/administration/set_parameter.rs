@@ -34,7 +34,8 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-/// Validates all values first, so that an invalid one changes nothing.
+/// Validates all parameter values before any is set, so that a command with an invalid value
+/// changes nothing.
 fn accept<'a>(context: &Context<'a>) -> Result<Vec<(&'a str, Bson)>> {
     let mut accepted: Vec<(&str, Bson)> = Vec::new();
     for element in context.body().iter().skip(1) {
@@ -54,7 +55,8 @@ fn accept<'a>(context: &Context<'a>) -> Result<Vec<(&'a str, Bson)>> {
             "no option found to set, use help:true to see options ",
         ));
     }
-    // Parameters are set in name order, and `was` reports the first one's old value.
+    // Parameters are set in name order, and the reply's `was` field holds the old value of the
+    // first parameter.
     accepted.sort_by_key(|(name, _)| *name);
     Ok(accepted)
 }

@@ -17,7 +17,8 @@ pub const COMMAND: Command = Command::new(
 )
 .in_admin();
 
-/// Default grace period for running operations. It was shorter before MongoDB 5.0.
+/// Default time that `shutdown` gives running operations to finish. MongoDB before 5.0 used a
+/// shorter time.
 const GRACE_SECONDS: u64 = 15;
 const LEGACY_GRACE_SECONDS: u64 = 10;
 

@@ -81,7 +81,8 @@ mod tests {
         std::thread::scope(|scope| {
             let writing =
                 scope.spawn(|| rig.connect().ok("db", doc! {"update": "c", "updates": [one]}));
-            // A write that has a plan has already been admitted.
+            // Wait until the update has a query plan, which shows that it has already passed the
+            // write-block check.
             let running = || rig.server.operations().list();
             while !running().iter().any(|write| write.stats.plan.lock().is_some()) {
                 assert!(!writing.is_finished());

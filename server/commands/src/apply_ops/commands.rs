@@ -9,7 +9,8 @@ use quire_execution::BUCKETS;
 use quire_protocol::Request;
 use quire_request::command::DatabaseScope;
 
-/// The supported oplog commands, each with the errors which mean that it is already applied.
+/// The commands that `applyOps` supports, each with the error codes that mean the command has
+/// already been applied.
 const COMMANDS: &[(&str, &[Code])] = &[
     ("collMod", &[Code::NamespaceNotFound, Code::IndexNotFound]),
     ("convertToCapped", &[Code::NamespaceNotFound]),
@@ -57,7 +58,8 @@ pub(super) async fn apply(context: &Context<'_>, change: &CatalogOperation<'_>) 
     }
 }
 
-/// Rewrites a command on the buckets of a time series to name the time series, whose UUID a dump does not preserve.
+/// Rewrites a command on a time series' buckets collection to target the time series by name,
+/// because a dump does not preserve its UUID.
 fn for_time_series(
     context: &Context<'_>,
     change: &CatalogOperation<'_>,
@@ -74,8 +76,8 @@ fn for_time_series(
     Some(command.finish())
 }
 
-/// Returns whether the operation's collection UUID no longer exists; its name may now belong to
-/// another collection.
+/// Returns whether the collection with the operation's UUID has been dropped. Another collection
+/// may now have the same name.
 fn targets_dropped_collection(
     context: &Context<'_>,
     change: &CatalogOperation<'_>,

@@ -12,7 +12,6 @@ use quire_request::arguments::is_true;
 /// Maximum nesting depth of `applyOps`.
 const DEPTH_MAX: usize = 10;
 
-/// The type of a document operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RowOperationKind {
     Insert,
@@ -20,18 +19,17 @@ pub(super) enum RowOperationKind {
     Delete,
 }
 
-/// An operation on one document.
+/// An `applyOps` operation on one document.
 pub(super) struct RowOperation<'a> {
     pub(super) kind: RowOperationKind,
     pub(super) namespace: Namespace,
     pub(super) uuid: Option<[u8; 16]>,
     pub(super) id: RawValue<'a>,
-    /// The document, or the update to apply.
     pub(super) o: RawDoc<'a>,
     pub(super) upserts: bool,
 }
 
-/// An operation on a collection or a database.
+/// An `applyOps` operation on a collection or a database.
 pub(super) struct CatalogOperation<'a> {
     pub(super) database: &'a str,
     pub(super) uuid: Option<[u8; 16]>,
@@ -86,7 +84,8 @@ fn collect<'a>(
         };
         let row = row(entry, kind)?;
         match (row.namespace.database(), row.namespace.collection()) {
-            // mongod's keys for signing cluster times. Quire does not sign them.
+            // Skip `admin.system.keys`, which holds mongod's keys for signing cluster times. Quire
+            // does not sign cluster times.
             ("admin", "system.keys") => {}
             (_, views::NAME) => all.extend(ViewOperation::of(&row)?.map(AppliedOperation::View)),
             _ => all.push(AppliedOperation::Row(row)),
@@ -95,8 +94,9 @@ fn collect<'a>(
     Ok(())
 }
 
-/// Returns whether a command creates or drops a collection that only mongod stores. Views are
-/// dropped by their own, earlier operations.
+/// Returns whether a command creates or drops `system.views` or `system.keys`, which only mongod
+/// stores. Such commands can be skipped, because the oplog drops each view with a separate, earlier
+/// operation.
 fn is_on_internal_collection(command: RawDoc<'_>) -> bool {
     command.nth(0).is_some_and(|first| {
         matches!(first.key(), "create" | "drop")

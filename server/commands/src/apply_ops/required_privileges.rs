@@ -13,14 +13,15 @@ pub(super) fn add_required(
 ) -> Result<()> {
     use PrivilegeAction::{ApplyOps, Insert, Remove, Update, UseUUID};
     required.add(AccessTarget::Cluster, &[ApplyOps]);
-    // A non-array is rejected when the command runs.
+    // If the `applyOps` argument is not an array, the command itself rejects it later.
     let RawValue::Array(operations) = access.named() else { return Ok(()) };
     for operation in AppliedOperation::read_all(operations)? {
         let names_uuid = match &operation {
             AppliedOperation::Row(row) => {
                 let namespace = &row.namespace;
                 let target = AccessTarget::collection(namespace.database(), namespace.collection());
-                // Inserts and updates both run as upserts, so they need both privileges.
+                // Inserts and updates both run as upserts, so each requires the `insert` and
+                // `update` privileges.
                 let actions: &[_] = match row.kind {
                     RowOperationKind::Delete => &[Remove],
                     RowOperationKind::Insert | RowOperationKind::Update => &[Insert, Update],

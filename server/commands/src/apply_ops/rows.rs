@@ -1,7 +1,7 @@
 //! Applies the inserts, updates and deletes of an oplog.
 //!
-//! They are idempotent, because a dump may already contain their effects: an insert replaces an
-//! existing document, and deleting a missing one succeeds.
+//! The operations are idempotent, because a dump may already contain their changes: an insert
+//! replaces an existing document, and deleting a missing document succeeds.
 
 use super::ApplyOpsOptions;
 use super::operation::{RowOperation, RowOperationKind};
@@ -26,7 +26,8 @@ pub(super) async fn apply(
         _ => &[PrivilegeAction::Insert, PrivilegeAction::Update],
     };
     if let Some(series) = buckets::series_of(context, namespace)? {
-        // The UUID is not checked: a dump has none for a time series.
+        // The collection UUID is not checked, because a dump records no UUID for a time series
+        // collection.
         let change = Some(row.o).filter(|_| row.kind != RowOperationKind::Delete);
         let constants = context.constants(None, quire_query::ValueOrder::BYTES)?;
         let writer = context.writer(namespace, actions, &constants, false)?;

@@ -24,7 +24,8 @@ fn contents(rig: &Rig) -> Vec<(Document, Vec<Document>, Vec<Document>)> {
     collections.into_iter().map(with_documents).collect()
 }
 
-/// Runs every kind of oplog operation except index builds, which `mongorestore` handles itself.
+/// Runs a workload that produces every kind of oplog entry except index builds, which
+/// `mongorestore` handles itself.
 fn work(rig: &Rig) {
     let documents: Vec<Document> = (0..20).map(|n| doc! {"_id": n, "a": {"b": [n]}}).collect();
     rig.ok("db", doc! {"insert": "c", "documents": documents});
@@ -59,7 +60,8 @@ fn replayed_oplog_reproduces_database() {
     );
     assert!(operations.len() > 50, "{}", operations.len());
     for copy in [Rig::new(), Rig::primary()] {
-        // Replay twice, since a dump may already contain the writes made while it was taken.
+        // Replay the oplog twice to test idempotence, since a dump may already contain the writes
+        // made while it was taken.
         for _ in 0..2 {
             for operation in &operations {
                 copy.ok("admin", apply(std::slice::from_ref(operation)));
@@ -84,7 +86,8 @@ fn create_preserves_collection_uuid() {
     let listed = first_batch(&rig.ok("db", doc! {"listCollections": 1}));
     assert_eq!(listed[0].get_document("info").unwrap().get("uuid"), Some(&uuid(7)));
     assert_eq!(rig.rejected("admin", apply(&[create("c", 8)])).0, 48);
-    // The UUID identifies the collection under any name.
+    // A collection is identified by its UUID, so `create` with an existing UUID and another name
+    // refers to the same collection.
     rig.ok("admin", apply(&[create("d", 7)]));
     rig.ok("admin", apply(&[create("c", 7)]));
     let insert = |id: u8| doc! {"op": "i", "ns": "db.c", "ui": uuid(id), "o": {"_id": 1}};

@@ -1,4 +1,5 @@
-//! Applies writes to `system.views`, with which mongod's oplog creates, modifies and drops views.
+//! Applies oplog writes to `system.views`, which is how mongod records the creation, modification
+//! and removal of views.
 
 use super::commands;
 use super::operation::{CatalogOperation, RowOperation, RowOperationKind};
@@ -8,7 +9,7 @@ use quire_documents::Namespace;
 use quire_errors::{CommandError, Result};
 use quire_execution::BUCKETS;
 
-/// Replaces or removes a view.
+/// An `applyOps` operation that replaces or removes a view.
 pub(super) struct ViewOperation {
     pub(super) namespace: Namespace,
     drop: DocBuf,
@@ -16,7 +17,8 @@ pub(super) struct ViewOperation {
 }
 
 impl ViewOperation {
-    /// Returns `None` for the view of a time series: the operations on its buckets have the same information.
+    /// Parses an operation on `system.views`. Returns `None` for the view of a time series, because
+    /// the operations on its buckets carry the same information.
     pub(super) fn of(row: &RowOperation<'_>) -> Result<Option<ViewOperation>> {
         let database = row.namespace.database();
         let namespace = row.id.as_str().and_then(|name| Namespace::parse(name).ok());
@@ -45,7 +47,7 @@ impl ViewOperation {
         Ok(Some(ViewOperation { namespace, drop, create: Some(create.finish()) }))
     }
 
-    /// The equivalent commands, in order.
+    /// Returns the equivalent `drop` and `create` commands, in execution order.
     pub(super) fn commands(&self) -> Vec<CatalogOperation<'_>> {
         let database = self.namespace.database();
         let all = std::iter::once(&self.drop).chain(&self.create);
@@ -54,8 +56,8 @@ impl ViewOperation {
 
     pub(super) async fn apply(&self, context: &Context<'_>) -> Result<()> {
         let catalog = context.group().documents.catalog();
-        // The name belongs to a time series, or to a collection created later and already in the
-        // dump.
+        // Skip the operation if the view's name now belongs to a time series, or to a newer
+        // collection that was restored from the dump.
         if catalog.find(&self.namespace).is_some_and(|found| !found.is_view()) {
             return Ok(());
         }

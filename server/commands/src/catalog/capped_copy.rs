@@ -15,10 +15,9 @@ use quire_execution::{CollectionShape, Replacement, Watch, local_failure};
 use quire_request::arguments::integer;
 use quire_request::command::PrivilegeAction;
 
-/// Source options that the capped copy does not inherit.
+/// Options of the source collection that the capped copy does not inherit.
 const DROPPED: [&str; 5] = ["capped", "size", "max", "clusteredIndex", "expireAfterSeconds"];
 
-/// Takes and validates the `size` argument.
 pub(super) fn take_size(arguments: &mut FieldReader<'_>) -> Result<i64> {
     let size = arguments.take("size").and_then(integer).filter(|size| *size > 0);
     capped_size(size.ok_or_else(|| {
@@ -37,8 +36,8 @@ pub(super) fn shape(from: &Collection, size: i64) -> CollectionShape {
     CollectionShape { options: options.finish(), layout: Layout::ByRevision, indexes: Vec::new() }
 }
 
-/// Copies the newest documents that fit in `size` bytes and replaces `to` with the copy. Reading
-/// the source requires the privilege `reading`.
+/// Copies the newest documents that fit in `size` bytes, and replaces the collection `to` with the
+/// copy. `reading` is the privilege action required on the source collection.
 pub(super) async fn copy(
     context: &Context<'_>,
     (from, reading): (&Collection, PrivilegeAction),
@@ -50,7 +49,8 @@ pub(super) async fn copy(
     let constants = context.constants(None, from.order())?;
     let source = views::resolve_for(context, from.namespace.clone(), reading)?;
     let writer = context.writer(to, &[PrivilegeAction::ConvertToCapped], &constants, false)?;
-    // The documents were validated when they were first written.
+    // Skip document validation, because the copied documents were validated when they were first
+    // written.
     let writer = WriteContext { bypass_validation: true, ..writer };
     let sequencer = writer.sequencer;
     let shape = |existing: Option<&Collection>| check(existing).map(|()| shape(from, size));
@@ -63,7 +63,7 @@ pub(super) async fn copy(
         failed => failed,
     };
     if done.is_err() {
-        // If this fails, the temporary collection is dropped later as an orphan.
+        // If dropping the temporary collection fails here, it is dropped later as an orphan.
         let _ = replacement.abandon(sequencer).await;
     }
     done

@@ -48,13 +48,12 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     };
     let from = namespace(context.database(), from)?;
     let to = namespace(context.database(), to)?;
-    // MongoDB ignores all other fields.
     let size = capped_copy::take_size(&mut arguments)?;
     let catalog = context.group().documents.catalog();
     target::reject_time_series(&from, catalog.find(&from).map(|from| &**from))?;
     let missing = || format!("source collection {from} does not exist");
     let collection = target::existing(&catalog, &from, missing)?;
-    // `system.profile` is allowed as the target; this is how it is resized.
+    // `system.profile` is allowed as the target, because cloning into it is how users resize it.
     check_creatable(&to)?;
     let reject_existing = |there: Option<&quire_documents::Collection>| match there {
         None => Ok(()),

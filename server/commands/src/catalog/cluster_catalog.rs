@@ -8,7 +8,8 @@ use quire_errors::{CommandError, Result};
 use quire_request::command::{AccessTarget, PrivilegeAction};
 use quire_security::access::is_allowed;
 
-/// Returns the stage's documents, for the databases in which the user may run `listCollections`.
+/// Returns the output documents of `$listClusterCatalog`, covering the databases in which the user
+/// may run `listCollections`.
 pub fn stage(context: &Context<'_>, options: RawValue<'_>) -> Result<Vec<DocBuf>> {
     let RawValue::Document(options) = options else {
         return Err(CommandError::location(9_621_302, "$listClusterCatalog must take an object"));

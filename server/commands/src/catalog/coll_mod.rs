@@ -88,7 +88,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
                 effects.extend(index.plan(existing, reply.builder())?);
             }
             effects.extend(change.plan(catalog, existing, constants.now_millis)?);
-            // The command is logged even if it changes nothing.
+            // `collMod` is written to the oplog even if it changes nothing.
             let unchanged =
                 || Effect::ModifyCollection { id: existing.id, options: existing.options.clone() };
             let last = effects.pop().unwrap_or_else(unchanged);
@@ -99,7 +99,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         .await
 }
 
-/// Records the command for the oplog and for change streams.
+/// Builds the record of a `collMod` for the oplog and change streams.
 fn modification(
     body: RawDoc<'_>,
     existing: &Collection,

@@ -117,7 +117,6 @@ pub fn stage(
     Ok(vec![b.finish()])
 }
 
-/// Appends `storageStats` and `count`, if requested.
 fn append_sizes(
     context: &Context<'_>,
     b: &mut DocBuilder,
@@ -157,7 +156,7 @@ fn scale_of(storage: RawDoc<'_>) -> Result<u64> {
     arguments.flag("verbose")?;
     arguments.flag("waitForLock")?;
     arguments.flag("numericOnly")?;
-    // MongoDB ignores unknown fields here.
+    // MongoDB ignores unknown fields in `storageStats`, so they are not rejected.
     Ok(scale)
 }
 

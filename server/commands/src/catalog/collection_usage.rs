@@ -5,14 +5,14 @@ use quire_errors::Result;
 use quire_telemetry::counters::LATENCY_BOUNDS_MICROS;
 use quire_telemetry::top::{CollectionUsage, LatencyUsage};
 
-/// Returns whether `latencyStats` requests histograms. Other fields are ignored, as in MongoDB; the
-/// Prometheus exporter sends some.
+/// Returns whether `latencyStats` requests histograms. Unknown fields in `latencyStats` are
+/// ignored, as in MongoDB, because the Prometheus exporter sends some.
 pub fn wants_histograms(latency_stats: RawDoc<'_>) -> Result<bool> {
     FieldReader::arguments("$collStats.latencyStats", latency_stats)?.flag("histograms")
 }
 
 pub fn append_latencies(b: &mut DocBuilder, usage: &CollectionUsage, histograms: bool) {
-    // MongoDB tracks transaction latency only per server and reports zeros here.
+    // MongoDB tracks transaction latency only per server, and reports zeros for a collection.
     let transactions = LatencyUsage::default();
     for (name, latencies) in [
         ("reads", &usage.reads),

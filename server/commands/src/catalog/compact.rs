@@ -43,7 +43,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         target::existing(&context.group().documents.catalog(), &namespace, missing)?.clone();
     let before = context.group().documents.occupied_bytes(&collection);
     let mut freed = 0;
-    // Skip a collection smaller than the target, which could not free enough.
+    // Skip a collection smaller than `freeSpaceTargetMB`, since compacting it cannot free that much
+    // space.
     if target.is_none_or(|target| before as f64 >= target * MIB) {
         let (documents, compacted) = (context.group().documents.clone(), collection.clone());
         run_on_thread("compact", move || documents.compact(&compacted))
@@ -54,7 +55,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::with(|reply| sizes::append_count(reply, "bytesFreed", freed)))
 }
 
-/// Takes `freeSpaceTargetMB`, the minimum reclaimable space that justifies compaction.
+/// Parses `freeSpaceTargetMB`, the minimum reclaimable space that justifies compaction.
 pub fn free_space_target(arguments: &mut FieldReader<'_>) -> Result<Option<f64>> {
     let target = arguments.take("freeSpaceTargetMB");
     if let Some(wrong) = target.filter(|target| !target.is_number()) {

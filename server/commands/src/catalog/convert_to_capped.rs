@@ -22,11 +22,12 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let namespace = context.lookup_namespace()?;
     let missing = || format!("source collection {namespace} does not exist");
     target::reject_time_series(&namespace, None)?;
-    // MongoDB ignores all other fields.
+    // `convertToCapped` ignores every field except `size`, as in MongoDB.
     let size = capped_copy::take_size(&mut context.arguments()?)?;
     if virtual_collections::exists(context, &namespace) {
         return Err(CommandError::bad_value(format!(
-            "{namespace} cannot be converted to a capped collection"
+            "{namespace} cannot be converted to a capped collection because the server generates \
+             its contents"
         )));
     }
     let sequencer = context.catalog_writer(&namespace, &[PrivilegeAction::ConvertToCapped])?;

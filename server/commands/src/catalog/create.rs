@@ -42,8 +42,8 @@ pub const COMMAND: Command = Command::new(
 .in_transactions()
 .in_api(Api::V1.without(UNSTABLE).with_nested_check(stable_stages));
 
-/// Requires `createCollection`, or `insert` for anything but a view. A capped collection also
-/// requires `convertToCapped`.
+/// Adds the privileges that `create` requires: `createCollection`, or alternatively `insert` unless
+/// a view is being created. A capped collection also requires `convertToCapped`.
 fn required_privileges(
     access: &AccessRequest<'_>,
     required: &mut RequiredPrivileges,
@@ -58,7 +58,7 @@ fn required_privileges(
     view_definition::required_privileges(access, required)
 }
 
-/// Options that are not in the Stable API.
+/// Options of `create` that are not in the Stable API.
 const UNSTABLE: &[&str] =
     &["autoIndexId", "capped", "indexOptionDefaults", "max", "size", "storageEngine"];
 
@@ -103,8 +103,9 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::ok())
 }
 
-/// Opens the catalog for writing. Inserts create collections implicitly, so `insert` suffices for
-/// anything but a view.
+/// Checks the user's privileges for `create` and returns the sequencer, which executes catalog
+/// changes. The `insert` privilege is enough to create a collection (but not a view), since inserts
+/// create collections implicitly.
 fn open_catalog<'a>(context: &Context<'a>, new: &NewCollection) -> Result<&'a Sequencer> {
     use PrivilegeAction::{CreateCollection, Insert};
     let inserts =
@@ -127,7 +128,7 @@ pub async fn create_as(context: &Context<'_>, uuid: [u8; 16]) -> Result<()> {
     }
 }
 
-/// Parses and validates the command into a collection definition.
+/// Parses and validates a `create` command into a collection definition.
 fn wanted(context: &Context<'_>) -> Result<NewCollection> {
     let namespace = context.namespace()?;
     let constants = context.constants(None, quire_query::ValueOrder::BYTES)?;
@@ -137,7 +138,7 @@ fn wanted(context: &Context<'_>) -> Result<NewCollection> {
     if let Some(view) = &options.view {
         view_definition::check(context.server, &namespace, view, &options.order, &constants)?;
     }
-    // A `system.buckets.*` name stands for its time series.
+    // Creating `system.buckets.X` with time series options creates the time series collection `X`.
     let series = namespace.collection().strip_prefix(BUCKETS).filter(|_| options.is_series);
     let namespace = match series {
         Some(series) => quire_request::namespaces::namespace(namespace.database(), series)?,

@@ -59,9 +59,8 @@ pub fn check_stable_index(index: RawDoc<'_>) -> Result<()> {
 
 const INDEXES_MAX: usize = 64;
 
-/// The action that a request requires, based on the latest catalog.
 enum Plan<'a> {
-    /// All requested indexes already exist.
+    /// All requested indexes already exist, so there is nothing to build.
     Nothing {
         count: usize,
         created: bool,
@@ -72,7 +71,8 @@ enum Plan<'a> {
         after: usize,
         created: bool,
     },
-    /// Another operation is building some of the indexes.
+    /// Another operation is already building some of the requested indexes, so this request must
+    /// wait.
     Wait {
         collection: CollectionId,
         indexes: Vec<IndexId>,
@@ -99,7 +99,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let names = specs.iter().map(|spec| spec.name.clone()).collect();
     let quorum = server.commit_quorums().begin(&namespace, names, quorum);
     loop {
-        // Read the generation before planning, so that a build that ends in between is not missed.
+        // Read the counter that signals index build changes before inspecting the catalog, so that
+        // this request is still woken if a build ends between the two steps.
         let generation = server.index_builds().changed().generation();
         match plan(context, &namespace, &specs).await? {
             Plan::Nothing { count, created } => return Ok(nothing_to_do(count, created)),
@@ -127,8 +128,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     }
 }
 
-/// Parses the index specifications and commit quorum. `series` is set if the request names the
-/// buckets collection of a time series.
+/// Parses the index specifications and commit quorum of `createIndexes`. `series` is the time
+/// series collection, if the request names its `system.buckets` collection.
 fn read(
     context: &Context<'_>,
     namespace: &Namespace,
@@ -158,7 +159,7 @@ fn read(
         let known = drop_unknown.then(|| index_spec::strip_unknown_options(given));
         let given = known.as_ref().map_or(given, DocBuf::as_raw);
         let spec = index_spec::parse(given, &inherited, &constants)?;
-        // A longer list is rejected later for exceeding the limit; this check is quadratic.
+        // The conflict check is quadratic, so skip it for a list that will be rejected as too long.
         if specs.len() <= INDEXES_MAX {
             check_request_conflicts(&specs, &spec)?;
         }
@@ -265,7 +266,7 @@ fn plan_with_collection<'a>(
     Ok((effects, Plan::Created { before, after, created: true }))
 }
 
-/// Returns effects that create indexes and mark them ready without a build.
+/// Returns the catalog changes that create indexes and mark them ready without an index build.
 fn create_ready_indexes(
     collection: CollectionId,
     indexes: Vec<(IndexId, Effect)>,
@@ -297,7 +298,8 @@ fn plan_for<'a>(
         return Ok((effects, Plan::Created { before, after, created: false }));
     }
     let ids = effects.iter().map(|(id, _)| *id).collect();
-    // Register the build before the index exists, so that no other operation starts it.
+    // Register the index build before the index appears in the catalog, so that no other operation
+    // starts building the same index.
     let watch = context.operation.as_ref();
     let Some(build) = context.server.index_builds().register(collection.id, ids, watch) else {
         return Err(CommandError::internal(
@@ -308,7 +310,8 @@ fn plan_for<'a>(
     Ok((effects, Plan::Build { before, after, build }))
 }
 
-/// Returns the requested indexes that do not exist, and the ids of those whose build is unfinished.
+/// Returns the requested indexes that do not exist, and the ids of requested indexes that exist but
+/// are not fully built.
 fn missing_indexes<'s>(
     collection: &Collection,
     specs: &'s [IndexSpec],
@@ -326,7 +329,8 @@ fn missing_indexes<'s>(
     Ok((wanted, unfinished))
 }
 
-/// Returns the index count after adding `wanted`, or an error if it exceeds the limit.
+/// Returns a collection's index count after adding new indexes, or an error if the count would
+/// exceed 64.
 fn count_with(collection: &Collection, wanted: &[&IndexSpec]) -> Result<usize> {
     let after = listing::index_count(collection).saturating_add(wanted.len());
     match wanted.first().filter(|_| after > INDEXES_MAX) {
@@ -352,7 +356,7 @@ pub fn create_effects(
     for spec in specs {
         let id = IndexId(next);
         next =
-            next.checked_add(1).ok_or_else(|| CommandError::internal("index ids are exhausted"))?;
+            next.checked_add(1).ok_or_else(|| CommandError::internal("cannot create the index: the server has used all available index ids"))?;
         effects.push((id, Effect::CreateIndex { collection, id, spec: spec.document.clone() }));
     }
     Ok(effects)

@@ -81,7 +81,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-/// Counts by scanning, since counts are maintained only for whole collections.
+/// Counts the documents and bytes in an index key range by scanning it, since stored counts exist
+/// only for whole collections.
 async fn count_range(
     context: &Context<'_>,
     collection: &Collection,
@@ -102,7 +103,7 @@ async fn count_range(
     Ok(counts)
 }
 
-/// Builds a `find` command that returns the documents in the range.
+/// Builds a `find` command that returns the documents in an index key range.
 fn range_find_command(collection: &Collection, range: &KeyRange<'_>) -> Result<DocBuf> {
     let fields = range.pattern.unwrap_or(range.min);
     let covers = |key: RawDoc<'_>| {

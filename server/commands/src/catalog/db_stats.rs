@@ -17,7 +17,6 @@ pub const COMMAND: Command = Command::new(
 )
 .with_aliases(&["dbstats"]);
 
-/// Totals over all collections of a database.
 #[derive(Default)]
 struct Totals {
     collections: i64,

@@ -22,7 +22,8 @@ pub const COMMAND: Command = Command::new(
 .on_collection()
 .in_api(Api::V1);
 
-/// The result of a drop. `indexes` is `None` for a view.
+/// The result of dropping a collection or view. `indexes`, the number of indexes dropped, is `None`
+/// for a view.
 struct Dropped {
     indexes: Option<usize>,
 }
@@ -37,7 +38,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
             let collections_to_drop = collections_to_drop(catalog, &namespace);
             let dropped = collections_to_drop.first().map(|first| Dropped {
                 indexes: match (first.is_view(), namespace.collection()) {
-                    // Report `system.views` as a real collection with one index.
+                    // When `system.views` is dropped, the reply reports one index, as if it were a
+                    // real collection.
                     (true, views::NAME) => Some(1),
                     (true, _) => None,
                     (false, _) => Some(first.visible_indexes().len()),

@@ -58,7 +58,8 @@ fn selected_indexes(collection: &Collection, wanted: RawValue<'_>) -> Result<Vec
             for name in names {
                 let RawValue::String(name) = name.value() else { return Err(wrong_type(wanted)) };
                 let index = by_name(collection, name)?;
-                // A repeated name fails as if its first occurrence had already dropped the index.
+                // An index name listed twice fails with "index not found", as if its first
+                // occurrence had already dropped the index.
                 if selected_indexes.iter().any(|other| other.id == index.id) {
                     return Err(not_found(name));
                 }

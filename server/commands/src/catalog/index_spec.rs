@@ -19,7 +19,8 @@ use quire_errors::{Code, CommandError, Result};
 use quire_query::{Constants, ValueOrder};
 use std::sync::Arc;
 
-/// Parses one element of `indexes`. `inherited` is the collection's default collation.
+/// Parses one index specification of `createIndexes`. `inherited` is the collection's default
+/// collation.
 pub fn parse(
     spec_doc: RawDoc<'_>,
     inherited: &ValueOrder,
@@ -74,7 +75,8 @@ pub fn parse(
         .map_err(|error| CommandError::new(Code::CannotCreateIndex, error.to_string()))
 }
 
-/// Runs the checks that depend on the target collection (clustered or time series).
+/// Validates an index specification against the restrictions of a clustered or time series
+/// collection.
 pub fn check_for(collection: &Collection, spec: &IndexSpec) -> Result<()> {
     if collection.clustered_name() == Some(spec.name.as_str()) && !key::is_on_id(spec.key()) {
         return Err(CommandError::location(

@@ -28,7 +28,8 @@ pub const COMMAND: Command = Command::new(
 )
 .in_api(Api::V1);
 
-/// With `authorizedCollections` and `nameOnly`, any privilege in the database is enough.
+/// `listCollections` requires its own privilege, except that with `authorizedCollections` and
+/// `nameOnly` any privilege in the database is enough.
 fn required_privileges(
     request: &AccessRequest<'_>,
     privileges: &mut RequiredPrivileges,
@@ -74,8 +75,8 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     first_batch::cursor_reply(context, namespace, documents, batch_size)
 }
 
-/// Returns the `listCollections` entries of a database. Virtual collections are included only for
-/// the request's own database.
+/// Returns the `listCollections` entries of a database. Virtual collections (computed on demand)
+/// are included only for the database that the request addresses.
 pub(super) fn entries(
     context: &Context<'_>,
     catalog: &Catalog,

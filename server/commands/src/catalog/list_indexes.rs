@@ -35,7 +35,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
         ));
     }
     if virtual_collections::exists(context, &namespace) {
-        // Virtual collections have no indexes.
+        // Virtual collections are computed on demand and have no indexes.
         return first_batch::cursor_reply(context, namespace.to_string(), Vec::new(), batch_size);
     }
     let catalog = context.group().documents.catalog();

@@ -5,7 +5,6 @@ use quire_compat::emulated_version::{Behaviour, EmulatedVersion};
 use quire_documents::{Collection, Index, Layout, TimeSeries};
 use quire_execution::BUCKETS;
 
-/// Returns the `listCollections` entry of a collection.
 pub fn collection(
     emulated_version: EmulatedVersion,
     collection: &Collection,
@@ -63,7 +62,6 @@ pub fn buckets(collection: &Collection, name_only: bool) -> Option<DocBuf> {
     Some(b.finish())
 }
 
-/// Appends the `$jsonSchema` validator of a buckets collection.
 fn bucket_schema(series: TimeSeries<'_>, schema: &mut DocBuilder) {
     schema.append_str("bsonType", "object");
     schema.append_array("required", |required| {

@@ -37,8 +37,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     target::reject_time_series(&namespace, Some(&collection))?;
     let sequencer = context.catalog_writer(&namespace, &[PrivilegeAction::ReIndex])?;
     let _hold = sequencer.hold_collection(collection.id).await;
-    // The old indexes are dropped first, so the build must continue even if the command is
-    // interrupted.
+    // The old indexes are dropped first, so building their replacements must continue even if the
+    // command is interrupted.
     let watch = BackgroundWork(server);
     if let Some(build) = replace(context, &watch, &namespace).await? {
         let built = index_build::build(sequencer, build).await;
@@ -59,7 +59,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-/// Replaces the existing indexes with unbuilt copies and returns their pending build.
+/// Replaces a collection's indexes with empty ones that have the same specifications, and returns
+/// the index build that will fill them.
 async fn replace<'a>(
     context: &'a Context<'_>,
     watch: &'a BackgroundWork<'a>,

@@ -91,7 +91,6 @@ fn open_catalog<'a>(
 enum DropTarget {
     No,
     Yes,
-    /// Drop it only if it has this UUID.
     If([u8; 16]),
 }
 
@@ -180,7 +179,6 @@ fn rename(
     Ok(Effect::RenameCollection { id: source.id, to: to.clone(), drop_target: target })
 }
 
-/// Returns the id of the existing target collection if `dropTarget` allows dropping it.
 fn target_to_drop(target: &Arc<Collection>, drop_target: DropTarget) -> Result<CollectionId> {
     let exists = |message: String| Err(CommandError::new(Code::NamespaceExists, message));
     // In MongoDB a time series is a view, and a rename never replaces a view.

@@ -10,17 +10,13 @@ use quire_errors::{CommandError, Result};
 use quire_execution::local_failure;
 use quire_oplog::oplog_view;
 
-/// The document count and byte sizes of one collection.
 #[derive(Clone, Debug, Default)]
 pub struct Sizes {
     pub documents: u64,
     pub bytes: u64,
     pub stored: u64,
-    /// Reclaimable bytes in the collection's storage.
     pub free: u64,
-    /// Reclaimable bytes in its indexes.
     pub free_in_indexes: u64,
-    /// The name and storage size of each index.
     pub indexes: Vec<(String, u64)>,
     pub building: Vec<String>,
 }
@@ -31,7 +27,8 @@ impl Sizes {
         let documents = &server.groups().of(collection.namespace.database()).documents;
         let mut stored = documents.stored_bytes(collection, counts);
         let shown = collection.visible_indexes();
-        // Internal indexes come first and count towards the collection's storage size.
+        // The sizes of internal indexes, which clients do not see, are listed first. They are added
+        // to the collection's storage size.
         let first_shown = stored.indexes.len().saturating_sub(shown.len());
         let hidden: u64 = stored.indexes.drain(..first_shown).sum();
         let names = shown.iter().map(|index| index.spec.name.clone());
@@ -51,7 +48,6 @@ impl Sizes {
         self.indexes.iter().fold(0, |sum, (_, bytes)| sum.saturating_add(*bytes))
     }
 
-    /// Returns the average document size, or `None` for an empty collection.
     pub fn average(&self) -> Option<u64> {
         self.bytes.checked_div(self.documents)
     }

@@ -18,14 +18,12 @@ const SPAN_MAX: i64 = 365 * 24 * 3600;
 const SPAN: &str = "bucketMaxSpanSeconds";
 const ROUNDING: &str = "bucketRoundingSeconds";
 
-/// The time span of a bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum BucketSpan {
     Granularity(&'static str),
     Seconds(i64),
 }
 
-/// The bucketing options of a request.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct RequestedBucketSpan {
     granularity: Option<&'static str>,
@@ -95,7 +93,6 @@ fn parse_granularity(path: &str, requested: &str) -> Result<&'static str> {
     })
 }
 
-/// Returns the bucket rounding and span of a granularity, in seconds.
 fn seconds_of(granularity: &str) -> (i64, i64) {
     let own = GRANULARITIES.into_iter().find(|(name, ..)| *name == granularity);
     own.map_or((0, 0), |(_, rounding, span)| (rounding, span))
@@ -111,7 +108,6 @@ impl BucketSpan {
         }
     }
 
-    /// Returns the bucket rounding and span, in seconds.
     fn seconds(self) -> (i64, i64) {
         match self {
             BucketSpan::Seconds(seconds) => (seconds, seconds),
@@ -174,7 +170,8 @@ pub fn describe(path: &'static str, given: RawDoc<'_>) -> Result<DocBuf> {
     Ok(b.finish())
 }
 
-/// Rejects options that are incompatible with `timeseries`. Each pair is (is set, option name).
+/// Rejects options that are incompatible with `timeseries`. `unfit` lists each such option's name
+/// and whether the request sets it.
 pub fn check_incompatible_options(unfit: &[(bool, &str)]) -> Result<()> {
     match unfit.iter().find(|(given, _)| *given) {
         None => Ok(()),

@@ -1,7 +1,7 @@
-//! The `validate` command: checks that a collection's rows, indexes and counts are consistent.
+//! The `validate` command: checks that a collection's documents, indexes and counts are consistent.
 //!
-//! The check scans a whole read view, which can take minutes, so it runs on a dedicated thread. If
-//! the command is interrupted, the thread still runs to completion.
+//! The check scans the whole collection in one snapshot, which can take minutes, so it runs on a
+//! dedicated thread. If the command is interrupted, the thread still runs to completion.
 
 mod options;
 
@@ -28,11 +28,9 @@ pub const COMMAND: Command = Command::new(
 )
 .on_collection();
 
-/// The warning for `repair: true` on a corrupt collection.
 const NOT_REPAIRED: &str = "Nothing was repaired: rebuild the indexes with reIndex, or restore the collection from a \
      backup or another member";
 
-/// The warning for documents that fail schema validation.
 const NOT_COMPLIANT: &str =
     "Detected one or more documents not compliant with the collection's schema";
 

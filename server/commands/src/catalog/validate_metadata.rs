@@ -78,7 +78,8 @@ fn check_api(parameters: RawDoc<'_>) -> Result<()> {
     }
 }
 
-/// Rejects a malformed name. Other names that no collection can have simply match nothing.
+/// Rejects a malformed name, such as an empty one. Any other invalid name is accepted and matches
+/// no collection.
 fn check_name(name: &str) -> Result<()> {
     if name.is_empty() || name.starts_with('.') || name.contains('\0') {
         let message = format!("Invalid collection name: '{name}'");

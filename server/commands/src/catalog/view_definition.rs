@@ -13,10 +13,8 @@ use quire_request::command::{AccessRequest, PrivilegeAction, RequiredPrivileges}
 use std::collections::HashSet;
 use std::sync::Arc;
 
-/// Maximum nesting depth of views.
 const DEPTH_MAX: usize = 20;
 
-/// The source and pipeline of a view.
 #[derive(Clone, Debug)]
 pub struct ViewDefinition {
     pub view_on: String,
@@ -24,8 +22,8 @@ pub struct ViewDefinition {
     pub pipeline: DocBuf,
 }
 
-/// Adds the privileges required to define a view. A user who can read the view must also be able to
-/// read everything its pipeline reads; other users need no extra privileges.
+/// Adds the privileges required to define a view. If the user would be able to read the view, the
+/// user must also be able to read every collection that the view reads.
 pub fn required_privileges(
     request: &AccessRequest<'_>,
     privileges: &mut RequiredPrivileges,
@@ -59,8 +57,8 @@ pub fn check(
     check_base(&catalog, namespace, view, order)
 }
 
-/// Runs the checks that do not depend on other collections. Constant folding can be slow, so do not
-/// call this while holding the catalog lock.
+/// Validates a view's pipeline without looking at other collections. Constant folding can be slow,
+/// so do not call this while holding the catalog lock.
 pub fn check_pipeline(
     server: &Server,
     namespace: &Namespace,
@@ -114,7 +112,7 @@ pub fn check_base(
 /// read.
 struct DependencyWalk<'a> {
     catalog: &'a Catalog,
-    /// The path from the view to the current namespace.
+    /// The chain of dependencies from the view being validated to the namespace being visited.
     chain: Vec<Namespace>,
     /// Views whose dependencies have been fully checked.
     visited: HashSet<Namespace>,

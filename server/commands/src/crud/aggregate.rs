@@ -58,7 +58,6 @@ fn required_privileges(
     )
 }
 
-/// Options that `apiStrict` rejects.
 const UNSTABLE: &[&str] = &[
     "$_requestReshardingResumeToken",
     "collectionUUID",
@@ -96,26 +95,20 @@ fn is_set(flag: RawValue<'_>) -> bool {
 /// The collection name in the cursor namespace of a database-level pipeline.
 const DATABASE_TARGET: &str = "$cmd.aggregate";
 
-/// A parsed `aggregate` command.
 pub struct AggregateRequest<'a> {
     pub pipeline: RawDoc<'a>,
     pub batch_size: Option<u64>,
     pub explain: bool,
     pub hint: Option<RawValue<'a>>,
     pub variables: Option<RawDoc<'a>>,
-    /// The requested collation.
     pub collation: Option<ValueOrder>,
     pub bypass_validation: bool,
-    /// `allowDiskUse`, if specified.
     pub allow_disk_use: Option<bool>,
 }
 
-/// A pipeline that is ready to run.
 pub struct PlannedAggregate {
-    /// The cursor's namespace.
     pub namespace: String,
     pub prepared: PreparedQuery,
-    /// The `$out` or `$merge` destination, if any.
     sink: Option<Box<dyn Sink>>,
     constants: Arc<Constants>,
 }
@@ -128,7 +121,7 @@ impl PlannedAggregate {
 }
 
 impl<'a> AggregateRequest<'a> {
-    /// Parses the command. `explained` is true if it is wrapped in `explain`.
+    /// Parses an `aggregate` command. `explained` is true if the command is wrapped in `explain`.
     pub fn read(body: RawDoc<'a>, explained: bool) -> Result<AggregateRequest<'a>> {
         let mut arguments = read_arguments("aggregate", body)?;
         let pipeline = match arguments.take("pipeline") {
@@ -225,7 +218,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     open_cursor(context, namespace, prepared.query, prepared.summary, options).await
 }
 
-/// Writes the pipeline's output to its sink and replies with an exhausted cursor.
+/// Writes the pipeline's output to its `$out` or `$merge` target and replies with an exhausted
+/// cursor.
 pub async fn write(
     context: &Context<'_>,
     planned: PlannedAggregate,
@@ -291,7 +285,8 @@ fn sink(
     pipeline: &Pipeline,
     constants: &Arc<Constants>,
 ) -> Result<Option<Box<dyn Sink>>> {
-    // `bypass_validation` matters only when writing, not when parsing the sink.
+    // `bypass_validation` matters only when documents are written, not when `$out` or `$merge` is
+    // parsed.
     let asked = SinkContext { context, constants, bypass_validation: false };
     pipeline.sink().map(|endpoint| sinks::parse(&asked, endpoint)).transpose()
 }

@@ -30,8 +30,8 @@ const BATCH_BYTES_MAX: usize = 16 << 20;
 /// server-added fields.
 const DOCUMENT_BYTES_MAX: usize = BATCH_BYTES_MAX + (16 << 10);
 
-/// How long a change stream scans before replying, even with only a resume token, so that the
-/// client does not time out.
+/// How long a change stream scans for events before it replies, even with an empty batch and only a
+/// resume token, so that the client does not time out.
 const CHANGE_SCAN_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// Maximum buffer space to reserve in advance for a batch.
@@ -42,17 +42,16 @@ pub struct ReplyBatch {
     documents: ArrayBuilder,
     cursor: ParentDocument,
     reply: ParentDocument,
-    /// The query had no more results when last polled.
+    /// True if the query had no more results when it was last polled.
     pub ended: bool,
     memory: ReplyMemory,
-    /// The batch was cut short by the memory limit.
+    /// True if the batch was cut short by the server's memory limit.
     is_truncated: bool,
     /// The `postBatchResumeToken` of a change stream.
     resume_token: Option<DocBuf>,
 }
 
 impl ReplyBatch {
-    /// Starts an empty batch in the given field of the reply's `cursor`.
     pub fn begin(field: &str) -> ReplyBatch {
         let (cursor, around_cursor) = DocBuilder::new().open("cursor");
         let (documents, around_documents) = cursor.open_array(field);
@@ -86,7 +85,8 @@ impl ReplyBatch {
             false => self.documents.is_empty(),
         };
         if self.documents.count() == 1 && fits {
-            // On the second document, reserve space for the rest, assuming similar sizes.
+            // When the second document arrives, reserve buffer space for the rest of the batch,
+            // assuming documents of similar size.
             let missing = usize::try_from(missing).unwrap_or(usize::MAX);
             self.documents.reserve(bytes.saturating_mul(missing).min(RESERVE_BYTES_MAX));
         }
@@ -96,8 +96,8 @@ impl ReplyBatch {
         Ok(fits)
     }
 
-    /// Records the resume token: that of the last event, or the stream's position if it has scanned
-    /// further.
+    /// Records the batch's `postBatchResumeToken`: the token of the last event in the batch, or the
+    /// change stream's current position if it has scanned past that event.
     fn record_resume_token(&mut self, query: &Query) {
         let Some(seen) = query.resume_token() else { return };
         let last = self.documents.elements().last().filter(|_| !self.ended);
@@ -118,8 +118,8 @@ fn too_large(bytes: usize) -> CommandError {
     )
 }
 
-/// Runs a query until the batch is full, the query ends, or the operation is interrupted. Each time
-/// slice uses a fresh read view, unless the operation reads from a snapshot.
+/// Runs a query until the batch is full, the query ends, or the operation is interrupted. After
+/// each yield the query reads the latest data, unless the operation reads from a fixed snapshot.
 pub async fn fill(
     context: &Context<'_>,
     field: &str,
@@ -133,7 +133,8 @@ pub async fn fill(
         batch.record_resume_token(query);
         return Ok(batch);
     }
-    // Only change streams, which never end, need a time limit.
+    // Only change streams need a time limit on filling a batch, because they never run out of
+    // input.
     let began = query.is_change_stream().then(Instant::now);
     let budget = &context.server.workspace().memory;
     if let Some(doc) = held_back.take()
@@ -161,7 +162,6 @@ pub async fn fill(
     Ok(batch)
 }
 
-/// Runs the query for one time slice.
 fn turn(
     context: &Context<'_>,
     query: &mut Query,
@@ -185,7 +185,6 @@ fn turn(
     query.run(turn, &mut TimeSlice::begin(), missing, &mut take)
 }
 
-/// Options of a new cursor.
 #[derive(Debug, Default)]
 pub struct CursorOptions {
     /// Maximum number of documents in the first batch.
@@ -255,7 +254,6 @@ pub async fn open_cursor(
     Ok(reply(context, batch, id, &namespace))
 }
 
-/// Builds the cursor reply of `find`, `aggregate` and `getMore`.
 pub fn reply(context: &Context<'_>, batch: ReplyBatch, id: i64, namespace: &str) -> Reply {
     let metrics = &context.operation.stats;
     metrics.returned.fetch_add(batch.count(), Ordering::Relaxed);

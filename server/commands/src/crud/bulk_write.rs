@@ -44,10 +44,10 @@ pub const COMMAND: Command = Command::new(
 .in_api(Api::V1)
 .available_with(Behaviour::BulkWrite);
 
-/// The namespace of the results cursor.
 const CURSOR_NAMESPACE: &str = "admin.$cmd.bulkWrite";
 
-/// Each operation requires the privileges of the corresponding single command.
+/// Requires, for each `bulkWrite` operation, the privileges of the equivalent `insert`, `update` or
+/// `delete` command.
 fn required_privileges(
     request: &AccessRequest<'_>,
     privileges: &mut RequiredPrivileges,
@@ -95,7 +95,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(reply)
 }
 
-/// Returns the query constants (variables and default collation) for each namespace.
+/// Returns the `let` variables and the default collation to use for each namespace in `nsInfo`.
 fn constants(context: &Context<'_>, request: &BulkWriteRequest<'_>) -> Result<Vec<Arc<Constants>>> {
     let plain = context.constants(request.variables, ValueOrder::BYTES)?;
     let of = |target| {
@@ -105,22 +105,20 @@ fn constants(context: &Context<'_>, request: &BulkWriteRequest<'_>) -> Result<Ve
     Ok(request.targets.iter().map(of).collect())
 }
 
-/// The state of a running `bulkWrite`.
 struct Execution<'a, 'c> {
     context: &'a Context<'c>,
     request: &'a BulkWriteRequest<'c>,
-    /// Indexed by position in `nsInfo`.
+    /// The `let` variables and default collation of each namespace, in `nsInfo` order.
     constants: Vec<Arc<Constants>>,
     batch: StatementBatch<'a, 'c>,
     results: Results,
 }
 
-/// An operation with its position and successor.
 #[derive(Clone, Copy)]
 struct Step<'a, 'c> {
     position: usize,
     operation: &'a BulkOperation<'c>,
-    /// The next operation, after any inserts that are batched with this one.
+    /// The operation that runs after the current one, or after the current batch of inserts.
     next: Option<&'a BulkOperation<'c>>,
 }
 
@@ -172,7 +170,8 @@ impl<'a, 'c> Execution<'a, 'c> {
         let known = self.request.targets.get(target).zip(self.constants.get(target));
         // Parsing has already validated the namespace index.
         let (namespace, constants) = known.ok_or_else(|| {
-            CommandError::bad_value("bulkWrite operation has an invalid nsInfo index")
+            CommandError::bad_value("bulkWrite operation has an invalid nsInfo index: it must be the position of an \
+                 entry in the nsInfo array")
         })?;
         let actions = match &step.operation.action {
             Action::Insert(_) => &[PrivilegeAction::Insert],

@@ -18,13 +18,13 @@ pub fn read(spec: Option<RawDoc<'_>>) -> Result<Option<ValueOrder>> {
     spec.map(|spec| quire_query::collation(spec).map(ValueOrder::new)).transpose()
 }
 
-/// Returns the collection's default collation.
 pub fn of_collection(context: &Context<'_>, namespace: &Namespace) -> ValueOrder {
     let catalog = context.newest_catalog();
     catalog.find(namespace).map(|collection| collection.order()).unwrap_or_default()
 }
 
-/// Returns the command's constants with the statement's own collation, if it has one.
+/// Returns the variables and collation with which to evaluate a statement. The statement's own
+/// collation, if any, overrides the command's.
 pub fn of_statement(constants: &Arc<Constants>, own: Option<&ValueOrder>) -> Arc<Constants> {
     match own {
         Some(order) if *order != constants.order => {

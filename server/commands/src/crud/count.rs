@@ -29,13 +29,11 @@ pub const COMMAND: Command = Command::new(
 .on_collection()
 .in_api(Api::V1);
 
-/// A parsed `count` command.
 pub struct CountRequest<'a> {
     pub filter: RawDoc<'a>,
     pub limit: Option<u64>,
     pub skip: u64,
     pub hint: Option<RawValue<'a>>,
-    /// The requested collation.
     pub collation: Option<ValueOrder>,
 }
 
@@ -144,7 +142,6 @@ fn document_count(context: &Context<'_>, collection: Option<&Collection>) -> Res
     Ok(counts.documents)
 }
 
-/// Returns whether the collection is empty or missing.
 pub fn is_empty(context: &Context<'_>, collection: Option<&Collection>) -> Result<bool> {
     Ok(document_count(context, collection)? == 0)
 }

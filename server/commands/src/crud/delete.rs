@@ -28,13 +28,10 @@ pub const COMMAND: Command = Command::new(
 .counted_as(OperationClass::Delete)
 .in_api(Api::V1.with_nested_check(check_written));
 
-/// A parsed delete statement.
 pub(super) struct DeleteArguments<'a> {
-    /// The original statement document.
     pub(super) source: RawDoc<'a>,
     pub(super) filter: RawDoc<'a>,
     pub(super) hint: Option<RawValue<'a>>,
-    /// The requested collation.
     pub(super) collation: Option<ValueOrder>,
     pub(super) multi: bool,
 }
@@ -45,7 +42,8 @@ impl<'a> DeleteArguments<'a> {
         let filter = arguments.doc("q")?;
         let limit = arguments.peek("limit");
         arguments.i64("limit")?;
-        // Require an exact integer: 0.5 would be truncated to 0, which deletes every match.
+        // `limit` must be an exact integer: 0.5 would be truncated to 0, which deletes every
+        // matching document.
         let multi = match limit.and_then(as_exact_i64) {
             Some(0) => true,
             Some(1) => false,
@@ -79,7 +77,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let documents = statements::read(context, &mut arguments, "deletes")?;
     let ordered = is_ordered(context, arguments.optional_bool("ordered")?);
     let variables = arguments.optional_doc("let")?;
-    // Accepted but unused: drivers send the same options with every command of a bulk write.
+    // These options are accepted but ignored, because drivers send the same options with every
+    // command of a bulk write.
     arguments.flag("bypassDocumentValidation")?;
     arguments.flag("bypassEmptyTsReplacement")?;
     arguments.finish()?;
@@ -115,8 +114,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-/// Executes one statement and records it for the log and the profiler. `many` is the command's
-/// syntax for a multi-delete, used in errors.
+/// Executes one delete statement and records it for the log and the profiler. `many` is the
+/// command's option for deleting multiple documents, which error messages quote.
 pub(super) async fn execute(
     context: &Context<'_>,
     writer: &WriteContext<'_>,

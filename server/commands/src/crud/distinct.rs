@@ -32,15 +32,13 @@ pub const COMMAND: Command = Command::new(
 .on_collection()
 .in_transactions();
 
-/// Maximum total size of the values.
+/// Maximum total size of the values that `distinct` returns.
 const VALUES_BYTES_MAX: usize = 16 << 20;
 
-/// A parsed `distinct` command.
 pub struct DistinctRequest<'a> {
     key: &'a str,
     filter: RawDoc<'a>,
     hint: Option<RawValue<'a>>,
-    /// The requested collation.
     pub collation: Option<ValueOrder>,
 }
 
@@ -107,21 +105,20 @@ pub fn prepare(
 struct Values {
     order: ValueOrder,
     seen: BTreeMap<Vec<u8>, ValueBytes>,
-    /// Scratch buffer for the current value's key.
     key: Vec<u8>,
-    /// The size of all values in the reply.
+    /// The total size that the distinct values will take in the reply.
     bytes: usize,
     memory: ReplyMemory,
     budget: Arc<MemoryBudget>,
 }
 
-/// The BSON encoding of a value's first occurrence.
+/// A distinct value, in the BSON encoding of its first occurrence.
 struct ValueBytes {
     tag: u8,
     bytes: Box<[u8]>,
 }
 
-/// Estimated memory overhead per key.
+/// Estimated memory overhead of each entry in the map of distinct values.
 const KEY_BYTES: usize = 48;
 
 impl Values {
@@ -140,7 +137,7 @@ impl Values {
             return Err(CommandError::location(17217, "distinct too big, 16mb cap"));
         }
         let keys = self.seen.len().saturating_mul(KEY_BYTES.saturating_add(self.key.len()));
-        // Building the reply copies the values once more.
+        // Count the values' size twice, because building the reply copies them.
         if !self.memory.allows(self.bytes.saturating_mul(2).saturating_add(keys), &self.budget) {
             return Err(ReplyMemory::limit_error(&self.budget).into());
         }

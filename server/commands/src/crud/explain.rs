@@ -54,7 +54,6 @@ fn required_privileges(
     known.authorization.add_required(&request.for_nested(&part), privileges)
 }
 
-/// Returns the properties of the explained command.
 fn explained(command: RawDoc<'_>) -> Option<&'static CommandProperties> {
     let name = command.nth(0).map_or("", |element| element.key());
     let mut family = super::COMMANDS.iter().map(|known| &known.properties);
@@ -90,12 +89,12 @@ impl Verbosity {
     }
 }
 
-/// A planned query, with the namespace and command that it is explained for.
 struct ExplainedQuery<'a> {
     namespace: String,
     prepared: PreparedQuery,
     command: RawDoc<'a>,
-    /// The plan is reported as a list of pipeline stages.
+    /// True if `explain` reports the plan as a list of pipeline stages instead of a single plan
+    /// tree.
     is_pipeline: bool,
     /// The pipeline ends in `$out` or `$merge`.
     writes: bool,
@@ -104,7 +103,6 @@ struct ExplainedQuery<'a> {
     /// The target of an explained write, whose documents the user may not be allowed to read.
     written: Option<ResolvedNamespace>,
     result: ClientResult,
-    /// Time spent planning.
     planning: Duration,
 }
 
@@ -112,18 +110,17 @@ struct ExplainedQuery<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum ClientResult {
     Documents,
-    /// The matching documents, or the upserted one if none matches.
+    /// The command returns the matching documents, or the upserted document if none matches.
     DocumentsOrUpsert,
-    /// No documents, because the command is a write.
+    /// The command is a write and returns no documents.
     Nothing,
-    /// The number of matching documents after `skip`.
+    /// The command returns the number of matching documents, minus `skip`.
     Number {
         skip: u64,
     },
 }
 
 impl ClientResult {
-    /// Returns the number of documents that the client would receive.
     fn count(self, found: u64, upserts: bool) -> u64 {
         match self {
             ClientResult::Documents => found,
@@ -134,7 +131,6 @@ impl ClientResult {
 }
 
 impl<'a> ExplainedQuery<'a> {
-    /// Wraps the plan of a read-only command.
     fn of_read(
         resolved: &ResolvedNamespace,
         prepared: PreparedQuery,
@@ -201,7 +197,6 @@ pub async fn aggregate_by_option(
     answer(context, query, Verbosity::QueryPlanner).await
 }
 
-/// Plans the explained command.
 fn plan_command<'a>(context: &Context<'_>, command: RawDoc<'a>) -> Result<ExplainedQuery<'a>> {
     apply(context, command, true)?;
     let name = command.nth(0).map_or("", |element| element.key());
@@ -247,7 +242,8 @@ fn of_find<'a>(context: &Context<'_>, command: RawDoc<'a>) -> Result<ExplainedQu
     let order = resolved.order(request.collation.clone())?;
     let constants = context.constants(request.variables, order)?;
     let mut prepared = find::prepare(context, &resolved, &request, &constants)?;
-    // Explain a find on a log, such as the oplog, as a find, not as a view's pipeline.
+    // A `find` on the oplog is implemented as a view, but is explained as a plain `find` instead of
+    // as a pipeline.
     if !resolved.is_view || resolved.log().is_some() {
         pushdown::push_down_find(&mut prepared.plan, &request);
     }

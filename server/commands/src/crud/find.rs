@@ -49,7 +49,6 @@ pub const COMMAND: Command = Command::new(
 .counted_as(OperationClass::Query)
 .in_api(Api::V1.without(UNSTABLE));
 
-/// Options that `apiStrict` rejects.
 const UNSTABLE: &[&str] = &[
     "$_requestResumeToken",
     "$_resumeAfter",
@@ -66,7 +65,7 @@ const UNSTABLE: &[&str] = &[
     "term",
 ];
 
-/// Default number of documents with `singleBatch`.
+/// Default number of documents that a `find` with `singleBatch` returns.
 const SINGLE_BATCH: u64 = 101;
 
 fn start<'a>(context: &'a Context<'a>) -> BoxedFuture<'a, Result<Reply>> {
@@ -96,7 +95,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let constants = context.constants_with(request.variables, order, request.allow_disk_use)?;
     let prepared = prepare(context, &resolved, &request, &constants)?;
     let is_empty = || super::count::is_empty(context, resolved.collection.as_deref());
-    // An empty collection has no position for a tailable cursor to wait at.
+    // A cursor on an empty collection (other than the oplog) is not tailable, because it has no
+    // position to resume from.
     let tailable = request.tailable && (resolved.log().is_some() || !is_empty()?);
     let options = CursorOptions {
         batch_size: request.batch_size,
@@ -123,7 +123,6 @@ pub async fn for_each_found(
     each(context, &mut prepared.query, visit).await
 }
 
-/// Plans a find on a collection or view.
 pub fn prepare(
     context: &Context<'_>,
     resolved: &ResolvedNamespace,
@@ -171,8 +170,8 @@ pub fn prepare(
         ..PlanRequest::default()
     };
     let choice = choose_with(collection, &filter, &sort, plan_request)?;
-    // The expanding-ring geospatial search provides no record ids or index keys, and does not
-    // support `min` and `max`.
+    // A `$near` query can search the index in rings of increasing distance, unless it asks for
+    // record ids or index keys, or specifies `min` or `max`.
     let is_nearest = filter.is_near()
         && sort.is_by_distance()
         && !choice.is_collection_scan()
@@ -229,7 +228,6 @@ fn pipeline(
     Pipeline::parse(stages.finish().as_raw(), constants)
 }
 
-/// Appends the `$skip` and `$limit` stages.
 fn append_skip_and_limit(stages: &mut ArrayBuilder, request: &FindRequest<'_>) {
     let number = |n: u64| i64::try_from(n).unwrap_or(i64::MAX);
     if request.skip > 0 {
@@ -274,7 +272,6 @@ pub fn add_projection_node(mut tree: PlanNode, projection: RawDoc<'_>) -> PlanNo
 /// The explain stage for a projection of whole top-level fields.
 const SIMPLE: &str = "PROJECTION_SIMPLE";
 
-/// Returns the explain stage name for a projection.
 fn projection_stage(projection: RawDoc<'_>) -> &'static str {
     let plain = |value: quire_bson::RawValue<'_>| value.is_number() || value.as_bool().is_some();
     let simple = |element: quire_bson::RawElement<'_>| {

@@ -57,7 +57,6 @@ fn required_privileges(
     Ok(())
 }
 
-/// A parsed `findAndModify` command.
 struct Request<'a> {
     filter: RawDoc<'a>,
     sort: Option<RawDoc<'a>>,
@@ -70,7 +69,6 @@ struct Request<'a> {
     upsert: bool,
     bypass_validation: bool,
     variables: Option<RawDoc<'a>>,
-    /// The requested collation.
     collation: Option<ValueOrder>,
 }
 
@@ -103,12 +101,12 @@ impl<'a> Request<'a> {
         Ok(request)
     }
 
-    /// Returns the options that must match the recorded result when the write is retried.
+    /// Returns the `findAndModify` options that a retry must repeat exactly, for comparison with
+    /// those of the first attempt.
     fn requested(&self) -> RetriedFindAndModify {
         RetriedFindAndModify { remove: self.remove, upsert: self.upsert, new: self.new }
     }
 
-    /// Rejects conflicting options.
     fn check(&self) -> Result<()> {
         let reject = |message: &str| Err(CommandError::failed_to_parse(message));
         if !self.remove {
@@ -140,7 +138,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let namespace = context.namespace()?;
     check_writable(&namespace)?;
     let request = Request::read(context)?;
-    // Check this for retries too, since they return the recorded document.
+    // Check the `find` privilege even for a retried write, since a retry returns the document saved
+    // by the first attempt.
     context.require_on(&namespace, &[PrivilegeAction::Find])?;
     let mut batch = StatementBatch::begin(context, 1, true).await?;
     let shown = |result: &StatementResult| {
@@ -189,25 +188,26 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(reply(&answer, &batch.finish().await?))
 }
 
-/// Builds the reply's result from the affected document.
 struct Shown<'a> {
     request: &'a Request<'a>,
     filter: Arc<Filter>,
     projection: Option<Projection>,
-    /// The result most recently built for the retryable write record.
+    /// The most recent `findAndModify` result that was built to be stored for retries.
     recorded: Mutex<Option<DocBuf>>,
 }
 
 impl Shown<'_> {
-    /// Returns the result recorded with the write, to avoid building it again. Returns `None` if
-    /// the final attempt changed nothing, since a no-op is not recorded.
+    /// Returns the `findAndModify` result that was already built for retryable writes, to avoid
+    /// building it again. Returns `None` if the command changed nothing, since no result is stored
+    /// for a no-op.
     fn take_recorded(&self, found: &FoundAndModified) -> Option<DocBuf> {
         let is_deleted = found.before.is_some() && found.after.is_none();
         let is_recorded = found.modified || is_deleted || found.upserted.is_some();
         self.recorded.lock().take().filter(|_| is_recorded)
     }
 
-    /// Builds the statement result that is recorded for retries.
+    /// Builds the `findAndModify` result that is stored with the write, so that a retry can return
+    /// it.
     fn result(&self, found: &FoundAndModified) -> Result<StatementResult> {
         let change = match (&found.upserted, &found.after) {
             (Some(_), _) => FindAndModifyChange::Upserted,
@@ -251,7 +251,8 @@ impl Shown<'_> {
             }
             false => None,
         };
-        // Metadata describes the document that matched, even if the new one is returned.
+        // `$meta` projections describe the document before the update, even if the updated document
+        // is returned.
         let mut meta = DocBuilder::new();
         if let Some(matched) = &found.before {
             self.filter.append_metadata(matched.as_raw(), &mut meta)?;
@@ -266,7 +267,8 @@ impl Shown<'_> {
 
 fn projection(request: &Request<'_>, constants: &Arc<Constants>) -> Result<Option<Projection>> {
     let Some(fields) = request.fields.filter(|fields| !fields.is_empty()) else { return Ok(None) };
-    // Unlike in `find`, MongoDB accepts a projected text score without `$text` here, and omits it.
+    // `findAndModify`, unlike `find`, accepts a `textScore` projection without a `$text` filter;
+    // MongoDB then omits the field.
     constants.metadata.add(MetadataKind::TextScore);
     Projection::parse(fields, Some(request.filter), constants, ProjectionMode::Find).map(Some)
 }

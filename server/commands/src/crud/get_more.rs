@@ -38,7 +38,6 @@ pub const COMMAND: Command = Command::new(
 /// How long an `awaitData` cursor waits for a document if `maxTimeMS` is not set.
 const AWAIT_DATA: Duration = Duration::from_secs(1);
 
-/// A parsed `getMore` command.
 struct Request {
     id: i64,
     namespace: String,
@@ -177,7 +176,8 @@ async fn next_batch(
     fill(context, "nextBatch", &mut cursor.query, &mut cursor.held_back, wanted).await
 }
 
-/// Returns whether to wait for data: the batch is empty and the cursor has caught up.
+/// Returns whether an `awaitData` cursor should wait: its batch is empty and it has read all
+/// currently available data.
 fn may_wait(batch: &ReplyBatch, query: &Query) -> bool {
     let is_at_end = batch.ended || !query.is_change_stream();
     batch.count() == 0 && is_at_end && !query.is_over()
@@ -195,17 +195,19 @@ async fn next_or_awaited(
     }
     let ends = Instant::now() + context.generic.time_limit().unwrap_or(AWAIT_DATA);
     let own = cursor.query.wake_signal();
-    // The oplog is in the `local` database but reflects the replicated group's log.
+    // The oplog is in the unreplicated `local` database, but grows with the Raft log, so wait for
+    // replicated writes.
     let group = match cursor.namespace == oplog_view::NAMESPACE {
         true => context.server.groups().replicated(),
         false => context.group(),
     };
     let signal = own.as_ref().unwrap_or(group.sequencer.applied_signal());
     loop {
-        // Read the generation before querying, so that a write applied in between is not missed.
+        // Read the signal's change counter before querying, so that a write applied between the
+        // query and the wait is not missed.
         let generation = signal.generation();
         let left = ends.saturating_duration_since(Instant::now());
-        // Skip polling a change stream that was not woken, except at the timeout, when it must
+        // Poll a change stream only if it may have new events, or at the timeout, when it must
         // report its resume token.
         if own.is_none() || left.is_zero() || cursor.query.may_have_more() {
             let batch = next_batch(context, cursor, batch_size).await?;
@@ -221,7 +223,8 @@ async fn next_or_awaited(
     }
 }
 
-/// Evaluates `failGetMoreAfterCursorCheckout` for a `getMore` that has checked out its cursor.
+/// Evaluates the `failGetMoreAfterCursorCheckout` fail point, after `getMore` has checked out its
+/// cursor.
 fn after_cursor_checkout(context: &Context<'_>) -> Result<()> {
     let point = &context.server.failpoints().fail_get_more_after_cursor_checkout;
     if !point.is_on() {

@@ -16,10 +16,11 @@ use quire_query::pipeline::{Flow, Stopped};
 use quire_query::spill::DocumentSpill;
 use quire_query::{DiskUse, PipelineRow};
 
-/// A query that holds no more than this is not spilled.
+/// An idle query that holds at most this many bytes of memory is not spilled to disk.
 const HELD_BYTES_MAX: usize = 4 << 10;
 
-/// Maximum ratio of spilled bytes to held bytes, since stages after a sort can expand their input.
+/// Maximum ratio of an idle query's spill file size to the memory it held. Stages after a sort can
+/// output much more than they read.
 const GROWTH_MAX: u64 = 4;
 
 /// Prepares a query to wait for `getMore`, spilling its remaining output if memory is short.

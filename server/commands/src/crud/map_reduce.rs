@@ -45,7 +45,8 @@ fn required_privileges(
             let chosen = named
                 .into_iter()
                 .find_map(|(field, action)| Some((out.get(field)?.as_str()?, action)));
-            // The output is inline, or invalid and rejected later.
+            // The request names no output collection: its `out` option is either inline, or invalid
+            // and rejected later.
             let Some((name, action)) = chosen else { return Ok(()) };
             (out.get("db").and_then(RawValue::as_str), name, action)
         }
@@ -59,10 +60,8 @@ fn required_privileges(
     Ok(())
 }
 
-/// Maximum size of inline results.
 const REPLY_BYTES_MAX: usize = 16 << 20;
 
-/// Returns whether the request writes its results to a collection.
 fn writes(body: RawDoc<'_>) -> bool {
     !matches!(body.get("out"), Some(RawValue::Document(out)) if out.get("inline").is_some())
 }

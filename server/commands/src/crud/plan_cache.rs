@@ -76,10 +76,8 @@ fn collection(context: &Context<'_>) -> Result<Option<Arc<Collection>>> {
     Ok(found)
 }
 
-/// The query shape that a command specifies.
 struct RequestedShape {
     shape: PlanShape,
-    /// The shape as `planCacheListFilters` reports it.
     shown: DocBuilder,
 }
 
@@ -93,7 +91,8 @@ fn shape(context: &Context<'_>, collection: &Collection) -> Result<Option<Reques
     };
     let (sort, projection, own) = (option("sort")?, option("projection")?, option("collation")?);
     let Some(query) = query else {
-        // Do not treat an accidentally omitted query as "all shapes".
+        // Without `query`, the other query shape fields are rejected, so that an accidentally
+        // omitted query does not select all shapes.
         return match sort.or(projection).or(own) {
             None => Ok(None),
             Some(_) => Err(CommandError::bad_value(
@@ -245,7 +244,7 @@ mod tests {
         assert_eq!(known.len(), 2, "{known:?}");
         let (paths, entry) = &known[0];
         assert_eq!(paths, "a b");
-        // One key and one document.
+        // The plan examined one key and one document.
         assert_eq!(entry.get_i64("works").unwrap(), 2);
         assert!(entry.get_bool("isActive").unwrap());
         let plan = entry.get_document("cachedPlan").unwrap();

@@ -28,18 +28,17 @@ pub struct PreparedQuery {
     pub plan: ExplainData,
 }
 
-/// The data that `explain` reports about a query.
 pub struct ExplainData {
-    /// The planner's choice. It is expanded into a tree only on demand, since most queries are
-    /// never explained.
+    /// The plan that the planner chose. Its explain tree is built only on demand, since most
+    /// queries are never explained.
     chosen: Option<ExplainablePlan>,
-    /// An explicit plan tree, which overrides `chosen`. If both are `None`, the documents come from
-    /// a source stage.
+    /// A prebuilt explain tree, used instead of the planner's choice. If neither exists, the
+    /// documents come from a source stage such as `$collStats`.
     built: Option<PlanNode>,
     pub filter: Arc<Filter>,
     /// The stages that run after the scan.
     pub pipeline: Pipeline,
-    /// An index filter restricted the candidate indexes.
+    /// Whether an index filter (`planCacheSetFilter`) restricted the candidate indexes.
     pub has_index_filter: bool,
     /// The query uses metadata that the filter produces, such as the text score.
     uses_filter_metadata: bool,
@@ -57,7 +56,8 @@ impl ExplainData {
         }
     }
 
-    /// Returns whether the documents come from a source stage rather than a query plan.
+    /// Returns whether the documents come from a source stage such as `$collStats` rather than from
+    /// a query plan.
     pub fn is_from_source(&self) -> bool {
         self.built.is_none() && self.chosen.is_none()
     }
@@ -67,17 +67,18 @@ impl ExplainData {
         !self.is_from_source() && self.tree().stage == NOTHING
     }
 
-    /// Returns whether the plan scans rows by `_id`, with no separate index.
+    /// Returns whether the plan scans the collection's documents directly in `_id` order, using no
+    /// secondary index.
     pub fn is_on_rows_by_id(&self) -> bool {
         self.chosen.as_ref().is_some_and(ExplainablePlan::is_on_rows_by_id)
     }
 
-    /// Replaces the plan tree with `above(tree)`, typically to add a root node.
+    /// Replaces the explain tree with the result of calling `above` on it, typically to add a root
+    /// node.
     pub fn wrap_root(&mut self, above: impl FnOnce(PlanNode) -> PlanNode) {
         self.built = Some(above(self.tree()));
     }
 
-    /// Returns the rejected candidate plans.
     pub fn rejected(&self) -> Vec<RejectedPlan> {
         self.chosen.as_ref().map(|plan| plan.rejected(&self.filter)).unwrap_or_default()
     }
@@ -115,7 +116,6 @@ impl PreparedQuery {
         }
     }
 
-    /// Prepares a change stream query.
     pub fn of_changes(
         changes: ChangeStream,
         large: LargeEvents,
@@ -127,14 +127,15 @@ impl PreparedQuery {
         PreparedQuery { query, ..PreparedQuery::of(Vec::new(), pipeline) }
     }
 
-    /// Prepares a query over a virtual collection, reported as a collection scan.
+    /// Prepares a query over a virtual collection (generated on demand, like the oplog). `explain`
+    /// reports it as a collection scan.
     pub fn of_virtual(
         computed: &VirtualCollection,
         walk: &VirtualScan<'_>,
         pipeline: &Pipeline,
     ) -> Result<PreparedQuery> {
-        // The `$match` stage still runs, since the source may return extra documents. Explain shows
-        // it in the scan, as for a stored collection.
+        // The `$match` stage still runs, since a virtual collection may return non-matching
+        // documents. `explain` shows the filter as part of the scan, as for a stored collection.
         let (front, rest) = pipeline.clone().split_pushdown_prefix()?;
         let filter = front.filter().cloned().unwrap_or_else(|| Arc::new(Filter::everything()));
         let built = Some(PlanNode::everything(&filter, walk.backwards));
@@ -235,7 +236,7 @@ pub enum ResultKind<'a> {
     Values(&'a str),
 }
 
-/// Plans a pipeline on a collection or view. `stages` is the client's stage array.
+/// Plans the client's aggregation pipeline on a collection or view.
 pub fn prepare_pipeline(
     context: &Context<'_>,
     resolved: &ResolvedNamespace,
@@ -310,7 +311,6 @@ pub fn prepare_resolved(
     }
 }
 
-/// Returns the filter of the pipeline's leading `$match`.
 fn first_match(pipeline: &Pipeline) -> Option<RawDoc<'_>> {
     let first = pipeline.stages().first().filter(|stage| stage.name() == "$match")?;
     first.to_bson().as_raw().get("$match").and_then(RawValue::as_document)
@@ -350,8 +350,8 @@ fn prepare_parsed(
     if front.only_filters()
         && let Some((order, sorted)) = rest.for_sorted_input()
     {
-        // The chosen index may also provide the order that the next stage wants. Replan with it as
-        // a hint, which skips cost estimation.
+        // The chosen index may also provide the sort order that the next stage wants. Plan again
+        // with that index as a hint, which skips cost estimation.
         let same = choice.only_index().filter(|index| index.spec.kind == IndexKind::Plain);
         let same = same.map(|index| Hint::Name(index.spec.name.clone()));
         let hint = same.as_ref().or(plan_request.hint);
@@ -361,7 +361,8 @@ fn prepare_parsed(
             (choice, rest) = (in_order, sorted);
         }
     }
-    // Without a geospatial index, each ring of the nearest-first search would be a full scan.
+    // A `$near` search finds documents in distance order by searching successively wider rings. It
+    // needs a geospatial index; otherwise each ring would be a full collection scan.
     let is_nearest = filter.is_near()
         && sort.is_by_distance()
         && !choice.is_collection_scan()
@@ -412,7 +413,6 @@ fn distinct_plan(
     choice.distinct(filter, path)
 }
 
-/// Parses a command's `hint`.
 pub fn hint(value: Option<RawValue<'_>>) -> Result<Option<Hint>> {
     Ok(value.map(Hint::parse).transpose()?.flatten())
 }

@@ -32,18 +32,18 @@ pub const SET: Command = Command::new(
 )
 .in_admin();
 
-/// The length of a query shape hash, in hex digits.
 const HASH_DIGITS: usize = 64;
 
 /// The query shape that a command specifies, by a representative query or by its hash.
 struct NamedShape {
     hash: String,
     query: Option<DocBuf>,
-    /// The query is a lookup by `_id`, which bypasses the planner.
+    /// Whether the representative query is a lookup by `_id`, which bypasses the planner.
     is_by_id: bool,
 }
 
-/// Diagnostic stages that cannot be rejected, because operators need them to inspect the settings.
+/// Diagnostic stages that the `reject` query setting cannot block, because operators need them to
+/// inspect the settings.
 const NEVER_REJECTED: &[&str] = &[
     "$collStats",
     "$currentOp",
@@ -88,7 +88,8 @@ async fn set(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::with(|reply| kept.append_to(&hash, reply)))
 }
 
-/// Rejects settings for queries that must always run or that never use settings.
+/// Rejects `setQuerySettings` for queries on internal databases or system collections, for lookups
+/// by `_id`, and if it would block a diagnostic stage.
 fn check(named: &NamedShape, requested: &QuerySettings) -> Result<()> {
     let Some(query) = named.query.as_ref().map(DocBuf::as_raw) else { return Ok(()) };
     let reject = |code, why: &str| {
@@ -274,7 +275,6 @@ mod tests {
             let command = doc! {"setQuerySettings": query, "settings": settings};
             assert_eq!(rig.rejected("admin", command.clone()).0, code, "{command}");
         }
-        // Removing settings that do not exist succeeds.
         rig.ok("admin", doc! {"removeQuerySettings": unknown});
     }
 }

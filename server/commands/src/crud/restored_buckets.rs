@@ -1,9 +1,11 @@
-//! Writes to `system.buckets.…`, by which `mongorestore` restores a time series and replays its oplog.
+//! Writes to `system.buckets.…`, by which `mongorestore` restores a time series and replays its
+//! oplog.
 //!
-//! Quire stores measurements, but an oplog names buckets by `_id` and patches their compressed bytes. So each restored
-//! bucket is also kept, for a limited time, in `config.system.restoredBuckets`. Replaying an operation computes the new
-//! bucket from that record, deletes the measurements that it no longer has, and inserts the new ones. Measurements are
-//! matched by content: equal ones are interchangeable.
+//! Quire stores individual measurements, but MongoDB's oplog identifies buckets by `_id` and
+//! patches their compressed bytes. A copy of each restored bucket is therefore kept for a limited
+//! time in `config.system.restoredBuckets`. To replay an operation, Quire applies it to that copy,
+//! deletes the measurements that left the bucket, and inserts the new ones. Measurements are
+//! matched by content, so equal ones are interchangeable.
 
 mod records;
 
@@ -21,14 +23,14 @@ use quire_request::reply::Reply;
 use records::{BucketRecord, BucketRecords};
 use std::collections::HashMap;
 
-/// Small buckets are unpacked and inserted together until their measurements have this size.
+/// Small buckets are inserted in batches whose unpacked measurements total about this many bytes.
 const CHUNK_BYTES: usize = 1 << 20;
 
 const VERBATIM: InsertOptions =
     InsertOptions { ordered: true, keep_empty_timestamps: true, validate: None };
 
-/// Executes `insert` on a buckets collection. For retryable writes each measurement is a statement,
-/// numbered across the whole command, because a bucket may span several log entries.
+/// Executes `insert` on a `system.buckets` collection. For retryable writes, each measurement gets
+/// its own statement id, because one bucket may be split over several Raft log entries.
 pub(super) async fn insert(
     context: &Context<'_>,
     authorized: WriteContext<'_>,
@@ -51,7 +53,6 @@ pub(super) async fn insert(
     let mut batch = StatementBatch::begin(context, buckets.len(), options.ordered).await?;
     let (mut n, mut measured, mut next) = (0_usize, 0, 0);
     while next < buckets.len() && !batch.is_over() {
-        // `owners` holds the index of each measurement's bucket.
         let (mut measurements, mut owners, mut bytes) = (Vec::new(), Vec::new(), 0);
         let (mut accepted, mut malformed) = (Vec::new(), None);
         while let Some(bucket) =
@@ -120,7 +121,8 @@ pub(crate) async fn replay(
         (_, Some(diff), Some(before)) => Some(patch(series, before, diff)?),
         (Some(bucket), None, _) => Some(BucketRecord { applied: bucket.into(), pending: None }),
         (None, _, Some(_)) => None,
-        // The bucket was deleted before the dump read it.
+        // The oplog operation names an unknown bucket, which was deleted before `mongodump` read
+        // the collection.
         (_, _, None) => return records.check_tracked(series),
     };
     let unpack = |record: &Option<BucketRecord>| match record {
@@ -137,9 +139,9 @@ pub(crate) async fn replay(
     records.replace(id, after.as_ref()).await
 }
 
-/// Applies a diff to a bucket record. A diff that is older than the dumped bucket can leave its
-/// compressed columns inconsistent. Later operations of the same oplog repair them; until then the
-/// measurements stay unchanged.
+/// Applies an oplog diff to the saved copy of a time series bucket. A diff older than the dumped
+/// bucket can leave its compressed columns inconsistent. Later oplog entries repair them; until
+/// then the stored measurements stay unchanged.
 fn patch(series: &Collection, before: &BucketRecord, update: RawDoc<'_>) -> Result<BucketRecord> {
     let diff = update.get("diff").and_then(RawValue::as_document);
     let diff = diff.ok_or_else(|| {
@@ -160,8 +162,8 @@ fn patch(series: &Collection, before: &BucketRecord, update: RawDoc<'_>) -> Resu
     })
 }
 
-/// Returns a writer for the time series. The privilege on `system.buckets.…`, which `authorized`
-/// proves, covers it.
+/// Returns a write context for the time series collection itself. The caller's privilege on its
+/// `system.buckets` collection authorises these writes too.
 fn measurement_writer<'w>(
     authorized: WriteContext<'w>,
     series: &'w Collection,
@@ -204,7 +206,6 @@ async fn replace_measurements(
     inserted.errors.into_iter().next().map_or(Ok(()), |(_, error)| Err(error))
 }
 
-/// Returns the multiset difference of `all` and `others`.
 fn without<'a>(all: &'a [DocBuf], others: &'a [DocBuf]) -> Vec<RawDoc<'a>> {
     let mut counts: HashMap<&[u8], usize> = HashMap::new();
     for other in others {

@@ -34,7 +34,8 @@ pub fn list<'a>(
     arguments: &mut FieldReader<'a>,
     name: &str,
 ) -> Result<Vec<RawDoc<'a>>> {
-    // The protocol layer rejects a sequence whose name is also a body field.
+    // A field and a document sequence never share a name: the wire protocol parser rejects such
+    // requests.
     match context.request.sequence(name) {
         Some(sequence) => Ok(sequence.collect()),
         None => documents(arguments.array(name)?, context.operation.command.name, name),
@@ -62,7 +63,6 @@ pub fn check_count(statements: usize) -> Result<()> {
     ))
 }
 
-/// Takes a statement's `hint`: an index name or key pattern.
 pub fn hint<'a>(arguments: &mut FieldReader<'a>) -> Result<Option<RawValue<'a>>> {
     match arguments.take("hint") {
         None => Ok(None),
@@ -83,18 +83,16 @@ pub fn array_filters<'a>(arguments: &mut FieldReader<'a>) -> Result<Option<RawDo
     Ok(filters)
 }
 
-/// The optional fields of a write statement.
 const OPTIONS: [&str; 6] = ["c", "constants", "sort", "collation", "arrayFilters", "hint"];
 
-/// Appends a statement's options unchanged.
 pub fn append_options(b: &mut DocBuilder, statement: RawDoc<'_>) {
     for option in statement.iter().filter(|element| OPTIONS.contains(&element.key())) {
         b.append_element(option);
     }
 }
 
-/// Returns whether a filter selects by `_id`. Such a statement does not read the applied state, so
-/// it need not wait for the previous statement to commit.
+/// Returns whether a filter selects by `_id`. Lookups by `_id` see earlier uncommitted writes, so
+/// the statement need not wait for the previous one to commit.
 pub fn selects_by_id(filter: RawDoc<'_>) -> bool {
     filter.get("_id").is_some()
 }

@@ -45,14 +45,11 @@ fn required_privileges(
     Ok(())
 }
 
-/// A parsed update statement.
 pub(super) struct UpdateArguments<'a> {
-    /// The original statement document.
     pub(super) source: RawDoc<'a>,
     pub(super) filter: RawDoc<'a>,
     pub(super) update: RawValue<'a>,
     pub(super) variables: Option<RawDoc<'a>>,
-    /// The requested collation.
     pub(super) collation: Option<ValueOrder>,
     pub(super) sort: Option<RawDoc<'a>>,
     pub(super) hint: Option<RawValue<'a>>,
@@ -146,7 +143,6 @@ pub(super) fn take_modification<'a>(
     Ok(update)
 }
 
-/// Totals over all statements.
 #[derive(Default)]
 struct Totals {
     matched: u64,

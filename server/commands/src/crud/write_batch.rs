@@ -20,7 +20,7 @@ pub struct StatementBatch<'a, 'c> {
     ordered: bool,
     errors: Vec<(usize, CommandError)>,
     details: ErrorDetailBudget,
-    /// The positions of statements that an earlier attempt executed.
+    /// The positions of the statements that an earlier attempt of this retryable write executed.
     retried: Vec<usize>,
 }
 
@@ -44,9 +44,9 @@ impl<'a, 'c> StatementBatch<'a, 'c> {
         Ok(StatementBatch { context, retryable, backlog, ordered, errors, details, retried })
     }
 
-    /// Checks for interruption, then returns the result that an earlier attempt recorded for the
-    /// statement at `position`, decoded by `read`. If there is one, the statement must not be
-    /// executed again.
+    /// Returns the result that an earlier attempt of a retryable write stored for the statement at
+    /// `position`, decoded by `read`. A statement with a stored result must not run again. Fails if
+    /// the operation was interrupted.
     pub fn earlier_result<T>(
         &mut self,
         position: usize,
@@ -61,7 +61,7 @@ impl<'a, 'c> StatementBatch<'a, 'c> {
     }
 
     /// Returns the write context for the statement at `position`. `more_follows` means that the
-    /// next statement does not read the applied state.
+    /// next statement can start without waiting for this one to commit.
     pub fn writer<'w>(
         &'w self,
         writer: WriteContext<'w>,
@@ -90,9 +90,9 @@ impl<'a, 'c> StatementBatch<'a, 'c> {
         Ok(())
     }
 
-    /// Returns `Ok(error)` for a per-statement write error and `Err(error)` for one that fails the
-    /// command. Either aborts a transaction; errors after which the client may retry the
-    /// transaction must be top-level.
+    /// Classifies an error: `Ok` if it belongs in `writeErrors`, `Err` if it fails the whole
+    /// command. Both abort an open transaction. Errors that let the client retry the transaction
+    /// always fail the command.
     pub fn as_statement_error(&self, error: CommandError) -> Result<CommandError> {
         let Some(transaction) = self.context.transaction else {
             return if ends_command(&error) { Err(error) } else { Ok(error) };
@@ -104,7 +104,8 @@ impl<'a, 'c> StatementBatch<'a, 'c> {
         Ok(error)
     }
 
-    /// Records statements that execution found to be completed by an earlier attempt.
+    /// Records the positions of statements that were skipped because an earlier attempt of the
+    /// retryable write had completed them.
     pub fn record_retried(&mut self, positions: impl IntoIterator<Item = usize>) {
         self.retried.extend(positions);
     }
@@ -131,24 +132,25 @@ pub struct WriteReport<'a> {
 }
 
 impl WriteReport<'_> {
-    /// Returns the number of statements that an earlier attempt executed.
+    /// Returns the number of statements that an earlier attempt of this retryable write executed.
     pub fn retried(&self) -> u64 {
         self.retried.len() as u64
     }
 
-    /// Appends `writeErrors` if there are any.
     pub fn append_errors(&mut self, reply: &mut DocBuilder) {
         append_write_errors(reply, std::mem::take(&mut self.errors));
     }
 
-    /// Appends `retriedStmtId` if an earlier attempt executed the command's only statement.
+    /// Appends `retriedStmtId` if an earlier attempt of this retryable write executed the command's
+    /// only statement.
     pub fn append_retried_one(&self, reply: &mut DocBuilder) {
         if let Some(settled) = self.settled.as_ref().filter(|_| !self.retried.is_empty()) {
             settled.append_retried_one(reply);
         }
     }
 
-    /// Appends `retriedStmtIds` if an earlier attempt executed any statement.
+    /// Appends `retriedStmtIds` if an earlier attempt of this retryable write executed any
+    /// statement.
     pub fn append_retried(&self, reply: &mut DocBuilder) {
         if let Some(settled) = &self.settled {
             settled.append_retried(reply, &self.retried);

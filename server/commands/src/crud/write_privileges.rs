@@ -4,17 +4,14 @@ use quire_bson::RawDoc;
 use quire_request::arguments::is_true;
 use quire_request::command::{AccessRequest, AccessTarget, PrivilegeAction, RequiredPrivileges};
 
-/// The option that skips schema validation.
 pub const BYPASS: &str = "bypassDocumentValidation";
 
-/// Adds the privilege for `bypassDocumentValidation` if the request sets it.
 pub fn add_bypass_privilege(request: &AccessRequest<'_>, privileges: &mut RequiredPrivileges) {
     if request.has_flag(BYPASS) {
         privileges.add(request.target(), &[PrivilegeAction::BypassDocumentValidation]);
     }
 }
 
-/// Returns the actions that an update statement requires.
 pub fn update_actions(upserts: bool) -> &'static [PrivilegeAction] {
     match upserts {
         true => &[PrivilegeAction::Update, PrivilegeAction::Insert],

@@ -6,8 +6,8 @@ use quire_errors::CommandError;
 use quire_request::arguments::number;
 use quire_request::reply::{Reply, append_write_error};
 
-/// Size limit for fully reported write errors. Later errors carry only their code, so that the
-/// reply stays within the BSON size limit.
+/// The maximum total size of the write errors that a reply reports in full. Errors beyond it carry
+/// only their code, so that the reply stays within the BSON size limit.
 const FULL_BYTES_MAX: usize = 1 << 20;
 
 /// Builds the reply of a write command. An unacknowledged write gets only `n: 0`.

@@ -17,7 +17,6 @@ pub const COMMAND: Command = Command::new(
     Handler::Sync(run),
 );
 
-/// Another member and whether the connection to it is up.
 struct Link {
     host: String,
     up: bool,

@@ -1,7 +1,7 @@
 //! The `dbHash` command: MD5 hashes of a database's collections, for comparing members.
 //!
-//! All collections are read from one view, on a dedicated thread because that can take minutes. The
-//! thread stops early if the command is cancelled.
+//! All collections are read from one snapshot, on a dedicated thread because that can take minutes.
+//! The thread stops early if the command is cancelled.
 
 use crate::dedicated_thread::run_on_thread;
 use md5::{Digest, Md5};
@@ -47,7 +47,6 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let is_awaited = Arc::clone(&caller.is_awaited);
     let digests = run_on_thread("dbHash", move || digests(&view, &hashed, &is_awaited)).await?;
     let digests = digests.map_err(local_failure)?;
-    // The thread stops early only if the caller has gone away.
     let digests = digests.ok_or_else(|| CommandError::internal("dbHash was interrupted"))?;
     Ok(reply(context, &collections, &digests))
 }
@@ -142,8 +141,8 @@ mod tests {
     use quire_bson::{Bson, Document, doc};
     use quire_rig::Rig;
 
-    /// Expected digests, computed independently over the documents' bytes in `_id` order (insertion
-    /// order if capped).
+    /// The expected `dbHash` digests, computed independently over the documents' bytes in `_id`
+    /// order (insertion order for a capped collection).
     const OF_ONE_TO_THREE: &str = "a22bb8df9a87aaaee6399cf424b21c38";
     const OF_EIGHT_AND_SEVEN: &str = "ea87b6c8e2200d3f3d207a68eade8c08";
     const OF_NOTHING: &str = "d41d8cd98f00b204e9800998ecf8427e";

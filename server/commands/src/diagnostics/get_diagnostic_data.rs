@@ -58,7 +58,6 @@ fn append(b: &mut DocBuilder, context: &Context<'_>, name: &str, metrics: &Docum
     });
 }
 
-/// Appends metrics between `start` and `end` timestamps.
 fn append_timed(b: &mut DocBuilder, context: &Context<'_>, metrics: impl FnOnce(&mut DocBuilder)) {
     let now = || RawValue::DateTime(context.server.now_millis());
     b.append("start", now());

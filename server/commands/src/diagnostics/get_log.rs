@@ -15,7 +15,6 @@ pub const COMMAND: Command = Command::new(
 )
 .in_admin();
 
-/// The available logs.
 const NAMES: &[&str] = &["global", "startupWarnings"];
 
 fn run(context: &Context<'_>) -> Result<Reply> {

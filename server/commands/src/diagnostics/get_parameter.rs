@@ -19,7 +19,6 @@ pub const COMMAND: Command = Command::new(
 )
 .in_admin();
 
-/// The options that select which parameters to return, and in how much detail.
 struct Selection {
     all: bool,
     details: bool,

@@ -1,7 +1,7 @@
 //! The `lockInfo` command.
 //!
-//! The list is always empty: readers use snapshots and the sequencer orders writers, so there are
-//! no database or collection locks.
+//! The list of locks is always empty: readers use snapshots and writes are serialised by optimistic
+//! concurrency control, so there are no database or collection locks.
 
 use quire_context::{Command, Context, Handler};
 use quire_errors::Result;

@@ -30,7 +30,6 @@ struct Section {
     append: fn(&mut DocBuilder, &Context<'_>),
 }
 
-/// The sections, in reply order.
 const SECTIONS: &[Section] = &[
     Section { name: "asserts", append: process::asserts },
     Section { name: "catalogStats", append: process::catalog },
@@ -68,8 +67,9 @@ pub(super) fn append_wanted(b: &mut DocBuilder, context: &Context<'_>) {
     }
 }
 
-/// Returns whether a section applies and is requested. Replication and TLS sections need those
-/// features; `opcountersRepl` is not tracked, so it appears only where it is known to be zero.
+/// Returns whether to report a `serverStatus` section. The replication and TLS sections need those
+/// features enabled. `opcountersRepl` is not tracked, so it appears only on a server with no other
+/// members, where it is zero.
 fn is_shown(context: &Context<'_>, name: &str) -> bool {
     let set = context.server.replica_set();
     let applies = match name {
@@ -81,7 +81,8 @@ fn is_shown(context: &Context<'_>, name: &str) -> bool {
     applies && is_wanted(context, name)
 }
 
-/// Returns whether a section is requested. All are by default, unless `none` is set.
+/// Returns whether the request asks for a `serverStatus` section. All sections are included by
+/// default, unless the `none` option is set.
 fn is_wanted(context: &Context<'_>, name: &str) -> bool {
     let requested = |name: &str| {
         let value = context.body().iter().skip(1).find(|element| element.key() == name)?;
@@ -111,7 +112,6 @@ fn append_process(b: &mut DocBuilder, context: &Context<'_>) {
     b.append("localTime", RawValue::DateTime(context.server.now_millis()));
 }
 
-/// Converts a counter to `i64`, saturating.
 fn saturating_i64(count: u64) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }

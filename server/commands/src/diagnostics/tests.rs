@@ -65,7 +65,7 @@ fn server_status_has_monitoring_fields() {
     let engine = status.get_document("storageEngine").unwrap();
     assert_eq!(engine.get_str("name").ok(), Some("inMemory"));
     assert_eq!(engine.get_bool("persistent").ok(), Some(false));
-    // Counters are present before the first call.
+    // A command's counters appear in `serverStatus` even before the command is first run.
     let commands = status.get_document("metrics").unwrap().get_document("commands").unwrap();
     let never = doc! {"failed": 0_i64, "total": 0_i64};
     assert_eq!(commands.get_document("compact").unwrap(), &never);

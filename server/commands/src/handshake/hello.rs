@@ -44,7 +44,6 @@ pub const LEGACY: Command = Command::new(
 .with_aliases(&["ismaster"])
 .always_admitted();
 
-/// A parsed `hello` request.
 struct Hello<'a> {
     known: Option<RawDoc<'a>>,
     wait: Option<Duration>,
@@ -57,7 +56,6 @@ struct Hello<'a> {
     login: Option<RawDoc<'a>>,
 }
 
-/// The authentication fields of the reply.
 struct AuthReply {
     mechanisms: Option<Vec<&'static str>>,
     speculative_reply: Option<DocBuf>,
@@ -198,8 +196,8 @@ async fn wait_for_change(context: &Context<'_>, hello: &Hello<'_>) {
         known.get("processId"),
         Some(RawValue::ObjectId(process)) if process == topology.process()
     );
-    // In streaming mode, compare with the last version sent; the request holds only the initial
-    // one.
+    // For a streaming `hello`, compare with the last topology version sent to the client, because
+    // the request holds only the version from the start of the stream.
     let counter = context.client.streamed().or_else(|| known.get("counter").and_then(integer));
     if !same_process || counter != Some(topology.counter()) {
         return;
@@ -212,8 +210,8 @@ async fn wait_for_change(context: &Context<'_>, hello: &Hello<'_>) {
 fn status_and_version(server: &Server) -> (i64, Option<LocalStatus>) {
     let topology = server.topology();
     loop {
-        // Read the version first: a client that got an old state with a new version would miss the
-        // change.
+        // Read the topology version before the member state. A client that received an old state
+        // with a new version would miss the change.
         let version = topology.counter();
         let Some(set) = server.replica_set() else {
             topology.note_writable(version);
@@ -224,7 +222,8 @@ fn status_and_version(server: &Server) -> (i64, Option<LocalStatus>) {
             return (version, Some(local_status));
         }
         topology.note_writable(version);
-        // Recheck: from here on, any rejected write reports a newer topology version.
+        // Check again that this member is writable, now that the version is recorded: any write
+        // rejected after this point reports a newer topology version.
         if set.local_status().is_writable {
             return (version, Some(local_status));
         }
@@ -269,7 +268,6 @@ fn append_standalone(b: &mut DocBuilder, server: &Server, spelling: HelloVariant
     b.append_bool(name, !server.topology().is_shutting_down());
 }
 
-/// Appends the replica set fields of the `hello` reply.
 pub(crate) fn append_set(
     b: &mut DocBuilder,
     set: &ReplicaSet,

@@ -31,7 +31,6 @@ pub const RESET: Command = Command::new(
 .with_aliases(&["reseterror"])
 .available_with(Behaviour::LastError);
 
-/// Records a command's outcome for `getLastError`.
 pub fn record_outcome(
     server: &Server,
     client: &Client,
@@ -47,7 +46,8 @@ pub fn record_outcome(
 fn get(context: &Context<'_>) -> Result<Reply> {
     let mut arguments = context.arguments()?;
     let wanted = arguments.take("w");
-    // Every acknowledged write is already durable on a majority, so there is nothing to wait for.
+    // These options are ignored: every acknowledged write is already durable on a majority, so
+    // there is nothing to wait for.
     for met in ["j", "fsync", "wtimeout", "wOpTime", "wElectionId"] {
         arguments.ignore(met);
     }
@@ -59,7 +59,8 @@ fn get(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-/// Rejects a `w` that the write's own majority commit does not guarantee.
+/// Rejects a `w` other than 0, 1 or `"majority"`, because a completed write is only known to be
+/// committed on a majority.
 fn check_w(wanted: Option<RawValue<'_>>) -> Result<()> {
     let is_met = match wanted {
         None | Some(RawValue::Null | RawValue::String("majority" | "")) => true,

@@ -32,7 +32,6 @@ fn get_last_error_reports_previous_command() {
     assert_eq!(failed.get_i32("code").unwrap(), 11000);
     assert!(failed.get_str("err").unwrap().contains("E11000"), "{failed}");
     assert_eq!(failed.get_str("codeName").unwrap(), "DuplicateKey");
-    // The outcome is per connection.
     let other = rig.connect().ok("db", doc! {"getLastError": 1});
     assert_eq!(other.get("err"), Some(&Bson::Null));
     rig.ok("db", doc! {"resetError": 1});

@@ -14,7 +14,8 @@ pub const COMMAND: Command = Command::new(
 )
 .in_admin();
 
-/// Always fails: a Raft leader already has every acknowledged write, so there is no catch-up phase.
+/// `replSetAbortPrimaryCatchUp` always fails: a newly elected Raft leader already has every
+/// acknowledged write, so there is no catch-up phase to abort.
 fn run(context: &Context<'_>) -> Result<Reply> {
     context.replica_set()?;
     context.arguments()?.finish()?;

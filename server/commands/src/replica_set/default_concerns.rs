@@ -32,7 +32,6 @@ pub const SET: Command = Command::new(
 .in_admin()
 .available_with(Behaviour::DefaultConcerns);
 
-/// Returns the replica set, or the error specific to these commands on a standalone.
 fn set_of<'a>(context: &Context<'a>) -> Result<&'a ReplicaSet> {
     let name = context.operation.command.name;
     context.server.replica_set().map(Arc::as_ref).ok_or_else(|| {
@@ -53,7 +52,8 @@ fn get(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::of(&describe))
 }
 
-/// Builds the reply: the effective defaults and the source of each.
+/// Builds the reply with the effective default read and write concerns, and whether each was set
+/// explicitly or is implicit.
 fn describe(context: &Context<'_>, set: &ReplicaSet, defaults: &Defaults) -> Result<Document> {
     let detail = set.local_status().bound_config.ok_or_else(status::not_initialized)?;
     let write = match &defaults.write {
@@ -109,8 +109,8 @@ async fn set(context: &Context<'_>) -> Result<Reply> {
     describe(context, set, &defaults).map(|describe| Reply::of(&describe))
 }
 
-/// Parses a new default write concern. An empty document means none, and is allowed only if no
-/// default has been set.
+/// Parses a new default write concern. An empty document means "no default", and is allowed only if
+/// no default has been set before.
 fn write_concern(concern: RawDoc<'_>, before: &Defaults) -> Result<Option<WriteConcern>> {
     if concern.is_empty() {
         if before.write.is_none() {

@@ -37,7 +37,8 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::with(|b| {
         b.append_bson("config", &config.into());
         if commitment {
-            // A configuration takes effect only after it is committed.
+            // `commitmentStatus` is always true, because a configuration takes effect only after it
+            // is committed.
             b.append_bool("commitmentStatus", true);
         }
     }))

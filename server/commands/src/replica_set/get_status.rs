@@ -17,8 +17,8 @@ pub const COMMAND: Command = Command::new(
 fn run(context: &Context<'_>) -> Result<Reply> {
     let set = context.replica_set()?;
     let mut args = context.arguments()?;
-    // Initial sync progress is always reported while it runs, and no details are retained
-    // afterwards.
+    // The `initialSync` option is ignored: initial sync progress is always reported while the sync
+    // runs, and is not kept afterwards.
     args.ignore("initialSync");
     args.finish()?;
     set.status().map(|status| Reply::of(&status))

@@ -22,7 +22,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         ));
     };
     context.arguments()?.finish()?;
-    // `rs.initiate()` sends an empty document, older shells a number or null.
+    // To request the default configuration, `rs.initiate()` sends an empty document, and older
+    // shells send a number or null.
     let config = context.target().as_document().filter(|config| !config.is_empty());
     let initiated = set.initiate(config).await?;
     Ok(Reply::with(|b| {

@@ -18,11 +18,10 @@ pub const COMMAND: Command = Command::new(
 )
 .in_admin();
 
-/// Bounds of the oplog size, in megabytes.
 const MEGABYTES_MIN: f64 = 990.0;
 const MEGABYTES_MAX: f64 = 1_073_741_824.0;
 
-/// Cap on `minRetentionHours`; effectively forever.
+/// Upper limit on `minRetentionHours`, large enough to mean forever.
 const HOURS_MAX: f64 = 1e9;
 
 const MEGABYTE: f64 = 1_048_576.0;
@@ -43,7 +42,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let resize = move || {
         let resized = replica.change_retention(|before| {
             let now = changed(before, megabytes, hours);
-            // Persist first, so that the acknowledged setting survives a crash.
+            // Persist the new oplog retention before applying it, so that an acknowledged setting
+            // survives a crash.
             host.persist_retention(now)?;
             tracing::info!(
                 target: "REPL",
@@ -58,7 +58,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     };
     context.server.host().spawn_blocking(Box::new(resize)).await;
     let resized =
-        outcome.lock().take().unwrap_or_else(|| Err("the resize task was interrupted".to_owned()));
+        outcome.lock().take().unwrap_or_else(|| Err("the oplog resize task was interrupted".to_owned()));
     resized.map_err(|reason| {
         let message = format!("Failed to persist the oplog size: {reason}");
         CommandError::new(Code::InternalError, message)
@@ -103,7 +103,6 @@ fn double(
     }
 }
 
-/// Converts a number that is known to be non-negative and in range.
 #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
 fn whole(number: f64) -> u64 {
     number as u64

@@ -17,7 +17,6 @@ pub const COMMAND: Command = Command::new(
 )
 .in_admin();
 
-/// Defaults for the step-down period and `secondaryCatchUpPeriodSecs`.
 const STEP_DOWN_SECONDS: u32 = 60;
 const CATCH_UP_SECONDS: u32 = 10;
 
@@ -33,8 +32,8 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::ok())
 }
 
-/// Blocks the end of a step-down while the fail point is enabled. Returns whether it did, in which
-/// case client connections are closed.
+/// Delays the end of a step-down while the step-down fail point is enabled. Returns true if the
+/// fail point was enabled, in which case the caller closes client connections.
 async fn hang(context: &Context<'_>) -> bool {
     let point = &context.server.failpoints().stepdown_hang;
     if point.enter().is_none() {

@@ -17,7 +17,8 @@ pub const COMMAND: Command = Command::new(
 async fn run(context: &Context<'_>) -> Result<Reply> {
     let set = context.replica_set()?;
     let mut args = context.arguments()?;
-    // A requested election always skips the dry run (pre-vote).
+    // `skipDryRun` is ignored, because an election started by this command always skips the dry run
+    // (Raft pre-vote).
     args.flag("skipDryRun")?;
     args.finish()?;
     set.step_up().await?;

@@ -156,7 +156,7 @@ fn step_down_without_successor_requires_force() {
     assert_eq!(code, 262);
     rig.ok("db", doc! {"insert": "c", "documents": [{}]});
     rig.step_down();
-    // The only member becomes primary again once it is unfrozen.
+    // The replica set's only member becomes primary again once `replSetFreeze: 0` unfreezes it.
     let reply = admin(&rig, doc! {"replSetFreeze": 0});
     assert_eq!(reply.get_str("info").unwrap(), "unfreezing");
     let wait = doc! {"replSetTest": 1, "waitForMemberState": 1, "timeoutMillis": 10_000};

@@ -1,8 +1,8 @@
-//! The `killSessions`, `killAllSessions` and `killAllSessionsByPattern` commands, which end
-//! sessions' operations, cursors and transactions.
+//! The `killSessions`, `killAllSessions` and `killAllSessionsByPattern` commands, which end the
+//! operations, cursors and transactions of sessions.
 //!
-//! All of these have ended before the reply is sent, so the client's next request cannot conflict
-//! with them.
+//! The reply is sent only after they have ended, so that the client's next request cannot conflict
+//! with a killed transaction or operation.
 
 use super::patterns::{SessionPattern, patterns, sessions, users};
 use quire_bson::{DocBuf, RawDoc};
@@ -47,7 +47,8 @@ pub const KILL_BY_PATTERN: Command = Command::new(
     Handler::Async(|context| Box::pin(kill_by_pattern(context))),
 );
 
-/// Patterns that name users or roles also require `impersonate`.
+/// Determines the privileges needed to kill sessions: `killAnySession`, and also `impersonate` if a
+/// session pattern names users or roles.
 fn required_privileges(
     request: &AccessRequest<'_>,
     privileges: &mut RequiredPrivileges,
@@ -97,7 +98,6 @@ async fn kill_matching(context: &Context<'_>, patterns: &[SessionPattern]) {
     kill(context, &|session| patterns.iter().any(|pattern| pattern.matches(session))).await;
 }
 
-/// A predicate that selects sessions.
 type Matches<'m> = dyn Fn(&SessionKey) -> bool + Sync + 'm;
 
 async fn kill(context: &Context<'_>, matches: &Matches<'_>) {
@@ -117,7 +117,6 @@ async fn kill(context: &Context<'_>, matches: &Matches<'_>) {
     close_cursors_and_transactions(context, matches);
 }
 
-/// Closes the cursors and aborts the transactions of the matching sessions.
 pub(super) fn close_cursors_and_transactions(context: &Context<'_>, matches: &Matches<'_>) {
     context.server.transactions().end_transactions(|session, _| matches(session));
     context.server.cursors().kill_where(|_, lsid| is_in(lsid, matches));

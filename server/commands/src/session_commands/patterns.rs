@@ -8,14 +8,12 @@ use quire_errors::{Code, CommandError, Result};
 use quire_request::lsid::session_key;
 use quire_security::access::session_of;
 
-/// A pattern that selects sessions.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum SessionPattern {
     Everything,
     Session(SessionKey),
     /// The sessions of the user with this digest (`uid`).
     User([u8; 32]),
-    /// The sessions that match any of these patterns.
     AnyOf(Vec<SessionPattern>),
 }
 
@@ -48,7 +46,6 @@ fn documents<'a>(context: &Context<'a>) -> Result<Vec<RawDoc<'a>>> {
     Ok(documents)
 }
 
-/// Parses the session ids of `endSessions`, `refreshSessions` and `killSessions`.
 pub(super) fn sessions(context: &Context<'_>) -> Result<Vec<SessionKey>> {
     documents(context)?
         .into_iter()
@@ -111,7 +108,6 @@ fn pattern(doc: RawDoc<'_>) -> Result<SessionPattern> {
     Ok(session.map_or(owner, SessionPattern::Session))
 }
 
-/// Parses `{user, db}` into a pattern for that user's sessions.
 fn user(doc: RawDoc<'_>, path: &str) -> Result<SessionPattern> {
     Ok(SessionPattern::User(digest_of(name(doc, path, "user")?, name(doc, path, "db")?)))
 }

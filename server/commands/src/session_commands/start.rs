@@ -39,7 +39,6 @@ fn start(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-/// Returns a random (version 4) UUID.
 fn new_id(context: &Context<'_>) -> [u8; 16] {
     let (high, low) = (context.server.host().random(), context.server.host().random());
     let mut id = (u128::from(high) << 64 | u128::from(low)).to_be_bytes();

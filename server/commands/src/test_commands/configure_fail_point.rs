@@ -9,8 +9,8 @@ use quire_failpoints::FailPointMode;
 use quire_request::command::{Authorization, DataUse};
 use quire_request::reply::Reply;
 
-/// As in MongoDB, this command requires no authentication: it exists only on servers started for
-/// tests, and drivers' test suites send it on unauthenticated connections.
+/// As in MongoDB, `configureFailPoint` requires no authentication: it exists only on servers
+/// started for tests, and drivers' test suites send it on unauthenticated connections.
 pub const COMMAND: Command = Command::new(
     "configureFailPoint",
     "Enables or disables a fail point",
@@ -21,8 +21,8 @@ pub const COMMAND: Command = Command::new(
 .in_admin()
 .for_tests();
 
-/// Configures the fail point. Like MongoDB, ignores fields other than `mode` and `data`, since test
-/// suites put filters there when disabling a point.
+/// Configures a fail point. As in MongoDB, fields other than `mode` and `data` are ignored, since
+/// test suites send extra fields such as `appName` when they disable a fail point.
 fn run(context: &Context<'_>) -> Result<Reply> {
     let name = name(context)?;
     let body = context.body();
@@ -46,7 +46,6 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     }))
 }
 
-/// Returns the fail point name from the command's first field.
 pub(super) fn name<'a>(context: &Context<'a>) -> Result<&'a str> {
     let target = context.target();
     let wrong = || {

@@ -10,7 +10,6 @@ fn rig() -> Rig {
     Rig::primary().with_test_commands()
 }
 
-/// Enables `failCommand` for one execution of `command`.
 fn once(rig: &Rig, command: &str, mut data: Document) {
     data.insert("failCommands", [command]);
     rig.ok(
@@ -56,7 +55,8 @@ fn configure_fail_point_validates_and_counts() {
     assert_eq!(rig.rejected("db", doc! { "ping": 1 }).0, 8);
     rig.ok("db", doc! { "ping": 1 });
     assert_eq!(off(&rig), 1);
-    // Test suites send filters outside `data` when disabling a point.
+    // When they disable a fail point, test suites send filter fields such as `appName` outside
+    // `data`.
     rig.ok("admin", doc! { "configureFailPoint": "failCommand", "mode": "off", "appName": "a" });
 }
 
@@ -122,7 +122,8 @@ fn error_labels_follow_code_or_override() {
     ];
     for (number, (data, wanted)) in (1..).zip(table) {
         once(&rig, "insert", data.clone());
-        // Use a new connection, so that `NoWritesPerformed` is not added.
+        // Send the insert on a new connection, so that the server does not add the
+        // `NoWritesPerformed` error label.
         let reply = rig.connect().run("db", with_txn_number(insert(), number));
         assert_eq!(labels(&reply), wanted, "{data} returned {reply}");
     }
@@ -183,11 +184,12 @@ fn injected_write_concern_error_is_verbatim() {
         assert_eq!(count(&rig), 1);
         assert!(!rig.ok("db", insert()).contains_key("writeConcernError"));
 
-        // A command without write concern support does not report the error.
+        // A command that does not support write concern omits the injected `writeConcernError`.
         once(&rig, "find", doc! { "writeConcernError": &error });
         assert!(!rig.ok("db", doc! { "find": "c" }).contains_key("writeConcernError"));
         assert_eq!(off(&rig), 1);
-        // A command that fails on its own reports both errors.
+        // A command that fails for another reason reports both its own error and the injected
+        // `writeConcernError`.
         once(&rig, "insert", doc! { "writeConcernError": &error });
         let reply = rig.run("db", doc! { "insert": "c", "documents": 1 });
         assert_eq!(reply.get_i32("code").unwrap(), 14);
@@ -329,7 +331,6 @@ fn skip_and_wait_count_matching_commands() {
     assert_eq!(rig.rejected("admin", doc! { "waitForFailPoint": "failCommand" }).0, 40414);
 }
 
-/// Opens a cursor that has results beyond its first batch.
 fn cursor(rig: &Rig, more: Document) -> i64 {
     let documents: Vec<_> = (0..4).map(|n| bson!({ "_id": n })).collect();
     rig.run("db", doc! { "insert": "c", "documents": documents });

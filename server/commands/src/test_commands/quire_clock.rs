@@ -1,8 +1,8 @@
 //! The `quireClock` test command: controls the server's wall clock.
 //!
-//! Before the command replies, all documents, sessions, cursors and transactions that the new time
-//! expires are removed. Each member's clock is set separately. Log timestamps follow the clock but
-//! never go backwards.
+//! Before the command replies, it removes all documents, sessions, cursors and transactions that
+//! have expired by the new time. Each member's clock is set separately. Timestamps in the
+//! replicated log follow the clock but never go backwards.
 
 use quire_bson::RawValue;
 use quire_context::{Command, Context, Handler};
@@ -23,8 +23,9 @@ pub const COMMAND: Command = Command::new(
 .in_admin()
 .for_tests();
 
-/// The allowed times, 1970 to 2100, in milliseconds since the epoch. Log timestamps overflow in
-/// 2106 and can never go backwards.
+/// The times to which the clock can be set, 1970 to 2100, in milliseconds since the Unix epoch. The
+/// upper limit exists because timestamps in the replicated log overflow in 2106 and can never go
+/// backwards.
 const ALLOWED_MILLIS: RangeInclusive<i64> = 0..=4_102_444_800_000;
 
 async fn run(context: &Context<'_>) -> Result<Reply> {

@@ -18,7 +18,8 @@ pub const COMMAND: Command = Command::new(
 async fn run(context: &Context<'_>) -> Result<Reply> {
     context.arguments()?.finish()?;
     let deleted = context.server.delete_expired().await?;
-    // The background TTL pass may have deletes in flight too.
+    // Wait for pending writes to be applied, because the background TTL pass may also have deletes
+    // in flight.
     context.group().sequencer.caught_up().await;
     Ok(Reply::with(|b| {
         b.append_i64("deleted", i64::try_from(deleted).unwrap_or(i64::MAX));

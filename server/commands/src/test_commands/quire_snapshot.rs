@@ -31,8 +31,8 @@ pub const DROP: Command = Command::new(
 .in_admin()
 .for_tests();
 
-/// The actions required on all databases, since snapshots, restores and forks give equivalent
-/// access to other users' data.
+/// The privileges required on all databases, because snapshots, restores and database forks can
+/// read and overwrite any user's data.
 const ACTIONS: &[PrivilegeAction] = &[
     PrivilegeAction::CreateCollection,
     PrivilegeAction::DropCollection,
@@ -62,7 +62,8 @@ async fn drop_saved(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::ok())
 }
 
-/// Returns the snapshot name from the command's first field. It must be a valid database name.
+/// Returns the snapshot name from the command's first field. Snapshot names follow the rules for
+/// database names.
 pub(super) fn name<'a>(context: &Context<'a>) -> Result<&'a str> {
     let target = context.target();
     let Some(name) = target.as_str() else {
@@ -77,7 +78,6 @@ pub(super) fn name<'a>(context: &Context<'a>) -> Result<&'a str> {
     Ok(name)
 }
 
-/// Builds a reply with a snapshot's collection and document counts.
 pub(super) fn size_reply(NamedSnapshotSize { collections, documents }: NamedSnapshotSize) -> Reply {
     Reply::with(|b| {
         b.append_i64("collections", i64::try_from(collections).unwrap_or(i64::MAX));

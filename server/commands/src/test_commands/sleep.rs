@@ -20,7 +20,7 @@ pub const COMMAND: Command = Command::new(
 .in_admin()
 .for_tests();
 
-/// The duration if none is specified.
+/// How long `sleep` waits if no duration is specified.
 const DEFAULT: Duration = Duration::from_secs(10);
 
 async fn run(context: &Context<'_>) -> Result<Reply> {

@@ -3,7 +3,6 @@
 use quire_bson::{DateTime, Document, doc};
 use quire_rig::{Rig, first_batch, lsid};
 
-/// Creates two databases, one of them with an index and a view.
 fn filled(rig: Rig) -> Rig {
     let documents: Vec<Document> = (0..50).map(|n| doc! { "_id": n, "a": 100 - n }).collect();
     rig.ok("shop", doc! { "insert": "users", "documents": documents });
@@ -19,8 +18,8 @@ fn rig() -> Rig {
     filled(Rig::new().with_test_commands())
 }
 
-/// Returns the `_id`s of the three users with the lowest `a`, read through the index, and the count
-/// of the `old` view.
+/// Returns the `_id`s of the three documents in `users` with the lowest `a`, read through the
+/// index, and the number of documents in the view named `old`.
 fn users(rig: &Rig, database: &str) -> (Vec<i32>, i32) {
     let find = doc! { "find": "users", "sort": { "a": 1 }, "limit": 3, "hint": "a" };
     let found = first_batch(&rig.ok(database, find));

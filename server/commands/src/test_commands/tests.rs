@@ -20,7 +20,6 @@ fn test_commands_are_disabled_by_default() {
     assert_eq!(shown.get_array("apiVersions").unwrap(), &vec!["2".into()]);
 }
 
-/// Returns a test server with `enableTestCommands`.
 fn rig() -> Rig {
     let rig = Rig::new();
     rig.server.parameters().set("enableTestCommands", true.into());

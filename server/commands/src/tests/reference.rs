@@ -25,7 +25,6 @@ const END: &str = "<!-- names: end -->";
 const FOR_TESTS: &str = "Test commands (require `--setParameter enableTestCommands=1`)";
 const LEGACY: &str = "Legacy commands (require `--emulateVersion`)";
 
-/// The command families with their headings, in page order.
 const SECTIONS: &[(&str, &[&Command])] = &[
     ("Reading and writing documents", crud::COMMANDS),
     ("Databases, collections and indexes", catalog::COMMANDS),
@@ -87,7 +86,8 @@ fn directory() -> PathBuf {
     std::env::var_os("CARGO_MANIFEST_DIR").unwrap().into()
 }
 
-/// Renders one table per section, listing every command exactly once.
+/// Renders one Markdown table for each section of the command reference. Every command is listed
+/// exactly once.
 fn commands(rig: &Rig) -> String {
     let sizes = SECTIONS.iter().map(|(_, family)| family.len());
     let all = FAMILIES.iter().map(|family| family.len());
@@ -114,7 +114,8 @@ fn commands(rig: &Rig) -> String {
     text
 }
 
-/// Returns a command's section: that of its family, unless the command needs a startup option.
+/// Returns the reference section that lists a command. Test-only and legacy commands have their own
+/// sections; others are grouped by topic.
 fn section<'a>(rig: &Rig, of_family: &'a str, command: &CommandProperties) -> &'a str {
     let is_offered =
         command.is_offered(rig.server.facts().emulated_version, rig.server.parameters());
@@ -141,7 +142,6 @@ fn query_language(rig: &Rig) -> String {
     text
 }
 
-/// Returns the supported query language names, by category.
 fn lists(rig: &Rig) -> Vec<(&'static str, Names)> {
     let stages: Names = pipeline::stage_names().collect();
     // Names that start with `$_` are internal.
@@ -168,17 +168,18 @@ fn lists(rig: &Rig) -> Vec<(&'static str, Names)> {
     ]
 }
 
-/// Whether a server with the default emulated version supports a name.
+/// Whether a stage or operator is supported under the default emulated MongoDB version.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Support {
     Now,
-    /// Supported only when emulating a later version.
+    /// The stage or operator is supported only when emulating a later MongoDB version.
     Later,
-    /// Recognised but not implemented.
+    /// The stage or operator is recognised but not implemented.
     Rejected,
 }
 
-/// Runs a stage and classifies the response. Only the name needs to be valid, not the arguments.
+/// Runs an aggregation stage to find out whether it is supported. Only its name needs to be valid,
+/// not its arguments.
 fn probe_support(rig: &Rig, stage: Document) -> Support {
     const UNRECOGNISED: [&str; 3] =
         ["Unrecognized pipeline stage name", "Unrecognized expression", "unknown group operator"];

@@ -20,17 +20,16 @@ use quire_query::interruption::checkpoint;
 /// Maximum measurements per bucket. MongoDB writes at most 1000 by default.
 const VALUES_MAX: usize = 1 << 16;
 
-/// Per-value overhead charged for the type and index. Run-length encoding can produce thousands of
-/// empty values from a few bytes.
+/// Bytes counted against the unpacking memory limit for each value, in addition to its data.
+/// Run-length encoding can produce thousands of empty values from a few bytes.
 const VALUE_BYTES: usize = 8;
 
 pub(super) const LIMITS: DocumentLimits =
     DocumentLimits { bytes_max: 64 << 20, depth_max: DEPTH_MAX };
 
-/// The decoded values of a column, keyed by measurement index.
 pub(super) struct ColumnValues<'l> {
     values: DocBuilder,
-    /// Number of measurements so far, including those without a value.
+    /// Number of measurements decoded so far, including those with no value in this column.
     count: usize,
     pub(super) allowance: &'l mut UnpackBudget,
 }
@@ -73,7 +72,7 @@ pub(super) fn decompress(column: &[u8], allowance: &mut UnpackBudget) -> Result<
         }
     }
     let values = values.values.finish();
-    // Literal values were copied without validation.
+    // Validate the decoded column, because its literal values were copied from the input unchecked.
     validate(values.as_bytes(), LIMITS).map_err(|_| invalid_column())?;
     Ok(values)
 }

@@ -20,24 +20,24 @@ const TIMESTAMP: u8 = 0x11;
 const INT64: u8 = 0x12;
 const DECIMAL: u8 = 0x13;
 
-/// The ObjectId bytes that form its integer, least significant (fastest changing) first. The other
-/// five bytes are constant.
+/// Positions of the ObjectId bytes that are packed into an integer for delta encoding, fastest
+/// changing first. The other five bytes are constant.
 const OBJECT_ID_BYTES: [usize; 7] = [11, 3, 10, 2, 9, 1, 0];
 
 /// Maximum length of a string or binary value that can be delta-encoded.
 const TEXT_MAX: usize = 16;
 
-/// A BSON type and the value's bytes.
 pub(super) type TrackedValue = (u8, Vec<u8>);
 
 /// Decodes one stream of literal and delta-encoded values.
 #[derive(Default)]
 pub(super) struct DeltaStream<'a> {
-    /// The last value that was not missing.
+    /// The most recently decoded value, ignoring missing ones.
     last: Option<TrackedValue>,
-    /// Whether `last` is a literal that has not been returned yet.
+    /// True if the most recently decoded value was stored in full (not as a delta) and has not been
+    /// returned yet.
     is_next: bool,
-    /// Whether the current measurement has a value.
+    /// Whether the current time series measurement has a value in this column.
     is_present: bool,
     number: i128,
     step: i128,
@@ -47,7 +47,7 @@ pub(super) struct DeltaStream<'a> {
 }
 
 impl<'a> DeltaStream<'a> {
-    /// Creates a stream that continues after the value `last`.
+    /// Creates a decoder whose deltas are relative to the given previous value.
     pub(super) fn behind(last: Option<TrackedValue>) -> DeltaStream<'a> {
         let number = last.as_ref().map_or(0, |(tag, value)| number_of(*tag, value));
         DeltaStream { last, number, ..DeltaStream::default() }
@@ -91,7 +91,6 @@ impl<'a> DeltaStream<'a> {
         Ok(())
     }
 
-    /// Returns whether the loaded block is exhausted.
     pub(super) fn is_over(&self) -> bool {
         !self.is_next && self.steps.is_exhausted()
     }
@@ -124,15 +123,14 @@ impl<'a> DeltaStream<'a> {
         Ok(true)
     }
 
-    /// Returns the current measurement's value, or `None` if it is missing.
     pub(super) fn value(&self) -> Option<(u8, &[u8])> {
         let (tag, value) = self.last.as_ref().filter(|_| self.is_present)?;
         Some((*tag, value))
     }
 }
 
-/// Maps a value to its integer form. Returns 0 for types that can only repeat, and for doubles,
-/// whose scale is not known yet.
+/// Maps a BSON value to the integer that deltas are applied to. Returns 0 for types that cannot be
+/// delta-encoded, and for doubles, whose scale factor is not known yet.
 fn number_of(tag: u8, value: &[u8]) -> i128 {
     let lowest_first = |bytes: &[u8]| bytes.iter().rev().fold(0, push_byte);
     match tag {

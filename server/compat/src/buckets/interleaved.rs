@@ -1,9 +1,10 @@
 //! Decoder for the interleaved mode of BSON columns, which compresses similar documents field by
 //! field.
 //!
-//! A reference document lists all fields in order. Each scalar field has its own delta stream,
-//! starting from its value in the reference. The streams' blocks follow in the order in which they
-//! are needed, until the first stream finds a 0.
+//! A reference document lists all fields in order. Each scalar field has its own stream of deltas,
+//! starting from its value in the reference document. The blocks of all streams are stored in the
+//! order in which the decoder needs them. A zero byte in place of the first stream's next block
+//! ends the section.
 
 use super::column::{ColumnValues, LIMITS, invalid_column};
 use super::delta_stream::{DeltaStream, TrackedValue};
@@ -12,9 +13,10 @@ use quire_bson::validate::validate_first;
 use quire_bson::{DocBuilder, RawDoc};
 use quire_errors::Result;
 
-/// Legacy interleaved mode: arrays are treated as scalar values.
+/// Control byte of the legacy interleaved mode, which treats arrays as scalar values.
 pub(super) const PLAIN_ARRAYS: u8 = 0xF0;
-/// Interleaved mode with an array at the root. As with 0xF1, array elements have their own streams.
+/// Control byte of the interleaved mode with an array at the root. Each array element has its own
+/// delta stream.
 pub(super) const WHOLE_ARRAYS: u8 = 0xF2;
 
 const DOCUMENT: u8 = 0x03;

@@ -7,10 +7,11 @@ use quire_errors::{Code, CommandError, Result};
 use quire_execution::BUCKETS;
 use std::collections::HashSet;
 
-/// A bucket holds each value three times. For a larger measurement that would exceed the size limit of documents.
+/// Maximum size of a measurement whose bucket has exact min/max bounds. Such a bucket contains each
+/// value three times, and must stay within the document size limit.
 const EXACT_BOUNDS_BYTES_MAX: usize = 4 << 20;
 
-/// The definition of the view by which MongoDB presents a time series with these options.
+/// Returns the view definition that MongoDB reports for a time series with these options.
 pub fn view_definition(namespace: &Namespace, options: RawDoc<'_>) -> Option<DocBuf> {
     let series = options.get("timeseries")?.as_document()?;
     let mut unpack = doc! {};
@@ -33,7 +34,8 @@ pub fn view_definition(namespace: &Namespace, options: RawDoc<'_>) -> Option<Doc
 pub struct SingleBucket<'a> {
     series: TimeSeries<'a>,
     measurement: RawDoc<'a>,
-    /// The time of the measurement, rounded down to a second: that suits every granularity, which `collMod` can change.
+    /// The measurement's time, rounded down to a second. This is a valid bucket start time for
+    /// every granularity, which matters because `collMod` can change the granularity.
     start_seconds: i64,
     row_key: [u8; 8],
 }
@@ -60,7 +62,8 @@ impl<'a> SingleBucket<'a> {
         }
     }
 
-    /// Starts with the low 32 bits of the start time, by which MongoDB finds and expires buckets.
+    /// Returns the bucket's `_id`. It starts with the low 32 bits of the start time, which MongoDB
+    /// uses to find and expire buckets.
     pub fn id(&self) -> ObjectId {
         let [.., a, b, c, d] = self.start_seconds.to_be_bytes();
         let mut bytes = [0; 12];

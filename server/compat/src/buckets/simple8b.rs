@@ -1,8 +1,9 @@
 //! Simple-8b decoder: small integers packed into 64-bit words.
 //!
-//! The low four bits of a word select the slot width. Selector 15 is run-length encoding: the last
-//! value repeats 120 × (next four bits + 1) times. Selectors 7 and 8 have a second selector for
-//! values stored with a trailing-zero count. A slot of all ones marks a missing value.
+//! The low four bits of a word are a selector that determines the bit width of its values. Selector
+//! 15 is run-length encoding: the last value repeats 120 × (next four bits + 1) times. Selectors 7
+//! and 8 have a second selector for values stored with a trailing-zero count. A value of all one
+//! bits means missing.
 
 use super::column::invalid_column;
 use quire_errors::Result;
@@ -10,19 +11,21 @@ use quire_errors::Result;
 const REPEATED: u64 = 15;
 const REPEATED_TIMES: u32 = 120;
 
-/// Slot widths in bits, by selector and by the extended selector of 7 and 8.
+/// Bits per packed value, indexed by a Simple-8b word's selector, or by its second selector if the
+/// first is 7 or 8.
 const PLAIN: [u32; 15] = [0, 1, 2, 3, 4, 5, 6, 7, 8, 10, 12, 15, 20, 30, 60];
 const EXTENDED_SEVEN: [u32; 10] = [0, 2, 3, 4, 5, 7, 10, 14, 24, 52];
 const EXTENDED_EIGHT: [u32; 14] = [0, 4, 5, 7, 10, 14, 24, 52, 4, 6, 9, 13, 23, 51];
 
-/// A streaming Simple-8b decoder.
 pub(super) struct Simple8bDecoder<'a> {
     words: &'a [u8],
-    /// The unread slots of the current word, lowest first.
+    /// The packed values of the current Simple-8b word that have not been read yet, lowest bits
+    /// first.
     word: u64,
     left: u32,
     bits: u32,
-    /// Width of a slot's trailing-zero count, which is multiplied by `zeros_at_once`.
+    /// The number of bits in each packed value that hold its count of trailing zeros. The stored
+    /// count is multiplied by `zeros_at_once`.
     zero_bits: u32,
     zeros_at_once: u64,
     repeats: u32,
@@ -45,7 +48,6 @@ impl Default for Simple8bDecoder<'_> {
 }
 
 impl<'a> Simple8bDecoder<'a> {
-    /// Continues decoding with the next block of words.
     pub(super) fn set_words(&mut self, words: &'a [u8]) {
         self.words = words;
     }
@@ -54,7 +56,7 @@ impl<'a> Simple8bDecoder<'a> {
         self.repeats == 0 && self.left == 0 && self.words.is_empty()
     }
 
-    /// Decodes the next value, available from `last`. Returns false at the end of the input.
+    /// Decodes the next value and stores it in `last`. Returns false at the end of the input.
     pub(super) fn advance(&mut self) -> Result<bool> {
         while self.repeats == 0 && self.left == 0 {
             let Some((word, rest)) = self.words.split_first_chunk::<8>() else { return Ok(false) };
@@ -75,7 +77,6 @@ impl<'a> Simple8bDecoder<'a> {
         Ok(true)
     }
 
-    /// Returns the last decoded value, or `None` if it was missing.
     pub(super) fn last(&self) -> Option<u128> {
         self.last
     }

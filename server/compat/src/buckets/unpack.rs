@@ -10,10 +10,10 @@ use quire_query::update::check_id;
 /// each measurement, can expand a bucket enormously.
 const BYTES_MAX: usize = 64 << 20;
 
-/// Overhead charged per measurement.
+/// Bytes counted against the unpacking memory limit for each measurement, in addition to its
+/// fields.
 const MEASUREMENT_BYTES: usize = 128;
 
-/// The binary subtype of compressed BSON columns.
 const COLUMN: u8 = 7;
 
 /// The remaining memory budget for unpacking one bucket.
@@ -35,7 +35,6 @@ impl UnpackBudget {
         Ok(())
     }
 
-    /// Charges for one field of a measurement.
     fn spend_for(&mut self, name: &str, value: RawElement<'_>) -> Result<()> {
         self.spend(name.len().saturating_add(value.value_bytes().len()))
     }
@@ -46,7 +45,8 @@ impl UnpackBudget {
 pub fn unpack_bucket(bucket: RawDoc<'_>, series: TimeSeries<'_>) -> Result<Vec<DocBuf>> {
     let part = |name: &str| bucket.get(name).and_then(RawValue::as_document);
     let version = part("control").and_then(|control| control.get("version"));
-    // Version 1 is uncompressed; versions 2 and 3 are compressed, and version 3 is unsorted.
+    // Bucket format version 1 is uncompressed; versions 2 and 3 are compressed, and version 3 is
+    // unsorted.
     if !matches!(version, Some(RawValue::Int32(1..=3))) {
         return Err(CommandError::new(
             Code::CommandNotSupported,
@@ -121,7 +121,8 @@ pub fn unpack_bucket(bucket: RawDoc<'_>, series: TimeSeries<'_>) -> Result<Vec<D
 fn position(value: RawElement<'_>) -> Result<usize> {
     value.key().parse().map_err(|_| {
         CommandError::bad_value(format!(
-            "invalid measurement index '{}' in time series bucket",
+            "invalid measurement index '{}' in time series bucket: the keys of a data field must \
+             be non-negative integers",
             value.key()
         ))
     })

@@ -1,26 +1,26 @@
-//! Rejects command arguments that the emulated version does not support.
+//! Rejects command arguments that the emulated MongoDB version does not support.
 //!
-//! Commands parse their arguments as the newest version does. This check runs first and uses the
-//! older version's error messages.
+//! Commands parse their arguments as the newest version does, so this check runs before parsing and
+//! returns the emulated version's error messages.
 
 use super::{Behaviour, EmulatedVersion, ServerVersion};
 use quire_bson::{RawDoc, RawValue, fields};
 use quire_errors::{Code, CommandError, Result};
 use quire_protocol::Request;
 
-/// A version-dependent field of a command or of its statements.
+/// A field of a command, or of its statements, that only some MongoDB versions accept.
 struct VersionedArgument {
     command: &'static str,
-    /// The statement array that contains the field, if any.
+    /// The name of the statement array (such as `updates`) that contains the field, or `None` for a
+    /// top-level field.
     within: Option<&'static str>,
     field: &'static str,
-    /// The only type accepted before the behaviour was introduced; `None` if the field did not
-    /// exist.
+    /// The only type that older MongoDB versions accepted for the field; `None` if they did not
+    /// have the field.
     legacy_type: Option<LegacyType>,
     known: Behaviour,
 }
 
-/// The type that a field was restricted to in older versions.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum LegacyType {
     Text,
@@ -68,14 +68,15 @@ static ARGUMENTS: &[VersionedArgument] = &[
     each("update", "updates", "sort", Behaviour::UpdateSort),
 ];
 
-/// Version-dependent generic arguments.
+/// Arguments common to all commands that only some MongoDB versions accept.
 static GENERIC: &[(&str, Behaviour)] = &[
     ("apiVersion", Behaviour::StableApi),
     ("apiStrict", Behaviour::StableApi),
     ("apiDeprecationErrors", Behaviour::StableApi),
 ];
 
-/// The first version that supports all these arguments; from it on the check is skipped.
+/// The oldest MongoDB version that accepts every version-dependent argument. The argument check is
+/// skipped when emulating that version or a later one.
 const ALL_KNOWN: ServerVersion = newest(ARGUMENTS, GENERIC);
 
 const fn newest(rows: &[VersionedArgument], generic: &[(&str, Behaviour)]) -> ServerVersion {
@@ -133,7 +134,8 @@ impl VersionedArgument {
         found.map_or(Ok(()), |statement| Err(self.unknown_within(list, statement)))
     }
 
-    /// Returns the old version's error for the field, which differed between commands.
+    /// Returns the error with which an older MongoDB version rejected the field. The wording
+    /// differed between commands.
     fn reject(&self, request: &Request, value: RawValue<'_>) -> Result<()> {
         let (command, field) = (self.command, self.field);
         let is_text = value.as_str().is_some();

@@ -37,11 +37,12 @@ behaviours! {
     StopsForTheGone: (4, 2), NEVER;
     /// Message checksums are verified and included in replies; earlier versions ignore them.
     Checksums: (4, 2), NEVER;
-    /// `UnsatisfiableWriteConcern` is the name of code 100.
+    /// Error code 100 is named `UnsatisfiableWriteConcern`.
     UnsatisfiableName: (4, 2), NEVER;
     /// `update` takes a hint.
     HintOnUpdate: (4, 2), NEVER;
-    /// `failCommand` can block, and can filter by application, namespace and thread.
+    /// The `failCommand` fail point can block connections, and can filter commands by application,
+    /// namespace and thread.
     FailCommandFilters: (4, 2), NEVER;
     /// The `$merge` stage exists.
     MergeStage: (4, 2), NEVER;
@@ -104,7 +105,8 @@ behaviours! {
     BulkWrite: (8, 0), NEVER;
     /// Single-document updates accept a `sort`.
     UpdateSort: (8, 0), NEVER;
-    /// Ingress rate limiting and overload error labels, which late 8.0 releases also have.
+    /// The server can rate-limit incoming requests and labels overload errors. Only late MongoDB
+    /// 8.0 patch releases have this.
     IngressLimits: (8, 0), NEVER;
     /// Query features of 8.1: `$sigmoid`, `$rankFusion`, the `$concatArrays` and `$setUnion`
     /// accumulators, and `$convert` between numbers and binary data.
@@ -116,8 +118,8 @@ behaviours! {
     Vocabulary8_3: (8, 3), NEVER;
     /// Query semantics of 9.0: `{"a.b": null}` also matches `{a: [1]}` and `{a: []}`.
     Vocabulary9_0: (9, 0), NEVER;
-    /// `WriteConcernTimeout` is the name of code 64.
+    /// Error code 64 is named `WriteConcernTimeout`.
     WriteConcernTimeoutName: (8, 1), NEVER;
-    /// Overload errors tell clients how long to back off.
+    /// Overload errors include the time for which the client should back off.
     ClientBackoff: (9, 0), NEVER;
 }

@@ -5,7 +5,7 @@ use super::{Behaviour, EmulatedVersion};
 use quire_bson::{RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 
-/// Update operators that store their values unchanged.
+/// Update operators that store the values supplied by the client unchanged.
 const SETTERS: &[&str] = &["$set", "$setOnInsert"];
 
 /// DBRef field names, which are always allowed.
@@ -17,7 +17,8 @@ pub fn insert_check(version: EmulatedVersion) -> Option<fn(RawDoc<'_>) -> Result
     (!version.has(Behaviour::DollarNames)).then_some(check_insert)
 }
 
-/// Checks only top-level names, as old versions did on insert.
+/// Rejects `$`-prefixed field names in an inserted document. Only top-level names are checked, as
+/// in MongoDB before 5.0.
 fn check_insert(document: RawDoc<'_>) -> Result<()> {
     match document.iter().find(|element| element.key().starts_with('$')) {
         None => Ok(()),
@@ -47,7 +48,8 @@ pub fn check_update(version: EmulatedVersion, update: RawValue<'_>) -> Result<()
     Ok(())
 }
 
-/// Checks field names recursively. BSON validation bounds the depth.
+/// Rejects `$`-prefixed field names at any depth. Recursion is bounded because BSON validation
+/// limits nesting.
 fn check_document(document: RawDoc<'_>, prefix: &str) -> Result<()> {
     for element in document {
         let name = element.key();

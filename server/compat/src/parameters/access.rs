@@ -1,6 +1,5 @@
-//! The parameters about who gets in.
-//!
-//! Owns their rows and what they mean to `quire-security`.
+//! Server parameters for authentication and authorisation, and their conversion to the settings of
+//! `quire-security`.
 
 use super::Parameters;
 use super::table::{Accepted, InvalidParameterValue, Parameter, ParameterKind, Settable};
@@ -24,14 +23,12 @@ pub(super) static SCHEMA_VERSION: Parameter = Parameter::new(
     ParameterKind::Int { default: SCHEMA, min: SCHEMA, max: SCHEMA },
 );
 
-/// The enabled authentication mechanisms.
 pub(super) static MECHANISMS: Parameter = Parameter::new(
     "authenticationMechanisms",
     Settable::AtStart,
     ParameterKind::Other { default: all_mechanisms, accept: accept_mechanisms },
 );
 
-/// The trusted OIDC identity providers.
 pub(super) static IDENTITY_PROVIDERS: Parameter = Parameter::new(
     "oidcIdentityProviders",
     Settable::AtStart,
@@ -108,17 +105,15 @@ fn accept_mechanisms(value: &Bson) -> Accepted {
 }
 
 impl Parameters {
-    /// Returns whether an authentication mechanism is enabled.
     pub fn offers_mechanism(&self, name: &str) -> bool {
         let offered = self.get(MECHANISMS.name);
         let offered = offered.as_ref().and_then(Bson::as_array);
         offered.is_some_and(|offered| offered.iter().any(|one| one.as_str() == Some(name)))
     }
 
-    /// Returns the trusted OIDC identity providers.
     pub fn identity_providers(&self) -> IdentityProviders {
         let value = self.get(IDENTITY_PROVIDERS.name).unwrap_or(Bson::Array(Vec::new()));
-        // The value was validated when it was set.
+        // Parsing cannot fail here: `oidcIdentityProviders` was validated when it was set.
         read_providers(&value).unwrap_or_default()
     }
 

@@ -23,7 +23,6 @@ pub(super) fn report(points: &FailPoints, name: &str) -> Option<Bson> {
     Some(Bson::Document(point.report()))
 }
 
-/// Configures a fail point from a startup parameter.
 pub(super) fn configure(
     points: &FailPoints,
     version: EmulatedVersion,

@@ -3,7 +3,6 @@
 //! Test harnesses and hardened configurations commonly set them. They are accepted so that startup
 //! succeeds, and logged with a warning.
 
-/// Name prefixes of ignored parameters.
 const PREFIXES: &[&str] = &[
     "diagnosticDataCollection",
     "flowControl",

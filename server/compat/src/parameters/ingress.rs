@@ -1,6 +1,4 @@
-//! The parameters that limit what comes in.
-//!
-//! Owns their rows and what they mean to the ingress limits and to the daemon's listener.
+//! Server parameters that limit incoming connections and requests.
 
 use super::Parameters;
 use super::table::{Accepted, InvalidParameterValue, Parameter, ParameterKind, Settable};
@@ -12,7 +10,6 @@ use std::time::Duration;
 
 const INT_MAX: i32 = i32::MAX;
 
-/// Defines a rate limiter parameter.
 const fn limit(name: &'static str, kind: ParameterKind) -> Parameter {
     Parameter::new(name, Settable::Anytime, kind).with(Behaviour::IngressLimits)
 }
@@ -87,7 +84,7 @@ pub(super) static IN_FLIGHT_MAX: Parameter = Parameter::new(
 );
 
 /// Maximum message size for unauthenticated clients when access control is on. Authentication
-/// messages may be a multiple of it.
+/// commands may be several times larger.
 pub(super) static PRE_AUTH_MESSAGE_BYTES: Parameter = Parameter::new(
     "preAuthMaximumMessageSizeBytes",
     Settable::Anytime,
@@ -102,12 +99,10 @@ pub(super) static PRE_AUTH_IDLE_TIMEOUT: Parameter = Parameter::new(
 );
 
 impl Parameters {
-    /// Returns the maximum message size for unauthenticated clients.
     pub fn pre_auth_message_bytes_max(&self) -> usize {
         usize::try_from(self.count(&PRE_AUTH_MESSAGE_BYTES)).unwrap_or(usize::MAX)
     }
 
-    /// Returns the idle timeout for unauthenticated clients.
     pub fn pre_auth_idle_timeout(&self) -> Duration {
         Duration::from_secs(self.count(&PRE_AUTH_IDLE_TIMEOUT))
     }
@@ -126,7 +121,7 @@ impl Parameters {
         self.token_rate(&CONNECTION_RATE, &CONNECTION_BURST)
     }
 
-    /// Returns how many connections may wait for admission.
+    /// Returns how many new connections may queue while the connection rate limit is exceeded.
     pub fn connection_queue_max(&self) -> u64 {
         self.count(&CONNECTION_QUEUE)
     }
@@ -135,7 +130,6 @@ impl Parameters {
         self.ranges(&CONNECTION_EXEMPTIONS)
     }
 
-    /// Returns the address ranges exempt from the connection limit.
     pub fn connections_override(&self) -> CidrRanges {
         self.ranges(&CONNECTIONS_OVERRIDE)
     }
@@ -152,7 +146,6 @@ impl Parameters {
         self.ranges(&REQUEST_EXEMPTIONS)
     }
 
-    /// Returns the maximum number of concurrent requests; 0 means no limit.
     pub fn requests_in_flight_max(&self) -> u64 {
         self.hot.requests_in_flight_max.load(Ordering::Relaxed)
     }

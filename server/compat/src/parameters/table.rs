@@ -8,7 +8,6 @@ use quire_bson::{Bson, Document, doc};
 use quire_errors::CommandError;
 use std::fmt;
 
-/// When a parameter may be set.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Settable {
     Never,
@@ -27,7 +26,6 @@ impl Settable {
     }
 }
 
-/// The reason that a parameter value was rejected.
 #[derive(Debug)]
 pub struct InvalidParameterValue(String);
 
@@ -53,12 +51,11 @@ pub(super) enum ParameterKind {
     Other { default: fn() -> Bson, accept: fn(&Bson) -> Accepted },
 }
 
-/// The definition of a server parameter.
 pub(super) struct Parameter {
     pub(super) name: &'static str,
     pub(super) settable: Settable,
     kind: ParameterKind,
-    /// If set, the parameter exists only in emulated versions with this behaviour.
+    /// If set, the parameter exists only when the emulated MongoDB version has this feature.
     known: Option<Behaviour>,
     /// A warning to log when the parameter is set.
     pub(super) warning: Option<&'static str>,
@@ -73,7 +70,7 @@ impl Parameter {
         Parameter { name, settable, kind, known: None, warning: None }
     }
 
-    /// Restricts the parameter to emulated versions with this behaviour.
+    /// Makes the parameter exist only when the emulated MongoDB version has the given feature.
     pub(super) const fn with(self, behaviour: Behaviour) -> Parameter {
         Parameter { known: Some(behaviour), ..self }
     }
@@ -199,7 +196,6 @@ pub(super) static ACCEPT_API_VERSION_2: Parameter =
     Parameter::new("acceptApiVersion2", Settable::AtStart, ParameterKind::Bool(false))
         .with(Behaviour::StableApi);
 
-/// The default for `allowDiskUse`.
 pub(super) static DISK_USE_BY_DEFAULT: Parameter =
     Parameter::new("allowDiskUseByDefault", Settable::Anytime, ParameterKind::Bool(true))
         .with(Behaviour::DiskUseByDefault);
@@ -263,7 +259,7 @@ pub(super) static PROCESS_UMASK: Parameter = Parameter::new(
     ParameterKind::Other { default: || Bson::Int32(UMASK_BITS), accept: accept_umask },
 );
 
-/// The group and other permission bits, the only ones that can be masked.
+/// The group and other permission bits, which are the only bits that `processUmask` may mask.
 const UMASK_BITS: i32 = 0o077;
 
 /// Queries recorded per second for `$queryStats`; -1 means all. MongoDB's default is 0.
@@ -297,7 +293,8 @@ pub(super) static SESSION_REFRESH: Parameter = Parameter::new(
     ParameterKind::Int { default: 300_000, min: 1, max: INT_MAX },
 );
 
-/// The nesting limit is a compile-time constant of BSON validation, so only that value is accepted.
+/// `maxBSONDepth` accepts only its default, because the nesting limit of BSON validation is a
+/// compile-time constant.
 static DEPTH_MAX: Parameter = Parameter::new(
     "maxBSONDepth",
     Settable::AtStart,
@@ -345,7 +342,7 @@ static MIRROR_READS: Parameter = Parameter {
     )
 };
 
-/// Only `false` is accepted: collection scans are always allowed.
+/// `notablescan` accepts only `false`: collection scans are always allowed.
 static NO_TABLE_SCAN: Parameter = Parameter::new(
     "notablescan",
     Settable::Anytime,
@@ -361,8 +358,8 @@ pub(super) static NOOP_INTERVAL: Parameter = Parameter::new(
 pub(super) static QUIET: Parameter =
     Parameter::new("quiet", Settable::Anytime, ParameterKind::Bool(false));
 
-/// Number of log entries to retain instead of using the oplog size, so that tests can make a member
-/// fall too far behind. 0 disables it.
+/// For tests: retain this many Raft log entries, regardless of the oplog size, so that a lagging
+/// member needs a snapshot. 0 disables the override.
 pub(super) static RETAINED_ENTRIES: Parameter = Parameter::new(
     "quireLogRetainEntries",
     Settable::AtStart,
@@ -473,7 +470,6 @@ static ALL: &[&Parameter] = &[
     &WRITE_NOOPS,
 ];
 
-/// Returns the parameters that an emulated version has.
 pub(super) fn all(version: EmulatedVersion) -> impl Iterator<Item = &'static Parameter> {
     ALL.iter().copied().filter(move |parameter| parameter.exists_in(version))
 }

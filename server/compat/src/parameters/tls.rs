@@ -5,7 +5,6 @@ use super::table::{Accepted, InvalidParameterValue, Parameter, ParameterKind, Se
 use quire_bson::Bson;
 use std::collections::BTreeMap;
 
-/// The mode of a server without TLS.
 const DISABLED: &str = "disabled";
 
 const fn mode(name: &'static str, accept: fn(&Bson) -> Accepted) -> Parameter {
@@ -21,11 +20,9 @@ pub(super) static TLS_MODE: Parameter =
 pub(super) static SSL_MODE: Parameter =
     mode("sslMode", |value| accept_mode(value, &["allowSSL", "preferSSL", "requireSSL"]));
 
-/// Whether the system's CA certificates are trusted.
 pub(super) static USE_SYSTEM_CA: Parameter =
     Parameter::new("tlsUseSystemCA", Settable::AtStart, ParameterKind::Bool(false));
 
-/// Whether OCSP stapling is enabled.
 pub(super) static STAPLING: Parameter =
     Parameter::new("ocspEnabled", Settable::AtStart, ParameterKind::Bool(true));
 
@@ -81,7 +78,6 @@ pub(super) fn sync_aliases(values: &mut BTreeMap<String, Bson>, name: &str, valu
 }
 
 impl Parameters {
-    /// Records the TLS mode that the server started with.
     pub fn set_initial_tls_mode(&self, mode: &str) {
         self.set(TLS_MODE.name, Bson::from(mode));
     }

@@ -42,7 +42,8 @@ pub(super) fn defaults() -> Bson {
     Bson::Document(tree)
 }
 
-/// Validates a partial component tree and normalises each level to `{verbosity: n}`.
+/// Validates a `logComponentVerbosity` value, which may omit components, and normalises each level
+/// to `{verbosity: n}`.
 pub(super) fn accept(value: &Bson) -> Result<Bson, InvalidParameterValue> {
     let Bson::Document(requested) = value else {
         return Err(InvalidParameterValue::new(format!(
@@ -98,7 +99,7 @@ fn invalid_component(path: &str) -> InvalidParameterValue {
     InvalidParameterValue::new(format!("Invalid component name specified: {path}"))
 }
 
-/// Returns the current component tree with the new levels merged in.
+/// Returns the current verbosity of each log component, with the requested levels merged in.
 pub(super) fn merged(current: Option<Bson>, requested: Bson) -> Bson {
     let mut tree = match current.unwrap_or_else(defaults) {
         Bson::Document(tree) => tree,
@@ -110,7 +111,8 @@ pub(super) fn merged(current: Option<Bson>, requested: Bson) -> Bson {
     Bson::Document(tree)
 }
 
-/// Merges recursively. The depth is bounded, because `accept` has validated the tree.
+/// Merges the requested log verbosity levels into the component tree. The recursion is bounded,
+/// because the request was validated against the fixed tree.
 fn merge_into(tree: &mut Document, requested: Document) {
     for (name, value) in requested {
         match (tree.get_mut(&name), value) {
@@ -139,11 +141,11 @@ pub(super) fn sync_aliases(values: &mut BTreeMap<String, Bson>, name: &str, valu
     }
 }
 
-/// Log verbosity levels by component.
 pub struct Levels(Vec<(String, i32)>);
 
 impl Levels {
-    /// Returns the levels that a parameter value sets, or `None` for other parameters.
+    /// Returns the log verbosity levels that a parameter value sets, or `None` if the parameter
+    /// does not control verbosity.
     pub fn of(name: &str, value: &Bson) -> Option<Levels> {
         let mut levels = Vec::new();
         match (name, value) {

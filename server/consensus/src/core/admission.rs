@@ -8,7 +8,6 @@ use crate::message::{Consensus, ConsensusKind};
 use quire_log::{LogIndex, Term};
 use raft::{Raft, StateRole, Storage as _};
 
-/// Why a peer message was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RejectedRaftMessage {
     /// The message is misaddressed, or no correct member could have sent it.
@@ -18,8 +17,9 @@ pub(crate) enum RejectedRaftMessage {
     DivergedHistory(LogIndex),
 }
 
-/// Returns whether a follower is asking its leader to confirm a term far above the follower's own.
-/// The `raft` crate would treat this message as stale, or as a local message if its term is zero.
+/// Returns whether a message is a follower's request that the leader confirm its term. A follower
+/// asks this when the leader's term is far above its own. These requests bypass the `raft` crate,
+/// which would discard them as stale or mistake them for local messages.
 pub(super) fn is_term_confirmation_request(raft: &Raft<LogView>, message: &Consensus) -> bool {
     message.kind == ConsensusKind::AppendResponse
         && message.reject
@@ -36,8 +36,8 @@ pub(super) fn check(raft: &Raft<LogView>, message: &Consensus) -> Result<(), Rej
     let last = raft.raft_log.last_index();
     match message.kind {
         ConsensusKind::Append => check_append(raft, message),
-        // The caller has already limited a heartbeat's commit index, so one past the log's end is
-        // invalid.
+        // Heartbeats are adjusted before this check, so one whose commit index is still past the
+        // end of the local log is invalid.
         ConsensusKind::Heartbeat if message.commit.0 > last && message.term.0 >= raft.term => {
             Err(RejectedRaftMessage::Malformed)
         }
@@ -58,8 +58,8 @@ pub(super) fn check(raft: &Raft<LogView>, message: &Consensus) -> Result<(), Rej
 fn check_append(raft: &Raft<LogView>, message: &Consensus) -> Result<(), RejectedRaftMessage> {
     let mut index = message.index;
     let mut term = message.log_term;
-    // The `raft` crate reports term zero for indexes past the log's end, so such a message would
-    // match.
+    // Reject a previous term of zero at a non-zero index: the `raft` crate reports term zero for
+    // indexes past the log's end, so the append would wrongly match.
     if (term.0 == 0) != (index.0 == 0) {
         return Err(RejectedRaftMessage::Malformed);
     }
@@ -76,7 +76,8 @@ fn check_append(raft: &Raft<LogView>, message: &Consensus) -> Result<(), Rejecte
     if message.term.0 < raft.term {
         return Ok(());
     }
-    // The term of the entry just before the first retained one is also known.
+    // Detect conflicts with committed entries whose term is still known: those in the log, and the
+    // last one purged.
     let contradicts = |index: LogIndex, term: Term| {
         index.0 <= raft.raft_log.committed
             && raft.store().first_index().is_ok_and(|first| index.0.saturating_add(1) >= first)

@@ -21,8 +21,8 @@ const KINDS: [(ConsensusKind, MessageType); 10] = [
     (ConsensusKind::TimeoutNow, MessageType::MsgTimeoutNow),
 ];
 
-/// Marks a configuration entry that does not change Raft membership, which the crate treats as a
-/// normal entry.
+/// Marks a replica set configuration entry that leaves the voters and learners unchanged. The
+/// `raft` crate treats such an entry as a normal one.
 const OPAQUE_CONFIG_MARKER: u8 = 1;
 
 pub(super) fn to_raft(message: Consensus) -> eraftpb::Message {
@@ -48,7 +48,8 @@ pub(super) fn from_raft_all(messages: Vec<eraftpb::Message>) -> Vec<Consensus> {
     messages.into_iter().filter_map(from_raft).collect()
 }
 
-/// Returns `None` for message types that are local to a member.
+/// Converts a message from the `raft` crate's type. Returns `None` for internal message types that
+/// are never sent to peers.
 fn from_raft(mut raft: eraftpb::Message) -> Option<Consensus> {
     let (kind, _) = KINDS.iter().find(|(_, kind)| *kind == raft.get_msg_type())?;
     let (mut index, mut log_term) = (raft.index, raft.log_term);

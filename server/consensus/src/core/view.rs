@@ -14,7 +14,6 @@ use std::sync::Arc;
 /// Size limit of the cache of recent entries.
 const RECENT_BYTES_MAX: usize = 16 << 20;
 
-/// Maximum bytes per log read.
 const READ_BYTES_MAX: usize = 4 << 20;
 
 pub(super) struct LogView {
@@ -157,7 +156,8 @@ impl Storage for LogView {
         let bytes_max = max_size.into().unwrap_or(u64::MAX);
         let entries = match self.read(low, high, usize::try_from(bytes_max).unwrap_or(usize::MAX)) {
             Ok(entries) => entries,
-            // The read is only for replication to a peer, so report the failure as temporary.
+            // These entries were being read only to send them to a peer, so report the read failure
+            // as temporary.
             Err(raft::Error::Store(StorageError::Other(_))) if context.can_async() => {
                 return Err(raft::Error::Store(StorageError::LogTemporarilyUnavailable));
             }
@@ -184,7 +184,8 @@ impl Storage for LogView {
         Ok(self.log.first_index().0)
     }
 
-    /// Called many times per entry, so the log is consulted only when the cache is empty.
+    /// Returns the last log index. The `raft` crate calls this many times per entry, so the cache
+    /// of recent entries answers it when possible.
     fn last_index(&self) -> raft::Result<u64> {
         let newest = self.recent.back().map(|entry| entry.index);
         Ok(newest.unwrap_or_else(|| self.log.last_index()).0)

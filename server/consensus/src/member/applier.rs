@@ -1,8 +1,9 @@
-//! Selects the committed entries to apply next.
+//! Selects the committed Raft entries to apply next.
 //!
-//! Entries are buffered up to a limit; the rest are read from the log again. An entry that fails to apply is
-//! never skipped. It is retried on every tick, unless the cause is corruption (see `resync`), and meanwhile
-//! the member keeps voting and replicating.
+//! Entries are buffered in memory up to a size limit, and the rest are read back from the log. An
+//! entry that fails to apply is never skipped: it is retried on every tick, while the member keeps
+//! voting and replicating. If the cause is corruption, the member resynchronises instead (see
+//! `resync`).
 
 use super::failure_count::FailureCount;
 use crate::Role;
@@ -13,14 +14,16 @@ use std::collections::VecDeque;
 /// Size limit of committed entries held in memory until they are applied.
 const BACKLOG_BYTES_MAX: usize = 32 << 20;
 
-/// The limits of one step. Entries are counted too, because a short entry can change a large document.
+/// Limits on a batch of entries applied together. The count is limited too, because a short entry
+/// can change a large document.
 const STEP_BYTES_MAX: usize = 4 << 20;
 const STEP_ENTRIES_MAX: usize = 128;
 
 /// Applied entries between two compactions of the log.
 const COMPACT_EVERY: u64 = 10_000;
 
-/// Ticks of continuous failure after which a member is stalled. A full or slow disk may recover sooner.
+/// Ticks for which applying must keep failing before the member counts as stalled. Allows a full or
+/// slow disk time to recover.
 const STALLED_AFTER: usize = 5 * ELECTION_TICKS;
 
 #[derive(Default)]
@@ -37,7 +40,8 @@ pub(super) struct Applier {
 struct Backlog {
     entries: VecDeque<Entry>,
     bytes: usize,
-    /// A step that failed. It is retried unchanged, because a part of it may have taken effect.
+    /// The batch of entries that failed to apply. It is retried unchanged, because part of it may
+    /// have taken effect.
     failed: Vec<Entry>,
     uncompacted: u64,
 }
@@ -65,7 +69,8 @@ impl Applier {
         self.delay_seconds = seconds;
     }
 
-    /// A failed step is retried even if it did take effect, because its follow-up work is still undone.
+    /// Returns whether there are entries to apply. A failed batch counts even if its data was
+    /// written, because the steps that follow the write must still be retried.
     pub(super) fn has_work(&self, machine: &dyn StateMachine, core: &Core) -> bool {
         !self.backlog.failed.is_empty() || core.committed() > machine.applied().index
     }
@@ -104,7 +109,7 @@ impl Applier {
         Ok(self.backlog.step(next, due))
     }
 
-    /// Counts an applied step. Returns whether the log is due for compaction.
+    /// Records that a batch of entries was applied. Returns whether the log is due for compaction.
     pub(super) fn succeeded(&mut self, step: &[Entry]) -> bool {
         self.stop_retrying();
         let effects = step.iter().filter(|entry| entry.kind == EntryKind::Effects);
@@ -117,7 +122,8 @@ impl Applier {
         is_due
     }
 
-    /// Schedules a retry of `step`, which is empty if its entries could not be read.
+    /// Schedules a retry of the batch `step`, which is empty if its entries could not be read from
+    /// the log.
     pub(super) fn failed(&mut self, step: Vec<Entry>, fatal: &Fatal) {
         self.backlog.failed = step;
         if let Some(times) = self.failures.failed() {
@@ -147,14 +153,14 @@ impl Applier {
         self.failing_ticks > STALLED_AFTER
     }
 
-    /// The number of applied entries that carried effects.
     pub(super) fn applied_effects(&self) -> u64 {
         self.applied_effects
     }
 }
 
 impl Backlog {
-    /// Takes one step's entries, starting at `next`. A configuration is always a step of its own.
+    /// Takes the next batch of entries to apply, starting at `next`. A configuration entry is
+    /// always a batch of its own.
     fn step(&mut self, next: LogIndex, is_due: impl Fn(&Entry) -> bool) -> Vec<Entry> {
         while self.entries.front().is_some_and(|entry| entry.index < next) {
             self.pop();

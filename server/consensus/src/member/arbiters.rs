@@ -21,8 +21,8 @@ impl Arbiters {
         self.includes_self
     }
 
-    /// Returns whether this member now needs a snapshot: a former arbiter for the data that it skipped, and
-    /// a new arbiter without any state for its log position.
+    /// Updates the set of arbiters, and returns whether this member now needs a snapshot. A former
+    /// arbiter needs the data that it skipped; a new, empty arbiter needs a starting log position.
     pub(super) fn update(
         &mut self,
         nodes: BTreeSet<u64>,
@@ -36,7 +36,7 @@ impl Arbiters {
         is_new || self.lacks_data(machine)
     }
 
-    /// Whether this member should have data, but has skipped effects.
+    /// Whether this member should hold data but has none, because it used to be an arbiter.
     pub(super) fn lacks_data(&self, machine: &dyn StateMachine) -> bool {
         !self.includes_self && machine.has_no_data()
     }

@@ -13,7 +13,7 @@ pub(super) struct DivergenceDetector {
 
 struct Divergence {
     leader: u64,
-    /// The histories differ at this index or before it.
+    /// This member's log and the leader's differ at or before this index.
     at: LogIndex,
     age_ticks: usize,
 }
@@ -23,10 +23,11 @@ impl DivergenceDetector {
         self.suspected.is_some()
     }
 
-    /// Records a conflict with the committed entry `first`, and returns whether the divergence is confirmed.
+    /// Records that the leader contradicts the committed entry `first`, and returns whether the
+    /// divergence is confirmed.
     ///
-    /// One message may be forged or corrupt. It takes a second one, an election timeout later, and no
-    /// matching message in between.
+    /// A single message may be forged or corrupt, so confirmation takes a second conflict an
+    /// election timeout later, with no matching message in between.
     pub(super) fn record_conflict(&mut self, leader: u64, first: LogIndex, core: &Core) -> bool {
         if core.leader() != Some(leader) || core.agreed_with(leader, core.term()) >= first {
             return false;
@@ -58,7 +59,8 @@ impl DivergenceDetector {
         true
     }
 
-    /// Drops the suspicion if the logs have been seen to match after all, or the leader has changed.
+    /// Clears a suspected log divergence if the logs have since been seen to match, or the leader
+    /// has changed.
     pub(super) fn clear_if_refuted(&mut self, core: &Core) {
         self.suspected.take_if(|Divergence { leader, at, .. }| {
             core.agreed_with(*leader, core.term()) >= *at || core.leader() != Some(*leader)

@@ -1,8 +1,8 @@
 //! Forced reconfiguration: an operator declares one member's log authoritative.
 //!
-//! That member continues as the only voter of a new incarnation of the set, and members with a different
-//! history discard theirs. Acknowledged writes can be lost this way, so discarded entries are archived. See
-//! `docs/src/design/0004-forced-reconfiguration.md`.
+//! That member continues as the only voter of a new incarnation (generation) of the replica set,
+//! and members with a different history discard theirs. Acknowledged writes can be lost this way,
+//! so discarded entries are archived. See `docs/src/design/0004-forced-reconfiguration.md`.
 
 use crate::Membership;
 use crate::core::Core;
@@ -14,9 +14,9 @@ use std::sync::Arc;
 /// The largest batch of entries passed to a [`DiscardedEntryArchive`], in bytes.
 const KEPT_BYTES_MAX: usize = 4 << 20;
 
-/// Stores the entries that a member discards.
+/// Archives the log entries that a member discards. They arrive in log order, possibly in several
+/// batches.
 pub trait DiscardedEntryArchive: Send + Sync {
-    /// Receives entries in log order, possibly in several batches.
     fn keep(&self, entries: &[Entry]);
 }
 
@@ -42,8 +42,9 @@ impl DiscardArchive {
         }
     }
 
-    /// Saves the whole log if it is from an earlier incarnation than `term`. A snapshot is about to replace
-    /// it, and does not show which entries the two histories share.
+    /// Archives the whole log before a snapshot replaces it, if a forced reconfiguration happened
+    /// after the log's last entry. The snapshot does not show which of the entries survived that
+    /// reconfiguration.
     pub(super) fn save_if_superseded(&self, term: Term, log: &dyn LogStore) {
         let last = log.term(log.last_index()).ok().flatten().unwrap_or_default();
         if incarnation_of(term) > incarnation_of(last) {
@@ -52,7 +53,8 @@ impl DiscardArchive {
     }
 }
 
-/// Persists the first term of a new incarnation, and returns its membership, in which only `node` votes.
+/// Persists the first term after a forced reconfiguration, and returns the new membership, in which
+/// only `node` votes.
 pub(super) fn begin_incarnation(
     node: u64,
     log: &dyn LogStore,
@@ -71,19 +73,22 @@ pub(super) fn begin_incarnation(
     Ok(Membership { incarnation, ..Membership::alone(node) })
 }
 
-/// Whether the term is from a later incarnation than the membership, which is therefore obsolete.
+/// Whether the current term comes from a forced reconfiguration that this member's membership does
+/// not reflect yet.
 pub(super) fn has_stale_incarnation(core: &Core) -> bool {
     incarnation_of(core.term()) > core.membership().incarnation
 }
 
-/// Marks an outgoing append with the sender's incarnation.
+/// Tags an outgoing append message with the sender's incarnation (the count of forced
+/// reconfigurations).
 pub(super) fn mark(message: &mut Consensus, incarnation: u64) {
     if message.kind == ConsensusKind::Append && incarnation > 0 {
         message.context = incarnation.to_be_bytes().to_vec();
     }
 }
 
-/// Removes and returns the incarnation of an incoming append; zero if it is unmarked.
+/// Removes and returns the incarnation (count of forced reconfigurations) of an incoming append
+/// message; zero if it has none.
 pub(super) fn take_mark(message: &mut Consensus) -> u64 {
     if message.kind != ConsensusKind::Append {
         return 0;
@@ -91,7 +96,8 @@ pub(super) fn take_mark(message: &mut Consensus) -> u64 {
     <[u8; 8]>::try_from(std::mem::take(&mut message.context)).map_or(0, u64::from_be_bytes)
 }
 
-/// The first index at which an append differs from this log; zero if the histories part before the append.
+/// Returns the first index at which an append message conflicts with this log; zero if the logs
+/// diverge before the message's entries.
 pub(super) fn first_difference(
     message: &Consensus,
     log: &dyn LogStore,
@@ -99,7 +105,8 @@ pub(super) fn first_difference(
 ) -> Option<LogIndex> {
     let differs = |index: LogIndex, term: Term| match log.term(index) {
         Ok(own) => own.is_some_and(|own| own != term),
-        // A compacted entry cannot be compared. A snapshot is correct in either case.
+        // A compacted entry cannot be compared, so assume a conflict: installing a snapshot is
+        // always safe.
         Err(error) => matches!(error, LogError::Compacted(_)),
     };
     if message.index <= committed && differs(message.index, message.log_term) {

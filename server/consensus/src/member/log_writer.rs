@@ -10,7 +10,7 @@ use std::sync::Arc;
 pub(super) struct LogWriter {
     log: Arc<dyn LogStore>,
     retention: Retention,
-    /// While this is set, the log accepts no writes.
+    /// Set after a failed write. The log accepts no writes until it has been reopened.
     pending_reopen: Option<PendingReopen>,
     reopen_failures: FailureCount,
     /// Bytes that this process has appended and not yet applied.
@@ -23,7 +23,8 @@ pub(super) struct LogWriter {
 pub(super) struct PendingReopen {
     /// The last entry before the append that failed.
     pub(super) keep_through: LogIndex,
-    /// The proposals in flight have already been failed.
+    /// True if the proposals that were in flight when the append failed have already been answered
+    /// with an error.
     pub(super) reported: bool,
 }
 
@@ -81,8 +82,8 @@ impl LogWriter {
         }
     }
 
-    /// Resets the commit index of a history that is being discarded, and moves to term `later` so that the
-    /// leaders of that history are ignored.
+    /// Resets the commit index when this member discards its log. Also advances the term to
+    /// `later`, so that the leaders who wrote the discarded entries are ignored.
     pub(super) fn reset_commit(&self, later: Term, core: &Core) -> Result<(), LogError> {
         let HardState { term, vote, .. } = core.hard_state();
         let vote = if later > term { 0 } else { vote };
@@ -103,7 +104,7 @@ impl LogWriter {
                     target: "STORAGE",
                     id = 7_100_008,
                     error = %error,
-                    "Failed to determine the log retention point"
+                    "Failed to determine which Raft log entries are old enough to purge"
                 );
             }
         };
@@ -125,7 +126,6 @@ impl LogWriter {
         }
     }
 
-    /// Whether the log can be read and written.
     pub(super) fn is_open(&self) -> bool {
         self.pending_reopen.is_none()
     }
@@ -134,8 +134,8 @@ impl LogWriter {
         self.pending_reopen = Some(PendingReopen { keep_through, reported: false });
     }
 
-    /// Tries a pending reopen, and returns it on success. It stays pending, marked as reported, until
-    /// [`LogWriter::resume`].
+    /// Tries to reopen the log after a failed write, and returns the reopen request on success. The
+    /// log accepts no writes until [`LogWriter::resume`] is called.
     pub(super) fn reopen(&mut self) -> Option<PendingReopen> {
         let pending = self.pending_reopen?;
         if let Err(error) = self.log.reopen(pending.keep_through) {
@@ -158,14 +158,16 @@ impl LogWriter {
         self.pending_reopen = None;
     }
 
-    /// Reopens the log after a failure that did not append, so that nothing needs to be truncated.
+    /// Reopens the Raft log without truncating it, after a failure in which no entries were
+    /// appended.
     fn reopen_in_place(&mut self, core: &Core) {
         if self.log.reopen(core.last()).is_err() {
             self.require_reopen(core.last());
         }
     }
 
-    /// Overwritten entries are never applied, so the count is reset whenever apply has caught up.
+    /// Subtracts applied bytes from the unapplied total. Overwritten entries are never applied, so
+    /// the total is reset once applying has caught up.
     pub(super) fn note_applied(&mut self, bytes: usize, caught_up: bool) {
         self.unapplied_bytes =
             if caught_up { 0 } else { self.unapplied_bytes.saturating_sub(bytes) };
@@ -175,12 +177,11 @@ impl LogWriter {
         self.unapplied_bytes
     }
 
-    /// The number of appends that carried effects.
+    /// The number of log appends that contained data changes.
     pub(super) fn group_commits(&self) -> u64 {
         self.group_commits
     }
 
-    /// The number of compactions that deleted entries.
     pub(super) fn truncations(&self) -> u64 {
         self.truncations
     }

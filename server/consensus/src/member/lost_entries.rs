@@ -12,9 +12,11 @@ use quire_log::{Gap, LogStore};
 
 #[derive(Default)]
 pub(super) struct LostEntries {
-    /// A commit index beyond the end of this log, from the leader's last heartbeat.
+    /// The commit index from the leader's last heartbeat, if it is beyond the end of this member's
+    /// log.
     claimed: Option<Gap>,
-    /// Consecutive heartbeats with such a claim. One alone may be corrupt, so it takes two.
+    /// Consecutive heartbeats whose commit index was beyond the end of this log. Two are required,
+    /// because one may be corrupt.
     heartbeats: u32,
 }
 
@@ -25,8 +27,9 @@ impl LostEntries {
         log.gap().or(claimed).filter(|gap| !gap.is_closed_by(core.end()))
     }
 
-    /// Whether the message is a vote request from a candidate that may lack the lost entries. A request
-    /// from an earlier term is still answered, so that the candidate learns the current term.
+    /// Returns whether to ignore a vote request, because the candidate may lack the entries that
+    /// this member has lost. A request from an earlier term is still answered, so that the
+    /// candidate learns the current term.
     pub(super) fn withholds_vote(
         &self,
         message: &Consensus,
@@ -40,10 +43,12 @@ impl LostEntries {
                 .is_some_and(|gap| !gap.is_closed_by((message.index, message.log_term)))
     }
 
-    /// Validates the commit index of a heartbeat, which rests on what this member acknowledged earlier.
+    /// Validates the commit index in a heartbeat. The leader computes it from this member's earlier
+    /// acknowledgements, which may cover entries that this member has since lost.
     ///
-    /// The index is trusted only as far as the two logs have been seen to match since startup. A higher one
-    /// is ignored entirely, because logs also match on uncommitted entries, and the leader is made to probe.
+    /// The index is accepted only if the two logs have been seen to match that far since startup.
+    /// Otherwise it is ignored, and the leader is made to probe this member's log again. Lowering
+    /// the index instead would be unsafe, because the matching entries may be uncommitted.
     pub(super) fn check_heartbeat(
         &mut self,
         heartbeat: &mut Consensus,

@@ -1,4 +1,4 @@
-//! Messages that the parts of a member queue until it next settles.
+//! A queue of a member's outgoing messages, which are sent at the end of each processing round.
 
 use crate::message::{Consensus, ConsensusKind, Message, Transport};
 use quire_log::{LogIndex, Term};

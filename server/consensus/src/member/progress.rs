@@ -1,4 +1,5 @@
-//! Followers report their applied index to the leader, which Raft itself does not track.
+//! Tracks how far each follower has applied the log. Raft does not track this, so followers report
+//! it to the leader.
 
 use crate::core::ELECTION_TICKS;
 use crate::message::{Message, Transport};
@@ -8,7 +9,6 @@ use std::collections::BTreeMap;
 #[derive(Default)]
 pub(super) struct AppliedProgress {
     peers: BTreeMap<u64, LogIndex>,
-    /// The recipient and the index of this member's last report.
     reported: Option<(u64, LogIndex)>,
     report_age_ticks: usize,
 }
@@ -17,7 +17,7 @@ impl AppliedProgress {
     pub(super) fn tick(&mut self) {
         self.report_age_ticks += 1;
         if self.report_age_ticks >= ELECTION_TICKS {
-            // The report may have been lost.
+            // Send the applied index again, in case the last report was lost.
             self.reported = None;
         }
     }

@@ -1,7 +1,7 @@
-//! The callers that wait for a proposal or a read barrier.
+//! Tracks the callers that wait for a Raft proposal or a linearizable read (read barrier).
 //!
-//! A proposal succeeds when its entry is applied on this member. It is reported as lost when the member stops
-//! leading; the next leader then decides whether the entry commits.
+//! A proposal succeeds when its entry is applied on this member. It is reported as lost when the
+//! member stops leading; the next leader then decides whether the entry commits.
 
 use super::ReadyOutcome;
 use crate::proposal::{Committed, LostCause, ProposalLost, Waiter};
@@ -16,9 +16,10 @@ pub(super) struct Proposals {
     in_flight: VecDeque<InFlight>,
     in_flight_bytes: usize,
     last_read_token: u64,
-    /// Read barriers that wait for a majority to confirm the leadership, by token.
+    /// Linearizable reads that wait for a majority to confirm this member's leadership, with their
+    /// ReadIndex tokens.
     unconfirmed_reads: Vec<(u64, Waiter)>,
-    /// Read barriers that wait for their read index to be applied.
+    /// Linearizable reads that wait for the log to be applied up to their read index.
     confirmed_reads: Vec<(LogIndex, Waiter)>,
 }
 
@@ -49,7 +50,7 @@ impl Proposals {
         self.in_flight.push_back(InFlight { index, timestamp, bytes, waiter });
     }
 
-    /// Returns the token for Raft's ReadIndex request.
+    /// Registers a linearizable read, and returns the token for its Raft ReadIndex request.
     pub(super) fn add_read(&mut self, waiter: Waiter) -> u64 {
         self.last_read_token = self.last_read_token.wrapping_add(1);
         self.unconfirmed_reads.push((self.last_read_token, waiter));
@@ -96,7 +97,8 @@ impl Proposals {
         }
     }
 
-    /// Fails all waiters. Entries up to `kept` stay in the log and may yet commit, so their outcome is unknown.
+    /// Fails all waiting writes and reads. Entries up to index `kept` stay in the log and may yet
+    /// commit, so their outcome is reported as unknown.
     pub(super) fn fail_keeping(
         &mut self,
         kept: LogIndex,

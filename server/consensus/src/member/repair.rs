@@ -1,5 +1,5 @@
-//! How a member coordinates its parts after a fault: a failed log write, lost Raft state, a corrupt or
-//! outdated state machine, or a history that the set has abandoned.
+//! Fault recovery of a Raft member: after a failed log write, lost Raft state, a corrupt or
+//! outdated state machine, or a log that has diverged from the replica set's.
 
 use super::forced_reconfiguration::{begin_incarnation, first_difference, take_mark};
 use super::log_writer::PendingReopen;
@@ -13,7 +13,6 @@ use crate::recovery::{self, RecoveryError};
 use quire_log::{Completeness, Fatal, FatalKind, LogError, LogIndex, Term};
 use std::sync::Arc;
 
-// Log failures.
 impl Member {
     pub(super) fn log_failed(
         &mut self,
@@ -38,7 +37,8 @@ impl Member {
     pub(super) fn recover_log(&mut self, settled: &mut ReadyOutcome) {
         let Some(PendingReopen { keep_through, reported }) = self.writer.reopen() else { return };
         if !reported {
-            // Truncated entries are certainly lost only if they cannot have reached another member.
+            // The entries of the failed append are known to be lost only in a single-node replica
+            // set. Otherwise another member may have received them.
             let alone = self.core.membership().members().count() <= 1;
             let cause = if alone { LostCause::NoSpace } else { LostCause::NotLeader };
             self.proposals.fail_keeping(keep_through, cause, settled);
@@ -46,7 +46,8 @@ impl Member {
         if self.machine.completeness() == Completeness::Installed {
             match self.adopt_snapshot() {
                 Ok(()) => return self.writer.resume(),
-                // Another snapshot is needed.
+                // The installed snapshot is older than the start of the log, so another snapshot is
+                // needed.
                 Err(RecoveryError::DataBehindLog { .. }) => {}
                 Err(_) => return,
             }
@@ -75,7 +76,6 @@ impl Member {
     }
 }
 
-// State recovery and resynchronisation.
 impl Member {
     pub(super) fn conclude_state_recovery(&mut self) {
         if !self.state_recovery.has_quorum(self.core.membership()) {
@@ -93,7 +93,8 @@ impl Member {
         }
     }
 
-    /// Stops serving after a corruption error in the step that ends with entry `through`.
+    /// Stops serving requests because applying the batch of log entries that ends at `through`
+    /// found corrupt data.
     pub(super) fn stop_applying(
         &mut self,
         fatal: Fatal,
@@ -125,14 +126,13 @@ impl Member {
     }
 }
 
-// Snapshots.
 impl Member {
     pub(super) fn snapshot_offered(&mut self, offer: &Consensus) {
         let is_able = self.receiver.can_begin() && self.writer.is_open();
         if offer.term < self.core.term() || offer.to != self.node || !is_able {
             return;
         }
-        // The offer counts as a heartbeat; otherwise the member would start an election.
+        // Treat the snapshot offer as a heartbeat; otherwise this member would start an election.
         let _ = self.core.step(Consensus {
             kind: ConsensusKind::Heartbeat,
             commit: self.core.committed(),
@@ -153,7 +153,8 @@ impl Member {
         self.set_candidacy(self.candidacy);
     }
 
-    /// Answers a fetch. Token zero asks for a new transfer.
+    /// Answers a peer's request for a snapshot chunk. A transfer id (`token`) of zero starts a new
+    /// transfer.
     pub(super) fn serve_chunk(&mut self, peer: u64, token: u64, sequence: u64) {
         let to_arbiter = self.arbiters.contains(peer);
         let is_open = token != 0
@@ -168,13 +169,14 @@ impl Member {
         let Some(applied) = self.receiver.finish() else { return };
         if let Err(error) = self.adopt_snapshot() {
             self.receiver.back_off();
-            // Nothing was appended, so the reopened log keeps every entry.
+            // The failure did not append any entries, so nothing is truncated when the log is
+            // reopened.
             self.writer.require_reopen(LogIndex(u64::MAX));
             tracing::error!(
                 target: "REPL",
                 id = 7_200_013,
                 error = %error,
-                "Failed to restart the log after installing a snapshot"
+                "Failed to reset the Raft log to continue after the installed snapshot"
             );
             return;
         }
@@ -196,9 +198,9 @@ impl Member {
     }
 }
 
-// Forced reconfiguration and divergence.
 impl Member {
-    /// Makes this member the only voter of a new incarnation. The caller proposes its configuration next.
+    /// Forces a reconfiguration that makes this member the only voter. The caller then proposes the
+    /// new configuration.
     pub fn force(&mut self) -> Result<(), RecoveryError> {
         if self.receiver.is_partial() {
             return Err(RecoveryError::Partial);
@@ -206,7 +208,7 @@ impl Member {
         if let Some(reason) = self.resync.corruption() {
             return Err(Fatal { reason: reason.to_string(), kind: FatalKind::Corruption }.into());
         }
-        // No leader is left to resend lost entries.
+        // Stop waiting for lost log entries, because no leader is left to resend them.
         self.log.set_gap(None)?;
         self.lost_entries.forget_claim();
         self.divergence.clear();
@@ -215,8 +217,9 @@ impl Member {
         Ok(())
     }
 
-    /// Archives the entries that an append from a later incarnation contradicts. If some are committed,
-    /// discards the history and returns true.
+    /// Handles an append message from a leader installed by a forced reconfiguration, and archives
+    /// the local entries that conflict with it. If any of them is committed, discards the log and
+    /// data and returns true.
     pub(super) fn yields_to_incarnation(&mut self, message: &mut Consensus) -> bool {
         if take_mark(message) <= self.core.membership().incarnation || self.receiver.is_partial() {
             return false;
@@ -254,7 +257,8 @@ impl Member {
                 target: "STORAGE",
                 id = 7_200_006,
                 error = %error,
-                "Failed to reset the commit index of the discarded history; halting"
+                "Failed to reset the Raft commit index before replacing this member's data with a \
+                 snapshot; halting this member"
             );
             self.halted = true;
         }
@@ -262,7 +266,8 @@ impl Member {
         if !self.receiver.is_partial() {
             return;
         }
-        // The snapshot may be at an index that this log has already compacted.
+        // Empty the log, because the new snapshot may be at an index that the log has already
+        // compacted.
         let membership = self.core.membership().clone();
         let emptied = self.log.restart_after(LogIndex::ZERO, Term(0)).map_err(RecoveryError::from);
         if let Err(error) =

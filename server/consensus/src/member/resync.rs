@@ -16,9 +16,9 @@ use std::sync::Arc;
 
 #[derive(Default)]
 pub(super) struct Resync {
-    /// Why this member has stopped applying the log, and the last entry of the step that failed.
+    /// Why this member has stopped applying the log, and the last entry of the batch that failed.
     corruption: Option<(Arc<str>, LogIndex)>,
-    /// Ticks until this leader lets another corrupt member resynchronise.
+    /// Ticks until this leader allows another corrupt member to resynchronise.
     pause: usize,
 }
 
@@ -31,7 +31,7 @@ impl Resync {
         self.corruption.is_some()
     }
 
-    /// Records a corruption error in the step that ends with entry `through`.
+    /// Records that corruption was found while applying the batch that ends with entry `through`.
     pub(super) fn begin(&mut self, fatal: &Fatal, through: LogIndex) {
         tracing::error!(
             target: "STORAGE",
@@ -42,7 +42,6 @@ impl Resync {
         self.corruption = Some((fatal.reason.as_str().into(), through));
     }
 
-    /// Called when the corrupt state has been deleted.
     pub(super) fn end(&mut self) {
         self.corruption = None;
     }
@@ -54,10 +53,10 @@ impl Resync {
         }
     }
 
-    /// Grants a request, unless another one was granted recently.
+    /// Permits a corrupt member to resynchronise, unless another member was permitted recently.
     pub(super) fn grant(&mut self, to: u64, through: LogIndex, outbox: &mut MemberOutbox) {
         if self.pause == 0 {
-            // Long enough for the requester to begin fetching.
+            // Pause long enough for the requesting member to start fetching the snapshot.
             self.pause = 2 * ELECTION_TICKS;
             outbox.push(to, Message::ResyncGrant { through });
         }

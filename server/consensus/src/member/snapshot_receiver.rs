@@ -18,14 +18,14 @@ use crate::message::{Consensus, Message, Transport};
 use quire_log::{AppliedPosition, Completeness, Fatal, LogIndex, StateMachine, Term};
 use std::sync::Arc;
 
-/// Chunks between two progress lines in the server log: 64 MiB.
+/// The number of snapshot chunks (64 MiB) received between two progress messages in the server log.
 const LOG_EVERY: u64 = 128;
 
-/// Ticks after which a fetch is repeated, and the repetitions before the transfer starts over.
+/// Ticks after which a chunk request is retried, and the number of attempts before the transfer
+/// starts over.
 const FETCH_TIMEOUT: u32 = 20;
 const FETCH_ATTEMPTS: u32 = 10;
 
-/// The progress of an incoming snapshot.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct InstallProgress {
     pub from: u64,
@@ -37,7 +37,7 @@ pub(super) struct SnapshotReceiver {
     machine: Arc<dyn StateMachine>,
     partial: bool,
     install: Option<Install>,
-    /// The sender and the term of the last offer.
+    /// The sender and the term of the last snapshot offer.
     offered: Option<(u64, Term)>,
     /// Ticks until the next attempt after a failure.
     pause: u32,
@@ -59,7 +59,8 @@ impl SnapshotReceiver {
         SnapshotReceiver { machine, partial, install: None, offered: None, pause: 0 }
     }
 
-    /// Whether the state is incomplete, so that nothing can be applied before a snapshot is installed.
+    /// Returns whether this member's data is incomplete, so that no log entry can be applied until
+    /// a snapshot is installed.
     pub(super) fn is_partial(&self) -> bool {
         self.partial
     }
@@ -77,7 +78,8 @@ impl SnapshotReceiver {
         Some(InstallProgress { from, chunks: next, bytes })
     }
 
-    /// Whether to act on an offer. Installing deletes the state, so a member with one waits for a repetition.
+    /// Whether to accept a snapshot offer. Installing deletes the local data, so a member that has
+    /// data waits until the offer is repeated.
     pub(super) fn accepts(&mut self, offer: &Consensus) -> bool {
         let applied = self.machine.applied().index;
         let sender = (offer.from, offer.term);
@@ -85,12 +87,12 @@ impl SnapshotReceiver {
         self.partial || (offer.index > applied && (is_repeated || applied == LogIndex::ZERO))
     }
 
-    /// Deletes the state and starts fetching.
+    /// Deletes the local data and starts fetching a snapshot.
     pub(super) fn begin(&mut self, from: u64) {
         tracing::info!(target: "REPL", id = 7_200_010, from, "Starting to install a snapshot");
         self.offered = None;
         let begun = self.machine.begin_install();
-        // A failed attempt may still have deleted the state.
+        // Even if `begin_install` failed, it may have deleted the local state.
         self.partial |= self.machine.completeness() != Completeness::Complete;
         match begun {
             Ok(()) => self.install = Some(Install { from, fetch_due: true, ..Install::default() }),
@@ -148,7 +150,7 @@ impl SnapshotReceiver {
         last
     }
 
-    /// Makes the received snapshot the state, and returns its position.
+    /// Completes the installation of the received snapshot, and returns its log position.
     pub(super) fn finish(&mut self) -> Option<AppliedPosition> {
         self.install = None;
         self.machine.finish_install().map_err(|fatal| self.fail("finish", &fatal)).ok()

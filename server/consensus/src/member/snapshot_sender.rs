@@ -6,16 +6,16 @@ use crate::message::Message;
 use quire_log::{SnapshotExport, StateMachine};
 use std::collections::BTreeMap;
 
-/// Small enough for heartbeats to pass between two chunks.
+/// The size of a snapshot chunk: small enough that heartbeats on the same connection are not
+/// delayed.
 const CHUNK_BYTES: usize = 512 << 10;
 
-/// The limit on concurrent transfers.
 const TRANSFERS_MAX: usize = 4;
 
 /// Ticks without a fetch after which a transfer is abandoned.
 const TRANSFER_TIMEOUT: u32 = 100;
 
-/// Ticks after which an unanswered offer is repeated.
+/// Ticks after which an unanswered snapshot offer is repeated.
 const OFFER_TIMEOUT: u32 = 10;
 
 #[derive(Default)]
@@ -29,7 +29,6 @@ pub(super) struct SnapshotSender {
 struct Transfer {
     token: u64,
     export: Box<dyn SnapshotExport>,
-    /// The latest chunk, kept for retransmission.
     sent: Option<(u64, bool, Vec<u8>)>,
     idle_ticks: u32,
 }
@@ -39,8 +38,8 @@ impl SnapshotSender {
         !self.transfers.is_empty()
     }
 
-    /// Starts or restarts a transfer, if possible. An arbiter receives only the log position. `seed` makes
-    /// the token differ from those of earlier processes.
+    /// Starts or restarts a snapshot transfer to `peer`, if possible. An arbiter receives only the
+    /// log position. `seed` makes the transfer's token unique across restarts.
     pub(super) fn begin(
         &mut self,
         peer: u64,
@@ -67,7 +66,8 @@ impl SnapshotSender {
         true
     }
 
-    /// Returns the next chunk, or the previous one again; `None` for any other request.
+    /// Returns the requested snapshot chunk if it is the next one or a retransmission of the last
+    /// one; otherwise `None`.
     pub(super) fn chunk(&mut self, peer: u64, token: u64, sequence: u64) -> Option<Message> {
         let transfer =
             self.transfers.get_mut(&peer).filter(|it| token == 0 || it.token == token)?;

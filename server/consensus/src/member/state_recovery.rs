@@ -1,8 +1,9 @@
 //! Recovers the Raft state of a member that does not know its earlier votes and acknowledgements.
 //!
-//! Its record of them is gone, or its directory is a copy that may be stale. The member stays silent until
-//! it has heard from enough peers to intersect every majority that it was part of. Their highest term and
-//! furthest log position bound what it may have promised. See `docs/src/design/0002-state-recovery.md`.
+//! This happens if its record of them is lost, or its data directory is a copy that may be stale.
+//! The member neither votes nor acknowledges entries until enough peers have replied to overlap
+//! with every majority that it belonged to. It cannot have voted or acknowledged beyond the highest
+//! term and log position that they report. See `docs/src/design/0002-state-recovery.md`.
 
 use super::outbox::MemberOutbox;
 use crate::Membership;
@@ -12,12 +13,12 @@ use crate::message::{Message, PeerLogPosition};
 use quire_log::{Gap, HardState, LogError, LogStore};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Ticks between two rounds of requests.
 const REQUEST_INTERVAL_TICKS: usize = 2;
 
 pub(super) struct StateRecovery {
     node: u64,
-    /// Distinguishes answers to this process from delayed answers to an earlier one.
+    /// A request id that distinguishes replies to this process from delayed replies sent before a
+    /// restart.
     token: u64,
     ticks: usize,
     heard: BTreeMap<u64, PeerLogPosition>,
@@ -37,7 +38,8 @@ impl StateRecovery {
         self.ticks = self.ticks.wrapping_add(1);
     }
 
-    /// Records a peer's answer. Returns false if the answer is stale or invalid.
+    /// Records a peer's reported term and log position. Returns false if the reply is stale or
+    /// invalid.
     pub(super) fn record(&mut self, from: u64, token: u64, here: PeerLogPosition) -> bool {
         let is_valid = token == self.token && !is_impossible_term(here.term);
         if is_valid {
@@ -57,7 +59,8 @@ impl StateRecovery {
         has_quorum(&members.voters) && has_quorum(&members.outgoing)
     }
 
-    /// Persists the bounds that follow from the answers. After an error, the peers are asked again.
+    /// Persists the highest term and log position that the peers reported. After an error, the
+    /// peers are asked again.
     pub(super) fn conclude(&mut self, log: &dyn LogStore, core: &Core) -> Result<(), LogError> {
         self.ticks = 0;
         let heard = std::mem::take(&mut self.heard);
@@ -65,7 +68,8 @@ impl StateRecovery {
         if let Some(term) =
             heard.values().map(|here| here.term).max().filter(|term| *term >= own.term)
         {
-            // This member may already have voted in that term, so record its vote as used.
+            // This member may already have voted in the highest reported term, so record its vote
+            // for that term as used.
             log.append(&[], Some(HardState { term, vote: self.node, ..own }))?;
         }
         let furthest =
@@ -83,12 +87,14 @@ impl StateRecovery {
     }
 }
 
-/// Whether the member must stay silent. A member that knows no voters cannot ask, and follows any leader.
+/// Whether the member must recover its Raft state from peers before it takes part in Raft. A member
+/// that knows no voters has no peers to ask, and follows any leader.
 pub(super) fn is_needed(log: &dyn LogStore, core: &Core) -> bool {
     log.gap() == Some(Gap::UNKNOWN) && !core.membership().voters.is_empty()
 }
 
-/// The answer to a recovering peer. It includes the entries that this member has itself lost.
+/// Returns this member's term and log position for a recovering peer. The position includes entries
+/// that this member has acknowledged but lost.
 pub(super) fn location(lost: Option<Gap>, core: &Core) -> PeerLogPosition {
     let last = match lost {
         Some(gap) if gap != Gap::UNKNOWN => (gap.through, gap.term),
@@ -97,7 +103,8 @@ pub(super) fn location(lost: Option<Gap>, core: &Core) -> PeerLogPosition {
     PeerLogPosition { term: core.term(), last, is_sure: lost != Some(Gap::UNKNOWN) }
 }
 
-/// Ends the recovery of a member that had no voters to ask, once it has all that a leader has committed.
+/// Ends the recovery of lost Raft state once the member has caught up with a leader's commit index.
+/// This applies to a member that knew no voters to ask.
 pub(super) fn end_if_caught_up(log: &dyn LogStore, core: &Core) {
     if log.gap() != Some(Gap::UNKNOWN) || !core.is_caught_up_follower() {
         return;
@@ -106,13 +113,13 @@ pub(super) fn end_if_caught_up(log: &dyn LogStore, core: &Core) {
         Ok(()) => tracing::info!(
             target: "REPL",
             id = 7_200_081,
-            "The log again contains all committed entries"
+            "The Raft log has recovered its lost entries and again contains all committed entries"
         ),
         Err(error) => tracing::warn!(
             target: "STORAGE",
             id = 7_200_082,
             error = %error,
-            "Failed to persist that the log is complete again"
+            "Failed to record on disk that the Raft log has recovered its lost entries"
         ),
     }
 }

@@ -10,30 +10,31 @@ use crate::{Membership, Role};
 use quire_log::{Gap, LogIndex, Term};
 use std::sync::Arc;
 
-/// A snapshot of a member's status.
 #[derive(Clone, Debug, Default)]
 pub struct MemberView {
     pub node: u64,
     pub role: Role,
     pub term: Term,
-    /// The current leader, if known.
     pub leader: Option<u64>,
     /// Whether this member is the leader, has applied all earlier entries and is not transferring
     /// leadership.
     pub writable: bool,
     pub membership: Arc<Membership>,
-    /// Whether the state is incomplete and a snapshot is needed or being installed.
+    /// Whether the member's data is incomplete, so that a Raft snapshot is needed or being
+    /// installed.
     pub partial: bool,
     pub installing: Option<InstallProgress>,
-    /// Acknowledged entries that were lost from disk and have not been recovered yet.
+    /// Log entries that this member acknowledged, then lost from disk, and has not yet received
+    /// again.
     pub missing: Option<Gap>,
     /// Whether the leader's log conflicts with a locally committed entry.
     pub diverged: bool,
     /// Whether applying committed entries has been failing for a long time.
     pub stalled: bool,
-    /// The corruption that stopped this member from applying entries. Its state must be replaced.
+    /// The data corruption that stopped this member from applying entries. Its data must be
+    /// replaced with a snapshot.
     pub corruption: Option<Arc<str>>,
-    /// True after an unrecoverable log failure.
+    /// Whether the member has stopped after an unrecoverable log failure.
     pub halted: bool,
     /// Replication progress of the peers, maintained while this member is the leader.
     pub peers: Arc<Vec<PeerProgress>>,
@@ -45,7 +46,6 @@ impl MemberView {
     }
 }
 
-/// A peer's replication progress.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PeerProgress {
     pub node: u64,
@@ -54,7 +54,7 @@ pub struct PeerProgress {
     pub applied: LogIndex,
     /// Whether the peer responded within the last election timeout.
     pub active: bool,
-    /// Whether the peer needs purged entries and therefore a snapshot.
+    /// Whether the peer needs log entries that have been purged, and so must receive a snapshot.
     pub needs_snapshot: bool,
 }
 
@@ -75,8 +75,8 @@ impl Member {
         }
         let writable = self.is_writable();
         if writable && !self.view.writable && self.start == StartMode::ReplicaSetMember {
-            // Start a new epoch: other leaders may have changed the data that earlier pending
-            // writes were based on.
+            // On becoming a writable leader, invalidate all pending writes: other leaders may have
+            // changed the data that those writes were based on.
             ready.lost.get_or_insert(LostCause::NotLeader);
         }
         self.note_changes(role, term, writable, ready);
@@ -116,7 +116,6 @@ impl Member {
         ready.changed = true;
     }
 
-    /// Updates the peers' replication progress in the status view.
     pub(super) fn note_progress(&mut self, ready: &mut ReadyOutcome) {
         if self.view.role != Role::Leader {
             return;
@@ -128,8 +127,8 @@ impl Member {
             .map(|peer| PeerProgress {
                 node: peer.node,
                 durable: peer.matched,
-                // The peer may have reported a higher applied index from a history that it has
-                // since discarded.
+                // Cap the peer's applied index at its Raft match index. A higher value may refer to
+                // entries that the peer has since discarded.
                 applied: self.progress.of(peer.node).min(peer.matched),
                 active: peer.active,
                 needs_snapshot: peer.needs_snapshot,

@@ -1,8 +1,9 @@
-//! Rejects implausibly high terms.
+//! Rejects implausibly high Raft terms.
 //!
-//! Raft adopts any higher term and never lowers it, so one forged or corrupt number could end elections for
-//! good. A term that is further ahead than elections can explain is adopted only from a leader that repeats
-//! it when challenged. See `docs/src/design/0003-term-guard.md`.
+//! Raft adopts any higher term and never lowers it, so one forged or corrupt number could exhaust
+//! the terms and prevent elections permanently. If a term is further ahead than elections can
+//! explain, the member rejects the message, and adopts the term only if the leader then repeats it.
+//! See `docs/src/design/0003-term-guard.md`.
 
 use super::outbox::MemberOutbox;
 use crate::incarnation::{is_impossible_term, is_plausible_term};
@@ -11,12 +12,13 @@ use quire_log::{LogIndex, Term};
 
 #[derive(Default)]
 pub(super) struct TermGuard {
-    /// The sender and the term of the last implausible message.
+    /// The sender and term of the last message whose term was implausibly high.
     suspect: Option<(u64, Term)>,
 }
 
 impl TermGuard {
-    /// Whether a member in term `own` may process the message.
+    /// Returns whether a message's term is plausible or confirmed, so that a member currently in
+    /// term `own` may process the message.
     pub(super) fn admits(
         &mut self,
         message: &Consensus,
@@ -38,7 +40,8 @@ impl TermGuard {
         }
         if replicates || kind == ConsensusKind::Heartbeat {
             self.suspect(from, term, own);
-            // The challenge goes to the configured address, so an impersonator does not receive it.
+            // Ask the sender to repeat its term. The request goes to its configured address, so an
+            // impersonator does not receive it.
             outbox.reject_append(from, own, index, LogIndex::ZERO);
         }
         false

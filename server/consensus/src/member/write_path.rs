@@ -1,4 +1,4 @@
-//! How a member coordinates its parts for a write: propose, append and sync, commit, apply, answer.
+//! The write path of a Raft member: propose, append and sync, commit, apply, reply.
 
 use super::log_writer::payload_bytes;
 use super::{Member, ReadyOutcome, forced_reconfiguration};
@@ -10,15 +10,16 @@ use crate::proposal::{LostCause, Payload, Proposal, ProposalLost, QueuedProposal
 use quire_log::{Entry, EntryKind, Fatal, FatalKind, LogIndex, Timestamp};
 use std::sync::Arc;
 
-/// The most that is applied before the member handles messages again.
+/// Limits on how many log entries a Raft member applies at a time before it handles messages again.
 const MAX_BYTES_PER_CALL: usize = 16 << 20;
 const MAX_ENTRIES_PER_CALL: usize = 4_000;
 
 impl Member {
-    /// Whether the member accepts proposals.
+    /// Returns whether the member accepts proposals.
     ///
-    /// After rejecting proposals it waits until its whole log is applied, because the proposer has dropped
-    /// its pending writes and would plan new ones without seeing them.
+    /// After rejecting proposals, the member stays unwritable until its whole log is applied. A
+    /// rejection makes the write path discard its record of unapplied writes, so new writes could
+    /// otherwise be computed from stale data.
     pub fn is_writable(&self) -> bool {
         !self.halted
             && !self.resync.is_needed()
@@ -28,7 +29,6 @@ impl Member {
             && (self.view.writable || self.machine.applied().index == self.core.last())
     }
 
-    /// Whether the proposals in flight are below their size limit.
     pub fn has_room(&self) -> bool {
         self.proposals.has_room()
     }
@@ -44,7 +44,8 @@ impl Member {
             return self.reject(group, settled);
         }
         let mut newest = self.core.newest_time();
-        // Timestamps increase along the log. A proposal that is out of order was planned on a stale state.
+        // Timestamps must increase along the log. A proposal with an older timestamp was computed
+        // from stale data.
         let superseded = group.extract_if(.., |QueuedProposal { proposal, .. }| {
             let follows = proposal.timestamp > newest && !proposal.payload.bytes.is_empty();
             newest = if follows { proposal.timestamp } else { newest };
@@ -75,7 +76,7 @@ impl Member {
         settled.answers.extend(group.into_iter().map(|queued| (queued.waiter, Err(lost))));
     }
 
-    /// Proposes one entry directly, for a driver without a queue.
+    /// Proposes one entry directly, for callers that do not use a proposal queue.
     pub fn submit(&mut self, timestamp: Timestamp, payload: impl Into<Payload>) -> Ticket {
         let (waiter, ticket) = Waiter::pair();
         let proposal = Proposal { timestamp, payload: payload.into() };
@@ -105,7 +106,8 @@ impl Member {
         Ok(ticket)
     }
 
-    /// Returns a ticket that resolves once every write acknowledged before this call is readable here.
+    /// Returns a future that resolves once every write acknowledged before this call is readable on
+    /// this member.
     pub fn read_barrier(&mut self) -> Result<Ticket, ProposalLost> {
         if !self.is_writable() {
             return Err(ProposalLost { cause: self.refusal() });
@@ -115,7 +117,7 @@ impl Member {
         Ok(ticket)
     }
 
-    /// Why proposals are rejected while the member is not writable.
+    /// Returns the reason to give for rejecting proposals while the member is not writable.
     pub(crate) fn refusal(&self) -> LostCause {
         match self.start {
             _ if self.halted => LostCause::Failed,
@@ -125,7 +127,8 @@ impl Member {
         }
     }
 
-    /// Executes one batch of Raft's output. Votes and acknowledgements are sent only after the sync.
+    /// Processes one batch of Raft output: appends its entries, syncs the log and sends its
+    /// messages. Votes and acknowledgements are sent only after the sync.
     pub(super) fn replicate(
         &mut self,
         mut work: CoreWork,
@@ -151,7 +154,7 @@ impl Member {
         }
     }
 
-    /// Applies committed entries, up to the limits of one turn.
+    /// Applies committed entries, up to `MAX_BYTES_PER_CALL` and `MAX_ENTRIES_PER_CALL`.
     pub(super) fn apply(&mut self, transport: &dyn Transport, settled: &mut ReadyOutcome) {
         let (mut bytes, mut entries) = (0_usize, 0_usize);
         while !self.halted
@@ -199,7 +202,8 @@ impl Member {
             [Entry { kind: EntryKind::Configuration, payload, .. }] => {
                 Some(Arc::new(Membership::decode(payload).ok_or_else(|| {
                     Fatal::retryable(
-                        "unsupported configuration entry format; it may require a newer version",
+                        "unsupported configuration entry format in the Raft log; it may require a \
+                         newer version of Quire",
                     )
                 })?))
             }
@@ -212,14 +216,15 @@ impl Member {
         }
         let Some(membership) = configuration else { return Ok(()) };
         if membership.incarnation < self.core.membership().incarnation {
-            // A forced reconfiguration has superseded it.
+            // Ignore this membership change, because a forced reconfiguration has superseded it.
             return Ok(());
         }
         self.writer.persist_commit(&self.core);
         if !self.core.change_membership(membership.clone())
             && let Err(error) = self.restart_core(membership)
         {
-            // The entry has taken effect, and the member cannot continue without its membership.
+            // The membership entry is already applied, so the member must halt if Raft cannot adopt
+            // it.
             self.halt(error);
         }
         Ok(())
@@ -237,7 +242,7 @@ impl Member {
         self.proposals.fail_committed(self.core.committed(), cause, settled);
     }
 
-    /// Compacts the log up to what is durably applied, as far as the retention policy allows.
+    /// Purges log entries whose changes are durably applied, as far as the retention policy allows.
     pub fn compact(&mut self) {
         if let Ok(durable) = self.machine.durable()
             && self.writer.is_open()

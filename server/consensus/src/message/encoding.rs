@@ -179,8 +179,8 @@ impl Consensus {
         let count = input.number()?;
         let mut entries = Vec::new();
         for _ in 0..count {
-            // The count is untrusted, so nothing is preallocated; the loop fails at the end of the
-            // input.
+            // The entry count is untrusted, so nothing is preallocated. A count that is too large
+            // fails when the input runs out.
             entries.push(Entry {
                 kind: of_code(&ENTRY_KINDS, input.byte()?)?,
                 index: LogIndex(input.number()?),

@@ -1,4 +1,4 @@
-//! Tests for commit order, group commit, inline commits and queue limits.
+//! Tests of commit order, group commit, commits on the proposer's own thread and queue limits.
 
 use crate::fixture::{ReplicaFixture, block_on, wait_until};
 use parking_lot::Mutex;
@@ -39,7 +39,7 @@ fn log_order_matches_proposal_order() {
     assert_eq!(indexes.into_inner().len(), 800);
     let stats = bench.replica.stats();
     assert_eq!((stats.committed_entries, stats.queued, stats.queued_bytes), (800, 0, 0));
-    // One extra sync for the term-start entry.
+    // The log is synced once per group commit, plus once for the empty entry that starts the term.
     assert_eq!(bench.log.stats().syncs, stats.groups + 1);
 }
 
@@ -103,7 +103,8 @@ fn slow_syncs_disable_inline_commits() {
     for _ in 0..3 {
         bench.commit(b"a").unwrap();
     }
-    // The first commit is inline because no duration has been measured yet.
+    // The first commit runs on the proposer's thread because no commit duration has been measured
+    // yet.
     assert_eq!(bench.replica.stats().inline_groups, 1);
 }
 
@@ -205,7 +206,6 @@ fn concurrent_retention_changes_are_serialised() {
             let change = |before| {
                 let Retention::Size { bytes, seconds } = before else { return Err(()) };
                 let now = of(bytes, seconds);
-                // Simulates a disk write.
                 std::thread::yield_now();
                 *written.lock() = now;
                 Ok(now)

@@ -10,7 +10,7 @@ use std::sync::atomic::Ordering;
 const NO_SPACE: ErrorKind = ErrorKind::StorageFull;
 const BROKEN: ErrorKind = ErrorKind::Other;
 
-/// The ordinal of each file call within an append.
+/// The positions of the write and the sync among the file operations of one log append.
 const WRITE: u64 = 1;
 const SYNC: u64 = 2;
 
@@ -39,8 +39,8 @@ fn full_disk_fails_proposal_without_trace() {
 fn rejected_entry_does_not_reappear_after_crash() {
     let bench = ReplicaFixture::new(ReplicaOptions::default());
     bench.commit(b"before").unwrap();
-    // The entry reaches the disk although its sync fails, and the first sync of the truncation
-    // fails too.
+    // Make the entry reach the disk even though its sync fails. The first sync of the log
+    // truncation that follows fails too.
     let full = FileFault::once(SYNC, NO_SPACE);
     bench.files.fail(FileFault { effect: FileEffect::Complete, ..full });
     bench.files.add_fault(FileFault { nth: SYNC + SYNC, ..full });
@@ -84,7 +84,7 @@ fn stale_epoch_proposal_is_rejected() {
 #[test]
 fn inline_commit_does_not_block_on_reopen() {
     let bench = ReplicaFixture::new(ReplicaOptions::default());
-    // Fail the write and the first three reopen attempts.
+    // Make the log write fail, and also the first three attempts to reopen the log.
     bench.files.fail(FileFault { times: 4, ..FileFault::once(WRITE, NO_SPACE) });
     let mut ticket = bench.propose(b"lost").unwrap().commit();
     assert!(!is_ready(&mut ticket));

@@ -16,7 +16,6 @@ use std::sync::{Arc, mpsc};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
-/// Timeout for operations that are expected to finish.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A state machine whose state is the list of applied entries.
@@ -32,7 +31,6 @@ pub struct EntryLedger {
     pub failures: AtomicU32,
     pub attempts: AtomicU32,
     pub losses: AtomicU32,
-    /// The value returned by `staged_bytes`.
     pub staged: AtomicUsize,
     held: Mutex<bool>,
     changed: Condvar,
@@ -144,7 +142,7 @@ fn snapshots_unsupported() -> Fatal {
     Fatal::retryable("the test ledger does not support snapshots")
 }
 
-/// Large enough that most tests use a single segment.
+/// The log segment size, large enough that most tests use a single segment.
 const SEGMENT_BYTES: u64 = 64 << 10;
 
 pub fn open_log(files: Arc<MemorySegments>) -> Arc<SegmentLog> {
@@ -153,7 +151,6 @@ pub fn open_log(files: Arc<MemorySegments>) -> Arc<SegmentLog> {
 
 pub type ProposalOutcome = Result<Committed, ProposalLost>;
 
-/// A replica with its log, files and state machine.
 pub struct ReplicaFixture {
     pub replica: Arc<Replica>,
     pub ledger: Arc<EntryLedger>,
@@ -179,14 +176,13 @@ impl ReplicaFixture {
         ReplicaFixture { replica, ledger, log, files, stamp }
     }
 
-    /// Proposes a payload in the current epoch.
+    /// Proposes a payload with the next timestamp.
     pub fn propose(&self, payload: &[u8]) -> Result<Submitted, ProposalLost> {
         let mut stamp = self.stamp.lock();
         *stamp += 1;
         self.replica.propose(self.replica.epoch(), Timestamp(*stamp), payload.to_vec())
     }
 
-    /// Submits a multi-entry proposal.
     pub fn propose_in_parts(&self, payloads: &[&[u8]]) -> Submitted {
         let mut stamp = self.stamp.lock();
         let stamped = |payload: &&[u8]| {
@@ -206,7 +202,7 @@ impl ReplicaFixture {
     ) -> (ProposalOutcome, Vec<Ticket>) {
         self.ledger.hold();
         let first = self.propose(first).unwrap();
-        // Commit inline on a separate thread, which blocks in apply.
+        // Run the first commit on a separate thread, because it blocks while being applied.
         let (sender, receiver) = mpsc::channel();
         std::thread::spawn(move || sender.send(block_on(first.commit())));
         self.ledger.wait_until_blocked();
@@ -220,7 +216,7 @@ impl ReplicaFixture {
         block_on(self.propose(payload)?.commit())
     }
 
-    /// Returns the payloads of the effect entries in the log.
+    /// Returns the payloads of the log entries that contain data changes.
     pub fn logged(&self) -> Vec<Vec<u8>> {
         let range = self.log.first_index().0..=self.log.last_index().0;
         payloads(&self.log.read(range, usize::MAX).unwrap())
@@ -268,7 +264,6 @@ pub fn block_on<F: Future>(future: F) -> F::Output {
     }
 }
 
-/// Polls the ticket once and returns whether it is ready.
 pub fn is_ready(ticket: &mut Ticket) -> bool {
     std::pin::Pin::new(ticket).poll(&mut Context::from_waker(Waker::noop())).is_ready()
 }

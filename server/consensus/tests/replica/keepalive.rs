@@ -12,13 +12,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-/// Long enough for a heavily loaded machine.
+/// The Raft tick interval, long enough to avoid spurious elections on a heavily loaded machine.
 const TICK: Duration = Duration::from_millis(40);
 
-/// Duration of the busy period, in election timeouts.
 const TIMEOUTS: u32 = 3;
 
-/// A message with its sender and recipient.
 type Envelope = (u64, u64, Message);
 
 /// A test network that delivers messages from its own thread.
@@ -63,7 +61,7 @@ impl Network {
     }
 }
 
-/// Guard that blocks applies on these ledgers until dropped.
+/// Blocks the given test state machines from applying entries until it is dropped.
 struct ApplyBlocker<'a>(Vec<&'a EntryLedger>);
 
 impl ApplyBlocker<'_> {
@@ -87,7 +85,6 @@ struct ThreadedCluster {
 }
 
 impl ThreadedCluster {
-    /// Starts three members, with the first as leader.
     fn start() -> ThreadedCluster {
         let network = Arc::new(Network::default());
         let (mut members, mut ledgers) = (Vec::new(), Vec::new());
@@ -130,7 +127,8 @@ impl ThreadedCluster {
     fn block_applies(&self, busy: &[usize]) {
         let (leader, terms) = (&self.members[0], self.terms());
         let held = ApplyBlocker::begin(busy.iter().map(|index| &*self.ledgers[*index]).collect());
-        // Enqueue, so that the leader's replica thread is the one that blocks.
+        // Enqueue the proposal instead of committing it inline, so that the leader's Raft thread
+        // blocks rather than the test thread.
         let enqueued = leader.enqueue(leader.epoch(), Timestamp(100), b"long".to_vec()).unwrap();
         let ticket = enqueued.commit();
         held.0.iter().for_each(|ledger| ledger.wait_until_blocked());

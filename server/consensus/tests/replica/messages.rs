@@ -87,7 +87,8 @@ fn staged_backlog_disables_inline_processing() {
     let ledger = EntryLedger::default();
     ledger.staged.store(100 << 20, Ordering::SeqCst);
     let (replica, answers) = member(ledger);
-    // The staged size is noticed only after the first batch.
+    // The replica learns how much pending work the state machine holds only after processing a
+    // batch of messages, so deliver one heartbeat first.
     deliver(&replica, heartbeat(Vec::new()));
     wait_until(|| answers.0.lock().len() == 1);
     deliver(&replica, heartbeat(Vec::new()));
@@ -102,7 +103,6 @@ fn queued_message_is_processed_on_next_tick() {
     assert_ne!(responder_thread(&answers, 1), std::thread::current().name().unwrap_or_default());
 }
 
-/// Messages that have been sent but not yet delivered.
 #[derive(Default)]
 struct Wire(Mutex<VecDeque<(u64, u64, Message)>>);
 
@@ -127,7 +127,6 @@ fn deliver_until(members: &[Replica; 2], wire: &Wire, holds: impl Fn() -> bool) 
     });
 }
 
-/// Starts two members, with the first as leader.
 fn pair(wire: &Arc<Wire>) -> [Replica; 2] {
     let members = [1, 2].map(|node| {
         let transport = Arc::new(From(node, wire.clone()));
@@ -172,7 +171,7 @@ fn batching_delay_is_bounded_without_acknowledgements() {
     let members = pair(&wire);
     let leader = &members[0];
     let before = leader.log_position().0;
-    // No messages are delivered, so none of these commits.
+    // No messages are delivered, so none of these proposals can commit.
     let tickets: Vec<_> = (30..33)
         .map(|stamp| leader.propose(leader.epoch(), Timestamp(stamp), b"a".to_vec()).unwrap())
         .map(quire_consensus::Submitted::commit)

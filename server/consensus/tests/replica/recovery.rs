@@ -5,7 +5,6 @@ use quire_consensus::{RecoveryError, Replica, ReplicaOptions};
 use quire_log::{Entry, EntryKind, LogStore, MemorySegments, StateMachine, Term, Timestamp};
 use std::sync::Arc;
 
-/// Returns a ledger with the first `count` entries of `ledger`.
 fn first(ledger: &EntryLedger, count: usize) -> Arc<EntryLedger> {
     let copy = EntryLedger::default();
     copy.entries.lock().extend_from_slice(&ledger.entries.lock()[..count]);

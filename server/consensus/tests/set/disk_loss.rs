@@ -30,7 +30,7 @@ fn member_with_gap_rejects_lagging_candidate() {
             gap.or(set.nodes[&2].member.view().missing).expect("the member must detect the gap");
         assert_eq!(gap.through, acknowledged, "{damage:?}");
 
-        // The member that has the entries gets the vote and resends them.
+        // Node 1 still has the entries that node 2 lost, so it wins node 2's vote and resends them.
         set.node(1).member.resign();
         set.drops = Box::new(|from, to, _| [from, to].contains(&3));
         assert!(set.within(5, |set| set.leader() == Some(1)), "{damage:?}");
@@ -46,7 +46,8 @@ fn leader_resends_entries_lost_by_follower() {
     for _ in 0..5 {
         set.write(1);
     }
-    // Restore the acknowledgement file too, as when a whole disk is rolled back.
+    // Roll back the whole disk, including the file that records the last acknowledged index, so
+    // that the member cannot detect the loss.
     set.node(2).replace_disk(older);
     assert_eq!(set.node(2).log.gap(), None, "the rollback must be undetectable locally");
     assert!(set.within(2, |set| set.is_in_sync(2, 1)));
@@ -69,7 +70,8 @@ fn unknown_gap_blocks_voting_until_recovered() {
 #[test]
 fn diverged_member_adopts_leader_history() {
     let mut set = with_lagging_voter();
-    // Roll node 2 back undetectably, so that nodes 2 and 3 continue without the committed entries.
+    // Restore an outdated disk on node 2, which it cannot detect, so that nodes 2 and 3 continue
+    // without the committed entries.
     let last = set.nodes[&3].log.last_index();
     let older = set.nodes[&3].log_files.copy();
     set.node(2).replace_disk(older);

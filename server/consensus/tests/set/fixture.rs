@@ -11,7 +11,6 @@ use quire_log::{MemorySegments, SegmentLog, StateMachine, Timestamp};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
-/// Large enough that most tests use a single segment.
 const SEGMENT_BYTES: u64 = 64 << 10;
 
 #[derive(Default)]
@@ -65,7 +64,6 @@ impl RaftTestNode {
         *self = RaftTestNode::over(self.member.node(), Arc::new(files), data);
     }
 
-    /// Restarts the member from its log and data.
     pub fn restart(&mut self) {
         self.member = opened(self.member.node(), &self.log, &self.documents);
     }
@@ -91,7 +89,6 @@ pub struct RaftTestCluster {
     stamp: u64,
 }
 
-/// Builds a membership from voters, outgoing voters and learners.
 pub fn members(voters: &[u64], outgoing: &[u64], learners: &[u64]) -> Membership {
     let ids = |ids: &[u64]| ids.iter().copied().collect::<BTreeSet<u64>>();
     Membership {

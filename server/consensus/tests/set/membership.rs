@@ -72,7 +72,7 @@ fn membership_change_persists_commit_index() {
     set.change(1, &members(&[1, 2, 3], &[], &[]));
     for node in 1..=3 {
         let node = set.node(node);
-        // No later append could have persisted the commit index.
+        // The commit index must be on disk even though no later log append has persisted it.
         assert_eq!(node.log.hard_state().commit, node.member.committed());
     }
 }

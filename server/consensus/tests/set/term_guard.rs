@@ -1,4 +1,4 @@
-//! Tests for the term guard and for forged log positions.
+//! Tests that Raft messages with forged terms or log positions cannot disrupt the replica set.
 
 use crate::fixture::{RaftTestCluster, members};
 use quire_consensus::{Consensus, ConsensusKind, Message};
@@ -84,7 +84,8 @@ fn restart_and_force_recover_from_impossible_term() {
     assert!(set.write(2).outcome().is_some_and(|outcome| outcome.is_ok()));
 }
 
-/// The `raft` crate reports term zero for indexes past the end of the log.
+/// An append whose previous entry has term zero must be rejected: the `raft` crate reports term
+/// zero for indexes past the end of the log, so it would match.
 #[test]
 fn append_with_zero_log_term_is_rejected() {
     let append_after_term_zero = |index: u64, term: Term, of_entry: Term| Consensus {
@@ -122,12 +123,12 @@ fn append_with_zero_log_term_is_rejected() {
     assert!(set.write(1).outcome().is_some_and(|outcome| outcome.is_ok()));
 }
 
-/// Logs also match on uncommitted entries, so a match must not be taken as a commit.
+/// A follower's log can match the leader's on uncommitted entries too, so a heartbeat with an
+/// inflated commit index must not commit them.
 #[test]
 fn forged_heartbeat_cannot_commit_entries() {
     let mut set = three();
     let (committed, last) = (set.node(2).member.committed(), set.node(2).member.last());
-    // Drop all acknowledgements to the leader.
     set.drops = Box::new(|_, to, _| to == 1);
     assert!(set.write(1).outcome().is_none());
     assert_eq!(set.node(2).member.last(), last.next());

@@ -84,7 +84,6 @@ fn snapshots_unsupported() -> Fatal {
     Fatal::retryable("the test counter does not support snapshots")
 }
 
-/// Undelivered messages, oldest first.
 #[derive(Default)]
 struct Wire(Mutex<VecDeque<(u64, Message)>>);
 
@@ -100,14 +99,15 @@ struct Node {
     counter: Arc<Counter>,
 }
 
-/// One member's state at the end of a scenario section.
+/// One member's Raft state after a step of a test scenario.
 #[derive(Debug, PartialEq, Eq)]
 pub struct TraceRow {
     pub role: &'static str,
     pub term: u64,
     pub last: u64,
     pub last_term: u64,
-    /// A range, because followers may learn of a commit immediately or with the next message.
+    /// The allowed commit indexes. This is a range because followers may learn of a commit
+    /// immediately or with the next message.
     pub commit: std::ops::RangeInclusive<u64>,
 }
 
@@ -124,7 +124,6 @@ pub const fn follower(
     TraceRow { role: "FLWR", term, last, last_term, commit }
 }
 
-/// A cluster of members 1 to 3.
 pub struct ThreeNodeCluster {
     nodes: Vec<Node>,
     /// The partitioned member, whose messages are dropped in both directions.
@@ -217,7 +216,6 @@ impl ThreeNodeCluster {
         self.member(id).set_candidacy(Candidacy { stands: false, delay_ticks: 0 });
     }
 
-    /// Ticks the leader until it sends heartbeats.
     pub fn heartbeat(&mut self, id: u64) {
         for _ in 0..2 {
             self.member(id).tick(0);
@@ -225,7 +223,6 @@ impl ThreeNodeCluster {
         self.run();
     }
 
-    /// Submits a command and returns its ticket.
     pub fn command(&mut self, id: u64) -> Ticket {
         self.stamp += 100;
         let stamp = Timestamp(self.stamp);

@@ -1,4 +1,5 @@
-//! `system.buckets.*`: the measurements of a time series collection, shown as one bucket each.
+//! The `system.buckets.*` virtual collections, which present each measurement of a time series
+//! collection as a bucket of its own.
 
 use super::VirtualCollection;
 use crate::context::Context;

@@ -16,7 +16,6 @@ pub fn open(context: &Context<'_>, _: &Namespace) -> Option<VirtualCollection> {
     Some(VirtualCollection::from_makers(move || Configuration(config.clone())))
 }
 
-/// Yields the replica set configuration once, if the member has one.
 struct Configuration(Option<DocBuf>);
 
 impl DocumentGenerator for Configuration {

@@ -17,7 +17,6 @@ pub fn open(context: &Context<'_>, _: &Namespace) -> Option<VirtualCollection> {
     Some(VirtualCollection::from_makers(Transactions::default))
 }
 
-/// A scan over the session records.
 #[derive(Default)]
 struct Transactions {
     after: Option<SessionKey>,

@@ -13,7 +13,6 @@ use std::sync::Arc;
 
 pub const NAME: &str = "system.views";
 
-/// The view options included in a definition.
 const DEFINITION_FIELDS: [&str; 3] = ["viewOn", "pipeline", "collation"];
 
 pub(super) fn open(context: &Context<'_>, requested: &Namespace) -> Option<VirtualCollection> {
@@ -44,7 +43,6 @@ pub(super) fn listed(context: &Context<'_>, name_only: bool) -> Option<DocBuf> {
     Some(DocBuf::from(&listed))
 }
 
-/// Yields a database's view definitions once.
 struct Definitions {
     database: Option<String>,
 }

@@ -18,7 +18,6 @@ const KEY_MAX: usize = 1024;
 const KEYS_MAX: usize = 2;
 /// Maximum bytes to read; far more than two keys with whitespace.
 const FILE_BYTES_MAX: u64 = 1 << 16;
-/// The permission bits for group and others.
 const SHARED_BITS: u32 = 0o077;
 
 /// The keys of a key file. Deliberately not `Debug`, so that they cannot be logged.

@@ -13,14 +13,15 @@ use quire_groups::{LOCAL, LocalGroup};
 use std::path::Path;
 use std::sync::{Arc, OnceLock};
 
-/// A small cache: `local` holds little data, and one machine may run many members.
+/// The storage cache size for the `local` database. It is small, because `local` holds little data
+/// and one machine may run many members.
 const CACHE_BYTES: u64 = 8 << 20;
 
-/// Minimal retention, since no other member reads this log.
+/// The `local` database keeps very little Raft log, since no other member reads it.
 const LOG: Retention = Retention::Size { bytes: 1 << 20, seconds: 0 };
 
-/// Returns the local group. Without `--replSet` returns `None`, unless the data directory has one
-/// from an earlier run as a member.
+/// Returns the store for the unreplicated `local` database. Without `--replSet` returns `None`,
+/// unless the data directory has such a store from an earlier run as a replica set member.
 pub(crate) fn of_member(
     storage: &Storage,
     is_member: bool,
@@ -40,7 +41,8 @@ pub(crate) fn of_member(
         let _ = held.set(stores.directory);
         Ok(stores.group)
     };
-    // Opening blocks, and it runs on runtime workers that other connections need.
+    // Opening the store does blocking I/O, so use `block_in_place` to avoid stalling other
+    // connections on this Tokio worker.
     let own = LocalGroup::new(open, |open| {
         tokio::task::block_in_place(open);
     });

@@ -20,17 +20,14 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// TCP connect timeout.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// TLS handshake timeout.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A host that has not acknowledged TCP traffic for this long is considered dead. This does not
 /// limit the command's duration.
 const DEAD_PEER_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// TCP keepalive interval.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The credential for internal authentication between members.
@@ -41,11 +38,11 @@ pub(crate) enum MemberCredential {
     Certificate,
 }
 
-/// How to authenticate to another member.
 #[derive(Clone)]
 pub(crate) struct MemberLogin {
     pub(crate) proof: MemberCredential,
-    /// Continue if authentication fails, because some members may not have a key yet.
+    /// Whether to send the command even if authentication fails, because some members may not have
+    /// a key file yet.
     pub(crate) is_optional: bool,
 }
 
@@ -152,7 +149,7 @@ fn set_socket_options(stream: &TcpStream) {
     let _ = sockopt::set_tcp_keepidle(stream, KEEPALIVE_INTERVAL);
     let _ = sockopt::set_tcp_keepintvl(stream, KEEPALIVE_INTERVAL);
     let millis = u32::try_from(DEAD_PEER_TIMEOUT.as_millis()).unwrap_or(u32::MAX);
-    // The timeout applies to keepalive probes as well as to unacknowledged data.
+    // `TCP_USER_TIMEOUT` applies to keepalive probes as well as to unacknowledged data.
     let _ = sockopt::set_tcp_user_timeout(stream, millis);
 }
 

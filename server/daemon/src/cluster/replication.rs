@@ -33,7 +33,6 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::runtime::Handle;
 
-/// The node's fail points, or `None` if test commands are disabled.
 pub(crate) type NodeFailPoints = Option<Arc<FailPoints>>;
 
 /// The replica set state of this process and its links to the other members.
@@ -116,7 +115,8 @@ impl Replication {
                     let seen = set.progressed.generation();
                     let due = tokio::time::sleep(PERIODIC_TASK_INTERVAL);
                     tokio::pin!(due);
-                    // React to progress promptly, but coalesce bursts of changes.
+                    // Rerun the periodic tasks soon after replication makes progress, with a short
+                    // delay to coalesce bursts of changes.
                     tokio::select! {
                         () = &mut due => {}
                         () = set.progressed.changed_since(seen) => {
@@ -132,8 +132,8 @@ impl Replication {
         });
     }
 
-    /// Initiates the replica set from the hosts given at startup, if any. Call only once this
-    /// process answers probes.
+    /// Initiates the replica set from the hosts given at startup, if any. Call only after this
+    /// process can answer other members' connection probes.
     pub(crate) fn auto_initiate(&self, shutdown: &Arc<Shutdown>) {
         let (set, hosts, shutdown) = (self.set.clone(), self.initiate.clone(), shutdown.clone());
         tokio::spawn(async move {
@@ -167,7 +167,6 @@ fn addresses(seeds: &[quire_config::SeedAddress]) -> Vec<HostPort> {
     seeds.iter().map(|seeds| HostPort::new(seeds.host.clone(), seeds.port)).collect()
 }
 
-/// Implements `ReplicaSetHost` on top of the peer links.
 struct PeerLinksHost {
     links: Arc<PeerLinks>,
     points: NodeFailPoints,
@@ -180,7 +179,8 @@ impl ReplicaSetHost for PeerLinksHost {
         timeout: Duration,
     ) -> BoxedFuture<'static, Result<PeerIdentity, String>> {
         let (links, host) = (self.links.clone(), host.to_string());
-        // Spawn a task so that probes run concurrently; an unresponsive host takes seconds.
+        // Probe each host in its own task, so that the probes run concurrently. Probing an
+        // unresponsive host takes seconds.
         let probe_task = tokio::spawn(async move {
             let hello = links.probe(&host, timeout).await.map_err(|failure| failure.to_string())?;
             let age = hello.status.configuration;
@@ -228,7 +228,6 @@ impl ReplicaSetHost for PeerLinksHost {
     }
 }
 
-/// Implements `LocalMember` on top of the Raft replica.
 struct LocalReplica {
     set: Arc<ReplicaSet>,
     replica: Arc<Replica>,

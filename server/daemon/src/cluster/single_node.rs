@@ -17,18 +17,19 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The Raft id of the only member.
 const NODE: RaftId = 1;
 
-/// How long startup waits for a new log's first timestamp before accepting clients anyway.
+/// How long startup waits for the first entry to be written to an empty Raft log. That entry sets
+/// the cluster time. After this timeout, the server accepts clients anyway.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Creates the single-node replica set. Returns `None` for a standalone or read-only server.
 /// `loopback` is the server's address if it listens only on loopback.
 ///
 /// Remote clients may reach the server by a host name, a mapped port, or an address that changes on
-/// restart. None of these is known here, so an address is advertised to them only if the operator
-/// configures it. The same applies to tunnels, which cannot be distinguished from local clients.
+/// restart. The server knows none of these, so it advertises an address to remote clients only if
+/// the operator configures one. Clients behind a tunnel also need a configured address, because
+/// they look like local clients.
 pub(crate) fn set(
     setting: &SingleNodeMode,
     facts: &ServerInfo,
@@ -87,11 +88,11 @@ fn former_name(configuration: &[u8]) -> Option<String> {
 fn tell(advertised: AdvertisedAddress, address: &HostPort, name: &str) {
     let shown = match advertised {
         AdvertisedAddress::AsReached => {
-            "a single-node replica set at the address the client connected to; see --advertise \
-             for tunnels and proxies"
+            "clients see a single-node replica set at the address they connected to; see \
+             --advertise for tunnels and proxies"
         }
-        AdvertisedAddress::AsConfigured => "a single-node replica set at this address",
-        AdvertisedAddress::Nowhere => "a standalone; see --advertise",
+        AdvertisedAddress::AsConfigured => "clients see a single-node replica set at the configured address",
+        AdvertisedAddress::Nowhere => "clients see a standalone server; use --advertise to appear as a replica set",
     };
     tracing::info!(
         target: "REPL",
@@ -113,13 +114,12 @@ pub(crate) async fn initialise_cluster_time(server: &Server) {
             target: "REPL",
             id = 7_200_091,
             ctx = "initandlisten",
-            "The log is empty and not yet writable; the first write will initialise the cluster \
-             time"
+            "The Raft log is empty and not yet writable; the first write will initialise the \
+             cluster time"
         );
     }
 }
 
-/// A [`ReplicaSetHost`] for a set with no other members.
 struct NoPeers;
 
 impl ReplicaSetHost for NoPeers {

@@ -12,7 +12,8 @@ use quire_log::{Completeness, EntryKind, Fatal, FatalKind, LogStore, StateMachin
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Never truncate a member's log here: the other members may still need all of it.
+/// The log retention for a replica set member's data opened without `--replSet`. The log is never
+/// truncated, because the other members may still need all of it.
 const RETAIN_ALL: Retention = Retention::Size { bytes: u64::MAX, seconds: 0 };
 
 /// Timeout for replaying the log, and for the single-node election, on a heavily loaded machine.
@@ -56,8 +57,8 @@ pub(crate) fn open(
     Ok(replica)
 }
 
-/// Returns whether the log, which may not be applied yet, belongs to a replica set: a configuration
-/// is among its first entries.
+/// Returns whether the data belongs to a replica set, by looking for a configuration among the
+/// first log entries. This works even if the log has not been applied yet.
 pub(crate) fn has_initial_configuration(log: &dyn LogStore) -> Result<bool, RecoveryError> {
     let first = log.first_index().0;
     let entries = log.read(first..=first.saturating_add(INITIAL_ENTRIES), INITIAL_BYTES)?;
@@ -71,7 +72,6 @@ fn wait_until(condition: impl Fn() -> bool) {
     }
 }
 
-/// Returns whether `node` is the only voter.
 fn is_only_voter(machine: &dyn StateMachine, node: u64) -> bool {
     let membership = machine.configuration().and_then(|payload| Membership::decode(&payload));
     membership

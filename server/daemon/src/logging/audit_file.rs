@@ -48,14 +48,14 @@ enum AuditOutput {
 
 struct AuditFile {
     output: AuditOutput,
-    /// The most recent write failed.
     is_failing: AtomicBool,
 }
 
 impl AuditSink for AuditFile {
     fn write(&self, record: &[u8]) {
         let written = match &self.output {
-            // A slow reader of the console must block only the requests that are being audited.
+            // The write may block. A slow reader of the console must delay only the requests that
+            // are being audited.
             AuditOutput::Console(console) => block_in_place(|| console.lock().write_all(record)),
             AuditOutput::File(file) => file.lock().write(record),
         };
@@ -96,7 +96,6 @@ mod tests {
     use std::time::Duration;
     use tokio::runtime::Builder;
 
-    /// A pipe whose writes block until the test allows them.
     struct FullPipe(Receiver<()>);
 
     impl Write for FullPipe {

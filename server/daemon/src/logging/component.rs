@@ -6,7 +6,8 @@ use std::sync::atomic::{AtomicI8, Ordering};
 
 use tracing::{Level, Metadata};
 
-/// Each component's name in log lines, path in settings and commands, and parent's name.
+/// The table of log components: each row has the name shown in log lines, the path used in settings
+/// and commands, and the parent component's name.
 pub(super) const COMPONENTS: &[(&str, &str, Option<&str>)] = &[
     ("-", "", None),
     ("ACCESS", "accessControl", None),
@@ -39,15 +40,14 @@ pub(super) const COMPONENTS: &[(&str, &str, Option<&str>)] = &[
     ("WRITE", "write", None),
 ];
 
-/// An index into [`COMPONENTS`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Component(usize);
 
 impl Component {
-    /// The default component, for library events and uncategorised lines.
+    /// The default log component, for events from libraries and uncategorised lines.
     pub(crate) const NONE: Self = Self(0);
 
-    /// Returns the component that an event's target names.
+    /// Returns the log component named by a `tracing` event's target.
     pub(super) fn of_target(target: &str) -> Option<Self> {
         COMPONENTS.iter().position(|(name, _, _)| *name == target).map(Self)
     }

@@ -9,7 +9,6 @@ use std::time::SystemTime;
 
 use super::timestamp;
 
-/// The log rotation mode (`--logRotate`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Rotation {
     /// Rename the file with a timestamp suffix and create a new one.
@@ -44,7 +43,7 @@ impl LogFile {
         self.file.write_all(bytes)
     }
 
-    /// Rotates the file. On failure, writes continue to the old file.
+    /// Rotates the log file. On failure, writes continue to the old file.
     pub(crate) fn rotate(&mut self) -> io::Result<()> {
         if self.options.rotation == Rotation::Rename {
             move_aside(&self.options.path, SystemTime::now())?;

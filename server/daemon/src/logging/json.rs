@@ -2,7 +2,6 @@
 
 use std::fmt::Write as _;
 
-/// Appends a JSON string.
 pub(super) fn push_string(out: &mut String, text: &str) {
     out.push('"');
     push_escaped(out, text);
@@ -49,7 +48,6 @@ pub(super) fn push_json(out: &mut String, text: &str) {
     out.extend(text.chars().map(|letter| if letter.is_ascii_control() { ' ' } else { letter }));
 }
 
-/// Returns the longest prefix of `text` that fits in `bytes_max` bytes.
 pub(super) fn truncate(text: &str, bytes_max: usize) -> &str {
     let mut end = bytes_max.min(text.len());
     while !text.is_char_boundary(end) {

@@ -30,8 +30,8 @@ impl LineLayer {
 }
 
 impl<S: Subscriber> Layer<S> for LineLayer {
-    /// Returns the cacheable interest of a call site. Verbosity can change at run time, so debug
-    /// events of Quire's components are checked every time.
+    /// Tells `tracing` whether a log call site is always, never or sometimes enabled. Verbosity can
+    /// change at run time, so debug events of Quire's components are checked every time.
     fn register_callsite(&self, metadata: &'static Metadata<'static>) -> Interest {
         if metadata.is_span() {
             Interest::never()

@@ -103,7 +103,7 @@ impl LineParts {
         write(&mut self.attributes);
     }
 
-    /// Adds a string attribute, truncating it to the remaining space.
+    /// Adds a string attribute to a log line, truncating it to fit the line's size limit.
     fn text(&mut self, name: &str, text: &str) {
         let room = ATTRIBUTE_BYTES_MAX.saturating_sub(self.attributes.len());
         let kept = json::truncate(text, room);
@@ -183,7 +183,8 @@ impl Visit for LineParts {
     }
 }
 
-/// Returns the line that reports `count` dropped lines.
+/// Returns a log line reporting that `count` lines were dropped because the writer could not keep
+/// up.
 pub(super) fn of_dropped(count: u64) -> String {
     let parts = LineParts {
         id: 7_000_001,

@@ -55,14 +55,12 @@ use layer::LineLayer;
 use queue::LineQueue;
 use recent::RecentLines;
 
-/// The log destination.
 #[derive(Debug, Clone)]
 pub(crate) enum Destination {
     Stdout,
     File(FileOptions),
 }
 
-/// A handle to the running logger.
 pub(crate) struct Logging {
     queue: Arc<LineQueue>,
     verbosities: Arc<Verbosities>,
@@ -131,12 +129,10 @@ impl Logging {
         self.recent.of(log)
     }
 
-    /// Clears the lines that [`Logging::recent`] returns.
     pub(crate) fn clear_recent(&self, log: RecentLog) {
         self.recent.clear(log);
     }
 
-    /// Sets the verbosity of components that have no explicit verbosity.
     pub(crate) fn set_default_verbosity(&self, level: u8) {
         self.verbosities.set_default(level);
     }
@@ -146,7 +142,6 @@ impl Logging {
         self.verbosities.set(component, level);
     }
 
-    /// Returns a component's explicit verbosity.
     #[cfg(test)]
     pub(crate) fn verbosity(&self, component: Component) -> Option<u8> {
         self.verbosities.own(component)

@@ -11,10 +11,9 @@ use std::time::{Duration, Instant};
 /// Maximum total size of queued lines.
 pub(super) const BYTES_MAX: usize = 16 << 20;
 
-/// A queue entry for the writer thread.
 pub(super) enum QueuedLine {
     Line(Arc<str>),
-    /// This many lines were dropped at this point.
+    /// The number of log lines dropped at this position because the queue was full.
     Dropped(u64),
     Rotate(SyncSender<io::Result<()>>),
 }
@@ -23,7 +22,8 @@ pub(super) enum QueuedLine {
 struct State {
     entries: Vec<QueuedLine>,
     bytes: usize,
-    /// Total entries accepted and finished, so that a flush waits only for earlier entries.
+    /// The total numbers of log lines queued and written so far. A flush uses them to wait only for
+    /// the lines queued before it.
     accepted: u64,
     finished: u64,
     dropped: u64,
@@ -90,7 +90,7 @@ impl LineQueue {
         self.state().dropped
     }
 
-    /// Waits for entries and removes them all.
+    /// Waits until the queue is not empty, then removes and returns all its entries.
     pub(super) fn take(&self) -> Vec<QueuedLine> {
         let mut state = self.state();
         while state.entries.is_empty() {
@@ -99,8 +99,8 @@ impl LineQueue {
         std::mem::take(&mut state.entries)
     }
 
-    /// Marks taken entries as written. Their bytes are released only now, so that lines held by a
-    /// slow writer count against the limit.
+    /// Marks dequeued log lines as written. Their bytes are released only now, so that lines held
+    /// by a slow writer still count against the queue's size limit.
     pub(super) fn finish(&self, entries: usize, bytes: usize) {
         let mut state = self.state();
         state.finished = state.finished.saturating_add(entries as u64);

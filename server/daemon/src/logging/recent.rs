@@ -3,19 +3,16 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-/// The same limit as mongod's.
+/// The number of recent log lines kept in memory, the same as in mongod.
 pub(super) const LINES_MAX: usize = 1024;
 
-/// The logs that `getLog` can return.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum RecentLog {
-    /// All lines.
     Global,
     /// Lines tagged `startupWarnings`, about the host and configuration.
     StartupWarnings,
 }
 
-/// The result of `getLog`.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Recent {
     /// The total number of lines written to this log.
@@ -60,7 +57,7 @@ impl RecentLines {
             RecentLog::Global => &self.global,
             RecentLog::StartupWarnings => &self.startup_warnings,
         };
-        // Ignore poisoning: a ring is consistent after every statement.
+        // Ignore lock poisoning: a panic cannot leave the ring buffer inconsistent.
         ring.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

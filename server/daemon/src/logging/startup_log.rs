@@ -46,7 +46,6 @@ pub(crate) fn open(log: &SystemLog) -> Result<Arc<Logging>, FatalError> {
     Ok(logging)
 }
 
-/// Number of panics since startup.
 static PANICS: AtomicU64 = AtomicU64::new(0);
 
 /// Returns the number of panics since startup.
@@ -54,8 +53,8 @@ pub(crate) fn panic_count() -> u64 {
     PANICS.load(Ordering::Relaxed)
 }
 
-/// Installs a panic hook that writes to the server log. A panic only ends one task, and standard
-/// error may be closed.
+/// Installs a hook that writes panics to the server log. A panic ends only one task and could
+/// otherwise go unnoticed, since standard error may be closed.
 fn log_panics() {
     std::panic::set_hook(Box::new(|panic| {
         PANICS.fetch_add(1, Ordering::Relaxed);
@@ -126,7 +125,8 @@ pub(crate) fn log_startup(settings: &Settings, persona: EmulatedVersion) {
     }
 }
 
-/// Logs an ignored setting. It has no `startupWarnings` tag, so shells do not display it.
+/// Logs a warning about an ignored setting, without the `startupWarnings` tag so that shells do not
+/// display it.
 fn log_warning(warning: &Warning) {
     tracing::warn!(
         target: "CONTROL",

@@ -15,7 +15,6 @@ use super::*;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// A log that writes to memory.
 struct MemoryLog {
     log: Logging,
     bytes: Arc<Mutex<Vec<u8>>>,
@@ -235,7 +234,6 @@ fn recent_lines_and_startup_warnings_are_retained() {
     assert!(warnings.lines[0].contains("\"tags\":[\"startupWarnings\"]"));
 }
 
-/// A temporary directory that is removed on drop.
 struct Directory(PathBuf);
 
 impl Directory {

@@ -1,6 +1,4 @@
 //! Formats log timestamps in UTC: `2024-05-01T12:00:00.000+00:00`.
-//!
-//! Pure: the caller reads the clock.
 
 use jiff::Timestamp;
 use std::fmt::Write as _;

@@ -9,7 +9,6 @@ use super::file::LogFile;
 use super::line;
 use super::queue::{LineQueue, QueuedLine};
 
-/// The writer's destination.
 pub(super) enum LogOutput {
     Stdout(io::Stdout),
     File(LogFile),
@@ -69,7 +68,7 @@ fn write_all(queue: &LineQueue, output: &mut LogOutput, bytes: &mut Vec<u8>) {
                 // Lines queued before the rotation belong in the old file.
                 output.write(bytes);
                 bytes.clear();
-                // The requester may have timed out.
+                // Ignore a send failure: the caller that requested the rotation may have timed out.
                 let _ = answer.send(output.rotate());
             }
         }

@@ -10,7 +10,6 @@ use std::time::{Duration, Instant};
 
 const EVERY: Duration = Duration::from_secs(5);
 
-/// Fifteen minutes of samples.
 const SAMPLES_MAX: usize = 180;
 
 /// A sample of server metrics. Counters are cumulative since startup.
@@ -95,7 +94,6 @@ mod tests {
         let samples = history.samples();
         assert_eq!((samples.len(), samples[0].operations), (SAMPLES_MAX, 100));
         let rates = rates(&samples, |sample| sample.operations);
-        // (121 - 100) operations in five seconds.
         assert_eq!((rates.len(), rates[0]), (SAMPLES_MAX - 1, 4.2));
     }
 }

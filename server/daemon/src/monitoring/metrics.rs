@@ -20,7 +20,6 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use text::MetricsPage;
 
-/// The server's [`AdminSource`] implementation.
 pub(crate) struct Metrics {
     pub(crate) server: Arc<Server>,
     pub(crate) shutdown: Arc<Shutdown>,
@@ -40,7 +39,6 @@ impl AdminSource for Metrics {
         }
     }
 
-    /// May block, so it is called on a blocking thread.
     fn admit(
         &self,
         remote: Option<SocketAddr>,
@@ -137,13 +135,13 @@ impl Metrics {
         page.histogram(name, "writes", &counters.writes);
         page.histogram(name, "commands", &counters.commands);
         let name = "quire_commands_total";
-        page.describe(name, "counter", "Executions by command.");
+        page.describe(name, "counter", "Number of commands executed, by command name.");
         let by_command = counters.by_command.lock().clone();
         for (command, (calls, _)) in &by_command {
             page.labelled(name, "command", command, *calls);
         }
         let name = "quire_commands_failed_total";
-        page.describe(name, "counter", "Failed executions by command.");
+        page.describe(name, "counter", "Number of commands that failed, by command name.");
         for (command, (_, failed)) in &by_command {
             page.labelled(name, "command", command, *failed);
         }
@@ -179,7 +177,7 @@ impl Metrics {
             ingress.connections_rejected(),
         );
         let name = "quire_requests_refused_total";
-        page.describe(name, "counter", "Requests rejected by admission control, by limit.");
+        page.describe(name, "counter", "Requests rejected by admission control, labelled by the limit that was exceeded.");
         page.labelled(name, "limit", "rate", ingress.requests_rejected());
         page.labelled(name, "limit", "in_flight", ingress.requests_over_in_flight_limit());
         let network = self.server.host().network();
@@ -210,7 +208,7 @@ impl Metrics {
         let name = "quire_request_memory_max_bytes";
         page.gauge(name, "Memory limit for all requests together.", budget.bytes_max());
         let name = "quire_request_memory_bytes";
-        page.describe(name, "gauge", "Memory in use by requests, by consumer.");
+        page.describe(name, "gauge", "Memory in use by requests, labelled by the component that uses it.");
         for share in budget.shares() {
             page.labelled(name, "user", share.user.name(), share.bytes as u64);
         }
@@ -218,7 +216,8 @@ impl Metrics {
         page.describe(
             name,
             "counter",
-            "Allocations rejected by the request memory limit, by consumer.",
+            "Allocations rejected by the request memory limit, labelled by the requesting \
+             component.",
         );
         for share in budget.shares() {
             page.labelled(name, "user", share.user.name(), share.rejected);

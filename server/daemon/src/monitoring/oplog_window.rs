@@ -3,7 +3,8 @@
 
 use quire_log::{LogStore, Timestamp};
 
-/// Entries to scan for the oldest timestamp, since the first entries of a new log have none.
+/// Maximum number of log entries to scan for the oldest timestamp. The first entries of a new log
+/// have no timestamp.
 const SCAN_ENTRIES_MAX: u64 = 8;
 const SCAN_BYTES_MAX: usize = 64 << 10;
 
@@ -14,8 +15,8 @@ pub(crate) struct OplogWindow {
 }
 
 impl OplogWindow {
-    /// Reads the window from disk. Returns `None` if no retained entry has a timestamp or the read
-    /// fails.
+    /// Computes the oplog window (oldest to newest timestamp) from the log. Returns `None` if no
+    /// retained entry has a timestamp or the read fails.
     pub(crate) fn of(log: &dyn LogStore, newest: Timestamp) -> Option<OplogWindow> {
         let first = log.first_index().0;
         let range = first..=first.saturating_add(SCAN_ENTRIES_MAX);

@@ -14,24 +14,20 @@ use quire_request::host::DiskSpace;
 use std::fmt::{self, Display};
 use std::time::{Duration, UNIX_EPOCH};
 
-/// The data to render on the status page.
 pub(crate) struct StatusPage<'a> {
-    /// This server's `host:port`.
     pub(crate) address: &'a str,
     pub(crate) version: &'a str,
     pub(crate) uptime: Duration,
     pub(crate) connections: u64,
     pub(crate) operations: usize,
-    /// Why the server is not ready for clients, if it is not.
     pub(crate) not_ready_reason: Option<&'a str>,
     /// Total size of the data and the log.
     pub(crate) data_bytes: u64,
-    /// `None` for in-memory storage.
+    /// The disk's total and free space; `None` for in-memory storage.
     pub(crate) disk: Option<DiskSpace>,
     /// Samples from the last few minutes, oldest first.
     pub(crate) samples: &'a [ServerSample],
     pub(crate) oplog: Option<OplogWindow>,
-    /// `None` for a standalone server.
     pub(crate) set: Option<&'a ReplicaSetStats>,
 }
 
@@ -40,7 +36,6 @@ const STYLE: &str = "body{font:15px sans-serif;margin:2em}table{border-collapse:
                      figure{display:inline-block;margin:0 2em 1em 0}svg{background:#f4f4f4}\
                      polyline{fill:none;stroke:#26a;stroke-width:2}";
 
-/// The page's auto-refresh interval.
 const REFRESH_SECONDS: u32 = 10;
 
 impl Display for StatusPage<'_> {

@@ -39,7 +39,7 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::time::{Instant, Sleep};
 
-/// Buffers are released after an idle period of between one and two times this.
+/// A connection's buffers are released after it has been idle for one to two times this duration.
 const IDLE: Duration = Duration::from_secs(1);
 
 /// Maximum bytes of pipelined requests to read while a command runs; the rest stays in the socket.
@@ -51,19 +51,20 @@ const READ_STEP_MAX: usize = 1 << 20;
 /// Maximum size of the reply buffer retained between requests.
 const REPLY_BYTES_KEPT: usize = 64 << 10;
 
-/// Larger reply bodies are sent from their own buffer instead of being copied after the header.
+/// A reply body above this size is sent from its own buffer instead of being copied into the output
+/// buffer.
 const BODY_BYTES_COPIED_MAX: usize = 8 << 10;
 
 /// How long a client may stall reading a large reply while memory is short.
 const UNREAD_MAX: Duration = Duration::from_secs(20);
 
-/// How long a connection over the limit has to identify itself as a replica set member.
+/// How long a connection that exceeds the connection limit is given to identify itself as a replica
+/// set member.
 pub(crate) const MEMBER_DETECTION_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Maximum size of a member's first message.
+/// Maximum size of the first message on a connection from another replica set member.
 const FIRST_BYTES_MAX: usize = 64 << 10;
 
-/// The reason a connection ended.
 #[derive(Debug)]
 pub(crate) enum CloseReason {
     PeerLeft,
@@ -85,7 +86,8 @@ impl From<io::Error> for CloseReason {
     }
 }
 
-/// The first message from another member, with the peer links that take over its connection.
+/// The first message from another replica set member, and the manager of replication connections
+/// that takes over its connection.
 type MemberOpening = (Arc<PeerLinks>, Box<Request>);
 
 pub(crate) struct ServedConnection<S> {
@@ -93,7 +95,8 @@ pub(crate) struct ServedConnection<S> {
     server: Arc<Server>,
     client: Arc<Client>,
     traffic: Arc<Traffic>,
-    /// Takes over connections from other members; `None` outside a replica set.
+    /// The manager of replication connections, which takes over connections from other members;
+    /// `None` outside a replica set.
     links: Option<Arc<PeerLinks>>,
     script_threads: Arc<ScriptThreads>,
     recorder: Option<Arc<Recorder>>,
@@ -103,9 +106,9 @@ pub(crate) struct ServedConnection<S> {
     next_response: i32,
     /// The idle timer. It fires periodically, which avoids resetting a timer for every request.
     idle_timer: Option<Pin<Box<Sleep>>>,
-    /// A request that was read while the connection was waiting for admission.
+    /// A request that was read while the connection was being delayed by the connection rate limit.
     held: Option<Request>,
-    /// Pacing of the next reply, as requested by a test.
+    /// How slowly to send the next reply, if a test asked for a delayed reply.
     pace: Option<Box<ReplyPace>>,
 }
 
@@ -157,8 +160,8 @@ impl<S: Socket> ServedConnection<S> {
         }
     }
 
-    /// Serves a rate-limited connection once `begins` is reached. A connection from another member
-    /// is served immediately.
+    /// Serves a connection that the connection rate limit has delayed until the instant `begins`. A
+    /// connection from another member is served immediately.
     pub(crate) async fn serve_when_admitted(
         mut self,
         turn: QueuedConnection,
@@ -181,7 +184,8 @@ impl<S: Socket> ServedConnection<S> {
         self.serve().await
     }
 
-    /// Serves the connection only if it is from another member. Returns whether it was.
+    /// Serves a connection only if it comes from another replica set member, and returns whether it
+    /// did.
     pub(crate) async fn serve_member(mut self, undecided: Undecided) -> bool {
         let Some(links) = self.links.clone() else { return false };
         let first =
@@ -192,7 +196,8 @@ impl<S: Socket> ServedConnection<S> {
         true
     }
 
-    /// Reads the first message and returns it if it opens a member link.
+    /// Reads a connection's first message, and returns it if it opens a replication connection from
+    /// another member.
     async fn read_member_opening(&mut self) -> Option<Request> {
         let message = loop {
             if let Some(message) = self.frames.next_message(FIRST_BYTES_MAX).ok()? {
@@ -204,7 +209,8 @@ impl<S: Socket> ServedConnection<S> {
         peers::opens_link(&request).then_some(request)
     }
 
-    /// Serves one request. If it opens a member link, returns it for hand-over instead.
+    /// Serves one request. A request that opens a replication connection is not executed but
+    /// returned, so that the caller can hand the connection to replication.
     async fn serve_one(&mut self) -> Result<Option<MemberOpening>, CloseReason> {
         let next = match self.held.take() {
             Some(held) => Ok(held),
@@ -222,8 +228,8 @@ impl<S: Socket> ServedConnection<S> {
                         .await
                         .is_some()
                     {
-                        // The request has been fully received, so the cut-off position makes no
-                        // difference.
+                        // A fail point simulates a truncated request. The request has already been
+                        // received in full, so close the connection without executing it.
                         Err(CloseReason::HungUp)
                     } else {
                         self.run_all(request).await
@@ -251,7 +257,7 @@ impl<S: Socket> ServedConnection<S> {
         else {
             return self.request_within(self.limits()).await;
         };
-        // Boxed to keep the future of authenticated connections small.
+        // The future is boxed, so that it does not enlarge the tasks of authenticated connections.
         let request = Box::pin(self.next_pre_auth_request(bounds));
         tokio::time::timeout(bounds.idle_timeout, request)
             .await
@@ -287,7 +293,7 @@ impl<S: Socket> ServedConnection<S> {
         }
     }
 
-    /// Hands the connection over to replication as a link to another member.
+    /// Hands a connection from another member over to the replication layer.
     async fn hand_over(self, links: &PeerLinks, first: &Request) -> CloseReason {
         let ServedConnection { stream, frames, client, out, .. } = self;
         drop(out);
@@ -377,7 +383,8 @@ impl<S: Socket> ServedConnection<S> {
         let idle_timer = self.idle_timer.get_or_insert_with(|| Box::pin(tokio::time::sleep(IDLE)));
         let reading = self.stream.read_buf(self.frames.read_buffer());
         tokio::pin!(reading);
-        // The timer's first period may have included traffic, so wait for a second one.
+        // The idle timer is not reset on traffic, so wait for it to fire twice to be sure of one
+        // full idle period.
         for _ in 0..2 {
             tokio::select! {
                 biased;
@@ -424,9 +431,9 @@ impl<S: Socket> ServedConnection<S> {
         next
     }
 
-    /// Runs a request and sends its reply, or several if it streams. `shared` is set for a request
-    /// that may run scripts, which executes on another thread. Returns the follow-up request of a
-    /// legacy exhaust cursor.
+    /// Runs a request and sends its reply, or several replies if it streams. A request that may run
+    /// JavaScript is also passed as `shared`, so that it can execute on another thread. Returns the
+    /// follow-up request of a legacy exhaust cursor, if any.
     async fn run(
         &mut self,
         request: &Request,
@@ -465,8 +472,8 @@ impl<S: Socket> ServedConnection<S> {
         }
     }
 
-    /// Executes a request, cancelling it if the client disconnects (unless the emulated version
-    /// predates that).
+    /// Executes a request, cancelling it if the client disconnects. Emulated versions before 4.2 do
+    /// not cancel.
     async fn run_once(
         &mut self,
         request: &Request,
@@ -479,9 +486,10 @@ impl<S: Socket> ServedConnection<S> {
                 None => quire_dispatch::run(server, client, request).await,
             }
         };
-        // Boxed so that it does not enlarge the task of an idle connection.
+        // The command's future is boxed so that it does not enlarge the task of an idle connection.
         let mut work = Box::pin(work);
-        // Parsing, authorising and logging a large request take long even without a checkpoint.
+        // A large request runs under `block_in_place`, because parsing, authorising and logging it
+        // take long and would otherwise delay other connections.
         let bytes = request.message_bytes();
         let mut work = poll_fn(|cx| work_on(bytes, || work.as_mut().poll(cx)));
         let watches = self.server.facts().emulated_version.has(Behaviour::StopsForTheGone);
@@ -507,7 +515,6 @@ impl<S: Socket> ServedConnection<S> {
         if self.server.workspace().memory.is_tight() { SHORT_BYTES } else { REPLY_BYTES_KEPT }
     }
 
-    /// Returns the server and the client of this connection.
     fn ends(&self) -> (&Server, &Client) {
         (&self.server, &self.client)
     }

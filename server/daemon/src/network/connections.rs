@@ -9,7 +9,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use tokio::sync::oneshot;
 
-/// All open connections, by id.
 #[derive(Debug, Default)]
 pub(crate) struct Connections {
     open: Mutex<BTreeMap<i64, Open>>,
@@ -48,7 +47,7 @@ impl Connections {
                 .collect()
         };
         for open in ended {
-            // The receiver is gone if the connection is already closing.
+            // Ignore a send error: it means that the connection is already closing.
             let _ = open.end.send(());
         }
     }
@@ -57,8 +56,8 @@ impl Connections {
 impl ConnectionRegistration {
     /// Completes when the connection must close.
     pub(crate) async fn ended(&mut self) {
-        // The sender is never dropped unused: `close_all` sends on it, and the registry outlives
-        // this guard.
+        // The close signal cannot be lost: the registry outlives this connection, and only drops
+        // the sender after sending on it.
         let _ = (&mut self.end).await;
     }
 }

@@ -1,9 +1,9 @@
 //! Memory accounting for incoming messages.
 //!
-//! A connection is charged for the bytes that have arrived and for executing the request. When
-//! memory is short, reading pauses and one waiter at a time may exceed the budget, so that
-//! partially received messages cannot deadlock. A message that still gets no memory is discarded
-//! and rejected.
+//! Each connection reserves memory from the server's budget for the bytes received and for
+//! executing the request. When memory is short, reading pauses, and one waiting connection at a
+//! time may exceed the budget, so that partially received messages cannot deadlock. A message that
+//! still gets no memory is discarded and rejected.
 
 use quire_memory::{MemoryBudget, MemoryCharge, MemoryExhausted, MemoryUser, Overdraft};
 use std::sync::Arc;
@@ -28,18 +28,16 @@ const POLL_EVERY: Duration = Duration::from_millis(20);
 /// How long a message may take to arrive while memory is short.
 const RECEIVE_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The memory of a message this large is not reused immediately, so it stays charged until the
-/// allocator has returned it to the system.
+/// The memory of a message this large still counts against the budget for a short time after it is
+/// freed, until the allocator has returned it to the system.
 const LONG_BYTES: usize = 4 << 20;
 const RELEASE_DELAY: Duration = Duration::from_secs(1);
 
-/// The memory charged to one connection.
+/// The memory that one connection has reserved from the server's budget.
 pub(crate) struct Intake {
     memory: MemoryCharge,
     overdraft: Option<Overdraft>,
-    /// The deadline for receiving the current message.
     deadline: Option<Instant>,
-    /// The large-login permit held for the current message, if any.
     permit: Option<SemaphorePermit<'static>>,
 }
 
@@ -86,7 +84,7 @@ impl Intake {
         *self.deadline.get_or_insert_with(|| Instant::now() + RECEIVE_TIMEOUT)
     }
 
-    /// Extends an expired deadline, unless other requests need the memory.
+    /// Extends the expired deadline for receiving a message, unless other requests need the memory.
     pub(crate) fn extend_deadline(&mut self) -> Result<(), MemoryExhausted> {
         if self.overdraft.is_some() || self.memory.budget().is_short() {
             return Err(self.memory.reject());
@@ -95,7 +93,7 @@ impl Intake {
         Ok(())
     }
 
-    /// Holds a permit until the message has been processed.
+    /// Holds a permit for a large authentication message until that message has been processed.
     pub(crate) fn hold_permit(&mut self, permit: SemaphorePermit<'static>) {
         self.permit = Some(permit);
     }

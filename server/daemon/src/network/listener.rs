@@ -43,10 +43,10 @@ const BACKLOG: u32 = 1024;
 /// The socket requires the permissions of the server's user.
 const RESERVED_FOR_OPERATORS: u64 = 16;
 
-/// Maximum number of over-limit connections kept open at once to see whether they are from members.
+/// Maximum number of connections over the connection limit that stay open until their first message
+/// shows whether they are from replica set members.
 const UNDECIDED_MAX: u64 = 64;
 
-/// The bound TCP and Unix sockets.
 pub(crate) struct Listeners {
     tcp: Vec<TcpListener>,
     unix: Vec<(PathBuf, UnixListener)>,
@@ -62,15 +62,12 @@ pub(crate) struct Acceptor {
     pub(crate) shutdown: Arc<Shutdown>,
     pub(crate) connections_max: u64,
     pub(crate) quiet: bool,
-    /// `None` outside a replica set.
     pub(crate) links: Option<Arc<PeerLinks>>,
     pub(crate) script_threads: Arc<ScriptThreads>,
-    /// `None` if TLS is disabled.
     pub(crate) tls: Option<Arc<TlsContext>>,
     pub(crate) recorder: Option<Arc<Recorder>>,
 }
 
-/// The addresses of a TCP connection.
 #[derive(Clone, Copy)]
 struct TcpEnds {
     remote: SocketAddr,
@@ -79,7 +76,6 @@ struct TcpEnds {
 }
 
 impl Listeners {
-    /// Binds all configured addresses and Unix sockets.
     pub(crate) async fn bind(net: &Net) -> Result<Listeners, FatalError> {
         let mut tcp = Vec::new();
         let mut port = net.port;
@@ -318,7 +314,8 @@ impl Acceptor {
         });
     }
 
-    /// Reserves a slot for a connection that may turn out to be from a member.
+    /// Allows one more connection to exceed the connection limit until it is known whether it is
+    /// from a replica set member. Returns `None` if too many are pending.
     fn undecided(&self) -> Option<Undecided> {
         self.links.as_ref()?;
         let undecided = Undecided { traffic: self.traffic.clone() };
@@ -345,7 +342,7 @@ impl Acceptor {
         let Some(tls) = &self.tls else {
             return Ok(self.connection(MaybeTlsStream::Plain(stream), client.clone()));
         };
-        // Boxed to keep every connection's task small.
+        // The handshake future is boxed to keep every connection's task small.
         let caller = client.remote.map(|remote| remote.ip());
         let handshaking = Box::pin(tls.accept(stream, caller));
         let greeted = match pre_auth_limits(self.server.security(), client, false) {
@@ -373,7 +370,7 @@ impl Acceptor {
                 Ok(connection) => connection.serve().await,
                 Err(ended) => ended,
             },
-            // Boxed to keep every connection's task small.
+            // The future of a queued connection is boxed to keep every connection's task small.
             ConnectionVerdict::Queued(turn) => {
                 Box::pin(self.admit_queued(stream, client, turn)).await
             }
@@ -384,9 +381,9 @@ impl Acceptor {
         }
     }
 
-    /// Performs the handshake while the connection waits in the admission queue. A client that is
-    /// still silent at its start time leaves the queue anyway, so that silent clients cannot fill
-    /// it.
+    /// Performs the TLS handshake while a rate-limited connection waits in the queue. A client that
+    /// has sent nothing when its wait ends leaves the queue anyway, so that silent clients cannot
+    /// fill it.
     async fn admit_queued<S: Socket>(
         &self,
         stream: S,
@@ -510,7 +507,6 @@ impl Drop for Undecided {
     }
 }
 
-/// A guard that counts an open connection.
 struct OpenConnection {
     traffic: Arc<Traffic>,
 }

@@ -22,12 +22,11 @@ use quire_request::redaction::{has_credentials, has_secrets};
 use std::fs::File;
 use std::io::{self, Write};
 
-/// Maximum capacity of the buffer that is retained between exchanges.
+/// Maximum buffer capacity that the traffic recorder keeps between requests.
 const RETAINED_BUFFER_BYTES_MAX: usize = 64 << 10;
 
-/// Appends exchanges to the recording file.
 pub(crate) struct Recorder {
-    /// `None` once the file is full or a write has failed.
+    /// The recording file; `None` once it is full or a write has failed.
     file: Mutex<Option<RecordingFile>>,
 }
 
@@ -126,7 +125,8 @@ impl Recorder {
 }
 
 impl RecordingFile {
-    /// Writes an exchange. Returns `false` if the size limit is reached.
+    /// Writes a request and its reply to the recording. Returns `false` if the file size limit is
+    /// reached.
     fn append(&mut self, exchange: &ServedExchange<'_>) -> io::Result<bool> {
         let mut bytes = exchange.write(std::mem::take(&mut self.buffer));
         let has_capacity = match has_credentials(&bytes) {

@@ -46,7 +46,7 @@ impl ReplyPace {
             }
             let (piece, rest) = reply.split_at(bytes.min(reply.len()));
             stream.write_all(piece).await?;
-            // Flush, or TLS would buffer the piece.
+            // Flush now, because the TLS layer would otherwise buffer this part of the reply.
             stream.flush().await?;
             reply = rest;
         }

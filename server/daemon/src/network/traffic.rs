@@ -29,7 +29,7 @@ struct Bytes {
     plain: AtomicU64,
 }
 
-/// Input and output byte counts of one compressor.
+/// The input and output byte counts of one wire compressor.
 #[derive(Debug, Default)]
 struct Codec {
     compressed: Flow,
@@ -64,7 +64,6 @@ impl Traffic {
         Active(self)
     }
 
-    /// Counts a received message.
     pub(crate) fn received(&self, bytes: usize, compression: Option<Compression>) {
         self.requests.fetch_add(1, Ordering::Relaxed);
         self.received.on_the_wire.fetch_add(bytes as u64, Ordering::Relaxed);
@@ -82,7 +81,6 @@ impl Traffic {
         }
     }
 
-    /// Counts bytes written to the socket.
     pub(crate) fn sent(&self, bytes: usize) {
         self.sent.on_the_wire.fetch_add(bytes as u64, Ordering::Relaxed);
     }
@@ -101,7 +99,6 @@ impl Traffic {
         }
     }
 
-    /// Returns the counters of the named compressor.
     pub(crate) fn compression(&self, name: &str) -> CompressionCounts {
         let compressor = Compressor::from_name(name);
         let codec = compressor.and_then(|found| self.compressors.get(usize::from(found.id())));
@@ -117,7 +114,6 @@ fn plain_bytes(bytes: usize, compression: Option<Compression>) -> u64 {
     compression.map_or(bytes, |made| made.plain_bytes.saturating_add(HEADER_BYTES)) as u64
 }
 
-/// A guard that counts one active request.
 pub(crate) struct Active(Arc<Traffic>);
 
 impl Drop for Active {

@@ -10,14 +10,12 @@ use std::io::{self, ErrorKind};
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-/// The permission bits for group and others.
 const SHARED_BITS: u32 = 0o077;
 
-/// The server's entries in a data directory. The directory's own permissions are left to the
-/// operator.
+/// The files and subdirectories that the server creates in its data directory. The permissions of
+/// the directory itself are left to the operator.
 const DATA_ENTRIES: [&str; 5] = ["data", "log", "discarded", "oplog.bson", "mongod.lock"];
 
-/// The umask that the process inherited.
 #[derive(Clone, Copy)]
 pub(crate) struct InheritedUmask(Mode);
 
@@ -38,8 +36,8 @@ impl InheritedUmask {
     }
 }
 
-/// Restricts the files of an existing data directory, which a copy or restore may have made readable. Where an
-/// operator said how open files are to be, they stay as they are.
+/// Tightens the file permissions of an existing data directory, which a copy or restore may have
+/// made readable by other users. Does nothing if the operator configured a different umask.
 pub(crate) fn restrict_data_files(directory: &Path, mask: Option<u32>) {
     if mask != Some(SHARED_BITS) {
         return;
@@ -66,14 +64,14 @@ pub(crate) fn restrict_data_files(directory: &Path, mask: Option<u32>) {
             id = 7_100_081,
             ctx = "initandlisten",
             closed,
-            "Restricted data files that were readable by other users of this machine to their \
-             owner"
+            "Changed the permissions of data files that other users of this machine could read; \
+             only their owner has access now"
         );
     }
 }
 
-/// Restricts permissions recursively. A directory that is already restricted protects its contents
-/// and is skipped.
+/// Restricts the permissions of a directory tree. A directory that is already restricted protects
+/// its contents and is skipped.
 fn restrict_tree(path: &Path, closed: &mut u64) -> io::Result<()> {
     let metadata = match fs::metadata(path) {
         Ok(metadata) => metadata,

@@ -20,7 +20,7 @@ pub(crate) fn is_child() -> bool {
 
 /// Starts a new session, so that closing the terminal does not stop the server.
 pub(crate) fn detach() {
-    // This fails only for a process group leader, which the child is not.
+    // `setsid` fails only for a process group leader, and the child process is not one.
     let _ = rustix::process::setsid();
 }
 
@@ -34,8 +34,8 @@ pub(crate) fn launch() -> Result<(), FatalError> {
         .env(CHILD_MARK, "1")
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
-        // Not inherited: a caller that waits for the end of our output would otherwise wait for the
-        // server to exit.
+        // Do not let the child inherit standard error: a caller that reads it to the end would
+        // block until the server exits.
         .stderr(Stdio::piped())
         .spawn()
         .map_err(failed)?;

@@ -26,13 +26,12 @@ pub(crate) fn boot_id() -> Option<String> {
 /// File descriptors reserved for storage and the log.
 const RESERVED_DESCRIPTORS: u64 = 1500;
 
-/// Raises the file descriptor limit to the hard limit, and returns `wanted` capped at the number of
-/// connections that it allows.
+/// Raises the file descriptor limit to the hard limit. Returns the `wanted` number of connections,
+/// or fewer if the descriptor limit does not allow that many.
 pub(crate) fn connections_possible(wanted: u64) -> u64 {
     use rustix::process::{Resource, getrlimit, setrlimit};
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;
-    // On failure, the current limit stays in effect.
     let _ = setrlimit(Resource::Nofile, limit);
     match getrlimit(Resource::Nofile).current {
         Some(descriptors) => wanted.min(descriptors.saturating_sub(RESERVED_DESCRIPTORS).max(64)),

@@ -10,7 +10,6 @@ use tokio::sync::watch;
 /// Grace period for running commands after a second shutdown signal.
 const SECOND_SIGNAL_GRACE_PERIOD: Duration = Duration::from_secs(1);
 
-/// The shutdown state of the process.
 pub(crate) struct Shutdown {
     request: Mutex<Option<ShutdownRequest>>,
     started: watch::Sender<bool>,
@@ -40,13 +39,12 @@ impl Shutdown {
         *self.started.borrow()
     }
 
-    /// Returns how long running commands may take to finish.
     pub(crate) fn grace_period(&self) -> Duration {
         self.request.lock().map_or(Duration::ZERO, |request| request.timeout)
     }
 
-    /// Starts the shutdown when standard input is closed. The operating system closes the pipe
-    /// however the parent process exits.
+    /// Starts the shutdown when standard input is closed, which happens whenever the parent process
+    /// exits, even by a crash.
     pub(crate) fn watch_stdin(self: &Arc<Shutdown>) -> std::io::Result<()> {
         let shutdown = Arc::clone(self);
         let listen = move || {
@@ -58,22 +56,17 @@ impl Shutdown {
         std::thread::Builder::new().name("input".to_owned()).spawn(listen).map(|_| ())
     }
 
-    /// Completes when the shutdown starts.
     pub(crate) async fn started(&self) {
         let mut started = self.started.subscribe();
-        // `wait_for` cannot fail, because `self` owns the sender.
         let _ = started.wait_for(|started| *started).await;
     }
 
-    /// Stops accepting new connections.
     pub(crate) fn stop_accepting(&self) {
         self.accepting_stopped.send_replace(true);
     }
 
-    /// Completes when the server stops accepting new connections.
     pub(crate) async fn accepting_stopped(&self) {
         let mut closed = self.accepting_stopped.subscribe();
-        // `wait_for` cannot fail, because `self` owns the sender.
         let _ = closed.wait_for(|closed| *closed).await;
     }
 
@@ -117,7 +110,6 @@ impl Signals {
         })
     }
 
-    /// Waits for the next signal and returns its name.
     async fn next(&mut self) -> &'static str {
         tokio::select! {
             _ = self.terminate.recv() => "SIGTERM",

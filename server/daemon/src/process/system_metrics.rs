@@ -8,7 +8,6 @@ use quire_bson::{Bson, Document, doc};
 use std::fs;
 use std::path::Path;
 
-/// The fields reported from `/proc/meminfo`.
 const MEMORY: [&str; 14] = [
     "MemTotal",
     "MemFree",
@@ -40,7 +39,6 @@ const CPU_TIMES: [&str; 10] = [
     "guest_nice_ms",
 ];
 
-/// Other counters reported from `/proc/stat`.
 const CPU_COUNTERS: [&str; 5] = ["ctxt", "btime", "processes", "procs_running", "procs_blocked"];
 
 /// Names of the `/proc/diskstats` columns after the device name, in order.

@@ -1,9 +1,9 @@
 //! Periodic background tasks.
 //!
-//! These monitor disk space, write checkpoints, expire cursors, sessions, transactions and TTL
+//! They monitor disk space, write checkpoints, expire cursors, sessions, transactions and TTL
 //! documents, trim capped collections, drop orphaned temporary collections, resume index builds,
-//! backfill the insertion-order index, write periodic no-ops, wake change streams, and refresh
-//! identity provider keys.
+//! complete the internal index for `$natural` order, write periodic no-ops, wake change streams,
+//! and refresh OIDC keys.
 
 use crate::process::shutdown::Shutdown;
 use quire_bson::doc;
@@ -22,7 +22,8 @@ const DISK_EVERY: Duration = Duration::from_millis(200);
 /// Polling interval when the disk is nearly full; a fast disk can fill gigabytes per second.
 const NEARLY_FULL_EVERY: Duration = Duration::from_millis(20);
 
-/// The disk counts as nearly full when less than this is free above the reserve.
+/// The disk counts as nearly full when less than this many bytes are free beyond the space reserved
+/// for flushes and compactions.
 const NEARLY_FULL_BYTES: u64 = 2 << 30;
 
 /// Free space reserved for compactions, in addition to space for unflushed data. Below the reserve,
@@ -33,10 +34,12 @@ const RESERVE_BYTES: u64 = 256 << 20;
 /// already holds its own copy.
 const UNFLUSHED_COPIES: u64 = 2;
 
-/// Deletes are still allowed down to the reserve divided by this, so that users can free space.
+/// When the disk is too full for other writes, deletes are still allowed until the free space falls
+/// to a fraction of the space reserved for compactions. This is the divisor of that fraction.
 const RESERVE_FOR_DELETIONS: u64 = 2;
 
-/// On small disks, the reserve is capped at the total size divided by this.
+/// On small disks, the free space reserved for compactions is capped at the disk size divided by
+/// this number.
 const RESERVE_PARTS: u64 = 10;
 
 /// Checkpoint interval, which bounds how much log a restart replays.
@@ -48,16 +51,13 @@ const CHECKPOINT_WHEN_FULL: Duration = Duration::from_secs(1);
 /// Retry delay after a failure to persist sessions.
 const SESSIONS_RETRY_DELAY: Duration = Duration::from_secs(5);
 
-/// Retry delay after a failed pass.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// Minimum interval between checks for orphaned index builds and collections.
 const ORPHAN_CHECK_EVERY: Duration = Duration::from_secs(1);
 
-/// Interval between checks for insertion-order index backfills.
 const BACKFILL_EVERY: Duration = Duration::from_secs(10);
 
-/// Interval between checks for expired transactions.
 const TRANSACTION_CHECK_EVERY: Duration = Duration::from_secs(1);
 
 /// Interval between checks of whether periodic no-ops have been re-enabled.
@@ -221,7 +221,8 @@ async fn refresh_sessions(server: Arc<Server>) {
             () = server.sessions().remote_reported.changed_since(seen) => {}
         }
         pause = server.parameters().session_refresh_interval();
-        // Read the generation first, so that a report that arrives meanwhile triggers another pass.
+        // Read the counter of session reports from other members before persisting sessions, so
+        // that a report that arrives during this pass triggers another one.
         seen = server.sessions().remote_reported.generation();
         if let Err(error) = server.session_upkeep().refresh_sessions().await {
             pause = pause.min(SESSIONS_RETRY_DELAY);
@@ -263,7 +264,7 @@ async fn reap_sessions(server: Arc<Server>) {
     }
 }
 
-/// Adopts orphaned index builds, including those that a restart interrupted.
+/// Resumes index builds that no operation is running, including those that a restart interrupted.
 async fn resume_index_builds(server: Arc<Server>) {
     loop {
         let seen = server.abandoned_builds_generation();
@@ -297,7 +298,7 @@ async fn backfill_insertion_order(server: Arc<Server>) {
 /// Writes periodic no-op entries on an idle primary, because drivers estimate a member's staleness
 /// from its last write.
 async fn write_noops(server: Arc<Server>) {
-    // A single-node replica set has no secondaries.
+    // A standalone server needs no periodic no-ops, because it has no secondaries.
     let Some(set) = server.replica_set().cloned().filter(|set| !set.is_standalone()) else {
         return;
     };
@@ -309,7 +310,7 @@ async fn write_noops(server: Arc<Server>) {
             && server.groups().replicated().sequencer.fsync_lock_count() == 0;
         if interval.is_some() && is_idle && server.groups().accepts_writes() {
             let note = doc! { "msg": "periodic noop" };
-            // Ignore failure: the member may have just stepped down.
+            // Ignore a failed no-op write, since the member may have just stepped down.
             let _ = set.write_noop(note).await;
         }
     }

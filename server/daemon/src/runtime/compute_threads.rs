@@ -1,12 +1,12 @@
 //! The thread pool for CPU-intensive requests.
 //!
-//! It keeps long computations from starving the connections of an async runtime worker, and limits
-//! concurrent computations to one permit per CPU. A running computation cannot move to another
-//! thread, so the worker moves instead: it continues on a new thread, and the old thread belongs to
-//! the pool until the computation blocks or ends.
+//! It keeps long computations from starving other connections on the same Tokio worker, and runs at
+//! most one computation per CPU. A running computation cannot change threads, so Tokio's worker
+//! moves to a new thread instead, and the old thread belongs to this pool until the computation
+//! blocks or ends.
 //!
-//! While computations are running, a ticker thread wakes every few milliseconds to signal that time
-//! has passed.
+//! While computations are running, a timer thread increments a tick counter every few milliseconds.
+//! Computations read that counter as a cheap clock.
 
 use quire_errors::Result;
 use quire_execution::wait::BoxedFuture;
@@ -23,29 +23,28 @@ use std::time::Duration;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::block_in_place;
 
-/// The stack of a thread that runs requests. Nested sub-pipelines, expressions and documents recurse on it, each
-/// to a bounded depth. Only the pages that are touched take memory.
+/// The stack size of threads that run requests. Nested sub-pipelines, expressions and documents
+/// recurse, each to a bounded depth. Only stack pages that are touched use memory.
 pub(crate) const STACK_BYTES: usize = 32 << 20;
 
 /// Interval at which computations check for interruption.
 const TICK: Duration = Duration::from_millis(2);
 
-/// Ticks for which a computation may occupy a runtime worker. Handing the worker off takes tens of
-/// microseconds.
+/// Number of timer ticks for which a computation may occupy a Tokio worker before moving to the
+/// compute pool. The move takes tens of microseconds.
 const TICKS_SERVING: u32 = 4;
 
-/// Ticks after which a computation yields its permit if others are waiting. Computations that can
-/// wait without a thread yield earlier.
+/// Number of timer ticks after which a computation lets another, waiting one use the CPU. A
+/// computation that can suspend without blocking its thread yields sooner.
 const TICKS_PER_PERMIT: u32 = 20;
 
-/// How often a computation that waits for a permit checks for interruption.
 const INTERRUPT_CHECK_EVERY: Duration = Duration::from_millis(20);
 
-/// Idle ticks after which the ticker thread parks.
+/// The timer thread goes to sleep after this many ticks in which no computation ran.
 const TICKS_IDLE: u32 = 100;
 
-/// Maximum number of threads held by unfinished computations, including those waiting for a permit.
-/// The runtime allows twice as many blocking threads.
+/// Maximum number of threads held by unfinished computations, including those waiting for a CPU.
+/// The Tokio runtime allows twice as many blocking threads.
 const HELD_MAX: usize = 256;
 
 /// Maximum number of bytes to decode, scan or compress directly on a runtime worker.
@@ -54,12 +53,12 @@ const BYTES_SERVING_MAX: usize = 512 << 10;
 pub(crate) struct ComputeThreads {
     cpu_permits: Arc<Semaphore>,
     thread_slots: Arc<Semaphore>,
-    /// Number of computations waiting for a permit, with or without a thread.
+    /// Number of computations waiting for a CPU, whether or not they block a thread while they
+    /// wait.
     queued: Arc<AtomicUsize>,
     ticker: Ticker,
 }
 
-/// A guard that counts one waiter for a permit.
 struct Queued(Arc<AtomicUsize>);
 
 impl Queued {
@@ -78,9 +77,10 @@ impl Drop for Queued {
 /// The state of the computation on the current thread.
 #[derive(Default)]
 struct Computation {
-    /// The tick at which the computation started or last acquired a permit.
+    /// The timer tick at which the computation started or was last granted a CPU.
     since: u32,
-    /// The CPU permit, held only on a pool thread.
+    /// The semaphore permit to use a CPU. It is held only while the computation runs on a thread of
+    /// the compute pool.
     turn: Option<ComputePermit>,
     thread_slot: Option<OwnedSemaphorePermit>,
 }
@@ -101,8 +101,8 @@ impl ComputeThreads {
         })
     }
 
-    /// Tries to reserve one of the `HELD_MAX` thread slots. Returns whether this computation has
-    /// one, and so may block its thread.
+    /// Tries to reserve one of the limited number of threads that computations may block. Returns
+    /// whether the current computation has such a reservation.
     fn holds_thread(&self) -> bool {
         COMPUTATION.with_borrow_mut(|own| {
             if own.thread_slot.is_none() {
@@ -112,9 +112,9 @@ impl ComputeThreads {
         })
     }
 
-    /// Blocks the current thread, which is no longer a runtime worker, until a permit is available.
+    /// Blocks the current thread, which is no longer a Tokio worker, until the computation is
+    /// granted a CPU.
     fn wait_for_permit(&self, check: &dyn Fn() -> Result<()>) -> Result<()> {
-        // `block_in_place` also disables Tokio's cooperative scheduling budget.
         let turn = block_in_place(|| wait(self.permit(), check))?;
         COMPUTATION.with_borrow_mut(|own| {
             own.turn = Some(turn);
@@ -124,7 +124,6 @@ impl ComputeThreads {
     }
 }
 
-/// A waker that unparks a thread.
 struct Unpark(Thread);
 
 impl Wake for Unpark {
@@ -133,7 +132,7 @@ impl Wake for Unpark {
     }
 }
 
-/// Blocks until the permit is granted or `check` fails.
+/// Blocks until the computation is granted a CPU, or until the interruption check fails.
 fn wait(
     mut turn: BoxedFuture<'static, ComputePermit>,
     check: &dyn Fn() -> Result<()>,
@@ -158,7 +157,8 @@ impl ComputePool for ComputeThreads {
     fn on_tick(&self, check: &dyn Fn() -> Result<()>) -> Result<bool> {
         self.ticker.keep_running();
         let (since, has_turn) = COMPUTATION.with_borrow(|own| (own.since, own.turn.is_some()));
-        // A single step may have taken many ticks.
+        // Read the elapsed time from the timer's tick counter, because many ticks may have passed
+        // since the computation last checked for interruption.
         let ticks = self.ticker.now().wrapping_sub(since);
         if has_turn {
             let others_wait = self.queued.load(Ordering::Relaxed) > 0;
@@ -183,7 +183,8 @@ impl ComputePool for ComputeThreads {
     fn blocked(&self) {
         let was_in_pool = COMPUTATION
             .with_borrow_mut(|own| own.turn.take().is_some() || own.thread_slot.is_some());
-        // Without a thread slot, the next checkpoint fails the request.
+        // If the limit on blocked threads is reached, do nothing: the request fails at its next
+        // interruption check.
         if !self.holds_thread() {
             return;
         }
@@ -200,7 +201,6 @@ impl ComputePool for ComputeThreads {
     fn permit(&self) -> BoxedFuture<'static, ComputePermit> {
         let (cpu_permits, queued) = (self.cpu_permits.clone(), Queued::among(&self.queued));
         Box::pin(async move {
-            // This fails only if the semaphore is closed, which never happens.
             let turn = cpu_permits.acquire_owned().await;
             drop(queued);
             Box::new(turn) as ComputePermit
@@ -217,20 +217,21 @@ impl ComputePool for ComputeThreads {
     }
 }
 
-/// Hands this thread's runtime worker to another thread in the middle of a computation.
+/// Moves this thread's Tokio worker to another thread, so that the running computation no longer
+/// delays other connections.
 fn leave_runtime() {
-    // Tokio returns the worker to this thread if no other thread has taken it when the block ends.
-    // So wait until a task from this worker's own queue has run, however long that takes.
+    // Wait until a task from this Tokio worker's own queue has run, which proves that another
+    // thread has taken over the worker. Otherwise Tokio would give the worker back to this thread
+    // when `block_in_place` ends.
     let (is_served, served) = sync_channel(1);
     tokio::spawn(async move { is_served.send(()) });
     block_in_place(|| {
-        // This fails if the runtime is shutting down.
         let _ = served.recv();
     });
 }
 
-/// Runs work on `bytes` bytes of data, using `block_in_place` if that is enough to delay other
-/// connections.
+/// Runs `work` on `bytes` bytes of data. Large inputs run under `block_in_place`, so that they do
+/// not delay other connections.
 pub(crate) fn work_on<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
     if bytes <= BYTES_SERVING_MAX { work() } else { block_in_place(work) }
 }
@@ -243,7 +244,7 @@ struct Ticker {
 
 #[derive(Default)]
 struct TickerState {
-    /// A computation has run since the last tick.
+    /// Whether any computation has run since the last timer tick.
     wanted: AtomicBool,
     stopped: AtomicBool,
     ticks: AtomicU32,
@@ -302,14 +303,13 @@ mod tests {
     use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
     use std::time::{Duration, Instant};
 
-    /// Generous enough for a heavily loaded machine.
     const TIMEOUT: Duration = Duration::from_secs(120);
 
     /// A supervisor that never interrupts its computation.
     struct Endless {
         threads: Arc<ComputeThreads>,
         ticks: AtomicUsize,
-        /// Number of computations that ran long enough to hold a permit.
+        /// Number of computations that ran long enough to move to the compute pool.
         had_turns: Arc<AtomicUsize>,
     }
 

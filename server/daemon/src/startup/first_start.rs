@@ -25,7 +25,6 @@ use std::time::Duration;
 /// How often a member checks whether it has become primary.
 const POLL_EVERY: Duration = Duration::from_millis(500);
 
-/// Retry delay after a failed initialisation.
 const RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// A marker file that exists during initialisation and remains if it does not complete.

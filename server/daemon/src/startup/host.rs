@@ -36,7 +36,6 @@ pub(crate) struct ProcessHost {
     pub(crate) connections_max: u64,
     /// The data directory; `None` for in-memory storage.
     pub(crate) data: Option<PathBuf>,
-    /// `None` if TLS is disabled.
     pub(crate) tls: Option<Arc<TlsContext>>,
     /// The credentials for authenticating to other members.
     pub(crate) login: Option<MemberLogin>,
@@ -156,14 +155,14 @@ impl Host for ProcessHost {
 
     fn disk(&self) -> Option<DiskSpace> {
         let directory = self.data.as_deref()?;
-        // `data` may be a separate mount. A full log disk is detected when a write fails.
+        // Check the free space of the `data` subdirectory, which may be a separate mount. If the
+        // Raft log's disk fills up, that is detected only when a log write fails.
         machine::disk(&directory.join("data")).or_else(|| machine::disk(directory))
     }
 
     fn spawn_blocking(&self, work: Box<dyn FnOnce() + Send>) -> BoxedFuture<'static, ()> {
         let working = tokio::task::spawn_blocking(work);
         Box::pin(async move {
-            // A panic has already been logged.
             let _ = working.await;
         })
     }

@@ -21,10 +21,10 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::sync::Arc;
 
-/// The file in the data directory that names the entry being applied. It remains if that kills the process.
+/// The file in the data directory that records which log entry is being applied. It is left in
+/// place if that entry crashes the process.
 const POSITION_FILE: &str = "repair.position";
 
-/// Maximum size of one log read.
 const READ_BYTES: usize = 4 << 20;
 
 /// Validates every collection, and fails if any is corrupt.
@@ -93,12 +93,12 @@ fn check_stores(storage: &Storage) -> Result<Vec<String>, FatalError> {
         }
     }
     let flushed = stores.group.replica().shut_down();
-    flushed.map_err(|fatal| FatalError::new(ABRUPT, format!("the final flush failed: {fatal}")))?;
+    flushed.map_err(|fatal| FatalError::new(ABRUPT, format!("the final flush of data to disk after repair failed: {fatal}")))?;
     Ok(damaged)
 }
 
-/// Truncates the log before entry `first`, after saving the removed entries in a file. All later entries
-/// go too, because they may depend on that one.
+/// Removes log entry `first` and all later entries, which may depend on it, after saving them to a
+/// file.
 fn discard_log(
     log: &dyn LogStore,
     machine: &dyn StateMachine,
@@ -137,7 +137,7 @@ fn replay(
     machine: &dyn StateMachine,
     directory: &Path,
 ) -> Result<(), RecoveryError> {
-    // Opening the replica reports whatever is wrong in the other cases.
+    // Other inconsistencies between the log and the data are reported when the replica is opened.
     let applied = machine.applied();
     let follows = log.term(applied.index).is_ok_and(|term| term == Some(applied.term));
     if !follows
@@ -149,7 +149,7 @@ fn replay(
     }
     let path = directory.join(POSITION_FILE);
     let position = File::create(&path).map_err(LogError::from)?;
-    // A server without a replica set commits every entry of its log.
+    // Without a replica set, every entry in the log counts as committed.
     let is_member =
         machine.configuration().is_some() || standalone::has_initial_configuration(log)?;
     let last = if is_member { log.hard_state().commit } else { log.last_index() };

@@ -58,10 +58,8 @@ use std::time::{Duration, Instant, SystemTime};
 /// How long a primary waits for another member to take over during shutdown.
 const STEP_DOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Timeout for flushing or rotating the server log.
 const LOG_FLUSH_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Runs the server until shutdown.
 pub(crate) fn serve(settings: Settings) -> Result<(), FatalError> {
     let started = Instant::now();
     // Restrict the umask before any thread can create a file that other users could read.
@@ -97,7 +95,7 @@ async fn run(
     let persona = persona(&settings)?;
     startup_log::log_startup(&settings, persona);
     if settings.storage.repair {
-        // Run before signal handlers are installed, so that a signal can abort the repair.
+        // Run the repair before signal handlers are installed, so that a signal can abort it.
         return repair::run(&settings.storage);
     }
     let shutdown = Arc::new(Shutdown::new());
@@ -202,7 +200,6 @@ async fn bind_admin(
     bound.map(Some).map_err(failed)
 }
 
-/// Opens the stores, and sets up replication if a replica set is configured.
 fn open_stores(
     settings: &Settings,
     parameters: &Parameters,
@@ -355,17 +352,20 @@ async fn shut_down(
     server.operations().stop_all(Stop::ShuttingDown);
     let stopped = server.clone();
     let flush = move || {
-        // Wait for a concurrent open of the local group, and prevent new ones.
+        // Shut down all Raft groups. This waits for the group of the `local` database if it is
+        // being opened, and prevents it from being opened later.
         stopped.groups().all_settled().try_for_each(|group| group.replica().shut_down())
     };
     match tokio::task::spawn_blocking(flush).await {
         Ok(Ok(())) => {}
-        // Every acknowledged write is in the log, which the next startup replays.
+        // A failed final flush loses no data: every acknowledged write is in the Raft log, which
+        // the next startup replays.
         Ok(Err(fatal)) => tracing::error!(
             target: "STORAGE",
             id = 7_100_020,
             reason = fatal.reason,
-            "The final flush failed"
+            "The final flush of data to disk failed during shutdown; the next startup replays the \
+             log"
         ),
         Err(error) => return Err(FatalError::new(ABRUPT, error.to_string())),
     }
@@ -466,7 +466,6 @@ fn profiling(settings: &Settings) -> Profiling {
     Profiling::starting(slow_millis, level, settings.profiling.sample_rate)
 }
 
-/// Returns the emulated MongoDB version that the settings select.
 fn persona(settings: &Settings) -> Result<EmulatedVersion, FatalError> {
     let asked = &settings.emulate_version;
     EmulatedVersion::named(asked).ok_or_else(|| {
@@ -507,7 +506,6 @@ fn facts(
     }
 }
 
-/// Converts a settings tree to a BSON document.
 fn document(tree: &Tree) -> Document {
     match value(tree) {
         Bson::Document(doc) => doc,
@@ -545,7 +543,8 @@ fn install_signal_handlers(
     let ends = Signals::listen().map_err(failed)?;
     let watched = shutdown.clone();
     let (serving, audited) = (serving.clone(), serving.clone());
-    // Evaluated on the first signal. Before the server exists, there are no operations to wait for.
+    // This closure runs when the first shutdown signal arrives. If the server has not started yet,
+    // there are no operations to wait for.
     let grace_period = move || {
         let Some(server) = serving.get() else { return Duration::ZERO };
         server
@@ -614,7 +613,7 @@ fn write_pid_file(settings: &Settings) -> Result<(), FatalError> {
     let Some(path) = &settings.process.pid_file else { return Ok(()) };
     let write = || {
         let mut file = File::create(path)?;
-        // Supervisors and monitoring run as other users.
+        // Make the PID file world-readable, because supervisors and monitoring run as other users.
         file.set_permissions(Permissions::from_mode(0o644))?;
         writeln!(file, "{}", std::process::id())
     };

@@ -11,7 +11,8 @@ const CHECK_EVERY: Duration = Duration::from_millis(500);
 pub(crate) const ADVICE: &str = "The entry was not skipped. Restore a backup, or see 'A log entry \
     cannot be applied' in the documentation for --repair --discardLogFrom";
 
-/// Completes with the error to exit with. Members that have peers resynchronise instead.
+/// Waits for corruption that this server cannot recover from, and returns the error to exit with.
+/// Members that have peers resynchronise instead.
 pub(crate) async fn unrecoverable(server: &Server, has_peer_links: bool) -> FatalError {
     loop {
         tokio::time::sleep(CHECK_EVERY).await;

@@ -4,7 +4,6 @@ use quire_engine::{Engine, EngineError, MemoryFileSystem, RocksEngine, RocksOpti
 use std::path::Path;
 use std::sync::Arc;
 
-/// The key spaces of the data store, in numeric order.
 const DATA_SPACES: &[&str] = &["meta", "rows", "index", "sessions"];
 
 /// Opens the store in a data directory, or creates an empty in-memory store if there is none.
@@ -14,9 +13,10 @@ pub(crate) fn open(
 ) -> Result<Arc<dyn Engine>, EngineError> {
     let root = directory.unwrap_or(Path::new("/quire"));
     let mut options = RocksOptions::data(root.join("data"), DATA_SPACES);
-    // Rows get point lookups before every write and in finds.
+    // Documents (`rows`) are read by point lookup before every write and in queries.
     options.point_lookup_spaces = &["rows"];
-    // The log position, counts and session records are overwritten by every write.
+    // These key spaces hold the applied log position, document counts and session records, which
+    // every write overwrites.
     options.hot_key_spaces = &["meta", "sessions"];
     if directory.is_none() {
         options.memory_files = Some(MemoryFileSystem::new()?);

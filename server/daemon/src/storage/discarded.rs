@@ -1,6 +1,6 @@
 //! Saves the log entries that a forced reconfiguration or `--discardLogFrom` discards.
 //!
-//! Each occurrence creates one file of concatenated BSON documents, with the index, term, timestamp
+//! Each discard creates one file of concatenated BSON documents, with the index, term, timestamp
 //! and payload of each entry.
 
 use parking_lot::Mutex;
@@ -12,7 +12,6 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-/// The subdirectory of the data directory that holds these files.
 const FOLDER: &str = "discarded";
 
 pub(crate) struct DiscardedEntryFiles {
@@ -48,7 +47,7 @@ impl DiscardedEntryFiles {
             target: "REPL",
             id = 7_200_060,
             file = %path.display(),
-            "Discarding log entries and saving them to a file"
+            "Discarding Raft log entries and saving them to a file for manual recovery"
         );
         OpenOptions::new().create(true).append(true).open(path)
     }

@@ -1,7 +1,7 @@
 //! The `quireDisk` fail point: delays or fails writes to the data store and to the log.
 //!
-//! The wrappers are installed only when test commands are enabled. A failed write has no effect, and
-//! reads are never affected. Neither is the preallocation of log segments.
+//! The fault-injecting wrappers are installed only when test commands are enabled. A failed write
+//! has no effect. Reads and the preallocation of log segments are never affected.
 
 use quire_engine::{Engine, EngineCall, EngineError, FailedCallEffect, FaultSource, Faulty};
 use quire_failpoints::{DiskFault, DiskTarget, FailPoints};
@@ -12,7 +12,6 @@ use std::sync::Arc;
 pub(crate) struct FailingDisk(Arc<FailPoints>);
 
 impl FailingDisk {
-    /// Wraps the data store if fail points are enabled.
     pub(crate) fn wrap_engine(
         engine: Arc<dyn Engine>,
         points: Option<&Arc<FailPoints>>,
@@ -23,7 +22,6 @@ impl FailingDisk {
         }
     }
 
-    /// Wraps the log's files if fail points are enabled.
     pub(crate) fn wrap_files(
         files: Arc<dyn SegmentFiles>,
         points: Option<&Arc<FailPoints>>,

@@ -17,19 +17,19 @@ const NEW_FILE: &str = "oplog.bson.new";
 
 const MEGABYTE: u64 = 1 << 20;
 
-/// The default size is the free disk space divided by this, within the bounds below.
+/// The default oplog size is the free disk space divided by `DISK_PARTS`, clamped between
+/// `DEFAULT_BYTES_MIN` and `DEFAULT_BYTES_MAX`.
 const DISK_PARTS: u64 = 20;
 const DEFAULT_BYTES_MIN: u64 = 990 * MEGABYTE;
 const DEFAULT_BYTES_MAX: u64 = 50 << 30;
 
-/// The default size with in-memory storage.
+/// The default oplog size with in-memory storage.
 const IN_MEMORY_BYTES: u64 = 50 * MEGABYTE;
 
-/// The default retention without `--replSet`: enough to avoid frequent segment switches and to let
-/// change streams resume after a short disconnect.
+/// The default log retention without `--replSet`: enough to avoid creating log segment files often,
+/// and to let change streams resume after a short disconnect.
 const SINGLE_NODE_RETENTION: Retention = Retention::Size { bytes: 64 * MEGABYTE, seconds: 0 };
 
-/// The content of `oplog.bson`.
 enum StoredSize {
     Nothing,
     Size { bytes: u64, seconds: u64 },
@@ -108,7 +108,7 @@ fn read(data: &Path) -> StoredSize {
             let valid = quire_bson::validate(&bytes, DocumentLimits::default());
             match valid.ok().and_then(parse) {
                 Some((bytes, seconds)) => return StoredSize::Size { bytes, seconds },
-                None => "the file is malformed".to_owned(),
+                None => "the file that stores the oplog size is malformed".to_owned(),
             }
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => return StoredSize::Nothing,
@@ -205,7 +205,7 @@ mod tests {
         }
         persist(path, of(60, 3)).unwrap();
         assert_eq!(decide(&configured(Some(50), None), Some(path)), of(60, 3));
-        // A file that fails with an I/O error is not replaced either.
+        // An `oplog.bson` that cannot be read because of an I/O error is not overwritten.
         std::fs::remove_file(path.join(FILE)).unwrap();
         std::fs::create_dir(path.join(FILE)).unwrap();
         assert_eq!(decide(&configured(Some(50), None), Some(path)), of(50, 0));

@@ -17,24 +17,23 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 const DIRECTORY: &str = "_tmp";
 
-/// Spilling stops when free space falls below this size or a fifth of the disk, whichever is
-/// smaller.
+/// Queries stop spilling to disk when the free space falls below `RESERVE_BYTES` or a fifth of the
+/// disk, whichever is smaller.
 const RESERVE_BYTES: u64 = 1 << 30;
 const RESERVE_DIVISOR: u64 = 5;
 
-/// By default, all files together may use this fraction of the disk.
+/// By default, spill files may use at most `1 / QUOTA_DIVISOR` of the disk.
 const QUOTA_DIVISOR: u64 = 4;
 
-/// The directory that holds the spill files.
 #[derive(Debug)]
 pub(crate) struct SpillDirectory {
     path: Arc<Path>,
-    /// The name of the next file.
+    /// The number used to name the next spill file.
     next: AtomicU64,
     quota: Arc<Quota>,
 }
 
-/// The limit on the total size of all files.
+/// The limit on the total size of all spill files.
 #[derive(Debug)]
 struct Quota {
     bytes_max: u64,
@@ -91,7 +90,7 @@ struct NamedFile {
     directory: Arc<Path>,
     path: PathBuf,
     quota: Arc<Quota>,
-    /// The bytes that this file has charged to the quota.
+    /// The bytes of this file that count towards the limit on the total size of spill files.
     bytes: u64,
 }
 
@@ -111,7 +110,8 @@ impl SpillFile for NamedFile {
         File::open(&self.path).and_then(|file| file.read_exact_at(buffer, at)).map_err(failure)
     }
 
-    /// Punches a hole. Where the file system cannot, the space stays charged until the file is removed.
+    /// Frees a range of a spill file by punching a hole. If the file system does not support that,
+    /// the range counts towards the spill limit until the file is removed.
     #[cfg(target_os = "linux")]
     fn release(&mut self, range: std::ops::Range<u64>) {
         use rustix::fs::{FallocateFlags, fallocate};
@@ -127,7 +127,6 @@ impl SpillFile for NamedFile {
 
 impl Drop for NamedFile {
     fn drop(&mut self) {
-        // If removal fails, the next startup removes the file.
         let _ = fs::remove_file(&self.path);
         self.quota.give_back(self.bytes);
     }

@@ -23,7 +23,6 @@ use quire_log::{
 use std::path::Path;
 use std::sync::Arc;
 
-/// The open stores of one Raft group.
 pub(crate) struct Stores {
     pub(crate) group: RaftGroup,
     /// Holds the directory lock. `None` for in-memory storage.
@@ -31,8 +30,9 @@ pub(crate) struct Stores {
 }
 
 impl Stores {
-    /// Opens the stores and replays unapplied log entries. `start` creates the replica, either
-    /// single-node or as a replica set member. `points` is set only if test commands are enabled.
+    /// Opens the stores and replays unapplied log entries. `start` creates the Raft replica, either
+    /// single-node or as a replica set member. Fail points are passed only if test commands are
+    /// enabled.
     pub(crate) fn open(
         storage: &Storage,
         start_mode: StartMode,
@@ -84,8 +84,8 @@ pub(crate) fn node_id(log: &dyn LogStore) -> Result<u64, LogError> {
     Ok(node)
 }
 
-/// Opens the log, on disk or in memory. It uses plain segment files, which sync faster than the
-/// storage engine.
+/// Opens the Raft log, on disk or in memory. The log uses plain segment files, which sync faster
+/// than RocksDB does.
 fn open_log(
     directory: Option<&Path>,
     start_mode: StartMode,
@@ -121,7 +121,8 @@ fn open_log(
 fn log_failure(error: &LogError) -> FatalError {
     match error {
         LogError::UnsupportedFormat(_) => startup_error(NEED_DOWNGRADE, &error.to_string()),
-        // Skipping corrupt entries could silently lose acknowledged writes.
+        // Refuse to start with a corrupt log, because skipping corrupt entries could silently lose
+        // acknowledged writes.
         LogError::Corruption(_) => startup_error(
             UNCAUGHT,
             &format!(

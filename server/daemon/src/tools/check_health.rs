@@ -7,10 +7,10 @@ use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream};
 use std::time::Duration;
 
-/// Connect and read timeout. A supervisor's own timeout is usually shorter.
+/// Connect and read timeout of the health check. The supervisor that runs the check usually has a
+/// shorter timeout of its own.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Maximum length of the HTTP status line.
 const LINE_BYTES_MAX: u64 = 1024;
 
 /// Succeeds only if the server at this HTTP address reports that it is healthy.
@@ -31,7 +31,6 @@ pub(crate) fn run(http: Option<SocketAddr>) -> Result<(), FatalError> {
     ))
 }
 
-/// Replaces an unspecified address (`0.0.0.0` or `::`) with loopback.
 fn unspecified_to_loopback(mut address: SocketAddr) -> SocketAddr {
     match address.ip() {
         IpAddr::V4(ip) if ip.is_unspecified() => address.set_ip(Ipv4Addr::LOCALHOST.into()),
@@ -41,7 +40,6 @@ fn unspecified_to_loopback(mut address: SocketAddr) -> SocketAddr {
     address
 }
 
-/// Requests `/healthz` and returns the status line.
 fn status(address: SocketAddr) -> io::Result<String> {
     let mut server = TcpStream::connect_timeout(&address, TIMEOUT)?;
     server.set_read_timeout(Some(TIMEOUT))?;

@@ -1,7 +1,8 @@
-//! A temporary `quired` child process for the recording tools.
+//! A temporary `quired` child process for the tools that replay traffic recordings.
 //!
-//! It emulates one version, stores data in memory, and exits with the tool. A separate process
-//! starts in about 100 ms, and also reproduces the version's connection-level behaviour.
+//! The child emulates one MongoDB version, stores data in memory, and exits with the tool. It
+//! starts in about 100 ms and, unlike an in-process server, also reproduces that version's
+//! connection-level behaviour.
 
 use crate::process::exit::FatalError;
 use crate::process::random;
@@ -47,23 +48,24 @@ impl ChildServer {
         }
         let mut child = command.spawn().map_err(|error| failed(error.to_string()))?;
         let port = child.stdout.take().and_then(port_of);
-        // Wrap the child first, so that it is also killed on failure.
+        // Wrap the child process in a `ChildServer` before checking the port, so that it is killed
+        // if startup failed.
         let server = ChildServer { child, port: port.unwrap_or_default() };
         match port {
             Some(_) => Ok(server),
-            None => Err(failed("it exited during startup".to_owned())),
+            None => Err(failed("the server process exited during startup".to_owned())),
         }
     }
 
-    /// Returns the server's `host:port`.
     pub(super) fn address(&self) -> String {
         format!("127.0.0.1:{}", self.port)
     }
 
-    /// Seeds the server's randomness and returns a player connected to it.
+    /// Seeds the child server's random generator, and returns a `Player` that replays recorded
+    /// requests against it.
     pub(super) fn player(&self) -> Player<SocketServer> {
         let mut server = SocketServer::at(self.address());
-        // If the server is down, the first replayed request reports it.
+        // Ignore an error here: if the server is down, the first replayed request reports it.
         let _ = server.send_command(None, "admin", &doc! { "quireSeed": SEED });
         Player::new(server, random::bits())
     }

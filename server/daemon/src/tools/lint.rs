@@ -19,7 +19,7 @@ pub(super) fn run(recordings: &[PathBuf], requested: &[String]) -> Result<(), Fa
     }
     match differ {
         0 => Ok(()),
-        _ => Err(FatalError::new(FAILURE, format!("{differ} replies differ between versions"))),
+        _ => Err(FatalError::new(FAILURE, format!("{differ} replies differ between the emulated MongoDB versions"))),
     }
 }
 

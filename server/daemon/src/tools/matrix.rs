@@ -115,8 +115,9 @@ fn run_suite(
     suite.status().map_err(|error| failed(Path::new(program), &error))
 }
 
-/// Replays each other version's recordings against the first version. Comparing two runs directly
-/// would not work: a suite generates new ids and timestamps, and branches on the replies.
+/// Replays the traffic recorded for each MongoDB version against both that version and the first
+/// one, and reports differing replies. The recordings cannot be compared directly, because each run
+/// of a suite generates new ids and timestamps, and branches on the replies.
 fn compare(directory: &Path, versions: &[String]) -> Result<(), FatalError> {
     let Some((first, others)) = versions.split_first() else { return Ok(()) };
     for version in others {

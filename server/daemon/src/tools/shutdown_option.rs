@@ -1,7 +1,8 @@
 //! `--shutdown`: stops the server that is running on a data directory.
 //!
-//! Reads the PID from the lock file, sends SIGTERM and waits for the process to exit. The file lock
-//! must be held, so a process that reuses a stale PID is never signalled.
+//! Reads the PID from the lock file, sends SIGTERM and waits for the process to exit. The signal is
+//! sent only if some process holds the file lock, so an unrelated process that reuses a stale PID
+//! is never signalled.
 
 use crate::process::exit::{self, FatalError};
 use quire_config::Storage;
@@ -50,8 +51,8 @@ fn is_running(pid: Pid) -> bool {
     state == Some(false)
 }
 
-/// Returns whether a server holds the lock. Call it only once: if the lock is free, the check
-/// briefly acquires it.
+/// Returns whether a server holds the data directory's lock. Do not poll with this: if the lock is
+/// free, the check briefly acquires it, which could make a starting server fail.
 fn is_held(lock: &File) -> Result<bool, FatalError> {
     match lock.try_lock_shared() {
         Ok(()) => Ok(false),

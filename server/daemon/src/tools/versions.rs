@@ -14,7 +14,7 @@ pub(super) fn resolve(requested: &[String]) -> Result<Vec<String>, FatalError> {
     let mut versions = Vec::new();
     for name in requested {
         let Some(persona) = EmulatedVersion::named(name) else {
-            let why = format!("unsupported version {name}; expected one of {all}");
+            let why = format!("unsupported MongoDB version {name}; expected one of {all}");
             return Err(FatalError::new(BAD_OPTIONS, why));
         };
         let version = persona.feature_compatibility_version();

@@ -18,10 +18,8 @@ use tokio::time::timeout;
 
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Maximum response size; far larger than a key set or an OCSP response.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
-/// An HTTP, TLS or connection error.
 pub(crate) type HttpClientError = Box<dyn std::error::Error + Send + Sync>;
 
 /// Sends a GET request and returns the response body.
@@ -37,7 +35,6 @@ pub(crate) async fn fetch(address: String) -> Result<Vec<u8>, String> {
     }
 }
 
-/// Returns the path and query of a URI.
 pub(crate) fn path_of(address: &Uri) -> &str {
     address.path_and_query().map_or("/", |path| path.as_str())
 }
@@ -50,7 +47,6 @@ pub(crate) async fn send(
     let host = address.host().ok_or("the URL has no host")?;
     let name = address.authority().map_or(host, |authority| authority.as_str());
     request.headers_mut().insert(HOST, name.parse()?);
-    // Strip the brackets of an IPv6 address.
     let host = host.trim_start_matches('[').trim_end_matches(']');
     let is_https = address.scheme_str() == Some("https");
     let port = address.port_u16().unwrap_or(if is_https { 443 } else { 80 });

@@ -41,7 +41,6 @@ impl Socket for SharedSocket<unix::OwnedReadHalf, unix::OwnedWriteHalf> {
 /// A connected TCP or Unix socket whose write half is shared for disconnect detection.
 pub(crate) struct SharedSocket<R, W> {
     reader: R,
-    /// Shared with the handles that check for a disconnect.
     writer: Arc<Mutex<W>>,
 }
 
@@ -59,7 +58,6 @@ impl From<UnixStream> for SharedSocket<unix::OwnedReadHalf, unix::OwnedWriteHalf
     }
 }
 
-/// The read or write half of a Tokio socket.
 pub(crate) trait SocketHalf: Unpin + Send + 'static {
     fn descriptor(&self) -> BorrowedFd<'_>;
 }

@@ -194,7 +194,7 @@ fn concurrent_first_writes_open_local_group_once() {
     let (group, counted) = (Rig::new().server.groups().replicated().clone(), begun.clone());
     let open = move || {
         counted.fetch_add(1, Ordering::SeqCst);
-        // Wait until the second caller is also in the blocking section.
+        // Wait until the second thread is also blocked on opening the `local` database.
         let deadline = Instant::now() + Duration::from_secs(10);
         while BLOCKING_CALLS.load(Ordering::SeqCst) < 2 && Instant::now() < deadline {
             std::thread::yield_now();
@@ -223,7 +223,7 @@ fn local_group_is_not_created_during_shutdown() {
     let reply = rig.run("local", insert);
     assert_eq!(reply.get_i32("code").unwrap(), 11600, "{reply}");
     assert_eq!(rig.server.groups().all().count(), 1);
-    // Writes to `local` are not recorded, so they must not be labelled retryable.
+    // Writes to `local` keep no retry history, so their errors must not be labelled retryable.
     assert!(!reply.contains_key("errorLabels"), "{reply}");
 }
 
@@ -250,7 +250,7 @@ fn replicated_local_database_takes_precedence() {
     let rig = Rig::with_local_group();
     rig.ok("local", doc! {"insert": "former", "documents": [{"_id": "own"}]});
     rig.ok("admin", doc! {"replSetInitiate": {}});
-    // Simulate initial sync bringing a replicated `local` database.
+    // Simulate an initial sync that copies a replicated database named `local` from another member.
     rig.create("local", "former", doc! {});
     rig.ok("local", doc! {"insert": "former", "documents": [{"_id": 1}]});
     assert_eq!(rig.stored("local", "former"), [doc! {"_id": 1}]);

@@ -72,8 +72,8 @@ fn check_statement(
             "Cannot run killCursors as the first operation in a multi-document transaction.",
         ));
     }
-    // A cursor's namespace was checked when it was opened, and `bulkWrite` checks each of its
-    // operations.
+    // Skip the namespace check for cursor commands and `bulkWrite`. A cursor's namespace was
+    // checked when it was opened, and `bulkWrite` checks each of its operations itself.
     let is_of_cursors = matches!(command.data_use, DataUse::ContinuesCursor | DataUse::None);
     if is_of_cursors || command.scope == DatabaseScope::Admin {
         return Ok(());

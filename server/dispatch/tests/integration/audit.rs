@@ -1,4 +1,4 @@
-//! The audit log.
+//! Tests of the audit log.
 
 use quire_bson::{Binary, BinarySubtype, Bson, Document, doc};
 use quire_rig::Rig;

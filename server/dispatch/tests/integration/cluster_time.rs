@@ -6,7 +6,6 @@ use quire_rig::Rig;
 
 const KEY: &str = "c2VjcmV0";
 
-/// Adds a `$clusterTime` to a command.
 fn with_cluster_time(time: Timestamp, mut command: Document) -> Document {
     command.insert("$clusterTime", doc! {"clusterTime": time});
     command
@@ -33,7 +32,8 @@ fn told(reply: &Document) -> Timestamp {
 fn ordinary_user_cannot_advance_cluster_time() {
     let (root, now, later) = guarded();
     assert_eq!(told(&root.ok("db", with_cluster_time(later, doc! {"ping": 1}))), now);
-    // Waiting for that time fails too, because the primary knows that no write has it.
+    // A read with an `afterClusterTime` in the future fails too, because the primary knows that no
+    // write has such a timestamp.
     assert_eq!(root.rejected("db", find_after(later)).0, 72);
     root.ok("db", find_after(now));
     let wrote = root.ok("db", doc! {"insert": "c", "documents": [{}]});

@@ -104,7 +104,7 @@ fn after_cluster_time_waits_for_timestamp() {
     let now = rig.ok("db", doc! {"ping": 1}).get_timestamp("operationTime").unwrap();
     let after = |time: Timestamp| find(doc! {"afterClusterTime": time});
     rig.ok("db", after(now));
-    // A cluster time that has been gossiped but has no write yet.
+    // Gossip a cluster time that is later than the newest write.
     let later = Timestamp { time: now.time + 5, increment: 1 };
     let mut gossip = doc! {"ping": 1};
     gossip.insert("$clusterTime", doc! {"clusterTime": later});

@@ -66,7 +66,8 @@ fn lost_leadership_closes_connections_before_4_2() {
             }
             std::thread::sleep(std::time::Duration::from_millis(10));
         }
-        // The new role is visible before listeners are notified; shutting down waits for them.
+        // A member's new role becomes visible before the listeners for role changes are called.
+        // Shutting down the replica waits for those calls.
         rig.server.groups().replicated().replica().shut_down().unwrap();
         rig.host.closings.load(std::sync::atomic::Ordering::Relaxed)
     });

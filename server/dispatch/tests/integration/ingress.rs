@@ -6,7 +6,6 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 const REMOTE_IP: IpAddr = IpAddr::V4(Ipv4Addr::new(192, 0, 2, 1));
 
-/// Returns a remote client of a server with these parameters.
 fn rig(settings: Document) -> Rig {
     let rig = Rig::new();
     let remote = SocketAddr::new(REMOTE_IP, 40_000);
@@ -42,7 +41,6 @@ fn hello_and_unix_socket_bypass_request_limit() {
     for _ in 0..20 {
         rig.ok("admin", doc! { "hello": 1 });
     }
-    // Connect over the Unix socket.
     let rig = rig.connect();
     for _ in 0..20 {
         rig.ok("admin", doc! { "ping": 1 });

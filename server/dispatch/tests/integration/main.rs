@@ -1,6 +1,6 @@
 //! Tests that send commands to a whole in-process server.
 
-#![allow(clippy::unwrap_used)] // A failed unwrap fails the test.
+#![allow(clippy::unwrap_used)]
 
 mod audit;
 mod authorization;

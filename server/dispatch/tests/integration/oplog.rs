@@ -1,4 +1,4 @@
-//! `local.oplog.rs`.
+//! Tests of the oplog (`local.oplog.rs`).
 
 mod replay;
 
@@ -12,7 +12,6 @@ fn find(rig: &Rig, command: Document) -> Vec<Document> {
     first_batch(&rig.ok("local", all))
 }
 
-/// Returns the oplog entries with this `ns`.
 fn of(rig: &Rig, namespace: &str) -> Vec<Document> {
     find(rig, doc! {"filter": {"ns": namespace}, "batchSize": 1_000})
 }
@@ -221,7 +220,8 @@ fn timestamp_filter_bounds_scan() {
 fn tailable_cursor_receives_new_entries() {
     let rig = Rig::with_local_group();
     rig.ok("admin", doc! {"replSetInitiate": {}});
-    // Writes to `local` go to the local group's log and do not appear in the oplog.
+    // Writes to the `local` database use a separate, unreplicated log and do not appear in the
+    // oplog.
     rig.ok("local", doc! {"insert": "marks", "documents": [{"_id": 1}]});
     let command = doc! {"find": "oplog.rs", "tailable": true, "awaitData": true};
     let reply = rig.ok("local", command);

@@ -14,7 +14,6 @@ fn retryable(command: &Document, number: i64) -> Document {
     command
 }
 
-/// Strips the fields common to all replies.
 fn strip_common_fields(mut reply: Document) -> Document {
     for name in ["$clusterTime", "operationTime"] {
         reply.remove(name);
@@ -360,7 +359,8 @@ fn cancelled_write_releases_session_and_retries_once() {
     for (id, number) in (100..140).zip(1..) {
         let command = retryable(&insert(&[id]), number);
         let one = request("db", command.clone(), &[]);
-        // Cancel at varying points: before, during or after the proposal.
+        // Cancel the write at varying points: before, while or after it is proposed to the Raft
+        // log.
         let begun = quire_dispatch::run(&rig.server, &rig.client, &one);
         let mut polls = number % 4;
         let cancel = std::future::poll_fn(|_| match polls {
@@ -499,7 +499,7 @@ fn retry_executes_write_that_failed_before_commit() {
         let names = ["retriedStmtIds", "retriedStmtId"];
         assert!(!names.iter().any(|name| retried.contains_key(name)), "{retried}");
         assert_ne!(rig.stored("db", "c"), before, "{command}");
-        // With the connection closed as well, there is no reply and no write.
+        // If the fail point also closes the connection, there is no reply and no write.
         let both = doc! {"failBeforeCommitExceptionCode": 1};
         let (rig, _) = faulty_rig();
         switch(&rig, doc! {"times": 1}, both);
@@ -524,7 +524,7 @@ fn fail_point_triggers_once_per_commit() {
     rig.ok("db", command);
     rig.ok("db", update(vec![increment(1)]));
     assert_eq!(off(&rig) - begun, 3, "retries and non-retryable writes must not count");
-    // Documents this large are committed separately.
+    // Each 5 MiB document is committed in a separate log entry.
     switch(&rig, "alwaysOn", doc! {"closeConnection": false});
     let large: Vec<Document> =
         (0..3).map(|id| doc! {"_id": 9000 + id, "text": "x".repeat(5 << 20)}).collect();

@@ -29,7 +29,6 @@ fn refresh(rig: &Rig) {
     block_on(rig.server.session_upkeep().refresh_sessions()).unwrap();
 }
 
-/// Returns the first byte of each stored session id.
 fn stored(rig: &Rig) -> Vec<u8> {
     ids(&rig.stored("config", "system.sessions"))
 }
@@ -42,7 +41,6 @@ fn ids(documents: &[Document]) -> Vec<u8> {
     documents.iter().map(id).collect()
 }
 
-/// Opens a cursor over three documents in session `n`.
 fn open_cursor(rig: &Rig, n: u8, no_timeout: bool) -> i64 {
     let documents = [doc! {"_id": 1}, doc! {"_id": 2}, doc! {"_id": 3}];
     rig.run("db", doc! {"insert": "c", "documents": documents.to_vec()});

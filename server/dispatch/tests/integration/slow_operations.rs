@@ -3,7 +3,6 @@
 use quire_bson::{Bson, Document, doc};
 use quire_rig::{Rig, first_batch};
 
-/// Starts a server with an index on `a` and profiling level 2.
 fn rig() -> Rig {
     let rig = Rig::new();
     let documents: Vec<Document> = (0..6).map(|n| doc! {"_id": n, "a": n}).collect();
@@ -13,7 +12,6 @@ fn rig() -> Rig {
     rig
 }
 
-/// Returns the profiler records and clears them.
 fn records(rig: &Rig) -> Vec<Document> {
     let records = rig.stored("test", "system.profile");
     rig.ok("test", doc! {"profile": 0});
@@ -170,7 +168,6 @@ fn reads_of_system_profile_are_profiled_once() {
     assert_eq!(namespaces, ["test.system.profile"; 3]);
 }
 
-/// Returns each index's access count from `$indexStats`.
 fn uses(rig: &Rig) -> Vec<(String, i64)> {
     let pipeline = [doc! {"$indexStats": {}}];
     let command = doc! {"aggregate": "c", "pipeline": pipeline.to_vec(), "cursor": {}};

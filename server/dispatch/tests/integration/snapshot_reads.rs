@@ -12,7 +12,6 @@ fn snapshot_at(at: Timestamp) -> Document {
     doc! {"level": "snapshot", "atClusterTime": at}
 }
 
-/// Starts a primary with documents 1, 2 and 3 in `db.c`.
 fn rig() -> Rig {
     Rig::primary().with_documents((1..=3).map(|n| doc! {"_id": n}))
 }
@@ -32,7 +31,6 @@ fn cursor(reply: &Document) -> &Document {
     reply.get_document("cursor").unwrap()
 }
 
-/// Returns the number of documents that a `find` sees with this read concern.
 fn seen(rig: &Rig, concern: Document) -> usize {
     let reply = rig.ok("db", doc! {"find": "c", "readConcern": concern});
     cursor(&reply).get_array("firstBatch").unwrap().len()
@@ -63,7 +61,8 @@ fn get_more_ignores_read_concern() {
         let id = cursor(opened).get_i64("id").unwrap();
         doc! {"getMore": id, "collection": "c", "batchSize": size, "readConcern": concern}
     };
-    // First the value that drivers send in a snapshot session, then a different timestamp.
+    // `getMore` must keep the cursor's snapshot, whether `atClusterTime` matches it (as drivers
+    // send it) or differs.
     for concern in [snapshot_at(at), snapshot_at(fourth)] {
         let batch = rig.ok("db", more(&opened, 1, concern));
         assert_eq!(time(cursor(&batch), "atClusterTime"), at);

@@ -3,7 +3,6 @@
 use quire_bson::{Bson, Document, doc};
 use quire_rig::Rig;
 
-/// Starts a server with test commands enabled and these parameters.
 fn rig(settings: &[(&str, &str)]) -> Rig {
     let all = [("enableTestCommands", "1")].into_iter().chain(settings.iter().copied());
     Rig::with_parameters(&all.collect::<Vec<_>>())
@@ -136,8 +135,8 @@ fn newer_stages_are_unknown_rather_than_unstable() {
     let (before, since) = (Rig::primary_as("8.0"), Rig::primary_as("8.2"));
     assert_eq!(before.rejected("db", with(read.clone(), &strict)).0, 40324);
     assert_eq!(since.rejected("db", with(read, &strict)).0, 323);
-    // An unknown stage fails the whole command; a known but disallowed one fails only its
-    // statement.
+    // An unknown pipeline stage fails the whole command; a stage that `apiStrict` forbids fails
+    // only its statement.
     let of_statement = |rig: &Rig| rig.run("db", update.clone()).get("writeErrors").is_some();
     assert!(!of_statement(&before) && of_statement(&since));
 }

@@ -3,7 +3,6 @@
 use quire_bson::{Binary, BinarySubtype, DateTime, Document, doc};
 use quire_rig::{Rig, first_batch, lsid};
 
-/// Creates two time series collections and inserts measurements into the first.
 fn filled(rig: &Rig) {
     for name in ["s", "t"] {
         let options = doc! {"timeField": "at", "metaField": "of"};
@@ -75,7 +74,8 @@ fn compressed_bucket_is_unpacked() {
     let rig = Rig::new();
     filled(&rig);
     let column = |bytes: &[u8]| Binary { subtype: BinarySubtype::Column, bytes: bytes.to_vec() };
-    // After the first value, one 60-bit delta: +1 second for the times, +1 for the values.
+    // Each compressed column holds its first value and then one 60-bit delta: +1 second for the
+    // times, +1 for the values.
     let later = [&[0x80][..], &(14_u64 | 2000 << 4).to_le_bytes(), &[0]].concat();
     let times = [&[9, 0][..], &1_766_000_000_000_i64.to_le_bytes(), &later].concat();
     let more = [&[0x80][..], &(14_u64 | 2 << 4).to_le_bytes(), &[0]].concat();

@@ -1,4 +1,5 @@
-//! The fields that the server adds to every reply.
+//! Tests for the fields that the server adds to every reply, such as `$clusterTime` and
+//! `errorLabels`.
 
 use quire_bson::{Document, doc};
 use quire_rig::{Rig, lsid};

@@ -24,7 +24,6 @@ impl Session {
         Session { rig: rig.connect(), id, number: 1, is_started: false }
     }
 
-    /// Adds the session and transaction fields to a command.
     fn statement(&mut self, mut command: Document) -> Document {
         command.insert("lsid", lsid(self.id));
         command.insert("txnNumber", self.number);
@@ -70,7 +69,6 @@ impl Session {
         assert_eq!(reply.get_f64("ok").ok(), Some(1.0), "{reply}");
     }
 
-    /// Moves on to the session's next transaction.
     fn next(&mut self) {
         (self.number, self.is_started) = (self.number + 1, false);
     }
@@ -147,7 +145,7 @@ fn writes_are_private_until_commit() {
     assert_eq!(of_first, 1);
     let values = session.ok(doc! { "distinct": "c", "key": "n" });
     assert_eq!(values.get_array("values").unwrap(), &[Bson::Int32(10), Bson::Int32(11)]);
-    // This is how drivers implement `countDocuments`.
+    // Drivers implement `countDocuments` with this `$match` and `$group` pipeline.
     let count = vec![doc! { "$match": {} }, doc! { "$group": { "_id": 1, "n": { "$sum": 1 } } }];
     let counted = session.ok(doc! { "aggregate": "c", "pipeline": count, "cursor": {} });
     assert_eq!(first_batch(&counted), [doc! { "_id": 1, "n": 2 }]);
@@ -402,7 +400,7 @@ fn index_becomes_multikey_within_transaction() {
     let mut session = Session::new(&rig, 1);
     let array = doc! { "q": { "_id": 1 }, "u": { "$set": { "n": [0, 5] } } };
     session.ok(doc! { "update": "c", "updates": [array] });
-    // Different array elements satisfy the two bounds.
+    // The filter matches because one array element satisfies `$gt` and another satisfies `$lt`.
     let between = doc! { "find": "c", "filter": { "n": { "$gt": 1, "$lt": 3 } } };
     assert_eq!(first_batch(&session.ok(between)), [doc! { "_id": 1, "n": [0, 5] }]);
 }
@@ -450,7 +448,8 @@ fn pending_ddl_blocks_new_transactions() {
     open.ok(increment(1));
     let outcome = std::thread::scope(|scope| {
         let altering = scope.spawn(|| rig.connect().ok("db", doc! { "drop": "c" }));
-        // New transactions succeed until the drop starts waiting.
+        // New transactions on the collection keep succeeding until the concurrent `drop` starts
+        // waiting for open transactions.
         while !altering.is_finished() && late.run(increment(2)).get("code").is_none() {
             late.end("abortTransaction");
             late.next();
@@ -632,7 +631,7 @@ fn applied(rig: &Rig, filter: Document, sort: i32) -> Vec<Document> {
 
 #[test]
 fn large_transaction_is_chained_in_oplog() {
-    // Two documents fit in one log entry; three need several.
+    // Two 7 MiB documents fit in one log entry; three need several entries.
     for documents in [2, 3] {
         let rig = rig();
         let mut session = Session::new(&rig, 1);

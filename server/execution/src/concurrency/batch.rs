@@ -30,7 +30,8 @@ pub enum RowChange {
         seen: CurrentRow,
         doc: Arc<DocBuf>,
         partial: Vec<IndexId>,
-        /// For operator updates, the values that the oplog reports in full rather than as a diff.
+        /// For updates with operators such as `$set`, the paths whose new values the oplog reports
+        /// in full rather than as a diff.
         whole: Option<ReplacedPaths>,
     },
     Replace {
@@ -48,15 +49,16 @@ pub enum RowChange {
 /// How a failed change affects the other changes in its batch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BatchMode {
-    /// The other changes proceed.
+    /// A failed change does not affect the rest of the batch.
     Unordered,
-    /// Later changes are skipped.
+    /// A failed change causes the later changes of the batch to be skipped.
     Ordered,
-    /// All changes are skipped.
+    /// A failed change causes the whole batch to be skipped.
     Atomic,
 }
 
-/// Changes to one collection, with all work done that does not need the sequencer's lock.
+/// Changes to one collection, prepared as far as possible before taking the lock that orders
+/// writes.
 #[derive(Debug)]
 pub struct PreparedWrites<'a> {
     pub(super) collection: &'a Collection,
@@ -68,7 +70,7 @@ pub struct PreparedWrites<'a> {
 /// Writes that are proposed together as one log entry.
 #[derive(Debug)]
 pub struct WriteBatch<'a, 'c> {
-    /// Applied in this order. A collection may appear more than once.
+    /// The writes in application order. A collection may appear more than once.
     pub writes: &'a mut [PreparedWrites<'c>],
     pub mode: BatchMode,
     pub record: Option<StatementRecord>,
@@ -79,7 +81,8 @@ pub struct WriteBatch<'a, 'c> {
 pub struct StatementRecord {
     pub session: SessionKey,
     pub txn_number: i64,
-    /// The epoch in which the session's record was read.
+    /// How many times proposed log entries had been lost (as in a leader change) when the session's
+    /// record was read.
     pub epoch: u64,
     /// For each change, its statement id and the result to return on retry. A statement with
     /// several changes is recorded at its first change.
@@ -96,10 +99,10 @@ pub enum ChangeVerdict {
     Duplicate(CommandError),
     /// The document cannot be indexed. The error is returned to the client.
     Unindexable(CommandError),
-    /// Another change of the batch failed.
+    /// The change was skipped because another change in the batch failed.
     Skipped,
-    /// The entry was full, so this change and all later ones were not examined. The caller must submit
-    /// them again. The first change of a batch is never deferred.
+    /// The log entry was full, so this change and all later ones were not examined. The caller must
+    /// submit them again. The first change of a batch is never deferred.
     Deferred,
 }
 
@@ -109,9 +112,9 @@ pub enum BatchRejection {
     /// The batch was planned against an outdated catalog, or against writes that have since been
     /// lost.
     CatalogChanged,
-    /// The caller must wait past this generation: a catalog change is pending, the fsync lock is
-    /// held, a large commit is being planned, or this is a large commit and another is still in
-    /// progress.
+    /// The write cannot proceed yet because of a pending catalog change, the fsync lock, or a large
+    /// commit that is being planned or is already in progress. The caller must wait until the log's
+    /// progress counter exceeds `generation`, then retry.
     CatalogBusy { generation: u64 },
     /// A transaction has locked one of the rows, or has written to the collection being altered.
     /// The caller must wait for it to end.
@@ -123,11 +126,9 @@ pub enum BatchRejection {
 /// The result of validating a batch.
 #[derive(Debug)]
 pub struct Admitted {
-    /// One verdict per change.
     pub verdicts: Vec<ChangeVerdict>,
-    /// Log position of the pending writes that the verdicts depend on.
+    /// Log position of the proposed but unapplied writes that the validation results depend on.
     pub depends_on: ProposedPosition,
-    /// `None` if no change was accepted.
     pub entry: Option<PlannedEntry>,
     /// A capped collection is still over its limits and needs further trimming.
     pub leaves_surplus: bool,
@@ -145,11 +146,10 @@ pub struct PlannedEntry {
     /// For each capped collection, the key up to which this entry evicts all rows.
     pub(super) evicted: Vec<(CollectionId, Vec<u8>)>,
     pub(super) changes_catalog: bool,
-    /// The cost of the index keys that this entry adds and removes.
+    /// The cost of generating the index keys that this log entry adds and removes.
     pub(crate) key_cost: usize,
 }
 
-/// Working state of a batch during validation.
 pub(super) struct Draft {
     pub(super) now_millis: i64,
     pub(super) verdicts: Vec<ChangeVerdict>,
@@ -191,8 +191,8 @@ impl WriteBatch<'_, '_> {
 }
 
 impl StatementRecord {
-    /// Rejects a batch whose session record was read in an earlier epoch, since another primary may
-    /// have extended the record.
+    /// Rejects a batch whose session record was read before a leader change or other loss of log
+    /// entries, since another primary may have extended the record.
     pub(super) fn check(&self, epoch: u64) -> Result<(), BatchRejection> {
         if self.epoch == epoch {
             return Ok(());
@@ -204,7 +204,8 @@ impl StatementRecord {
         )))
     }
 
-    /// Builds the effect that records the accepted statements in the session.
+    /// Builds the log operation that adds the accepted retryable statements to the session's
+    /// record.
     pub(super) fn into_effect(self, verdicts: &[ChangeVerdict], revision: Timestamp) -> Effect {
         let StatementRecord { session, txn_number, statements: all, .. } = self;
         let mut statements = Vec::new();
@@ -219,7 +220,6 @@ impl StatementRecord {
 
 impl Draft {
     pub(super) fn new(changes: usize, now_millis: i64) -> Draft {
-        // Reserve one extra slot for the retryable write record.
         let effects = Vec::with_capacity(changes.saturating_add(1));
         let verdicts = Vec::with_capacity(changes);
         Draft {

@@ -50,8 +50,9 @@ impl Excess {
         }
     }
 
-    /// Raises the eviction budget in proportion to the batch's writes. The increase is smaller with
-    /// pre-images, because the log entry must then hold the evicted rows too.
+    /// Raises the number of rows and bytes that may be evicted from a capped collection, in
+    /// proportion to the batch's writes. The increase is smaller if change stream pre-images are
+    /// enabled, because the log entry must then hold the evicted rows too.
     fn after(mut self, effects: &[Effect], keeps_images: bool) -> Excess {
         let bytes = |effect: &Effect| match effect {
             Effect::InsertRow { doc, .. }
@@ -89,9 +90,9 @@ impl Excess {
 #[derive(Default)]
 struct Oldest {
     rows: Vec<(Vec<u8>, CurrentRow)>,
-    /// A row in the range was spared, so the evicted rows are not a contiguous prefix.
+    /// Whether the newest row was exempted from eviction, so that the evicted rows are not a
+    /// contiguous prefix of the collection.
     leaves_one: bool,
-    /// The eviction budget ran out before the collection was within its limits.
     is_partial: bool,
 }
 
@@ -138,8 +139,8 @@ impl Surplus {
 }
 
 impl ConcurrencyControl {
-    /// Evicts the oldest rows if the capped collection exceeds its limits. `first` is the index of
-    /// this collection's first effect in the draft.
+    /// Evicts the oldest rows if the capped collection exceeds its limits. `first` is the index in
+    /// `draft.effects` of the first change to this collection.
     pub(super) fn evict(
         &mut self,
         view: &ReadView,
@@ -159,7 +160,7 @@ impl ConcurrencyControl {
         let changes =
             rows.into_iter().map(|(row_key, seen)| RowChange::Delete { row_key, seen }).collect();
         let rules = rules_of(collection)?;
-        // Other writers wait for the sequencer's lock, so this thread must not be suspended.
+        // This thread holds the lock that orders all writes, so it must not be suspended.
         let prepare =
             || unique::prepare(collection, &rules, changes, DiffOnlyThreshold::REPLICATED);
         let changes = supervised(&mut None, prepare)?;
@@ -214,7 +215,6 @@ impl ConcurrencyControl {
         }
     }
 
-    /// Returns the key range of the rows that have not been evicted.
     fn not_evicted(&self, collection: CollectionId) -> Range {
         let through = self.evicted.get(&collection).cloned();
         Range { lower: through.map_or(Bound::Unbounded, Bound::Excluded), ..Range::ALL }
@@ -242,7 +242,8 @@ impl ConcurrencyControl {
             }
             ControlFlow::Continue(())
         };
-        // Keys are revisions, so applied rows come first, in the order of their insertion.
+        // A capped collection's rows are keyed by their insertion timestamps, so the scan returns
+        // the applied rows in insertion order.
         let mut ended = false;
         let range = self.not_evicted(collection.id);
         view.scan_rows(collection.id, &range, Direction::Forward, &mut |row_key, row| {

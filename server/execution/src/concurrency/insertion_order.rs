@@ -1,8 +1,8 @@
 //! Natural order tracking: detects when insertion order stops matching `_id` order.
 //!
-//! Caches the greatest row key of each collection being written. While every insert has a greater
-//! key, key order equals insertion order and no extra index is needed. The first out-of-order
-//! insert is preceded in the log by an effect that starts the insertion-order index.
+//! Caches the greatest row key of each collection being written. While inserts arrive in ascending
+//! key order, a scan by key returns natural order. The first out-of-order insert starts a hidden
+//! index that lists the rows in insertion order.
 
 use super::batch::Draft;
 use super::{BatchRejection, ConcurrencyControl, PlannedEntry};
@@ -15,30 +15,31 @@ use quire_log::Timestamp;
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
-/// Maximum number of existing rows added to a new insertion-order index at once. Larger collections
-/// are left unindexed so that writers do not wait.
+/// Maximum number of existing rows added at once to a new natural-order (insertion-order) index.
+/// Larger collections are indexed later, so that writers do not wait.
 const BACKFILL_ROWS_MAX: usize = 1000;
 const BACKFILL_BYTES_MAX: usize = 4 << 20;
 
-/// Limit on deleted rows, in thousands, that a scan may skip while holding the sequencer's lock.
+/// The maximum number of deleted rows, in thousands, that a scan may skip while it holds the lock
+/// that orders all writes.
 const SKIPPED_MAX: u32 = 32;
 
-/// Approximate size limit of the greatest-key cache. Evicted keys are looked up again.
+/// The approximate size limit of the cache of each collection's greatest row key. Evicted keys are
+/// looked up again when needed.
 const CACHE_BYTES_MAX: usize = 4 << 20;
 
 #[derive(Debug, Default)]
 pub(super) struct GreatestKeys {
     known: HashMap<CollectionId, OrderState>,
-    /// Bytes added since the last eviction.
     bytes: usize,
 }
 
 #[derive(Debug)]
 enum OrderState {
-    /// No row has a greater key.
+    /// An upper bound on the collection's row keys.
     Greatest(Vec<u8>),
-    /// The insertion-order index was proposed at this timestamp. The catalog shows it once the
-    /// entry is applied.
+    /// Creation of the index that records insertion order was proposed at this timestamp. The
+    /// catalog shows the index once that log entry is applied.
     Indexed(Timestamp),
 }
 
@@ -71,8 +72,8 @@ impl GreatestKeys {
         self.known.insert(collection, known);
     }
 
-    /// Invalidates cached state that may depend on changes after `proposed`, which never reached
-    /// the log.
+    /// Drops the collection's cached insertion-order state if it may depend on changes after
+    /// `proposed`, which never reached the log.
     pub(super) fn discard_above(&mut self, collection: CollectionId, proposed: Timestamp) {
         if !matches!(self.known.get(&collection), Some(OrderState::Indexed(at)) if *at <= proposed)
         {
@@ -81,11 +82,10 @@ impl GreatestKeys {
     }
 }
 
-/// Counts the deleted rows that a scan skips while holding the sequencer's lock.
+/// Counts the deleted rows that a scan skips while it holds the lock that orders all writes.
 #[derive(Default)]
 struct SkippedRows {
     callbacks: u32,
-    /// The key at which the scan gave up. All live rows lie beyond it.
     end: Option<Vec<u8>>,
 }
 
@@ -100,20 +100,19 @@ impl SkippedRows {
     }
 }
 
-/// A batch of existing rows to backfill into the insertion-order index.
+/// A batch of existing rows to add to the hidden index that lists a collection's rows in insertion
+/// order.
 pub(crate) struct BackfillRows {
     pub(crate) collection: CollectionId,
-    /// State of the insertion-order index when the rows were read.
     pub(crate) order_index: InsertionOrderState,
     pub(crate) rows: Vec<(Vec<u8>, Timestamp)>,
-    /// The key range still to be backfilled after this batch.
     pub(crate) unindexed: Option<(Vec<u8>, Vec<u8>)>,
-    /// The read saw all writes up to this timestamp.
     pub(crate) read_at: Timestamp,
 }
 
 impl ConcurrencyControl {
-    /// Starts the insertion-order index if this is the first row inserted out of key order.
+    /// Starts the hidden index that records insertion order, if this is the first row inserted out
+    /// of key order.
     pub(super) fn keep_natural_order(
         &mut self,
         read: &ReadView,
@@ -136,7 +135,8 @@ impl ConcurrencyControl {
         if keeps_order || collection.is_clustered() {
             return Ok(());
         }
-        // The writer's copy of the collection may predate the insertion-order index.
+        // The writer's copy of the catalog entry may be outdated, so check whether insertion order
+        // is already being indexed.
         let now = read.catalog().collection(collection.id);
         if now.is_some_and(|now| now.insertion_order.is_some()) {
             return Ok(());
@@ -159,8 +159,8 @@ impl ConcurrencyControl {
         Ok(pending.filter(|key| *key > greatest.as_slice()).map_or(greatest, <[u8]>::to_vec))
     }
 
-    /// Builds the effect that starts the insertion-order index. It lists the existing rows, or
-    /// their key range if there are too many.
+    /// Builds the log operation that starts indexing a collection's insertion order. It lists the
+    /// existing rows, or their key range if there are too many.
     fn start_order_index(
         &self,
         read: &ReadView,
@@ -199,8 +199,9 @@ impl ConcurrencyControl {
         Ok(Effect::IndexInsertionOrder { collection, since, earlier: Vec::new(), unindexed })
     }
 
-    /// Plans a log entry that backfills the rows that have not been deleted or reinserted since
-    /// they were read. Returns `None` if the collection's insertion-order index has changed.
+    /// Builds a log entry that adds existing rows to the index of insertion order, omitting rows
+    /// deleted or reinserted since they were read. Returns `None` if that index has changed
+    /// meanwhile.
     pub(crate) fn plan_backfill(
         &mut self,
         read: &ReadView,
@@ -234,8 +235,8 @@ pub(super) fn last_key(view: &ReadView, collection: CollectionId) -> Result<Vec<
     end_of(view, collection, Direction::Backward)
 }
 
-/// Builds the effect that starts the insertion-order index for a collection whose existing rows
-/// were inserted in key order.
+/// Builds the log operation that starts indexing insertion order, for a collection whose existing
+/// rows were inserted in key order.
 pub(super) fn start_order_index_after_all(
     view: &ReadView,
     collection: CollectionId,

@@ -4,7 +4,8 @@ use hashbrown::Equivalent;
 use quire_documents::{CollectionId, IndexId};
 use std::sync::Arc;
 
-/// The key bytes are reference-counted because several maps hold the same key.
+/// A row key or unique index value, paired with the id of its collection or index. The bytes are
+/// shared because several maps hold the same key.
 pub(super) type KeyName<Id> = (Id, Arc<[u8]>);
 pub(super) type RowName = KeyName<CollectionId>;
 pub(super) type ValueName = KeyName<IndexId>;

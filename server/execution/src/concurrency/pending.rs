@@ -1,8 +1,8 @@
-//! Overlay of pending writes: proposed to the log but not yet applied.
+//! An in-memory overlay of pending writes: those proposed to the Raft log but not yet applied.
 //!
-//! Writers read through this overlay. It holds the versions of each pending row and the owner of
-//! each affected unique index value. Versions are kept in order, because applied ones are removed
-//! from the old end and rejected ones from the new end.
+//! Writers read through this overlay. It holds the versions of each pending row, and which row owns
+//! each affected unique index value. Versions are kept in order, because the oldest are removed
+//! when applied and the newest when the log rejects them.
 
 use super::CurrentRow;
 use super::key_names::{KeyName, KeyNameRef, RowName, ValueName};
@@ -22,22 +22,21 @@ pub(super) type PendingRow = Option<(Timestamp, Arc<DocBuf>)>;
 /// Key of the row that owns a unique index value, or `None` if the value was released.
 type Holder = Option<Arc<[u8]>>;
 
-/// An accepted change to add to the pending overlay.
+/// A validated row change, to be recorded as pending until its log entry is applied.
 #[derive(Clone, Debug)]
 pub(super) struct AcceptedChange {
     pub(super) collection: CollectionId,
     pub(super) row_key: Arc<[u8]>,
     pub(super) revision: Timestamp,
     pub(super) row: PendingRow,
-    /// Unique index values that the row releases.
     pub(super) released: Vec<(IndexId, Vec<u8>)>,
-    /// Unique index values that the row acquires.
     pub(super) held: Vec<(IndexId, Vec<u8>)>,
     /// Change in the collection's (document count, bytes).
     pub(super) growth: (i64, i64),
 }
 
-/// The overlay entries created by one change, kept so that they can be removed.
+/// The row and unique index values that one pending write touched, kept so that they can be
+/// forgotten when it is applied or rejected.
 #[derive(Debug)]
 struct Trace {
     revision: Timestamp,
@@ -67,12 +66,13 @@ pub(super) struct Pending {
 /// The pending versions of one row or unique value. There is rarely more than one.
 #[derive(Debug)]
 struct Versions<T> {
-    /// Oldest first.
+    /// The earlier pending versions, oldest first.
     older: VecDeque<(Timestamp, T)>,
     newest: (Timestamp, T),
 }
 
-/// The end of the version list to remove from: the oldest if applied, the newest if rejected.
+/// Which pending versions of a row to remove: the oldest once they are applied, or the newest if
+/// the log rejects them.
 #[derive(Clone, Copy)]
 enum End {
     Applied,
@@ -84,8 +84,8 @@ impl<T> Versions<T> {
         self.older.push_back(std::mem::replace(&mut self.newest, (version, state)));
     }
 
-    /// Removes the version at `revision` and all versions between it and `end`. Returns false if
-    /// none remain, in which case the caller drops the list.
+    /// Removes the pending version written at `revision`, with all older versions if it was applied
+    /// or all newer ones if it was rejected. Returns false if no version remains.
     fn outlives(&mut self, revision: Timestamp, end: End) -> bool {
         match end {
             End::Applied => {
@@ -120,7 +120,8 @@ impl Growth {
 }
 
 impl Pending {
-    /// Creates an empty overlay that tracks row writes from `since` onwards.
+    /// Creates an empty set of pending writes. Row writes are tracked from the timestamp `since`
+    /// onwards.
     pub(super) fn over(since: Timestamp) -> Pending {
         Pending {
             rows: HashMap::new(),
@@ -131,8 +132,8 @@ impl Pending {
         }
     }
 
-    /// Records that writes up to `applied` bypassed this overlay, such as those from another
-    /// leader.
+    /// Records that writes up to `applied` were not tracked as pending, for example because another
+    /// leader proposed them.
     pub(super) fn note_external_writes(&mut self, applied: Timestamp) {
         self.recent.restart_at(applied);
     }
@@ -352,13 +353,13 @@ mod tests {
     fn growth_stays_correct_after_summing_to_zero() {
         let growing = |revision, growth| AcceptedChange { growth, ..write(revision, Some(1)) };
         let mut pending = Pending::over(Timestamp::ZERO);
-        // The first batch inserts and evicts. The second inserts before the first is applied.
+        // The first batch inserts a document and evicts one from a capped collection. The second
+        // inserts before the first is applied.
         pending.add(growing(1, (1, 10)));
         pending.add(growing(2, (-1, -10)));
         pending.add(growing(3, (1, 10)));
         pending.discard_through(Timestamp(2));
         assert_eq!(pending.growth(COLLECTION), (1, 10));
-        // Repeat, removing rejected writes from the newest end.
         pending.add(growing(4, (-1, -10)));
         pending.add(growing(5, (1, 10)));
         pending.add(growing(6, (-2, -20)));

@@ -3,7 +3,8 @@
 use super::ConcurrencyControl;
 use quire_log::Timestamp;
 
-/// A log position that will be applied unless the entries proposed in its epoch are lost.
+/// The position of a proposed log entry. The entry will be applied unless pending proposals are
+/// lost, for example in a leader change. `epoch` counts such losses.
 #[derive(Clone, Copy, Debug)]
 pub struct ProposedPosition {
     pub revision: Timestamp,
@@ -11,7 +12,6 @@ pub struct ProposedPosition {
 }
 
 impl ConcurrencyControl {
-    /// Returns the position of the last proposed entry.
     pub fn last_proposed(&self) -> ProposedPosition {
         ProposedPosition { revision: self.proposed, epoch: self.progress.epoch }
     }

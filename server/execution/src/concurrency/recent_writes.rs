@@ -1,21 +1,20 @@
-//! Fast conflict check: a fixed-size hash table of last-write timestamps.
+//! A fast write conflict check, using a fixed-size hash table of last-write timestamps.
 //!
-//! Each row hashes to a slot that it shares with other rows. If the slot has not been written since
-//! the row was read, the row is unchanged and needs no lookup under the sequencer's lock. Otherwise
-//! the row may have changed and is looked up.
+//! Several rows share each hash bucket. If a row's bucket has not been written since the row was
+//! read, the row is unchanged. Otherwise it may have changed, and is looked up in storage while
+//! holding the write lock.
 
 use quire_documents::CollectionId;
 use quire_log::Timestamp;
 
-/// With a few hundred writes between a row's read and its write, about 1% of checks hit a slot
-/// collision. The table uses 512 KiB when fully populated.
+/// Number of buckets in the hash table of last-write timestamps (512 KiB). With a few hundred
+/// writes between a row's read and its write, about 1% of conflict checks hit a collision.
 const SLOTS: usize = 1 << 16;
 
 #[derive(Debug)]
 pub(super) struct RecentWrites {
     /// Writes before this timestamp are not tracked.
     since: Timestamp,
-    /// Timestamp of the last write to each slot.
     last: Vec<u64>,
 }
 
@@ -48,8 +47,8 @@ impl RecentWrites {
     }
 }
 
-/// Hashes a row to its slot. The hash is unseeded so that runs are reproducible. Crafted collisions
-/// only cause extra lookups, which a client could also cause by writing to every slot.
+/// Hashes a row to its bucket in the table of last-write timestamps. The hash is unseeded so that
+/// runs are reproducible. Crafted collisions only cause extra storage lookups.
 fn slot(collection: CollectionId, row_key: &[u8]) -> usize {
     const ODD: u64 = 0x9e37_79b9_7f4a_7c15;
     let (words, rest) = row_key.as_chunks::<8>();

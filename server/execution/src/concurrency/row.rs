@@ -11,40 +11,39 @@ use std::sync::Arc;
 #[derive(Clone, Debug)]
 pub struct CurrentRow {
     pub revision: Timestamp,
-    /// The revision that inserted the row.
+    /// The timestamp at which the row was inserted.
     pub inserted_at: Timestamp,
     pub doc: Arc<DocBuf>,
-    /// The read saw all writes to the row up to this timestamp.
+    /// The read that returned this row saw all writes to it up to this timestamp.
     pub(super) read_at: Timestamp,
 }
 
 impl CurrentRow {
-    /// Creates a row version that is only known to have been current at its own revision.
+    /// Creates a row version that is known to have been current only at `revision`, the timestamp
+    /// of its last write.
     pub fn found(revision: Timestamp, inserted_at: Timestamp, doc: Arc<DocBuf>) -> CurrentRow {
         CurrentRow { revision, inserted_at, doc, read_at: revision }
     }
 }
 
-/// A row's last-write and insertion timestamps.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct RowTimestamps {
     pub(super) revision: Timestamp,
     pub(super) inserted_at: Timestamp,
 }
 
-/// The result of a writer's row lookup.
 #[derive(Debug)]
 pub struct Lookup {
     /// `None` if the row does not exist or has a pending delete.
     pub row: Option<CurrentRow>,
-    /// Timestamp of the pending write that this result depends on, or zero if it is applied. No
-    /// reply based on the result, even a no-op, may be sent until that write commits.
+    /// Timestamp of the uncommitted write that the lookup saw, or zero if it saw only applied data.
+    /// No reply based on the lookup, even for a no-op, may be sent until that write commits.
     pub depends_on: Timestamp,
 }
 
 impl Lookup {
-    /// Looks up a row in the applied state after [`ConcurrencyControl::pending_row`] found nothing.
-    /// `read_at` is the applied timestamp at the time of that call.
+    /// Looks up a row in storage, once it is known to have no pending write. `read_at` is the last
+    /// applied timestamp at the time of that check.
     pub fn applied(
         read: &ReadView,
         read_at: Timestamp,

@@ -90,7 +90,6 @@ impl Primary {
         self.documents.apply(&[entry]).unwrap();
     }
 
-    /// Discards all proposed entries and starts a new epoch.
     fn lose(&mut self) {
         self.proposed.clear();
         self.epoch += 1;
@@ -187,7 +186,8 @@ fn atomic_batch_spans_collections_in_one_entry() {
     assert!(primary.row("a", 1).is_none() && primary.row("b", 2).is_none());
     assert_eq!(primary.proposed.len(), 1, "the failed batch must not be proposed");
 
-    // The failed batch left neither its row nor its unique value in the overlay.
+    // The failed batch must have left no pending row or unique index value behind, so a corrected
+    // batch succeeds.
     assert_eq!(primary.write(BatchMode::Atomic, parts("z")), ["accepted"; 3]);
     let entry = primary.proposed.last().unwrap();
     let of = |effect: &Effect| effect.collection().unwrap();

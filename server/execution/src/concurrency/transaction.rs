@@ -1,12 +1,12 @@
 //! Multi-document transactions with snapshot isolation.
 //!
 //! A transaction reads one snapshot, overlaid with its own writes. Each write takes its locks
-//! immediately, and fails if another writer has locked or modified the row or unique value since
-//! the snapshot. The commit validates all writes in order as one batch, and replaces provisional
-//! revisions and row keys with real ones.
+//! immediately, and fails if another writer has locked or modified the row or unique index value
+//! since the snapshot. Uncommitted writes carry placeholder timestamps. The commit validates all
+//! writes in order as one batch, and assigns their real timestamps.
 //!
-//! Most transactions never read their own writes, so changed rows are materialised in the overlay
-//! only when a statement reads them.
+//! Most transactions never read their own writes, so a changed row is added to the overlay only
+//! when a statement reads it.
 
 mod admission;
 mod split;
@@ -28,17 +28,20 @@ use quire_log::Timestamp;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-/// Base for provisional revisions, which exceed every real log timestamp.
+/// Uncommitted writes get placeholder timestamps above this value, which exceeds every real log
+/// timestamp.
 const PROVISIONAL_BASE: Timestamp = Timestamp(0xffff_ffff_0000_0000);
 
 /// Approximate memory overhead of one change and its locks, excluding the document.
 const CHANGE_BYTES: usize = 512;
 
-/// Maximum number of unmaterialised changes. Each row lookup scans them.
+/// The maximum number of a transaction's writes that may wait to be added to the in-memory overlay
+/// through which it reads its own writes. Each row lookup scans the waiting writes linearly.
 const UNREAD_MAX: usize = 64;
 
-/// The most that the index entries of a transaction may cost, because all of them are applied in one
-/// batch. It equals the cost of the most expensive update of a single document.
+/// The limit on the approximate total size of the index keys that a transaction adds and removes,
+/// since they are all applied in one batch. It equals the most that a single-document update can
+/// add and remove.
 const TRANSACTION_KEY_COST_MAX: usize = 2 * KEY_COST_MAX;
 
 pub struct Transaction {
@@ -46,30 +49,35 @@ pub struct Transaction {
     /// The session that, with `txn_number`, identifies the transaction to its client.
     session: SessionKey,
     txn_number: i64,
-    /// The epoch in which the transaction started. An epoch change aborts it.
+    /// The replica's count of leader changes and lost log proposals when the transaction started.
+    /// If the count changes, the transaction aborts.
     epoch: u64,
     state: UncommittedState,
-    /// Catalog effects that create collections and indexes, private to the transaction until it
-    /// commits.
+    /// The collection and index creations of this transaction, which are invisible to others until
+    /// it commits.
     created: Vec<Effect>,
     changes: Vec<UncommittedChange>,
-    /// Number of trailing changes not yet materialised in `state`. `unread_bytes` is their
-    /// approximate size.
+    /// The number of recent writes not yet added to the in-memory overlay through which the
+    /// transaction reads its own writes. `unread_bytes` is their approximate size.
     unread: usize,
     unread_bytes: usize,
-    /// The collections written to, each as of its first write or its latest new index.
+    /// The definition of each collection written to, as of the transaction's first write to it or
+    /// its latest index creation on it.
     written: HashMap<CollectionId, Arc<Collection>>,
-    /// The greatest row key of each collection inserted into, until its insertion-order index
-    /// starts.
+    /// The greatest `_id` key in each collection inserted into, used to detect the first insert
+    /// that is not in `_id` order.
     greatest: HashMap<CollectionId, Vec<u8>>,
-    /// Number of leading changes whose locks are held.
+    /// Number of the transaction's changes, counted from the first, whose write locks have been
+    /// acquired.
     locked: usize,
-    /// The last provisional revision assigned.
+    /// The placeholder timestamp of the transaction's latest write. Real timestamps are assigned at
+    /// commit.
     last: Timestamp,
     log_bytes: usize,
-    /// Bytes of documents that the log omits but the commit retains until it is applied.
+    /// Total size of updated documents that are logged only as diffs, but stay in memory until the
+    /// commit is applied.
     left_out_bytes: usize,
-    /// The cost of the index entries that its changes add and remove.
+    /// The approximate size in bytes of the index keys that the transaction adds and removes.
     key_cost: usize,
     left_out_from: DiffOnlyThreshold,
 }
@@ -82,7 +90,6 @@ struct UncommittedChange {
 }
 
 impl UncommittedChange {
-    /// Returns the effect that applies this change to the transaction's overlay.
     fn effect(&self) -> Effect {
         self.change.clone().into_effect(&self.collection, self.revision).1
     }
@@ -115,7 +122,8 @@ impl Transaction {
         Lookup::applied(&self.state.view(), self.read_at(), collection, row_key)
     }
 
-    /// Applies the unmaterialised changes to the overlay.
+    /// Adds the transaction's latest writes to the in-memory overlay on its snapshot, so that its
+    /// own reads see them.
     fn materialise_rows(&mut self) -> Result<()> {
         if self.unread == 0 {
             return Ok(());
@@ -128,31 +136,30 @@ impl Transaction {
         Ok(())
     }
 
-    /// Frees the overlay rows after the last statement. The commit does not need them.
+    /// Frees the in-memory overlay through which the transaction reads its own writes. The commit
+    /// does not need it, so this is called after the last statement.
     pub fn release_rows(&mut self) {
         (self.unread, self.unread_bytes) = (0, 0);
         self.state.discard_rows();
     }
 
-    /// Returns the catalog as the transaction sees it. Unmaterialised changes never affect the
-    /// catalog.
+    /// Returns the catalog as the transaction sees it, including its own changes.
     pub fn catalog(&self) -> &Arc<Catalog> {
         self.state.catalog()
     }
 
-    /// Returns the timestamp of the transaction's snapshot.
     pub fn read_at(&self) -> Timestamp {
         self.state.read_at()
     }
 
-    /// Returns the approximate log size of the transaction, plus the documents that the log omits
-    /// but that are retained until applied.
+    /// Returns the transaction's approximate size in the log, plus the size of updated documents
+    /// that are logged only as diffs but held in memory until applied.
     pub fn pending_bytes(&self) -> usize {
         self.log_bytes.saturating_add(self.left_out_bytes)
     }
 
-    /// Fails if the cost of the transaction's index keys exceeds `capacity` or the per-transaction
-    /// limit.
+    /// Fails if the index keys that the transaction adds and removes exceed `capacity` bytes or the
+    /// per-transaction limit.
     pub fn check_key_cost(&self, capacity: usize) -> Result<()> {
         let limit = capacity.min(TRANSACTION_KEY_COST_MAX);
         if self.key_cost <= limit {
@@ -171,7 +178,6 @@ impl Transaction {
         rows.saturating_add(self.pending_bytes()).saturating_add(changes)
     }
 
-    /// Returns true if the transaction has anything to commit.
     pub fn has_written(&self) -> bool {
         !self.changes.is_empty() || !self.created.is_empty()
     }
@@ -213,7 +219,8 @@ impl Transaction {
         self.state.apply(&effects).map_err(local_failure)?;
         self.add_bytes(&effects);
         for collection in effects.iter().filter_map(Effect::collection) {
-            // Drop the cached collection so that later writes maintain the new indexes.
+            // Discard the cached collection definition, so that later writes maintain the new
+            // indexes.
             self.written.remove(&collection);
         }
         let last = effects.last().and_then(Effect::collection);
@@ -221,8 +228,9 @@ impl Transaction {
         last.map_or(Ok(()), |collection| self.recheck_changes(collection))
     }
 
-    /// The commit creates indexes before it writes rows. So documents that the transaction inserted and
-    /// deleted before it created an index must fit into that index too.
+    /// Revalidates the buffered changes to a collection against its current indexes. A commit
+    /// creates indexes before it writes rows, so even documents that the transaction inserted and
+    /// deleted before creating an index must be indexable.
     fn recheck_changes(&mut self, id: CollectionId) -> Result<()> {
         let Some(collection) = self.catalog().collection(id).cloned() else { return Ok(()) };
         for n in 0..self.changes.len() {
@@ -233,7 +241,8 @@ impl Transaction {
             change.key_cost = 0;
             change.compute_new_keys(&collection)?;
             change.unindexable.map_or(Ok(()), Err)?;
-            // Once for adding its entries, and once for removing them.
+            // Count the document's index keys twice towards the transaction's limit: once for
+            // adding them and once for removing them.
             self.key_cost += 2 * change.key_cost;
             self.check_key_cost(usize::MAX)?;
         }
@@ -247,8 +256,8 @@ impl Transaction {
         collection: &Arc<Collection>,
         changes: Vec<RowChange>,
     ) -> Result<Vec<ChangeVerdict>> {
-        // Use the collection as of the first write. Later differences only concern row bookkeeping,
-        // which the commit recomputes.
+        // Keep using the collection definition from the transaction's first write. Later versions
+        // differ only in internal bookkeeping, which the commit recomputes.
         let collection = self.written.entry(collection.id).or_insert_with(|| collection.clone());
         let collection = &collection.clone();
         let (rules, count) = (rules_of(collection)?, changes.len());
@@ -292,11 +301,12 @@ impl Transaction {
         let (in_log, left_out) = change.effect_bytes();
         self.log_bytes = self.log_bytes.saturating_add(in_log);
         self.left_out_bytes = self.left_out_bytes.saturating_add(left_out);
-        // The pre-image is only stored at commit, but counts towards the size now.
+        // The change stream pre-image is stored only at commit, but already counts towards the
+        // transaction's size.
         self.add_bytes(change.pre_image(collection).as_slice());
         change.drop_old_document(collection);
-        // Materialise inserts and multikey changes at once: the next insert reads new rows, and
-        // every statement reads the catalog.
+        // Inserts and writes that make an index multikey must be visible to the transaction at
+        // once: the next insert checks for duplicates, and every statement reads the catalog.
         let may_wait = change.seen.is_some() && !change.marks_multikey;
         self.changes.push(UncommittedChange { collection: collection.clone(), revision, change });
         self.unread += 1;
@@ -307,8 +317,8 @@ impl Transaction {
         Ok(ChangeVerdict::Accepted)
     }
 
-    /// Starts the insertion-order index in the overlay at the first out-of-order insert, as the
-    /// commit will.
+    /// Keeps `$natural` order correct within the transaction. At the first insert that is not in
+    /// `_id` order, starts the internal index that records insertion order, as the commit will.
     fn keep_natural_order(&mut self, collection: &Collection, row_key: &[u8]) -> Result<()> {
         let id = collection.id;
         let is_indexed = |now: &Arc<Collection>| now.insertion_order.is_some();
@@ -341,7 +351,8 @@ impl Transaction {
 }
 
 impl ConcurrencyControl {
-    /// Starts a transaction on `state`, which must have no uncommitted changes yet.
+    /// Starts a transaction that reads from the snapshot in `state`, which must have no uncommitted
+    /// changes yet.
     pub fn begin_transaction(
         &mut self,
         state: UncommittedState,

@@ -1,4 +1,5 @@
-//! Unique index checks, and the preparation of changes outside the sequencer's lock.
+//! Unique index checks. Also generates a write's index keys, before the write takes the lock that
+//! orders all writes.
 
 use super::pending::AcceptedChange;
 use super::{ConcurrencyControl, CurrentRow, ENTRY_KEY_COST_TARGET, RowChange};
@@ -18,7 +19,8 @@ use std::sync::Arc;
 /// A row change with its index keys computed, ready for validation.
 #[derive(Clone, Debug)]
 pub(super) struct PreparedChange {
-    /// `None` only for an insert into a collection that is keyed by revision.
+    /// The document's storage key. It is `None` only for an insert into a collection whose
+    /// documents are keyed by their write timestamp, which is not assigned yet.
     pub(super) row_key: Option<Vec<u8>>,
     pub(super) seen: Option<CurrentRow>,
     /// Size of the old document, stored so that the document itself can be dropped.
@@ -28,7 +30,7 @@ pub(super) struct PreparedChange {
     pub(super) marks_multikey: bool,
     /// For an insert, a timestamp at which no row had this key, if known.
     pub(super) absent_at: Option<Timestamp>,
-    /// The cost of the index entries of the old and the new document.
+    /// Approximate size in bytes of the index keys generated for the old and the new document.
     pub(super) key_cost: usize,
     doc: Option<Arc<DocBuf>>,
     /// For an update, the diff from the old document.
@@ -40,7 +42,8 @@ pub(super) struct PreparedChange {
     pub(super) held: Vec<(IndexId, Vec<u8>)>,
 }
 
-/// Prepares as many leading changes as fit into one log entry, and at least one.
+/// Generates the index keys for a prefix of `changes`: as many as fit into one log entry, and at
+/// least one.
 pub(super) fn prepare(
     collection: &Collection,
     rules: &DocumentRules,
@@ -114,7 +117,6 @@ fn prepare_one(
 }
 
 impl PreparedChange {
-    /// Returns true unless the change is a delete.
     pub(super) fn puts_row(&self) -> bool {
         self.doc.is_some()
     }
@@ -135,8 +137,9 @@ impl PreparedChange {
         KeyGenerator::new(doc.as_raw(), row_key_bytes).interruptible(|| checkpoint().is_ok())
     }
 
-    /// Records the old document's index key cost and the unique values that it releases.
-    /// `partial_before` lists the partial indexes that currently contain the row.
+    /// Generates the old document's index keys, to record their size and the unique index values
+    /// that the write releases. `partial_before` lists the partial indexes that currently contain
+    /// the row.
     fn compute_old_keys(
         &mut self,
         collection: &Collection,
@@ -150,7 +153,7 @@ impl PreparedChange {
                     self.released.extend(named(index, &keys));
                 }
                 Err(error @ KeyError::Interrupted) => return Err(key_error(&error)),
-                // An index that cannot hold the document has no entries for it.
+                // If key generation fails, the old document has no entries in this index to remove.
                 Ok(_) | Err(_) => {}
             }
         }
@@ -159,14 +162,16 @@ impl PreparedChange {
         Ok(())
     }
 
-    /// Checks that the new document can be indexed, and records its key cost and unique values.
+    /// Generates the new document's index keys, to check that it can be indexed and to record their
+    /// size and its unique index values.
     pub(super) fn compute_new_keys(&mut self, collection: &Collection) -> Result<()> {
         let Some(doc) = &self.doc else { return Ok(()) };
         let mut generator = self.key_generator(doc);
         self.held.clear();
         for index in indexes_with_entries(collection) {
-            // A partial index is charged even if it excludes the document: deleting the document will
-            // generate its keys, because filters are not evaluated when an entry is applied.
+            // Count the keys of a partial index even if it excludes the document: a later delete
+            // generates them anyway, because partial filters are not evaluated when a log entry is
+            // applied.
             match generator.keys(index) {
                 Err(error @ KeyError::Interrupted) => return Err(key_error(&error)),
                 _ if !is_member(index, &self.partial) => {}
@@ -183,7 +188,8 @@ impl PreparedChange {
         Ok(())
     }
 
-    /// Returns the effect that stores the pre-image, if the collection has pre-images enabled.
+    /// Returns the log record that stores the document's pre-image, if the collection has change
+    /// stream pre-images enabled.
     pub(super) fn pre_image(&self, collection: &Collection) -> Option<Effect> {
         let seen = self.seen.as_ref().filter(|_| collection.stores_pre_images())?;
         Some(Effect::PreImage { collection: collection.id, doc: seen.doc.clone().into() })
@@ -196,8 +202,8 @@ impl PreparedChange {
         }
     }
 
-    /// Estimates, without building the effect, its size in the log and the document bytes that the
-    /// log omits.
+    /// Estimates two sizes for a row change: its bytes in the log, and the bytes of the new
+    /// document if only a diff is logged.
     pub(super) fn effect_bytes(&self) -> (usize, usize) {
         const FIXED: usize = 32;
         let length = |doc: &DocBuf| doc.as_bytes().len();
@@ -213,7 +219,8 @@ impl PreparedChange {
         (FIXED + row_key + documents + 4 * self.partial.len(), left_out)
     }
 
-    /// Converts an admitted change into its pending overlay record and its log effect.
+    /// Converts a validated row change into its in-memory pending write and its record for the log
+    /// entry.
     pub(super) fn into_effect(
         self,
         collection: &Collection,
@@ -283,7 +290,8 @@ fn is_unique(index: &Index) -> bool {
     index.spec.unique || index.spec.prepare_unique
 }
 
-/// Whether a document that matches the filters of the `partial` indexes belongs in `index`.
+/// Returns whether a document belongs in `index`, given the list of partial indexes whose filters
+/// it matches.
 fn is_member(index: &Index, partial: &[IndexId]) -> bool {
     index.spec.partial_filter.is_none() || partial.contains(&index.id)
 }
@@ -311,7 +319,7 @@ pub fn key_error(error: &KeyError) -> CommandError {
         KeyError::InvalidLocationArray => Code::Location(16804),
         KeyError::PointOutOfBounds { .. } => Code::Location(13027),
         KeyError::TooLarge => Code::TransactionTooLargeForCache,
-        // The checkpoint repeats the reason for the interruption.
+        // Repeat the interruption check to learn why the operation was interrupted.
         KeyError::Interrupted => match checkpoint() {
             Err(reason) => return reason,
             Ok(()) => Code::Interrupted,
@@ -320,8 +328,8 @@ pub fn key_error(error: &KeyError) -> CommandError {
     CommandError::new(code, error.to_string())
 }
 
-/// Checks outside the sequencer's lock whether the rows to insert already exist, so that validation
-/// only needs to check for writes after `read_at`.
+/// Checks whether the documents to insert already exist, before taking the lock that orders all
+/// writes. Validation under that lock then only needs to look for writes made after `read_at`.
 pub(super) fn check_rows_absent(
     read: &ReadView,
     read_at: Timestamp,
@@ -338,8 +346,8 @@ pub(super) fn check_rows_absent(
 }
 
 impl ConcurrencyControl {
-    /// Returns a duplicate key error if another applied or pending row has the change's `_id` or
-    /// one of its unique values.
+    /// Returns a duplicate key error if another document has the change's `_id` or one of its
+    /// unique index values. Also checks writes that are accepted but not yet applied.
     pub(super) fn find_duplicate(
         &self,
         read: &ReadView,
@@ -383,8 +391,8 @@ impl ConcurrencyControl {
         let mut found = None;
         read.scan_index(index, &Range::of_prefix(value), Direction::Forward, &mut |entry| {
             let holder = entry.row_key;
-            // The overlay has a pending row's current values, so its applied index entries are
-            // outdated.
+            // Ignore the stored index entries of a document with an accepted but unapplied write.
+            // They are outdated, and its new unique values were checked above.
             let pending = self.pending.row(collection.id, holder).is_some();
             if pending || Some(holder) == row_key {
                 return ControlFlow::Continue(());
@@ -413,8 +421,8 @@ impl ConcurrencyControl {
     }
 }
 
-/// Returns a duplicate key error if another row in `view` has the change's `_id` or one of its
-/// unique values. Ignores pending writes.
+/// Returns a duplicate key error if another document in `view` has the change's `_id` or one of its
+/// unique index values. Ignores writes that are accepted but not yet applied.
 pub(super) fn find_duplicate_in(
     view: &ReadView,
     collection: &Collection,

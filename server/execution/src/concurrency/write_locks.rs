@@ -20,7 +20,6 @@ pub(super) struct WriteLocks {
     holders: HashMap<TransactionId, HeldLocks>,
 }
 
-/// The locks held by one transaction.
 #[derive(Debug, Default)]
 struct HeldLocks {
     collections: Vec<CollectionId>,
@@ -42,17 +41,14 @@ impl WriteLocks {
         self.holders.contains_key(&id)
     }
 
-    /// Returns the transaction that has locked this row.
     pub(super) fn row(&self, collection: CollectionId, row_key: &[u8]) -> Option<TransactionId> {
         self.rows.get(&KeyNameRef(collection, row_key)).copied()
     }
 
-    /// Returns the transaction that has locked this unique index value.
     pub(super) fn value(&self, index: IndexId, value: &[u8]) -> Option<TransactionId> {
         self.values.get(&KeyNameRef(index, value)).copied()
     }
 
-    /// Whether a transaction has written to a collection.
     pub(super) fn is_in(&self, id: TransactionId, collection: CollectionId) -> bool {
         self.holders.get(&id).is_some_and(|held| held.collections.contains(&collection))
     }
@@ -91,7 +87,6 @@ impl WriteLocks {
         }
     }
 
-    /// Releases all locks held by a transaction.
     pub(super) fn release(&mut self, id: TransactionId) {
         let Some(HeldLocks { rows, values, .. }) = self.holders.remove(&id) else { return };
         for row in &rows {

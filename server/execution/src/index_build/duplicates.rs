@@ -13,11 +13,9 @@ use std::ops::{Bound, ControlFlow};
 /// A group of documents with the same index key.
 #[derive(Clone, Debug)]
 pub struct Duplicate {
-    /// The first document found.
     pub doc: DocBuf,
-    /// The encoded index key.
     pub key: Vec<u8>,
-    /// The row keys of all documents in the group.
+    /// The storage keys of all documents that share the index key.
     pub row_keys: Vec<Vec<u8>>,
 }
 
@@ -30,8 +28,8 @@ struct Entry {
     row_key: Vec<u8>,
 }
 
-/// Returns up to `limit` duplicated keys. For an index under construction, the fill phase must be
-/// complete and all earlier log entries applied.
+/// Returns up to `limit` duplicated keys of an index. If the index is being built, its collection
+/// scan must be complete and all earlier log entries applied.
 pub async fn find_duplicates(
     sequencer: &Sequencer,
     index: &Index,
@@ -82,7 +80,8 @@ fn read(
     view.scan_index(index, remaining, Direction::Forward, &mut |entry| {
         let (key, fields) = (entry.key.to_vec(), entry.fields.to_vec());
         entries.push(Entry { key, fields, row_key: entry.row_key.to_vec() });
-        // Read at least two entries, or the scan would not advance.
+        // Read at least two index entries per batch: each batch repeats the last entry of the
+        // previous one, so the scan would not otherwise advance.
         let over = entries.len() >= CHUNK_ENTRIES || slice.is_over();
         if over && entries.len() > 1 { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
     })

@@ -1,4 +1,5 @@
-//! Fill phase of an index build: scans the collection and logs the rows to index.
+//! The scan phase of an index build: reads the collection and logs the documents to add to the
+//! index.
 
 use super::building;
 use crate::concurrency::ENTRY_KEY_COST_TARGET;
@@ -13,7 +14,8 @@ use quire_log::Timestamp;
 use quire_query::interruption::checkpoint;
 use std::ops::{Bound, ControlFlow};
 
-/// Maximum number of rows per batch. Long keys end a batch earlier.
+/// Maximum number of documents per index build batch. A batch ends earlier if its index keys are
+/// large.
 const CHUNK_ROWS: usize = 500;
 
 pub(super) struct FillPhase<'a> {
@@ -21,19 +23,19 @@ pub(super) struct FillPhase<'a> {
     collection: CollectionId,
     indexes: &'a [IndexId],
     watch: &'a dyn Watch,
-    /// The key range that remains to be scanned.
     remaining: Range,
 }
 
-/// One batch of scanned rows.
 struct Chunk {
-    /// For each index being built, the keys and revisions of the rows to add.
+    /// For each index being built, the storage keys and last-write timestamps of the documents to
+    /// add.
     members: Vec<Vec<(Vec<u8>, Timestamp)>>,
-    /// A document that cannot be indexed: its row key, revision and error.
+    /// A document that cannot be indexed: its storage key, last-write timestamp and error.
     unindexable: Option<(Vec<u8>, Timestamp, CommandError)>,
     last: Option<Vec<u8>>,
     rows: usize,
-    /// The cost of the new index entries, including each occurrence of a row key in the log.
+    /// The estimated cost of generating and storing this batch's index entries, including the
+    /// document keys written to the log.
     key_cost: usize,
     ended: bool,
 }
@@ -68,7 +70,6 @@ impl<'a> FillPhase<'a> {
         }
     }
 
-    /// Reads the next batch of rows.
     fn read(&self) -> Result<Chunk> {
         let (collection, indexes) = building(self.sequencer, self.collection, self.indexes)?;
         let view = self.sequencer.documents().view();
@@ -121,7 +122,8 @@ impl<'a> FillPhase<'a> {
         Ok(failure)
     }
 
-    /// Logs a batch as one entry, or as one entry per index if it is too expensive.
+    /// Writes an index build batch as one log entry, or as one entry per index if its index keys
+    /// are too costly to generate in a single entry.
     async fn log(&self, chunk: Chunk) -> Result<()> {
         let members = self.indexes.iter().zip(chunk.members);
         let effects = members.filter(|(_, rows)| !rows.is_empty()).map(|(index, rows)| {
@@ -141,15 +143,16 @@ impl<'a> FillPhase<'a> {
         }
     }
 
-    /// Fails the build unless the unindexable document was rewritten since it was read, in which
-    /// case its writer validated it.
+    /// Fails the index build because of a document that cannot be indexed, unless that document has
+    /// been rewritten since it was read; its writer then validated the new version.
     async fn check_unindexable(
         &self,
         row_key: &[u8],
         revision: Timestamp,
         error: CommandError,
     ) -> Result<()> {
-        // Only applied writes count: a pending write may be lost, leaving the document unchanged.
+        // Wait for proposed writes to be applied before rechecking the document, because a write
+        // that is not yet committed may still be lost.
         self.sequencer.caught_up().await;
         let (collection, _) = building(self.sequencer, self.collection, self.indexes)?;
         let mut unchanged = false;
@@ -165,8 +168,9 @@ impl<'a> FillPhase<'a> {
 }
 
 impl Chunk {
-    /// Adds a row to each new index that should contain it. Indexes earlier in the catalog are
-    /// charged too, because the cost limit covers all of a document's entries.
+    /// Adds a document to the batch for each new index that should contain it. Keys are also
+    /// generated for the collection's older indexes, because the per-document limit on index keys
+    /// covers all indexes together.
     fn add(
         &mut self,
         collection: &Collection,

@@ -1,7 +1,7 @@
 //! Registry of running index builds.
 //!
 //! Ensures that each index has one builder at a time. When a build's future is dropped midway, the
-//! registry records whether the index should be cancelled or resumed.
+//! registry records whether the build should be cancelled or resumed.
 
 use crate::Watch;
 use crate::wait::Signal;
@@ -10,7 +10,6 @@ use quire_documents::{CollectionId, IndexId};
 use quire_errors::Code;
 use std::collections::HashSet;
 
-/// The index builds running in this process.
 #[derive(Debug, Default)]
 pub struct IndexBuildRegistry {
     state: Mutex<State>,
@@ -61,7 +60,6 @@ pub struct IndexBuildGuard<'a> {
 }
 
 impl IndexBuildGuard<'_> {
-    /// Marks the build as finished, successfully or not.
     pub(super) fn finish(&mut self) {
         self.finished = true;
     }

@@ -17,18 +17,19 @@ use quire_query::plan::{
 };
 use std::sync::Arc;
 
-/// Determines which execution statistics a stage reports.
+/// The role of a plan stage, which determines the execution statistics that `explain` reports for
+/// it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum StageRole {
     /// The stage returns index keys.
     Keys,
     /// The stage returns matching documents.
     Documents,
-    /// The stage transforms its input, or is self-contained.
+    /// The stage does not read the collection: it transforms another stage's output, or has no
+    /// input at all.
     Above,
 }
 
-/// One stage of a plan.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlanNode {
     pub stage: &'static str,
@@ -92,7 +93,6 @@ impl PlanNode {
         });
     }
 
-    /// Appends more `explain` fields to the stage.
     pub fn add_details(&mut self, more: impl FnOnce(&mut DocBuilder)) {
         self.details = build(|details| {
             self.details.as_raw().iter().for_each(|detail| _ = details.append_element(detail));
@@ -100,8 +100,8 @@ impl PlanNode {
         });
     }
 
-    /// Shows the covered projection stage as the client's projection. Returns false if the plan
-    /// fetches documents.
+    /// Replaces the `PROJECTION_COVERED` stage in an `explain` tree with the client's own
+    /// projection. Returns false if the plan fetches documents and so has no such stage.
     pub fn show_projection(&mut self, stage: &'static str, projection: RawDoc<'_>) -> bool {
         if self.stage == COVERED {
             self.stage = stage;
@@ -140,22 +140,18 @@ impl PlanNode {
     }
 }
 
-/// The reason a query is known to have no results.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EmptyResultReason {
-    /// The collection does not exist.
     NoCollection,
-    /// No document can match.
     NoMatch,
 }
 
-/// Name of the stage that fetches documents for index keys.
 const FETCH: &str = "FETCH";
 
 /// Name of the stage that returns no documents.
 pub const NOTHING: &str = "EOF";
 
-/// Name of the self-contained stage that looks up one document by `_id`.
+/// Name of the `explain` stage that looks up one document by `_id`.
 pub const BY_ID: &str = "EXPRESS_IXSCAN";
 
 /// Name of the stage that builds documents from index keys in a covered query.
@@ -206,7 +202,7 @@ impl ExplainablePlan {
         matches!(self.plan.access, Planned::Rows { .. })
     }
 
-    /// Returns true if the plan reads rows by `_id`.
+    /// Returns true if the plan reads documents by `_id`.
     pub fn is_on_rows_by_id(&self) -> bool {
         match self.plan.access {
             Planned::Rows { by_id, .. } => by_id,
@@ -224,7 +220,7 @@ impl ExplainablePlan {
         let is_covered = matches!(self.entry_use, EntryUse::Fields(_));
         let shown =
             match is_covered && self.plan.is_exact_index_scan(filter, &self.indexes.descriptions) {
-                // The index bounds express the whole filter.
+                // Show no filter in `explain`, because the index bounds already express all of it.
                 true => DocBuf::new(),
                 false => filter.to_bson(),
             };
@@ -277,7 +273,6 @@ impl ChosenPlan {
         self.explainable.only_index()
     }
 
-    /// Returns true if the plan reads rows by `_id`.
     pub fn is_on_rows_by_id(&self) -> bool {
         self.explainable.is_on_rows_by_id()
     }
@@ -345,7 +340,8 @@ fn node(
             fetch(PlanNode { stage, role, details, inputs }, filter)
         }
         Planned::Union(branches) => {
-            // Each branch repeats the whole filter, which is omitted where that would not fit into a reply.
+            // In `explain`, each branch of a union shows the whole filter. Omit the filter if that
+            // many copies would not fit in a reply.
             let fits = branches.len().saturating_mul(filter.as_bytes().len()) <= USER_BYTES_MAX;
             let repeated = if fits { filter } else { RawDoc::EMPTY };
             union_node(branches.iter().map(|part| node(part, indexes, repeated, entry_use)), filter)
@@ -373,7 +369,7 @@ fn union_node(branches: impl Iterator<Item = PlanNode>, filter: RawDoc<'_>) -> P
     }
 }
 
-/// True for `{_id: {$eq: …}}` and nothing else.
+/// Returns whether `_id` is the only field of the filter, as in `{_id: {$eq: …}}`.
 fn is_id_alone(filter: RawDoc<'_>) -> bool {
     filter.count() == 1 && filter.nth(0).is_some_and(|element| element.key() == "_id")
 }
@@ -401,7 +397,6 @@ fn fetch(keys: PlanNode, filter: RawDoc<'_>) -> PlanNode {
     PlanNode { stage: FETCH, role: StageRole::Documents, details, inputs: vec![keys] }
 }
 
-/// Builds the projection stage of a covered query.
 fn covered(keys: PlanNode, index: &Index, covered_fields: CoveredFields) -> PlanNode {
     PlanNode::above(COVERED, keys, |details| {
         details.append_with("transformBy", |shown| {
@@ -415,7 +410,6 @@ fn covered(keys: PlanNode, index: &Index, covered_fields: CoveredFields) -> Plan
     })
 }
 
-/// Builds the geospatial `GEO_NEAR_*` stage above `input`.
 fn near(index: &Index, input: PlanNode) -> PlanNode {
     let stage = match index.spec.kind {
         IndexKind::Plane(_) => "GEO_NEAR_2D",
@@ -427,7 +421,6 @@ fn near(index: &Index, input: PlanNode) -> PlanNode {
     })
 }
 
-/// Builds the `TEXT_MATCH` stage above `input`.
 fn text_match(search: &TextSearch, index: &Index, input: PlanNode) -> PlanNode {
     PlanNode::above(TEXT_MATCH, input, |details| {
         details.append_doc("indexPrefix", RawDoc::EMPTY);
@@ -451,7 +444,8 @@ fn append_texts<'t>(to: &mut DocBuilder, name: &str, texts: impl Iterator<Item =
     });
 }
 
-/// Shows a scan of rows as an `IXSCAN` of `_id_`, since rows are stored in `_id` order.
+/// Shows a scan of documents by `_id` as an `IXSCAN` of the `_id_` index, since documents are
+/// stored in `_id` order.
 fn id_scan(bounds: RawDoc<'_>, backwards: bool) -> PlanNode {
     let details = build(|details| {
         details.append_with("keyPattern", |key| {

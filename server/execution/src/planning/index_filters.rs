@@ -12,7 +12,8 @@ use quire_query::filter::Filter;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Maximum number of index filters per collection. Every query is compared with each.
+/// Maximum number of index filters per collection, limited because every query's shape is compared
+/// with each filter.
 const FILTERS_MAX: usize = 200;
 /// Maximum total size of a collection's index filters, which must fit into one
 /// `planCacheListFilters` reply.
@@ -24,14 +25,14 @@ pub struct IndexFilter {
     pub shape: PlanShape,
     /// The filter as reported by `planCacheListFilters`.
     pub shown: DocBuf,
-    /// An array of index names and key patterns.
+    /// The allowed indexes, as an array of names and key patterns.
     pub indexes: DocBuf,
 }
 
-/// The index filters of one collection.
 #[derive(Debug, Default)]
 pub struct IndexFilters {
-    /// Lets queries skip the lock in the common case of no filters.
+    /// Whether the collection has any index filters, so that queries can skip the lock if it has
+    /// none.
     any: AtomicBool,
     filters: Mutex<Vec<IndexFilter>>,
 }

@@ -20,7 +20,8 @@ impl ChosenPlan {
         self.with_entry_use(filter, EntryUse::Count)
     }
 
-    /// Returns true if every document found matches, so the filter need not be evaluated.
+    /// Returns true if every document that the plan scans matches the filter, so the filter need
+    /// not be evaluated.
     pub fn finds_only_matches(&self, filter: &Filter) -> bool {
         self.explainable.plan.has_only_matching_rows(filter)
     }
@@ -30,7 +31,8 @@ impl ChosenPlan {
     pub fn distinct(self, filter: &Filter, path: &str) -> Option<ChosenPlan> {
         let fields = &self.only_index().filter(|_| self.sorted)?.spec.fields;
         let position = fields.iter().position(|field| *field.path == *path)?;
-        // Skipping equal keys is only valid if the ranges alone decide whether a key matches.
+        // A distinct scan may skip index keys only if the index bounds alone decide whether a key
+        // matches.
         let is_in_ranges = |access: &ScanAccess| match access {
             ScanAccess::Index { checks, .. } => checks.is_empty(),
             _ => false,
@@ -47,7 +49,8 @@ impl ChosenPlan {
         (plan.explainable.entry_use == wanted).then_some(plan)
     }
 
-    /// Sets how index entries are used, if each entry corresponds to exactly one matching document.
+    /// Switches an index scan to counting or to a distinct scan, provided that each index entry
+    /// corresponds to exactly one matching document.
     fn with_entry_use(mut self, filter: &Filter, wanted: EntryUse) -> ChosenPlan {
         let ExplainablePlan { plan, indexes, .. } = &self.explainable;
         let is_proven = plan.is_exact_index_scan(filter, &indexes.descriptions);
@@ -63,7 +66,8 @@ impl ChosenPlan {
 }
 
 impl EntryUse {
-    /// Returns the `explain` stage name for this use of index entries.
+    /// Returns the `explain` stage name of an index scan: `IXSCAN`, `COUNT_SCAN` or
+    /// `DISTINCT_SCAN`.
     pub(super) fn stage(self) -> &'static str {
         match self {
             EntryUse::Documents | EntryUse::Fields(_) => "IXSCAN",

@@ -1,9 +1,9 @@
 //! Plan cache: statistics for query shapes that have several candidate plans.
 //!
-//! Records each shape's latest plan and typical work. Plans are never reused, because other values
-//! may need another plan and planning takes microseconds. The planner uses the typical work to
-//! decide how much key counting is worthwhile. Any change to the collection's catalog entry,
-//! including its indexes, resets the cache.
+//! Records each shape's latest plan and how many keys and documents it typically examines. Plans
+//! are never reused, because other query values may need another plan and planning takes
+//! microseconds. The planner uses the statistics to limit how many keys it counts when comparing
+//! plans. Any change to the collection's catalog entry, including its indexes, resets the cache.
 
 use super::PlanNode;
 use super::plan_shape::{PlanShape, PlanShapeHash};
@@ -16,22 +16,19 @@ use std::sync::Arc;
 /// Maximum number of query shapes per collection. The least recently used is evicted.
 const SHAPES_MAX: usize = 100;
 
-/// Maximum size of a document retained for `$planCacheStats`.
+/// Maximum size of a query, sort or plan that the plan cache retains for `$planCacheStats`.
 const SHOWN_BYTES_MAX: usize = 4 << 10;
 
-/// The plan cache for one version of a collection.
 #[derive(Debug, Default)]
 pub struct PlanCache {
-    /// Ordered from least to most recently used.
     shapes: Mutex<Vec<Arc<PlanCacheEntry>>>,
 }
 
-/// Statistics for one query shape.
 #[derive(Debug)]
 pub struct PlanCacheEntry {
     hash: PlanShapeHash,
     created_at: DateTime,
-    /// The query that created this entry.
+    /// The query that created this plan cache entry.
     query: DocBuf,
     sort: DocBuf,
     pub(super) work: Arc<QueryWorkStats>,
@@ -122,7 +119,8 @@ impl PlanCacheEntry {
             query.append_doc("projection", RawDoc::EMPTY);
         });
         shown.append_doc("cachedPlan", plan.shown.as_raw());
-        // Trial run results are not retained, so there are no statistics or scores to report.
+        // The plan cache does not retain the results of candidate plans' trial runs, so there are
+        // no statistics or scores to report.
         shown.append_array("creationExecStats", |_| {});
         shown.append_array("candidatePlanScores", |_| {});
         let kept = [&self.query, &self.sort, &plan.shown].map(|doc| doc.as_bytes().len());

@@ -7,11 +7,11 @@ use quire_query::filter::Filter;
 /// The query shape that keys index filters and the plan cache.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlanShape {
-    /// The result of [`Filter::shape`].
     pub filter: DocBuf,
     pub sort: Vec<(String, i32)>,
     pub order: ValueOrder,
-    /// Distinguishes index filters, but does not affect the plan.
+    /// The query's projection. It distinguishes index filters from each other, but does not affect
+    /// the plan.
     pub projection: DocBuf,
 }
 

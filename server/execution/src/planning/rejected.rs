@@ -12,14 +12,12 @@ use quire_query::plan::{PlanOptions, candidates};
 pub(super) struct RetainedPlannerInput {
     pub(super) sort: Vec<(String, i32)>,
     pub(super) wanted: Option<u64>,
-    /// True if the client supplied a hint.
     pub(super) is_hinted: bool,
     clustered: bool,
     natural_by_id: bool,
     version: u64,
 }
 
-/// A candidate plan that was not chosen.
 #[derive(Debug)]
 pub struct RejectedPlan {
     pub tree: PlanNode,
@@ -61,7 +59,7 @@ impl ExplainablePlan {
             min: None,
             max: None,
             wanted: *wanted,
-            // Show rejected plans as fetching documents, never as covered.
+            // `explain` shows rejected plans as fetching documents, never as covered queries.
             needed: None,
             ignores_order: false,
             numbers: None,

@@ -1,7 +1,7 @@
 //! Cardinality estimates and trial runs for the query planner.
 //!
-//! Always reads the current state, even if the query reads an older snapshot; the plan is valid for
-//! both.
+//! Estimates always use the current data, even if the query reads an older snapshot; the chosen
+//! plan is valid for both.
 
 use super::{PlanCacheEntry, UsableIndexes, access};
 use crate::collection_cache::plans_of;
@@ -27,17 +27,16 @@ pub(super) struct StoredStatistics<'a> {
     pub(super) documents: &'a Documents,
     pub(super) collection: &'a Collection,
     pub(super) indexes: &'a UsableIndexes,
-    /// The filter of the query being planned.
     pub(super) filter: &'a Filter,
     pub(super) sort: &'a [(String, i32)],
-    /// The query shape's plan cache entry and its typical work. Set only if there are several
-    /// candidate plans.
+    /// The plan cache entry for this query's shape, and how many keys and documents that shape
+    /// typically examines. Set only if there are several candidate plans.
     pub(super) cache_entry: OnceCell<(Arc<PlanCacheEntry>, Option<u64>)>,
 }
 
 impl StoredStatistics<'_> {
-    /// Returns the index at a planner position. `None` means the rows themselves, which form the
-    /// `_id` index.
+    /// Returns the index at the given position in the planner's list, or the `_id` index for
+    /// `None`.
     fn index(&self, index: Option<usize>) -> Option<&Index> {
         match index {
             Some(position) => self.indexes.get(position).map(|index| &**index),
@@ -56,7 +55,8 @@ impl StoredStatistics<'_> {
     }
 }
 
-/// Checks a trial run for interruption without adding to the query's execution statistics.
+/// Checks a candidate plan's trial run for interruption, without adding its work to the query's
+/// execution statistics.
 struct TrialWatch;
 
 impl Watch for TrialWatch {
@@ -105,7 +105,8 @@ impl IndexStatistics for StoredStatistics<'_> {
     fn try_plan(&self, plan: &QueryPlan, wanted: u64, limit: u64) -> Result<PlanTrial> {
         let mut access = access(&plan.access, self.indexes);
         if let ScanAccess::Index { checks, key_filter, entry_use, .. } = &mut access {
-            // Fetch a document for every key, so that the document count equals the key count.
+            // In a plan's trial run, fetch a document for every index key, so that counting the
+            // documents also counts the keys examined.
             (*checks, *key_filter, *entry_use) = (KeyChecks::default(), None, EntryUse::Documents);
         }
         let everything = Arc::new(Filter::everything());

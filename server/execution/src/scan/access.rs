@@ -10,16 +10,14 @@ use std::sync::Arc;
 /// The access path of a query.
 #[derive(Clone, Debug)]
 pub enum ScanAccess {
-    /// Scans ranges of row keys, listed in scan order.
     Rows { ranges: Vec<Range>, direction: Direction },
-    /// Scans all rows in natural order through the insertion-order index.
+    /// Scans all rows in `$natural` order, using the internal index on insertion time.
     Natural {
         arrivals: InsertionOrderState,
         order: Index,
         direction: Direction,
         limit: Option<NaturalOrderLimit>,
     },
-    /// Looks up the rows with these keys, in this order.
     Lookups { row_keys: Vec<Vec<u8>> },
     /// Scans an index and fetches the rows. `repeats` is true if a document can appear more than
     /// once.
@@ -33,23 +31,25 @@ pub enum ScanAccess {
         direction: Direction,
         repeats: bool,
         entry_use: EntryUse,
-        /// Pins the first step's snapshot for the whole scan. Otherwise a concurrently updated
+        /// Whether the whole scan reads from one snapshot. Otherwise a concurrently updated
         /// document could move in the index and appear twice or not at all, unlike in a collection
         /// scan.
         pins_snapshot: bool,
     },
     /// Sort-merge of index ranges whose keys share a sort order after each range's prefix.
     Merged { parts: Vec<SortedPart>, direction: Direction, repeats: bool },
-    /// Index intersection: the rows present in all parts. Each part covers a single index key.
+    /// Index intersection: the rows present in all of these ranges, each of which covers a single
+    /// index key.
     Intersection(Vec<SortedPart>),
-    /// Counts documents from the collection's stored count.
+    /// Answers a count from the collection's stored document count, without scanning.
     FastCount,
     /// Runs each branch in turn, returning a document found by several only once.
     Union(Vec<ScanAccess>),
 }
 
-/// Limits an insertion-order scan to `rows` rows in a collection larger than `bytes`. Such a scan
-/// reads rows at random, which thrashes the cache when the data exceeds memory.
+/// Makes a scan switch from insertion order to key order after `rows` rows, if the collection is
+/// larger than `bytes`. Insertion order needs random reads, which thrash the cache when the data
+/// exceeds memory.
 #[derive(Clone, Copy, Debug)]
 pub struct NaturalOrderLimit {
     pub rows: u64,
@@ -57,25 +57,26 @@ pub struct NaturalOrderLimit {
 }
 
 impl NaturalOrderLimit {
-    /// The limit for queries that do not request `$natural` order explicitly.
+    /// The point at which a scan gives up insertion order, for queries that do not request
+    /// `$natural` order explicitly.
     pub const DEFAULT: NaturalOrderLimit = NaturalOrderLimit { rows: 1_000_000, bytes: 4 << 30 };
 }
 
-/// One sequential part of a scan.
 #[derive(Clone, Debug)]
 pub(super) enum ScanLeaf {
     Rows {
         ranges: Arc<[Range]>,
         direction: Direction,
     },
-    /// Rows that predate the insertion-order index, within their key range.
+    /// Scans the rows that are missing from the internal index on insertion time, because they are
+    /// older than that index.
     Unindexed {
         range: Range,
         direction: Direction,
         arrivals: Arc<InsertionOrderState>,
     },
     InsertionOrder(InsertionOrderScan),
-    /// The rows that remain after the scan stops following insertion order.
+    /// Scans the remaining rows in key order, after a large scan has abandoned insertion order.
     Rest {
         direction: Direction,
         arrivals: Arc<InsertionOrderState>,
@@ -100,7 +101,7 @@ pub(super) enum ScanLeaf {
 }
 
 impl ScanLeaf {
-    /// Returns the indexes that this leaf scans, possibly with repeats.
+    /// Returns the indexes that this part of the scan reads, possibly with repeats.
     pub(super) fn indexes(&self) -> impl Iterator<Item = &Arc<Index>> {
         let index = match self {
             ScanLeaf::Index { index, .. } => Some(index),
@@ -121,7 +122,6 @@ impl ScanLeaf {
         }
     }
 
-    /// Returns the filter evaluated on index entries before fetching their rows.
     pub(super) fn key_filter(&self) -> Option<&KeyFilter> {
         match self {
             ScanLeaf::Index { key_filter, .. } => key_filter.as_ref(),
@@ -129,8 +129,8 @@ impl ScanLeaf {
         }
     }
 
-    /// Returns true if this leaf reads a subset of rows by key, which counts as using the `_id`
-    /// index.
+    /// Returns true if this part of the scan reads a subset of rows by primary key, which counts as
+    /// using the `_id` index.
     pub(super) fn is_on_rows_by_id(&self) -> bool {
         match self {
             ScanLeaf::Rows { ranges, .. } => ranges.first() != Some(&Range::ALL),
@@ -155,7 +155,6 @@ impl ScanLeaf {
 }
 
 impl ScanAccess {
-    /// Scans all rows in key order.
     pub fn everything(direction: Direction) -> ScanAccess {
         ScanAccess::Rows { ranges: vec![Range::ALL], direction }
     }
@@ -170,7 +169,7 @@ impl ScanAccess {
         }
     }
 
-    /// Limits how far the scan follows insertion order.
+    /// Sets the point at which a large scan switches from insertion order to key order.
     #[must_use]
     pub fn within(mut self, max: NaturalOrderLimit) -> ScanAccess {
         if let ScanAccess::Natural { limit, .. } = &mut self {
@@ -179,7 +178,8 @@ impl ScanAccess {
         self
     }
 
-    /// Returns the scan's leaves, and whether a document can appear more than once.
+    /// Splits the access path into parts that are scanned in sequence. Also returns whether a
+    /// document can appear more than once.
     pub(super) fn into_leaves(self) -> (Vec<ScanLeaf>, bool) {
         match self {
             ScanAccess::Rows { ranges, direction } => {

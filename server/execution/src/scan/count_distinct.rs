@@ -17,19 +17,20 @@ use std::ops::ControlFlow;
 /// How a scan uses index entries.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EntryUse {
-    /// Fetch the document for each entry.
     Documents,
-    /// Covered query: build these fields from the entry without fetching the document.
+    /// A covered query: the listed fields are built from the index entry, without fetching the
+    /// document.
     Fields(CoveredFields),
-    /// Count each entry as one matching document.
+    /// A count scan: each index entry counts as one matching document.
     Count,
-    /// Return one document for each distinct value of the first `fields` fields, built from the
-    /// entry if covered.
+    /// A distinct scan: returns one document for each distinct value of the index's first `fields`
+    /// fields. If `covered` is set, the document is built from the index entry instead of being
+    /// fetched.
     Distinct { fields: usize, covered: Option<CoveredFields> },
 }
 
-/// Number of duplicate entries to skip before seeking to the next value, which costs about the
-/// same.
+/// Number of duplicate index entries that a distinct scan steps over before it seeks to the next
+/// value. A seek costs about as much as this many steps.
 const SKIPPED_MAX: usize = 16;
 
 /// Placeholder row for scans whose documents are only counted.
@@ -37,7 +38,8 @@ const PLACEHOLDER: Row<'static> =
     Row { revision: Timestamp::ZERO, inserted_at: Timestamp::ZERO, doc: RawDoc::EMPTY };
 
 impl ScanContext<'_> {
-    /// Visits one placeholder per document, using the collection's stored count.
+    /// Emits as many empty placeholder rows as the collection's stored document count, without
+    /// reading any rows.
     pub(super) fn fast_count(&mut self, visit: &mut VisitHit<'_>) -> Result<Option<Stopped>> {
         let documents = self.view.counts(self.collection).map_err(local_failure)?.documents;
         let after = self.after.as_deref().and_then(|after| after.try_into().ok());
@@ -51,7 +53,8 @@ impl ScanContext<'_> {
         Ok(None)
     }
 
-    /// Visits one placeholder per index entry.
+    /// Emits an empty placeholder row for each index entry, so that documents are counted without
+    /// being fetched.
     pub(super) fn count_keys(
         &mut self,
         index: &Index,
@@ -90,10 +93,9 @@ impl ScanContext<'_> {
         let mut documents = covered.map(|covered| CoveredDocuments::new(index, covered));
         let view = self.view;
         loop {
-            // The leading fields of the last document visited.
+            // The leading fields of the last index key whose document was returned.
             let mut last: Vec<u8> = Vec::new();
             let mut skipped = 0;
-            // Keys examined that are not counted by the read-ahead buffer.
             let mut examined = 0;
             let mut outcome = Ok(None);
             let walked = scan_index(view, (index, &rest, direction), &mut |entry| {
@@ -142,8 +144,8 @@ impl ScanContext<'_> {
     }
 }
 
-/// Returns the first `fields` fields of a key, or `None` if the last is null, which also encodes a
-/// missing field.
+/// Returns the first `fields` fields of an index key. Returns `None` if the last of them is null,
+/// because the index does not distinguish null from a missing field.
 fn key_prefix(key: &[u8], fields: usize) -> Option<&[u8]> {
     let (mut start, mut end) = (0, 0);
     for _ in 0..fields {

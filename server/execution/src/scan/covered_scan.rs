@@ -15,7 +15,8 @@ use quire_query::pipeline::Stopped;
 use quire_query::plan::{CoveredFields, KeyFilter};
 use std::ops::ControlFlow;
 
-/// After this many single-row fetches, a covered scan falls back to batched fetching.
+/// Once a covered scan has had to fetch this many documents one at a time, it switches to fetching
+/// all documents in batches.
 const SINGLE_FETCHES_MAX: u32 = 16;
 
 /// Builds partial documents from index entries, reusing its buffers.
@@ -23,15 +24,14 @@ pub(super) struct CoveredDocuments<'i> {
     index: &'i Index,
     covered: CoveredFields,
     buffer: ScratchBuffer,
-    /// The covered values of the current entry.
     values: Vec<CoveredValue>,
-    /// Scratch buffer for decoding one value.
     bytes: Vec<u8>,
-    /// Number of entries that could not cover the query.
+    /// Number of index entries that could not supply the requested fields, so that their document
+    /// had to be fetched.
     uncovered: u32,
 }
 
-/// A value in an index entry that belongs in the output document.
+/// A value in an index entry that a covered query copies into its result document.
 #[derive(Clone, Copy)]
 struct CoveredValue {
     /// The field's position in the index.
@@ -48,8 +48,8 @@ impl<'i> CoveredDocuments<'i> {
         CoveredDocuments { index, covered, buffer, values, bytes, uncovered: 0 }
     }
 
-    /// Builds the document for an entry, or returns `None` if the entry cannot supply all covered
-    /// fields.
+    /// Builds a result document from an index entry, or returns `None` if the entry cannot supply
+    /// all the requested fields.
     fn of(&mut self, entry: &IndexEntry<'_>) -> Option<RawDoc<'_>> {
         let (index, covered) = (self.index, self.covered);
         let (id_type, types) = entry.types.split_last()?;
@@ -101,7 +101,8 @@ impl<'w> EntryFilter<'w> {
     }
 }
 
-/// Appends values to the subdocument identified by the first `before` bytes of their paths.
+/// Appends values from an index entry to one subdocument of a covered query's result. The first
+/// `before` bytes of each value's field path name that subdocument.
 fn append(
     doc: &mut DocBuilder,
     (index, entry): (&Index, &IndexEntry<'_>),
@@ -120,7 +121,8 @@ fn append(
                 let encoded = entry.fields.get(first.start..first.end)?;
                 doc.append(name, decode_value(encoded, first.value_type, bytes)?);
             } else if before > 0 {
-                // The entry does not record whether a missing field's parent is a document.
+                // If a nested field is missing, the index entry does not show whether its parent is
+                // a document, so the document must be fetched.
                 return None;
             }
             rest = others;
@@ -139,7 +141,8 @@ fn append(
 }
 
 impl ScanContext<'_> {
-    /// Runs a covered scan, visiting a partial document for each matching entry.
+    /// Runs a covered scan: builds a partial document from each matching index entry and passes it
+    /// to `visit`.
     pub(super) fn covered(
         &mut self,
         index: &Index,
@@ -172,8 +175,8 @@ impl ScanContext<'_> {
         outcome
     }
 
-    /// Visits the document built from an entry, or fetches the row if necessary. `is_match` skips
-    /// the filter.
+    /// Passes `visit` the document built from an index entry, or the fetched document if the entry
+    /// is not enough. If `is_match` is set, the filter is not evaluated.
     pub(super) fn visit_covered(
         &mut self,
         entry: &IndexEntry<'_>,

@@ -21,7 +21,6 @@ const AHEAD_MAX: usize = 32;
 #[derive(Default)]
 struct RangeReader {
     ahead: VecDeque<KeySuffix>,
-    /// Number of entries read.
     examined: u64,
 }
 
@@ -60,7 +59,7 @@ impl RangeReader {
 }
 
 impl ScanContext<'_> {
-    /// Visits the rows that appear in all parts.
+    /// Visits the rows that appear in all of the intersected index ranges.
     pub(super) fn intersection(
         &mut self,
         parts: &[SortedPart],
@@ -98,8 +97,8 @@ impl ScanContext<'_> {
                 return Ok(None);
             }
             if is_over {
-                // Resuming appends a zero byte, so drop the last byte to avoid skipping past
-                // `position`.
+                // A scan resumes just after its saved key, so save `position` without its last
+                // byte. Otherwise the scan would skip `position`.
                 self.set_position(position.split_last().map_or(&[][..], |(_, before)| before));
                 return Ok(Some(Stopped::Yield));
             }
@@ -109,15 +108,15 @@ impl ScanContext<'_> {
     }
 }
 
-/// The result of searching for the next entry common to all ranges.
 enum Progress {
     End,
     Found(KeySuffix),
-    /// No common entry yet. The caller must check its time slice.
+    /// No row common to all the index ranges was found yet. The caller must check whether to yield
+    /// before it continues.
     Pending,
 }
 
-/// Maximum number of seeks between time slice checks.
+/// Maximum number of seeks between checks for whether the scan should yield.
 const SEEKS_MAX: usize = 256;
 
 /// Finds the first entry at or after `position` that all ranges contain, advancing `position`.
@@ -134,7 +133,8 @@ fn next_common(
             if end.bytes() != position.as_slice() {
                 position.clear();
                 position.extend_from_slice(end.bytes());
-                // Earlier ranges have not reached the new position.
+                // This range advanced the position, so any ranges checked before it must seek
+                // again.
                 is_common = n == 0;
             }
         }

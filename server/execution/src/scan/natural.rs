@@ -1,4 +1,4 @@
-//! Natural-order scans through the insertion-order index.
+//! Scans in `$natural` order, using an internal index on each row's insertion time.
 //!
 //! Each index entry needs a random row lookup, which is several times slower than a sequential
 //! scan. For selective filters the scan switches to a *sweep*: it scans all rows sequentially,
@@ -19,35 +19,36 @@ use std::collections::BinaryHeap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// A scan over the insertion-order index.
 #[derive(Clone, Debug)]
 pub(super) struct InsertionOrderScan {
-    /// The index's state at planning time. Rows backfilled later are returned with the unindexed
-    /// rows instead.
+    /// Which rows the index on insertion time covered when the query was planned. Rows added to it
+    /// later by backfill are still treated as unindexed.
     pub(super) arrivals: Arc<InsertionOrderState>,
     pub(super) order: Arc<Index>,
     pub(super) direction: Direction,
     pub(super) limit: Option<NaturalOrderLimit>,
 }
 
-/// A sweep starts only after examining this many rows, and at least `1 / WALKED_PART` of the
-/// collection.
+/// A natural-order scan switches from index lookups to a sequential collection scan only after
+/// examining this many rows, and at least `1 / WALKED_PART` of the collection.
 const WALKED_MIN: u64 = 1000;
 const WALKED_PART: u64 = 32;
 
-/// A sweep is used only if at most one in this many documents matches.
+/// A natural-order scan switches from index lookups to a sequential collection scan only if at most
+/// one in this many documents matches.
 const SWEEP_SELECTIVITY: u64 = 8;
 
-/// Maximum number of matches that a sweep retains, keeping the earliest.
+/// The maximum number of matching rows that a sequential collection scan buffers for sorting into
+/// insertion order. It keeps those that are to be returned first.
 const KEPT_MAX: usize = 4096;
 
-/// State of a natural-order scan.
 #[derive(Default)]
 pub(super) struct NaturalScanState {
-    /// Rows examined through the index since the last sweep; `found` counts those that matched.
+    /// The number of rows examined through the insertion-time index since the last sequential
+    /// collection scan. `found` counts those that matched.
     examined: u64,
     found: u64,
-    /// Total rows examined through the index, across sweeps.
+    /// The total number of rows that the scan has examined through the insertion-time index.
     walked: u64,
     /// The insertion timestamp at which the scan stopped following insertion order.
     left_at: Option<Timestamp>,
@@ -61,7 +62,8 @@ impl NaturalScanState {
         self.left_at
     }
 
-    /// Runs one step. Returns why it stopped, or `None` if it reached the last row.
+    /// Runs the natural-order scan until it must stop. Returns the reason, or `None` if it reached
+    /// the last row.
     pub(super) fn run(
         &mut self,
         index_scan: &InsertionOrderScan,
@@ -104,8 +106,9 @@ impl NaturalScanState {
         Ok(stopped)
     }
 
-    /// Returns true if a sweep is likely to be faster. While selectivity is unknown, the index scan
-    /// runs no longer than a sweep would take.
+    /// Returns true if a sequential collection scan is likely to be faster than more lookups
+    /// through the insertion-time index. While the filter's selectivity is unknown, lookups may
+    /// take at most as long as that scan would.
     fn is_slow(&self, walk: &ScanContext<'_>) -> Result<bool> {
         if self.examined < WALKED_MIN
             || self.found.saturating_mul(SWEEP_SELECTIVITY) > self.examined
@@ -126,21 +129,23 @@ fn is_larger(walk: &ScanContext<'_>, bytes: u64) -> Result<bool> {
 
 /// A sequential scan in key order that collects matching rows.
 struct Sweep {
-    /// Insertion timestamp of the last row examined before the sweep.
+    /// The insertion timestamp of the last row examined before the sequential collection scan
+    /// began.
     from: Option<Timestamp>,
-    /// Rows inserted after this timestamp are examined after the sweep.
+    /// The sequential collection scan ignores rows inserted after this timestamp. The index scan
+    /// that follows it returns them.
     until: Timestamp,
-    /// Key of the last row swept.
+    /// The key of the last row that the sequential collection scan read.
     after: Option<Vec<u8>>,
     kept: BinaryHeap<Match>,
-    /// True if later matches may have been dropped because of the size limit.
+    /// True if matches were dropped because more than `KEPT_MAX` were found.
     is_truncated: bool,
     /// The row keys to return, and how many have been returned.
     results: Option<(Vec<Vec<u8>>, usize)>,
     last: Option<Timestamp>,
 }
 
-/// A matching row, ordered by its rank in the scan.
+/// A matching row, sorted by its position in the scan's output order.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Match {
     rank: u64,
@@ -177,7 +182,7 @@ impl Sweep {
                 return Ok(Some(stopped));
             }
             let kept = std::mem::take(&mut self.kept).into_sorted_vec();
-            // The rank mapping is its own inverse.
+            // `rank` is its own inverse, so applying it again recovers the insertion timestamp.
             let arrival =
                 |last: &Match| Timestamp(rank(Timestamp(last.rank), index_scan.direction));
             self.last = kept.last().map(arrival);
@@ -234,7 +239,8 @@ impl Sweep {
         outcome
     }
 
-    /// Returns true if a match with this rank would be retained.
+    /// Returns true if a matching row at this position in the output order should be buffered,
+    /// because it is among the first `KEPT_MAX`.
     fn has_capacity(&mut self, rank: u64) -> bool {
         let is_later = self.kept.peek().is_some_and(|last| last.rank < rank);
         if self.kept.len() >= KEPT_MAX && is_later {
@@ -252,7 +258,8 @@ impl Sweep {
         }
     }
 
-    /// Returns the position from which the index scan continues.
+    /// Returns the key in the insertion-time index from which the scan continues after its
+    /// sequential pass over the collection.
     fn end(&self, direction: Direction) -> Vec<u8> {
         let last = self.last.filter(|_| self.is_truncated);
         let end = match direction {

@@ -21,9 +21,8 @@ use std::sync::Arc;
 #[derive(Clone, Debug)]
 pub struct SortedPart {
     pub index: Arc<Index>,
-    /// The prefix common to all keys.
     pub prefix: Vec<u8>,
-    /// Listed in scan order.
+    /// The key ranges, in scan order.
     pub ranges: Vec<Range>,
 }
 
@@ -54,7 +53,6 @@ impl KeySuffix {
     }
 }
 
-/// The next key of one merge input.
 #[derive(Debug, PartialEq, Eq)]
 struct Next {
     end: KeySuffix,
@@ -80,9 +78,7 @@ impl PartialOrd for Next {
     }
 }
 
-/// Read position of one merge input.
 struct MergeInput {
-    /// Index of the next range to read.
     range: usize,
     after: Option<Vec<u8>>,
     ahead: VecDeque<KeySuffix>,
@@ -90,7 +86,6 @@ struct MergeInput {
 }
 
 impl MergeInput {
-    /// Returns the input's next key, if any.
     fn next(
         &mut self,
         part: &SortedPart,
@@ -152,13 +147,12 @@ fn trim_through(range: &mut Range, key: Vec<u8>, direction: Direction) {
     }
 }
 
-/// State of a sort-merge scan.
 pub(super) struct MergeScan {
     inputs: Vec<MergeInput>,
     next: BinaryHeap<Next>,
     /// Merged keys whose rows have not been fetched yet.
     queue: VecDeque<KeySuffix>,
-    /// The applied position at which the keys were read.
+    /// The last applied log position when the buffered keys were read.
     position: AppliedPosition,
 }
 
@@ -169,7 +163,6 @@ impl MergeScan {
         Ok(self.position == view.applied().map_err(local_failure)?)
     }
 
-    /// Starts the merge after the scan's current position.
     pub(super) fn begin(
         parts: &[SortedPart],
         direction: Direction,
@@ -210,7 +203,8 @@ impl MergeScan {
         Ok(())
     }
 
-    /// Runs one step. Returns why it stopped, or `None` if it reached the last key.
+    /// Runs the sort-merge scan until it must stop. Returns the reason, or `None` if it reached the
+    /// last key.
     pub(super) fn run(
         &mut self,
         parts: &[SortedPart],
@@ -230,7 +224,6 @@ impl MergeScan {
                     continue;
                 }
                 if self.queue.is_empty() {
-                    // Record the position so that a restarted merge skips this key.
                     walk.set_position(&end.bytes);
                 }
                 if walk.slice.is_over() {

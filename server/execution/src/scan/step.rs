@@ -1,6 +1,8 @@
-//! Executes one step of a scan over a range.
+//! Executes one step of a collection or index scan, up to the point where the scan yields or its
+//! batch is full.
 //!
-//! Applies the filter, deduplicates rows, and records the resume position when the step stops.
+//! Applies the filter, deduplicates documents, and records the position from which the next step
+//! resumes.
 
 use super::access::ScanLeaf;
 use super::covered_scan::EntryFilter;
@@ -26,23 +28,22 @@ use std::ops::{Bound, ControlFlow};
 /// Maximum number of rows fetched in one batch.
 const LOOKUPS_MAX: u64 = 128;
 
-/// Maximum number of rejected index entries per batch.
+/// Maximum number of non-matching index entries that a scan reads in one batch.
 const SKIPPED_MAX: u32 = 1024;
 
-/// Skip scan: after this many consecutive keys fail the key checks, seek to the next possible
-/// match, which costs about the same.
+/// An index scan seeks to the next possible match after this many consecutive keys fail its key
+/// conditions. One seek costs about as much as stepping over this many keys.
 const MISSES_MAX: u32 = 16;
 
-/// State shared by all range scans in one step.
+/// State shared by all key ranges that a scan reads before it next yields.
 pub(super) struct ScanContext<'w> {
     pub(super) view: &'w ReadView,
     pub(super) collection: CollectionId,
     pub(super) filter: &'w Filter,
-    /// Values of the variables that the filter references.
     pub(super) variables: &'w Variables,
     pub(super) watch: &'w dyn Watch,
     pub(super) slice: &'w mut TimeSlice,
-    /// The minimum number of documents that the caller will accept.
+    /// The number of documents that the caller is certain to need, which limits read-ahead.
     pub(super) wanted: u64,
     /// Row keys already visited. Set only if the scan can reach a document twice.
     pub(super) seen: &'w mut Option<Seen>,
@@ -51,30 +52,35 @@ pub(super) struct ScanContext<'w> {
     /// Whether to record the position even at the end of the range, for tailable cursors.
     pub(super) records_end: bool,
     pub(super) part: RowSubset<'w>,
-    /// Conditions on index keys beyond the scan ranges.
+    /// Conditions on index keys that the scanned key ranges cannot express.
     pub(super) checks: Option<&'w KeyChecks>,
     /// Filter evaluated on index entries before fetching their rows.
     pub(super) key_filter: Option<&'w KeyFilter>,
-    /// Rows fetched through an index in this step, and the limit on that number.
+    /// `examined` counts the documents fetched through an index since the scan last yielded. The
+    /// scan yields again when it reaches `limit`.
     pub(super) examined: u64,
     pub(super) limit: u64,
 }
 
-/// Callback for each index entry scanned. The flag is true if the key passes the key checks.
+/// A callback for each index entry scanned. Its flag is true if the key meets the query's
+/// conditions that the key ranges cannot express.
 type VisitScanned<'v, W> = dyn FnMut(&mut W, IndexEntry<'_>, bool) -> ControlFlow<()> + 'v;
 
-/// Selects rows by their membership in the insertion-order index.
+/// Restricts a scan by whether documents appear in the insertion-order index, the hidden index that
+/// provides natural order.
 #[derive(Clone, Copy)]
 pub(super) enum RowSubset<'w> {
     All,
     Indexed(&'w InsertionOrderState),
     Unindexed(&'w InsertionOrderState),
-    /// Rows in the insertion-order index that follow this insertion timestamp.
+    /// Only the documents in the insertion-order index (which provides natural order) that come
+    /// after this insertion time in the scan's direction.
     After(&'w InsertionOrderState, Timestamp, Direction),
 }
 
 impl<'w> RowSubset<'w> {
-    /// `left_at` is the timestamp at which the scan stopped following insertion order.
+    /// Returns the subset of documents that one part of a scan covers. If the scan switched from
+    /// insertion order to key order, `left_at` is the insertion time that it had reached.
     pub(super) fn of(leaf: &'w ScanLeaf, left_at: Option<Timestamp>) -> RowSubset<'w> {
         match leaf {
             ScanLeaf::Rest { direction, arrivals } => {
@@ -134,8 +140,8 @@ impl ScanContext<'_> {
         outcome
     }
 
-    /// Scans the rows that predate the insertion-order index, if any remain. Includes rows
-    /// backfilled since planning.
+    /// Scans the documents that are older than the collection's insertion-order index (which
+    /// provides natural order), and so were missing from it when the query was planned.
     pub(super) fn unindexed(
         &mut self,
         range: &Range,
@@ -156,8 +162,8 @@ impl ScanContext<'_> {
         self.rows(range, direction, show)
     }
 
-    /// Passes each entry in the ranges to `visit`, with the result of its key checks. Seeks ahead
-    /// after a run of failing keys.
+    /// Passes each index entry in the ranges to `visit`, with a flag for whether it meets the key
+    /// conditions. Seeks ahead after many consecutive keys fail them.
     pub(super) fn each_entry(
         &mut self,
         index: &Index,
@@ -199,7 +205,8 @@ impl ScanContext<'_> {
         direction: Direction,
         show: &mut VisitHit<'_>,
     ) -> Result<Option<Stopped>> {
-        // Entries of the insertion-order index do not count towards `keysExamined`.
+        // Entries of the hidden index that provides natural order do not count towards
+        // `keysExamined`.
         let mut ahead = match index.spec.fields.is_empty() {
             true => EntryBuffer::default(),
             false => EntryBuffer::of_keys(),
@@ -267,8 +274,9 @@ impl ScanContext<'_> {
         self.limit.saturating_sub(self.examined).clamp(1, LOOKUPS_MAX) as usize
     }
 
-    /// Fetches and visits the buffered rows, and records the resume position. Checks the time slice
-    /// only if `more_follow` is set.
+    /// Fetches and visits the documents of the buffered index entries, and records the resume
+    /// position. Yields when its time slice expires, but only if `more_follow` says that more
+    /// entries remain.
     pub(super) fn visit(
         &mut self,
         ahead: &mut EntryBuffer,
@@ -320,13 +328,15 @@ impl ScanContext<'_> {
         }
     }
 
-    /// Filters before deduplicating: most rows appear once, so only matches need to be recorded.
+    /// Passes a document from a collection scan to the consumer if it matches and is not a
+    /// duplicate. The filter runs first, so that only matching documents need to be remembered.
     fn offer_row(&mut self, hit: Hit<'_>, show: &mut VisitHit<'_>) -> Result<Option<Stopped>> {
         let shows = self.part.has(hit) && self.matches(hit.row.doc)? && self.is_new(hit.row_key)?;
         self.emit_if(shows, hit, show)
     }
 
-    /// What an index names often is looked at once.
+    /// Emits a row found through an index if it matches the filter. A row with several index
+    /// entries is considered only once.
     fn offer_looked_up(
         &mut self,
         hit: Hit<'_>,
@@ -340,7 +350,6 @@ impl ScanContext<'_> {
         self.filter.matches_in(&Env::new(doc, self.variables))
     }
 
-    /// Returns true if the row was already visited.
     pub(super) fn has_seen(&self, row_key: &[u8]) -> bool {
         self.seen.as_ref().is_some_and(|seen| seen.has(row_key))
     }
@@ -370,7 +379,6 @@ impl ScanContext<'_> {
     }
 }
 
-/// Passes a row to the consumer. Returns the reason to stop, if the consumer requests it.
 #[inline]
 fn offer(hit: Hit<'_>, show: &mut VisitHit<'_>) -> Result<Option<Stopped>> {
     Ok(match show(hit)? {
@@ -384,19 +392,15 @@ fn offer(hit: Hit<'_>, show: &mut VisitHit<'_>) -> Result<Option<Stopped>> {
 /// Read-ahead buffer of index entries whose rows have not been fetched yet.
 #[derive(Default)]
 pub(super) struct EntryBuffer {
-    /// The concatenated entry keys.
     bytes: Vec<u8>,
-    /// The entries whose rows must be fetched.
     rows: Vec<Entry>,
-    /// The most recent entry, whether or not its row is needed.
+    /// The last index entry read, even if its document need not be fetched.
     newest: Option<Entry>,
-    /// Number of entries whose rows are not needed.
     skipped: u32,
     /// How much each entry adds to `keysExamined`: 0 or 1.
     counted: u64,
 }
 
-/// The offsets of an entry in the read-ahead buffer.
 #[derive(Clone, Copy)]
 struct Entry {
     start: usize,
@@ -407,18 +411,17 @@ struct Entry {
 }
 
 impl EntryBuffer {
-    /// Creates a buffer whose entries count towards `keysExamined`.
     pub(super) fn of_keys() -> EntryBuffer {
         EntryBuffer { counted: 1, ..EntryBuffer::default() }
     }
 
-    /// Returns the number of rows to fetch.
     pub(super) fn len(&self) -> usize {
         self.rows.len()
     }
 
     pub(super) fn push(&mut self, entry: IndexEntry<'_>, is_wanted: bool) {
-        // Of the unneeded entries, only the latest is retained, as a resume position.
+        // Of the index entries whose documents need not be fetched, keep only the latest, as the
+        // position to resume from.
         let kept = self.rows.last().map_or(0, |last| last.end);
         self.bytes.truncate(kept);
         let start = self.bytes.len();

@@ -15,9 +15,9 @@ pub(super) struct ScanTarget {
     indexes: Vec<(IndexId, String)>,
     /// True if one of the indexes was multikey at planning time.
     multikey: bool,
-    /// True for a capped collection, where eviction can remove the scan's position.
+    /// True for a capped collection, where the document at the scan's position can be evicted.
     pub(super) evicts: bool,
-    /// True for a clustered collection, whose record ids are its row keys.
+    /// True for a clustered collection, whose record ids are its storage keys.
     pub(super) is_clustered: bool,
 }
 
@@ -26,7 +26,7 @@ impl ScanTarget {
         let indexes = || leaves.iter().flat_map(ScanLeaf::indexes);
         let mut named: Vec<(IndexId, String)> = Vec::new();
         for index in indexes() {
-            // An `$or` may scan the same index thousands of times.
+            // List each index only once, since an `$or` may scan the same index thousands of times.
             if named.iter().all(|(id, _)| *id != index.id) {
                 named.push((index.id, index.spec.name.clone()));
             }

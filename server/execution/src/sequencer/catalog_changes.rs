@@ -1,4 +1,5 @@
-//! Sequencing of catalog changes, membership changes and effects that need no validation.
+//! Proposes catalog changes, membership changes, and other log entries that need no conflict
+//! checks.
 //!
 //! Catalog changes are planned under the sequencer's lock, against the latest catalog.
 
@@ -14,8 +15,8 @@ use quire_log::Timestamp;
 use quire_query::interruption::supervised;
 
 impl Sequencer {
-    /// Runs `plan` against the latest catalog, proposes the effects that it returns, and waits
-    /// until they are applied.
+    /// Runs `plan` against the latest catalog, proposes the changes that it returns to the Raft
+    /// log, and waits until they are applied.
     pub async fn change_catalog<T>(
         &self,
         plan: impl FnMut(&Catalog) -> Result<(Vec<Effect>, T)>,
@@ -69,14 +70,14 @@ impl Sequencer {
         let mut state = self.lock_for_writes()?;
         state.control.check_not_busy()?;
         let catalog = state.control.with_reserved_ids(self.documents.catalog());
-        // Counts exclude pending rows, so they are exact only if nothing is pending. Later writers
-        // replan against the new catalog.
+        // Document counts exclude writes that are not yet applied, so a collection is known to be
+        // empty only if no such writes exist. Later writers will replan against the new catalog.
         let is_all_applied = state.control.is_all_applied();
         let live = self.documents.live();
         let is_empty = |collection| {
             is_all_applied && live.counts(collection).is_ok_and(|counts| counts.documents == 0)
         };
-        // Other writers wait for the sequencer's lock, so this thread must not be suspended.
+        // Run `plan` without yielding, because other writers are waiting for the sequencer's lock.
         let planned = supervised(&mut None, || plan(&catalog, &is_empty));
         let (effects, value) = planned?;
         if effects.is_empty() {
@@ -90,7 +91,8 @@ impl Sequencer {
         Ok((Some(submitted), value))
     }
 
-    /// Assigns index ids from `first` onwards, so that ids from different logs do not collide.
+    /// Assigns new index ids from `first` onwards, so that ids from different Raft groups do not
+    /// collide.
     pub fn start_index_ids_at(&self, first: IndexId) {
         self.state.lock().control.start_index_ids_at(first);
     }
@@ -112,12 +114,13 @@ impl Sequencer {
         Ok(ticket)
     }
 
-    /// Proposes effects that need no validation, and waits for the commit.
+    /// Proposes changes that need no conflict checks to the Raft log, and waits for the commit.
     pub async fn append(&self, effects: Vec<Effect>) -> Result<()> {
         self.append_with_cost(effects, 0).await
     }
 
-    /// [`Sequencer::append`] for effects whose index entries cost `key_cost`.
+    /// Proposes changes like [`Sequencer::append`]. `key_cost` estimates the work of generating
+    /// their index keys.
     pub(crate) async fn append_with_cost(
         &self,
         effects: Vec<Effect>,

@@ -1,7 +1,7 @@
 //! Waiting for proposed writes to be applied.
 //!
-//! A batch's verdicts depend on pending writes that may still be lost, so they are reported only
-//! once those writes have committed.
+//! Whether a write is accepted or rejected can depend on earlier writes that are not committed yet
+//! and may still be lost. The outcome is therefore reported only once those writes have committed.
 
 use super::{Sequencer, lost};
 use crate::concurrency::{ChangeVerdict, ProposedPosition};
@@ -13,29 +13,28 @@ use quire_log::{StateMachine, Timestamp};
 pub struct Sequenced {
     pub verdicts: Vec<ChangeVerdict>,
     pub(super) status: ProposalStatus,
-    /// Log position of the pending writes that the verdicts depend on.
+    /// The log position of the uncommitted writes against which this batch was validated.
     pub(super) depends_on: ProposedPosition,
     /// True if the batch's log entry is slow to apply.
     pub(crate) is_expensive: bool,
 }
 
-/// The state of a batch's proposal.
 pub(super) enum ProposalStatus {
-    /// No change was accepted, so nothing was proposed.
     NotProposed,
     Submitted(Submitted),
     Awaited(Ticket),
 }
 
 impl Sequenced {
-    /// Waits until the accepted changes are committed and readable. Returns `None` if nothing was
-    /// accepted and the conflicting pending writes were lost; the caller must then replan.
+    /// Waits until the accepted changes are committed and readable. Returns `None` if all changes
+    /// were rejected because of conflicting writes that then failed to commit; the caller must plan
+    /// its write again.
     pub async fn committed(mut self, sequencer: &Sequencer) -> Result<Option<Vec<ChangeVerdict>>> {
         Ok(self.wait_committed(sequencer).await?.then_some(self.verdicts))
     }
 
-    /// Like [`Sequenced::committed`], but returns false instead of `None`. Cancel-safe: the caller
-    /// may wait again later.
+    /// Waits for the batch to commit like [`Sequenced::committed`], but returns false instead of
+    /// `None`. Cancel-safe: the caller may wait again later.
     pub(crate) async fn wait_committed(&mut self, sequencer: &Sequencer) -> Result<bool> {
         self.status = match std::mem::replace(&mut self.status, ProposalStatus::NotProposed) {
             ProposalStatus::Submitted(submitted) => ProposalStatus::Awaited(submitted.commit()),
@@ -51,14 +50,14 @@ impl Sequenced {
 }
 
 impl Sequencer {
-    /// Waits until all currently pending writes are applied or lost.
+    /// Waits until every write proposed so far has been applied or has failed to commit.
     pub async fn caught_up(&self) {
         self.wait_for_long_hold().await;
         self.reach(self.proposed_position()).await;
     }
 
-    /// Waits until the write at `revision` is readable. Returns false if it may have been lost,
-    /// which invalidates any result derived from it.
+    /// Waits until the write with timestamp `revision` is readable. Returns false if the write may
+    /// have failed to commit, which invalidates any result derived from it.
     #[must_use = "a result that depends on a lost write must not be returned"]
     pub async fn reached(&self, revision: Timestamp) -> bool {
         self.wait_for_long_hold().await;
@@ -87,9 +86,12 @@ impl Sequencer {
 
     async fn reach(&self, ProposedPosition { revision, epoch }: ProposedPosition) -> bool {
         loop {
-            // Read the generation first, so that any later change ends the wait.
+            // Read the signal's generation counter before checking the log, so that no later
+            // notification is missed.
             let generation = self.applied.generation();
-            // The applied timestamp can also pass a lost write, but only in a later epoch.
+            // Read the applied timestamp before checking the epoch, the counter of lost proposals.
+            // The timestamp can be later than a write that never committed, but the epoch has then
+            // changed.
             let applied = self.documents.applied().timestamp;
             if self.replica.epoch() != epoch {
                 return false;

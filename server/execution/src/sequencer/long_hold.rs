@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 pub(super) struct LongHolds {
     is_active: AtomicBool,
-    /// Fires when a long hold ends, but also for other events.
+    /// Fires when the long-held sequencer lock is released. It also fires for unrelated events.
     signal: Arc<Signal>,
 }
 
@@ -22,20 +22,20 @@ impl LongHolds {
         LongHolds { is_active: AtomicBool::new(false), signal }
     }
 
-    /// Starts a long hold. The caller must hold the sequencer's lock.
     pub(super) fn begin(&self) -> LongHoldGuard<'_> {
         self.is_active.store(true, Ordering::Release);
         LongHoldGuard(self)
     }
 
-    /// Returns the signal generation to wait past, or `None` if there is no long hold.
+    /// If the sequencer's lock is being held for a long time, returns the notification count of the
+    /// signal that announces its release. The caller waits for that count to change.
     pub(super) fn generation(&self) -> Option<u64> {
         let is_active = || self.is_active.load(Ordering::Acquire);
-        // Check again: the signal may have fired before its generation was read.
+        // Check `is_active` a second time, because the lock may have been released before the
+        // signal's notification count was read.
         is_active().then(|| self.signal.generation()).filter(|_| is_active())
     }
 
-    /// Waits until no long hold is in progress.
     pub(super) async fn wait(&self) {
         while let Some(generation) = self.generation() {
             self.signal.changed_since(generation).await;

@@ -1,9 +1,10 @@
-//! Backfill of the insertion-order index.
+//! Backfills the insertion-order index, the hidden index that lets a scan return documents in
+//! natural order.
 //!
-//! If a collection was large when its insertion-order index started, a natural-order scan first
-//! reads the key range of the older rows. That is efficient while they are the majority. Once newer
-//! rows equal them in number, the older rows are indexed too, last first, so the backfill writes no
-//! more keys than the inserts did.
+//! If a collection was already large when this index was added, its older documents are not
+//! indexed, and a natural-order scan first reads their whole key range. That is efficient while
+//! they are the majority. Once there are as many newer documents, the older ones are indexed too,
+//! from last to first, so the backfill writes no more keys than the inserts did.
 
 use super::{ProposalPace, Sequencer, lost};
 use crate::concurrency::{BackfillRows, BatchRejection};
@@ -14,12 +15,14 @@ use quire_documents::{Collection, CollectionId, Direction, ReadView};
 use quire_errors::Result;
 use std::ops::ControlFlow;
 
-/// Limits per log entry: rows backfilled, rows examined and bytes examined.
+/// Limits for one log entry of the backfill: documents indexed, documents examined and bytes
+/// examined.
 const ROWS_MAX: usize = 500;
 const EXAMINED_MAX: usize = 2000;
 const EXAMINED_BYTES_MAX: usize = 4 << 20;
 
-/// Backfills the insertion-order index of every collection where that is worthwhile.
+/// Adds older documents to the insertion-order index (which provides natural order), in every
+/// collection where they are no longer the majority.
 pub async fn backfill_insertion_order(sequencer: &Sequencer, watch: &dyn Watch) -> Result<()> {
     let catalog = sequencer.documents().catalog();
     let has_unindexed = |collection: &&std::sync::Arc<Collection>| {
@@ -41,8 +44,8 @@ pub async fn backfill_insertion_order(sequencer: &Sequencer, watch: &dyn Watch) 
     Ok(())
 }
 
-/// Reads the last unindexed rows, up to one log entry's worth. Returns `None` if no backfill is
-/// needed.
+/// Reads the last documents that are missing from the insertion-order index, as many as fit in one
+/// log entry. Returns `None` if no backfill is needed.
 fn read(view: &ReadView, id: CollectionId, watch: &dyn Watch) -> Result<Option<BackfillRows>> {
     let Some(order_index) =
         view.catalog().collection(id).and_then(|found| found.insertion_order.clone())

@@ -27,7 +27,8 @@ pub fn lost(lost: ProposalLost) -> CommandError {
         LostCause::Superseded => superseded(),
         LostCause::Stalled => CommandError::new(
             Code::InterruptedDueToReplStateChange,
-            "the write is in the log but could not be applied yet; its outcome is unknown",
+            "the write is in the replication log but could not be applied yet; its outcome is \
+             unknown",
         ),
         LostCause::Unapplied { no_space: true } => CommandError::new(
             Code::OutOfDiskSpace,
@@ -68,11 +69,10 @@ pub(crate) fn superseded() -> CommandError {
 }
 
 impl BatchRejection {
-    /// Converts the log's rejection of a proposal.
     pub(super) fn from_lost(rejected: ProposalLost) -> BatchRejection {
         match rejected.cause {
             LostCause::Superseded => BatchRejection::CatalogChanged,
-            // The proposal was rejected up front, so nothing was written.
+            // Raft rejected the proposal before appending it, so nothing was written.
             LostCause::NotLeader => {
                 BatchRejection::Error(CommandError::new(Code::NotWritablePrimary, "not primary"))
             }

@@ -1,8 +1,8 @@
 //! Session records for retryable writes.
 //!
 //! A statement is recorded in the same log entry that executes it. Records are read only on the
-//! writable primary, where they include every committed statement. The epoch detects whether that
-//! changed before the batch is sequenced.
+//! writable primary, where they include every committed statement. A counter of leadership changes
+//! (the epoch) detects a change of leader between reading a record and proposing the write.
 
 use super::Sequencer;
 use crate::concurrency::{BatchRejection, StatementRecord};
@@ -10,10 +10,10 @@ use quire_consensus::{LostCause, ProposalLost};
 use quire_documents::{SessionHeader, SessionKey};
 use quire_errors::Result;
 
-/// The retryable write information that accompanies a batch.
 pub struct RetryableWriteRecord<'a> {
     pub record: StatementRecord,
-    /// `None` if the batch is part of the same commit as the previous one.
+    /// The hook to call before proposing the batch; `None` if the batch is part of the same commit
+    /// as the previous batch.
     pub gate: Option<&'a dyn CommitGate>,
 }
 
@@ -23,10 +23,9 @@ pub trait CommitGate: Send + Sync {
     fn pass(&self) -> Result<()>;
 }
 
-/// A session's record, as read on the primary.
 #[derive(Debug)]
 pub struct SessionStatus {
-    /// The epoch in which the record was read.
+    /// The value of the counter of leadership changes (the epoch) when the session record was read.
     pub epoch: u64,
     pub header: Option<SessionHeader>,
 }
@@ -35,8 +34,9 @@ impl Sequencer {
     /// Reads a session's record; fails unless this member is writable. The caller must ensure that
     /// the session has no concurrent or unresolved writes.
     pub fn session_status(&self, session: &SessionKey) -> Result<SessionStatus> {
-        // Read the epoch first: it changes whenever this member becomes leader, and a writable
-        // leader has applied all earlier commits.
+        // Read the counter of leadership changes (the epoch) before checking that this member is
+        // writable. The counter changes whenever this member becomes leader, and a writable leader
+        // has applied all earlier commits.
         let epoch = self.replica.epoch();
         if !self.replica.is_writable() {
             let rejected = ProposalLost {

@@ -7,9 +7,9 @@ use quire_documents::{Collection, CollectionId};
 use quire_errors::Result;
 
 impl Sequencer {
-    /// Returns one batch of deletions for a capped collection's oldest rows, and the key up to
-    /// which no rows remain if all succeed. Scans without the lock, and never deletes the newest
-    /// row.
+    /// Returns one batch of deletions of a capped collection's oldest documents, and the key up to
+    /// which no rows remain after them. Scans without holding the sequencer's lock, and never
+    /// deletes the newest document.
     pub(crate) fn surplus_of(
         &self,
         collection: &Collection,

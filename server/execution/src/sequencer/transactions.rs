@@ -16,11 +16,13 @@ const SHORT_BYTES_MAX: usize = 2 << 20;
 
 /// The reason a transaction could not acquire its write locks.
 pub(crate) enum LockRejection {
-    /// A catalog change is pending. Wait past this generation.
+    /// A catalog change is in progress. The caller should retry after more log entries are applied,
+    /// when their notification count exceeds `generation`.
     Busy { generation: u64 },
-    /// A catalog change is waiting for one of the collections. Wait past this generation.
+    /// A catalog change is waiting for one of the transaction's collections. The caller should
+    /// retry after more log entries are applied, when their notification count exceeds
+    /// `generation`.
     Closed { generation: u64 },
-    /// The transaction must abort.
     Error(CommandError),
 }
 
@@ -31,7 +33,8 @@ pub(super) struct ClosedCollection<'a> {
 }
 
 impl State {
-    /// Removes and returns the signal for a transaction's waiters, unless it still holds locks.
+    /// Removes and returns the signal on which other writers wait for a transaction, unless the
+    /// transaction still holds locks.
     fn take_waiters(&mut self, id: TransactionId) -> Option<Arc<Signal>> {
         if self.control.has_locks(id) { None } else { self.awaited.remove(&id) }
     }
@@ -77,8 +80,9 @@ impl Sequencer {
         let long_hold;
         let (proposed, awaited) = {
             let mut state = self.lock_for_writes()?;
-            // Queue only one split commit at a time: a client that stops waiting releases its
-            // memory charge while the log's queue still holds the data.
+            // To bound memory, queue only one commit that spans several log entries at a time. If
+            // its client stops waiting, its data stays queued but no longer counts against the
+            // memory budget.
             if state.control.needs_split(transaction) && self.replica.has_parts_waiting() {
                 return Err(state.busy());
             }
@@ -95,7 +99,8 @@ impl Sequencer {
             (proposed, state.take_waiters(transaction.id()))
         };
         drop(long_hold);
-        // The transaction's writes are now pending, so the woken writers see them.
+        // Wake the writers that waited for this transaction. Its writes have been proposed, so they
+        // will see them.
         awaited.iter().for_each(|over| over.notify());
         proposed
     }
@@ -119,7 +124,6 @@ impl Sequencer {
             }
             state.awaited.entry(id).or_default().clone()
         };
-        // The signal fires only once.
         over.changed_since(0).await;
     }
 
@@ -142,7 +146,8 @@ impl Drop for ClosedCollection<'_> {
     fn drop(&mut self) {
         {
             let closed = &mut self.sequencer.state.lock().closed;
-            // Remove only one occurrence: other callers may have closed the same collection.
+            // Remove the collection from the list only once, because other catalog changes may also
+            // be blocking transactions on it.
             if let Some(own) = closed.iter().position(|id| *id == self.collection) {
                 closed.swap_remove(own);
             }

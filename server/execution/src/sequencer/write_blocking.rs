@@ -1,18 +1,17 @@
-//! Write blocking: the fsync lock, per-collection holds and disk-full handling.
+//! Write blocking: the fsync lock, per-collection write blocks and disk-full handling.
 //!
-//! The fsync lock blocks all writes during a file backup. A collection hold blocks its writers
-//! while it is rebuilt. A full disk rejects writes.
+//! The fsync lock blocks all writes during a file backup. Writes to one collection are blocked
+//! while it is rebuilt. When the disk is full, writes are rejected.
 
 use super::{Sequencer, State};
 use crate::concurrency::{BatchRejection, WriteBatch};
 use quire_documents::CollectionId;
 
-/// Which writes the remaining disk space allows.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DiskSpaceLevel {
-    /// No writes, not even deletes.
+    /// The disk has no space for any write, not even a delete.
     None,
-    /// Only writes that free space.
+    /// The disk has space only for writes that free space.
     ForDeletions,
     #[default]
     Plenty,
@@ -35,8 +34,9 @@ impl State {
         if is_held { Err(self.busy()) } else { Ok(()) }
     }
 
-    /// Returns a `CatalogBusy` rejection. The generation is read under the lock that a release also
-    /// takes, so no wakeup is lost.
+    /// Returns a `CatalogBusy` rejection, which tells the writer to wait for a signal and retry. No
+    /// wakeup is lost, because the signal's notification count is read under the lock that is also
+    /// needed to unblock writes.
     pub(super) fn busy(&self) -> BatchRejection {
         BatchRejection::CatalogBusy { generation: self.control.progress().generation }
     }
@@ -72,7 +72,6 @@ impl Sequencer {
         Some(left)
     }
 
-    /// Returns the fsync lock count.
     pub fn fsync_lock_count(&self) -> u32 {
         self.state.lock().fsync_locks
     }
@@ -92,7 +91,8 @@ impl Drop for CollectionHold<'_> {
     fn drop(&mut self) {
         {
             let held = &mut self.sequencer.state.lock().held;
-            // Remove only one occurrence: other callers may hold the same collection.
+            // Remove the collection from the list only once, because other callers may also be
+            // blocking writes to it.
             if let Some(own) = held.iter().position(|id| *id == self.collection) {
                 held.swap_remove(own);
             }

@@ -10,7 +10,6 @@ use std::sync::Arc;
 
 const COLLECTION: CollectionId = CollectionId(1);
 
-/// A state machine whose document count equals the number of inserts applied.
 struct Log {
     machine: NotifyingStateMachine,
     next: u64,
@@ -43,7 +42,6 @@ impl Log {
         Entry { index, term: Term(1), timestamp, kind: EntryKind::Effects, payload }
     }
 
-    /// Inserts one document at each timestamp, in a single batch.
     fn write(&mut self, times: &[Timestamp]) {
         self.write_padded(times, "");
     }
@@ -126,7 +124,7 @@ fn snapshot_is_unaffected_by_later_writes() {
     assert_eq!(log.history().newest().unwrap().at(), at(10, 2));
 }
 
-/// Writes enough in this second to displace all recent states.
+/// Writes enough entries within `second` to evict all recent snapshots.
 fn flood(log: &mut Log, second: u32) {
     let times: Vec<_> =
         (1..=u32::try_from(RECENT_MAX).unwrap() + 1).map(|n| at(second, n)).collect();

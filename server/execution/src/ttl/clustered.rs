@@ -19,7 +19,6 @@ pub(super) async fn delete_expired(
     let mut deleted = 0u64;
     loop {
         watch.check()?;
-        // The collection may be altered or dropped between batches.
         let catalog = sequencer.documents().catalog();
         let Some(collection) = catalog.collection(id) else { return Ok(deleted) };
         let Some(seconds) = expires_after(collection) else { return Ok(deleted) };

@@ -19,37 +19,41 @@ const ENTRIES_MAX: usize = 64;
 #[derive(Default)]
 pub struct CommitBacklog {
     waiting: Mutex<VecDeque<Sequenced>>,
-    /// The newest pending revision that the command read without modifying.
+    /// Timestamp of the newest uncommitted write to a row that the command read without modifying.
     seen: Mutex<Timestamp>,
 }
 
 impl CommitBacklog {
-    /// Defers the wait for a batch. Waits for the oldest batches if the backlog is full.
+    /// Defers waiting for a batch of changes to commit. If too many waits are already deferred,
+    /// waits for the oldest batches first.
     pub(super) async fn add(
         &self,
         sequencer: &Sequencer,
         deadline: &CommitDeadline,
         sequenced: Sequenced,
     ) -> Result<Vec<ChangeVerdict>> {
-        // Other clients' writes queue after these entries, so allow only one expensive entry at a
-        // time.
+        // Other clients' writes queue behind this command's log entries, so allow only one
+        // slow-to-apply entry at a time.
         let entries_max = if sequenced.is_expensive { 1 } else { ENTRIES_MAX };
         let verdicts = self.keep(sequenced);
-        // Past the deadline, stop waiting and rely on the log's own backpressure.
+        // Once the command's deadline has passed, stop waiting for commits and rely on the Raft
+        // log's own backpressure.
         while self.waiting.lock().len() > entries_max
             && self.wait_for_oldest(sequencer, deadline).await?
         {}
         Ok(verdicts)
     }
 
-    /// Adds a batch to the backlog without enforcing the size limit.
+    /// Defers waiting for a batch of changes to commit, without enforcing the limit on the number
+    /// of deferred waits.
     pub(super) fn keep(&self, mut sequenced: Sequenced) -> Vec<ChangeVerdict> {
         let verdicts = std::mem::take(&mut sequenced.verdicts);
         self.waiting.lock().push_back(sequenced);
         verdicts
     }
 
-    /// Records that the reply depends on a possibly pending revision.
+    /// Records that the command's reply depends on the write at this timestamp, which may not be
+    /// committed yet.
     pub(super) fn depend_on(&self, revision: Timestamp) {
         let mut seen = self.seen.lock();
         *seen = revision.max(*seen);
@@ -60,8 +64,8 @@ impl CommitBacklog {
         self.drain_within(sequencer, &CommitDeadline::unlimited()).await
     }
 
-    /// Waits for all deferred batches until the deadline. Batches that have not committed by then
-    /// remain in the backlog.
+    /// Waits, up to the deadline, for all of the command's submitted batches to commit. Batches
+    /// that have not committed by then can be waited for again later.
     pub async fn drain_within(
         &self,
         sequencer: &Sequencer,
@@ -81,8 +85,9 @@ impl CommitBacklog {
         }
     }
 
-    /// Waits for the oldest batch. Returns false if there is none or the deadline passes. Fails if
-    /// its verdicts depended on lost writes, since the statement can no longer be replanned.
+    /// Waits for the oldest batch to commit. Returns false if there is none or the deadline passes.
+    /// Fails if the batch was validated against writes that were then lost, since its statement can
+    /// no longer be retried.
     async fn wait_for_oldest(
         &self,
         sequencer: &Sequencer,

@@ -10,11 +10,9 @@ use quire_errors::Result;
 #[derive(Debug)]
 pub struct DeleteStatement {
     pub selection: Selection,
-    /// Deletes all matching documents, not just the first.
     pub multi: bool,
 }
 
-/// Deletes every row that still matches.
 pub(super) struct DeleteEditor<'a>(pub(super) &'a Selection);
 
 impl Editor for DeleteEditor<'_> {

@@ -15,20 +15,17 @@ use quire_query::interruption::checkpoint;
 use quire_query::update::{check_id, fill_timestamps};
 use std::sync::Arc;
 
-/// Maximum number of documents per log entry.
 const BATCH_DOCUMENTS_MAX: usize = 1000;
 
 #[derive(Clone, Copy, Debug)]
 pub struct InsertOptions {
-    /// Stops at the first document that cannot be inserted.
+    /// Whether to stop at the first document that cannot be inserted.
     pub ordered: bool,
     /// Stores empty timestamps unchanged instead of replacing them with the current time.
     pub keep_empty_timestamps: bool,
-    /// An additional check that can reject a document.
     pub validate: Option<fn(RawDoc<'_>) -> Result<()>>,
 }
 
-/// The result of an insert.
 #[derive(Debug, Default)]
 pub struct InsertOutcome {
     pub count: u64,
@@ -88,8 +85,8 @@ async fn insert_all(
             }
         }
         if inserting.batch.is_full() {
-            // Splitting by document count is an internal detail, so both batches count as one
-            // commit.
+            // Splitting an insert by document count is an internal detail, so fail points see
+            // consecutive batches as one commit.
             let continues_commit = inserting.batch.bytes < ENTRY_BYTES_TARGET;
             inserting.flush().await?;
             inserting.continues_commit = continues_commit;
@@ -123,19 +120,17 @@ impl Batch {
     }
 }
 
-/// An insert statement in progress.
 struct InsertState<'a, 'w> {
     writer: &'a WriteContext<'w>,
     options: InsertOptions,
     batch: Batch,
-    /// True if this batch is part of the same commit as the previous one.
+    /// True if fail points should treat this batch and the previous batch as one commit.
     continues_commit: bool,
     done: InsertOutcome,
     details: ErrorDetailBudget,
 }
 
 impl InsertState<'_, '_> {
-    /// Returns true if an ordered insert has failed.
     fn is_over(&self) -> bool {
         self.options.ordered && !self.done.errors.is_empty()
     }
@@ -148,7 +143,6 @@ impl InsertState<'_, '_> {
         }
     }
 
-    /// Inserts the buffered documents.
     async fn flush(&mut self) -> Result<()> {
         let documents = std::mem::take(&mut self.batch).documents;
         if documents.is_empty() || self.is_over() {
@@ -169,8 +163,8 @@ impl InsertState<'_, '_> {
         }
     }
 
-    /// Inserts documents, in several entries if they are expensive to index. After an error, `rest` holds
-    /// those that were not inserted.
+    /// Inserts documents, splitting them over several log entries if they are expensive to index.
+    /// After an error, `rest` holds the documents that were not inserted.
     async fn put(&mut self, rest: &mut &[(usize, Arc<DocBuf>)]) -> Result<()> {
         loop {
             let documents = *rest;
@@ -205,7 +199,8 @@ impl InsertState<'_, '_> {
                     if self.is_over() {
                         return Ok(());
                     }
-                    // Documents from the first deferred one on are checked again in the next round.
+                    // The first document that did not fit in the log entry, and all later ones, are
+                    // validated again in the next iteration, so discard their errors for now.
                     errors.retain(|(position, _)| deferred.is_none_or(|first| *position < first));
                     self.done.errors.extend(errors);
                     let Some(first) = deferred else { return Ok(()) };
@@ -235,7 +230,8 @@ impl InsertState<'_, '_> {
         Ok(RowChange::Insert { doc, partial })
     }
 
-    /// Records the verdicts and returns the position of the first deferred document.
+    /// Records each document's outcome. Returns the position of the first document that did not fit
+    /// in the log entry.
     fn record_verdicts(
         &mut self,
         positions: Vec<usize>,
@@ -247,8 +243,8 @@ impl InsertState<'_, '_> {
                 ChangeVerdict::Duplicate(error) | ChangeVerdict::Unindexable(error) => {
                     self.done.errors.push((position, self.details.limit(error)));
                 }
-                // An insert cannot be stale, and a skipped one follows an error that is already
-                // recorded.
+                // Neither verdict needs handling: an insert reads no existing row that could be
+                // stale, and it is skipped only after an error that is already recorded.
                 ChangeVerdict::Stale | ChangeVerdict::Skipped => {}
                 ChangeVerdict::Deferred => return Some(position),
             }
@@ -301,7 +297,7 @@ fn storable(doc: RawDoc<'_>, writer: &WriteContext<'_>, options: InsertOptions) 
 /// Properties of a document to insert, collected in a single pass over its fields.
 #[derive(Default)]
 struct DocumentSummary<'a> {
-    /// The first `_id`, and its position.
+    /// The first `_id` field and its position in the document.
     id: Option<(usize, RawElement<'a>)>,
     has_second_id: bool,
     nests: bool,

@@ -1,9 +1,10 @@
 //! Execution of write statements: insert, update, delete and `findAndModify`.
 //!
-//! A statement selects its rows and computes their changes without holding a lock, reading both
-//! applied and pending writes. The sequencer accepts a change only if the row is still the version
-//! that was read; otherwise the statement is evaluated again. All changes go through
-//! [`Sequencer::sequence`] or are buffered in the statement's transaction.
+//! A statement selects its documents and computes their changes without holding a lock, reading
+//! both applied writes and those proposed but not yet applied. The sequencer, which orders writes
+//! into the Raft log, accepts a change only if the document is still the version that was read;
+//! otherwise the statement is evaluated again. All changes go through [`Sequencer::sequence`] or
+//! are buffered in the statement's transaction.
 
 mod backlog;
 mod delete;
@@ -40,7 +41,6 @@ use quire_log::Timestamp;
 use quire_query::Constants;
 use std::sync::Arc;
 
-/// The context in which a command's write statements run.
 #[derive(Clone, Copy)]
 pub struct WriteContext<'a> {
     pub sequencer: &'a Sequencer,
@@ -58,10 +58,11 @@ pub struct WriteContext<'a> {
     /// Deadline for waiting on commits. In a transaction, the deadline for waiting on catalog
     /// changes.
     pub deadline: &'a CommitDeadline,
-    /// Collects deferred commit waits for a multi-statement command. Its owner must wait for them
-    /// before replying.
+    /// Collects the commits that a multi-statement command has not waited for yet. The command must
+    /// wait for them before it replies.
     pub backlog: Option<&'a CommitBacklog>,
-    /// True if the command will write again before it reads the applied state.
+    /// True if the command will submit another write before it needs to read the results of this
+    /// one.
     pub more_follows: bool,
     /// Set for retryable writes, whose results are recorded in the session.
     pub retryable: Option<RetryableStatement<'a>>,
@@ -76,9 +77,9 @@ impl WriteContext<'_> {
         }
     }
 
-    /// Waits until the write at `revision` commits, or defers that wait to the end of the command.
-    /// Returns false if the write was lost. A reply may depend on an uncommitted write only if it
-    /// reports a timeout.
+    /// Waits until the write with timestamp `revision` commits, or defers that wait to the end of
+    /// the command. Returns false if the write failed to commit. On a timeout it returns true,
+    /// because the reply then reports the timeout.
     async fn wait_committed(&self, revision: Timestamp) -> bool {
         match self.backlog {
             Some(backlog) => {
@@ -89,7 +90,8 @@ impl WriteContext<'_> {
         }
     }
 
-    /// Returns the state in which the statement searches for rows.
+    /// Returns the read view in which the statement searches for documents: the transaction's if
+    /// there is one, otherwise the applied state.
     fn view(&self) -> Result<ReadView> {
         match self.transaction {
             Some(transaction) => transaction.view(),
@@ -104,7 +106,8 @@ impl WriteContext<'_> {
         }
     }
 
-    /// Looks up a row, including pending or transactional writes.
+    /// Looks up a document, including writes that are not yet applied or are buffered in the
+    /// transaction.
     fn look_up(&self, collection: &Collection, row_key: &[u8]) -> Result<Lookup> {
         match self.transaction {
             Some(transaction) => transaction.look_up(collection, row_key),
@@ -145,7 +148,6 @@ impl WriteContext<'_> {
         Ok(collection)
     }
 
-    /// Creates the target collection within the transaction.
     async fn create_in_transaction(
         &self,
         transaction: &OpenTransaction,
@@ -166,7 +168,6 @@ impl WriteContext<'_> {
     }
 }
 
-/// Rejects a view.
 pub fn reject_view(collection: &Collection) -> Result<()> {
     if !collection.is_view() {
         return Ok(());

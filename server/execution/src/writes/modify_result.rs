@@ -3,10 +3,8 @@
 use quire_bson::{Bson, DocBuf};
 use std::sync::Arc;
 
-/// The document that `findAndModify` matched, before and after the change.
 #[derive(Debug, Default)]
 pub struct FoundAndModified {
-    /// The old document, or `None` for an upsert.
     pub before: Option<Arc<DocBuf>>,
     /// The new document, or `None` for a delete.
     pub after: Option<Arc<DocBuf>>,

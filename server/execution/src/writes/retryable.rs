@@ -6,16 +6,15 @@ use quire_bson::{Bson, DocBuf, DocBuilder};
 use quire_documents::{SessionKey, SessionRecord, StatementResult};
 use quire_errors::{Code, CommandError, Result};
 
-/// The ids of a command's statements.
+/// The statement ids (`stmtIds`) of a retryable write command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StatementIds {
-    /// Consecutive ids starting at this value.
+    /// Statement ids are consecutive, starting at this value.
     From(i32),
     Each(Vec<i32>),
 }
 
 impl StatementIds {
-    /// Returns the id of the statement at a position.
     pub fn at(&self, position: usize) -> i32 {
         match self {
             StatementIds::From(first) => {
@@ -26,12 +25,12 @@ impl StatementIds {
     }
 }
 
-/// A retryable write command: its session, transaction number and history.
 #[derive(Debug)]
 pub struct RetryableCommand {
     pub session: SessionKey,
     pub txn_number: i64,
-    /// The epoch in which the session record was read.
+    /// The Raft replica's epoch when the session record was read. The epoch is a counter that
+    /// increases whenever proposed log entries are lost, as in a leader change.
     pub epoch: u64,
     pub ids: StatementIds,
     /// The session's record of an earlier attempt.
@@ -47,7 +46,8 @@ impl RetryableCommand {
             None if !record.is_complete => Err(CommandError::new(
                 Code::IncompleteTransactionHistory,
                 format!(
-                    "incomplete history for transaction number {} of this session",
+                    "cannot retry the write: incomplete history for transaction number {} of this \
+                     session",
                     self.txn_number
                 ),
             )),
@@ -64,7 +64,6 @@ pub type RecordResult<'a> = dyn Fn(&FoundAndModified) -> Result<StatementResult>
 pub struct RetryableStatement<'a> {
     pub command: &'a RetryableCommand,
     pub position: usize,
-    /// Set for a statement that returns its document (`findAndModify`).
     pub record_result: Option<&'a RecordResult<'a>>,
     pub gate: &'a dyn CommitGate,
 }
@@ -76,8 +75,8 @@ impl<'a> RetryableStatement<'a> {
         Ok(result.is_some())
     }
 
-    /// Builds the session record for inserted documents. `continues_commit` is true if they share
-    /// the previous batch's commit.
+    /// Builds the retryable write record for inserted documents. `continues_commit` is true if fail
+    /// points should treat these documents and the previous batch as one commit.
     pub(super) fn inserts(
         &self,
         positions: &[usize],

@@ -1,7 +1,8 @@
 //! The optimistic retry loop shared by updates and deletes.
 //!
-//! An edit is evaluated against the row as found. If the sequencer reports a conflicting write, the
-//! row is read again, including pending writes, and the edit is re-evaluated.
+//! The statement is evaluated against a row. If another write changes the row before the result is
+//! submitted, the row is read again, including uncommitted writes, and the statement is
+//! re-evaluated.
 
 use super::selection::{Search, Selection};
 use super::submit::{SubmitOutcome, put};
@@ -23,7 +24,6 @@ use std::sync::Arc;
 const CHUNK_ROWS_MAX: usize = 256;
 const CHUNK_BYTES_MAX: usize = 1 << 20;
 
-/// The result of evaluating a statement against a row.
 pub(super) enum Edit {
     /// The row does not match, or no longer matches.
     Unmatched,
@@ -39,7 +39,8 @@ pub(super) enum Edit {
 /// Whether a write is logged as a replacement or as a partial update.
 pub(super) enum WriteKind {
     Replaced,
-    /// A partial update. `whole` lists the values that update operators set in full.
+    /// A partial update. `whole` lists the paths whose new values the oplog reports in full rather
+    /// than as a diff.
     Updated {
         whole: Option<ReplacedPaths>,
     },
@@ -72,17 +73,16 @@ pub(super) struct Edited {
     pub(super) modified: bool,
 }
 
-/// The numbers of rows matched and modified.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Tally {
     pub(super) matched: u64,
     pub(super) modified: u64,
 }
 
-/// The result of an attempt to edit one row.
 enum Attempt {
     Done(Edited),
-    /// The row is missing or does not match. The result depends on the write at this timestamp.
+    /// The row is missing or does not match. That result is final only once the write at this
+    /// timestamp commits.
     Unmatched(Timestamp),
     Replan,
 }
@@ -149,7 +149,8 @@ async fn edit_first(
         let mut newest = Timestamp::ZERO;
         while let Some(found) = search.next(writer.watch).await? {
             match attempt_found(writer, collection, found, editor).await? {
-                // Wait for the conflicting writes only if no row matches at all.
+                // The row no longer matches because of a newer write. Remember that write's
+                // timestamp, which is waited for only if no other row matches.
                 Attempt::Unmatched(depends_on) => newest = newest.max(depends_on),
                 settled => return Ok(settled),
             }
@@ -162,7 +163,8 @@ async fn edit_first(
     drop(search);
     match attempt_found(writer, collection, first, editor).await? {
         Attempt::Unmatched(_) => {
-            // Another row now sorts first. Wait so that the next search sees the conflicting write.
+            // The first row in sort order no longer matches. Wait so that the next search sees the
+            // write that changed it.
             writer.sequencer.caught_up().await;
             Ok(Attempt::Replan)
         }
@@ -278,7 +280,6 @@ pub(super) async fn edit_all(
     tally
 }
 
-/// A row to edit, and whether it is known to match.
 struct Candidate {
     row_key: Vec<u8>,
     row: CurrentRow,
@@ -306,7 +307,6 @@ struct EditAll<'a, 'w> {
 }
 
 impl EditAll<'_, '_> {
-    /// Edits the search results in chunks.
     async fn run(mut self, mut search: Search) -> Result<Tally> {
         loop {
             let chunk = next_chunk(&mut search, self.writer).await?;
@@ -326,7 +326,8 @@ impl EditAll<'_, '_> {
             let mut candidates = Vec::new();
             let mut changes = Vec::new();
             if let Err(error) = self.evaluate(&mut chunk, &mut candidates, &mut changes) {
-                // Discard the later rows. Earlier ones may still need a retry.
+                // Discard the rows after the one that failed. Rows before it may still need a
+                // retry.
                 chunk.clear();
                 failed = Some(error);
             }
@@ -341,7 +342,8 @@ impl EditAll<'_, '_> {
         failed.map_or(Ok(()), Err)
     }
 
-    /// Evaluates candidates until a log entry is full or the time slice expires.
+    /// Computes the changes for candidate rows until they fill a log entry or the operation's time
+    /// slice expires.
     fn evaluate(
         &mut self,
         chunk: &mut VecDeque<Candidate>,
@@ -379,7 +381,7 @@ impl EditAll<'_, '_> {
         Ok(())
     }
 
-    /// Sequences the changes and returns the candidates that must be evaluated again.
+    /// Submits the changes to the log and returns the rows that must be evaluated again.
     async fn submit(
         &mut self,
         candidates: Vec<Candidate>,
@@ -419,7 +421,6 @@ impl EditAll<'_, '_> {
         Ok(again)
     }
 
-    /// Looks up the collection again in the latest catalog.
     fn altered_collection(&self) -> Result<Arc<Collection>> {
         let catalog = self.writer.catalog();
         let Collection { id, namespace, uuid, .. } = self.collection.as_ref();

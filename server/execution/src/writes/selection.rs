@@ -55,7 +55,6 @@ impl Selection {
         &self.filter
     }
 
-    /// Returns true if a document of this collection matches the filter.
     pub(super) fn matches(&self, collection: &Collection, doc: RawDoc<'_>) -> Result<bool> {
         match self.filter.searches_text() {
             true => filter_for(collection, self.filter.clone())?.matches(doc),
@@ -99,11 +98,10 @@ pub(super) struct Search {
     view: ReadView,
     scan: Scan,
     slice: TimeSlice,
-    /// Candidates found but not yet returned.
     found: VecDeque<OwnedHit>,
     chunk: usize,
     ended: bool,
-    /// True if candidates arrive in sort order.
+    /// True if the scan returns rows in the statement's sort order.
     sorted: bool,
 }
 
@@ -148,7 +146,6 @@ impl Search {
         Ok(Some((search, collection)))
     }
 
-    /// Returns the next candidate.
     pub(super) async fn next(&mut self, watch: &dyn Watch) -> Result<Option<OwnedHit>> {
         loop {
             if let Some(found) = self.found.pop_front() {

@@ -1,4 +1,4 @@
-//! Submits a batch of changes to the sequencer and classifies its failures.
+//! Submits a batch of row changes for validation and logging, and classifies its failures.
 
 use super::WriteContext;
 use crate::{
@@ -8,7 +8,6 @@ use quire_documents::Collection;
 use quire_errors::{Code, CommandError, Result};
 use std::pin::pin;
 
-/// The result of submitting a batch.
 pub(super) enum SubmitOutcome {
     Done(Vec<ChangeVerdict>),
     /// Nothing was written because the collection changed or pending writes were lost. The caller
@@ -16,8 +15,8 @@ pub(super) enum SubmitOutcome {
     Replan,
 }
 
-/// Sequences changes and waits for the commit, unless the wait can be deferred to the writer's
-/// backlog. A commit that misses the deadline still counts as done; the reply then reports a write
+/// Submits changes to the log and waits for the commit, unless the command defers its waits until
+/// the end. A commit that misses the deadline still counts as done; the reply then reports a write
 /// concern error.
 pub(super) async fn put(
     writer: &WriteContext<'_>,
@@ -64,7 +63,8 @@ async fn committed(writer: &WriteContext<'_>, mut sequenced: Sequenced) -> Resul
     let outcome = writer.deadline.wait(pin!(sequenced.wait_committed(writer.sequencer))).await;
     Ok(match (outcome.transpose()?, writer.backlog) {
         (Some(false), _) => SubmitOutcome::Replan,
-        // Keep the batch in the backlog, because a later statement may need to wait for it.
+        // The commit missed its deadline. Keep it in the command's list of pending commits, because
+        // a later statement may need to wait for it.
         (None, Some(backlog)) => SubmitOutcome::Done(backlog.keep(sequenced)),
         (Some(true), _) | (None, None) => SubmitOutcome::Done(sequenced.verdicts),
     })

@@ -15,13 +15,10 @@ use quire_query::update::{Update, UpdateKind, UpdateOutcome};
 pub struct UpdateStatement {
     pub selection: Selection,
     pub update: Update,
-    /// Updates all matching documents, not just the first.
     pub multi: bool,
-    /// Inserts a document if none matches.
     pub upsert: bool,
 }
 
-/// The result of an update statement.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Updated {
     pub matched: u64,
@@ -30,7 +27,6 @@ pub struct Updated {
     pub upserted: Option<Bson>,
 }
 
-/// Applies an update to rows that still match.
 pub(super) struct UpdateEditor<'a> {
     pub(super) writer: &'a WriteContext<'a>,
     pub(super) statement: &'a UpdateStatement,
@@ -75,13 +71,13 @@ impl Editor for UpdateEditor<'_> {
 /// does so unless the diff plus its entry overhead is smaller than the document.
 fn is_logged_as_replacement(before: RawDoc<'_>, after: RawDoc<'_>) -> bool {
     const OVERHEAD_BYTES: usize = 15;
-    // Such a pipeline has only omitted or moved `_id`, which an empty difference would not express.
+    // If the document is unchanged, the update pipeline only omitted or moved `_id`. An empty diff
+    // cannot express that, so it is logged as a replacement.
     before.as_bytes() == after.as_bytes()
         || difference::between(before, after).as_bytes().len() + OVERHEAD_BYTES
             >= after.as_bytes().len()
 }
 
-/// Runs an update statement.
 pub async fn update(writer: &WriteContext<'_>, statement: &UpdateStatement) -> Result<Updated> {
     let UpdateStatement { selection, update, multi, .. } = statement;
     let editor = UpdateEditor { writer, statement };

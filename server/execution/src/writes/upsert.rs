@@ -14,7 +14,6 @@ use std::sync::Arc;
 /// Maximum number of attempts when an upsert races with an insert of the same key.
 const ATTEMPTS_MAX: u32 = 10;
 
-/// The result of an upsert.
 pub(super) enum Upserted {
     Inserted {
         id: Bson,

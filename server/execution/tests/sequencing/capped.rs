@@ -8,7 +8,6 @@ use quire_execution::capped_trim::trim_capped;
 use quire_execution::ttl::delete_expired;
 use quire_log::LogStore;
 
-/// Changes the limits of the capped collection.
 fn resize(node: &SequencingNode, size: i64, max: i64) {
     modify(node, "capped", &doc! {"capped": true, "size": size, "max": max});
 }
@@ -21,7 +20,6 @@ fn modify(node: &SequencingNode, name: &str, options: &Document) {
     block_on(changed).unwrap();
 }
 
-/// Returns the sizes of the log entries after `index`.
 fn entries_since(node: &SequencingNode, index: quire_log::LogIndex) -> Vec<usize> {
     let range = index.0 + 1..=node.log.last_index().0;
     let entries = node.log.read(range, usize::MAX).unwrap();
@@ -54,7 +52,6 @@ fn large_excess_is_trimmed_in_batches() {
     assert!(entries.len() > 4 && entries.iter().all(|bytes| *bytes < 200_000), "{entries:?}");
     assert_eq!(block_on(trim_capped(&node.sequencer, &Unwatched)).unwrap(), 0);
 
-    // Later inserts skip the evicted range but still find the oldest row.
     for n in ROWS + 1..ROWS + 30 {
         node.write("capped", vec![insert(&doc! {"_id": n})]);
         assert_eq!(node.rows("capped").len(), 10);
@@ -93,7 +90,8 @@ fn ttl_continues_after_failing_collection() {
     };
     assert_eq!((left("stuck"), left("capped")), (vec![1, 2, 3], vec![1, 3]));
 
-    // Expiry freed one slot, so only the second insert evicts the oldest row.
+    // TTL expiry removed one document from the full collection, so only the second insert evicts
+    // the oldest.
     node.write("capped", vec![insert(&doc! {"_id": 4})]);
     assert_eq!(left("capped"), [1, 3, 4]);
     node.write("capped", vec![insert(&doc! {"_id": 5})]);

@@ -60,9 +60,7 @@ struct NodeRun<'d> {
     node: SequencingNode,
     rng: &'d mut SeededRng,
     history: BatchHistory,
-    /// Unacknowledged batches, with their positions in the history.
     waiting: Vec<(usize, AwaitedBatch)>,
-    /// Number of faults scheduled for the log.
     log_faults: usize,
     /// The write count at which the data store starts failing permanently.
     data_ends: u64,
@@ -288,11 +286,12 @@ impl NodeRun<'_> {
         }
         let collection = self.node.collection("c");
         if self.data_ends != u64::MAX {
-            // The change would never be applied, so waiting for it would hang.
+            // The data store is set to fail permanently, so an index change would never be applied
+            // and waiting for it would hang.
             return;
         }
-        // If the disk fails permanently while a partial write is rolled back, the change never
-        // resolves.
+        // If the disk fails permanently while a partial log write is being rolled back, the index
+        // change never completes, so stop waiting in that case.
         let is_cut = || self.is_cut();
         match collection.index_by_name("b_1").map(|index| index.id) {
             None => {
@@ -368,7 +367,8 @@ impl NodeRun<'_> {
         }
     }
 
-    /// Returns true if no writes have been lost, so the history matches the node's state.
+    /// Returns true if no writes have been lost, so that the test's record of writes matches the
+    /// node's state.
     fn all_are_known(&self) -> bool {
         let lost =
             self.history.batches.iter().filter(|(_, fate)| *fate == BatchOutcome::Lost).count();
@@ -384,12 +384,14 @@ impl NodeRun<'_> {
     ) {
         let sequenced = match self.node.sequence(name, changes) {
             Ok(sequenced) => sequenced,
-            // A multikey write changed the catalog, so the plan is outdated.
+            // A write that made an index multikey changed the catalog after this batch was
+            // prepared.
             Err(BatchRejection::CatalogChanged) => return,
             Err(BatchRejection::CatalogBusy { .. }) => return self.drain(),
             Err(BatchRejection::Locked { .. }) => unreachable!("there are no transactions"),
             Err(BatchRejection::Error(error)) => {
-                // Lost writes are not reported while the log cannot be reopened.
+                // While the failed log cannot be reopened, the node does not report lost writes, so
+                // also check whether a log fault has fired.
                 let has_failed = self.node.log_files.pending_faults() < self.log_faults;
                 let known_full = !self.all_are_known() || has_failed;
                 let is_full = error.code() == Code::OutOfDiskSpace;
@@ -425,7 +427,8 @@ impl NodeRun<'_> {
     fn end(mut self) -> (CrashRemains, Vec<DocumentsModel>) {
         let cut = EngineFault::once(EngineCall::Flush, 1, EngineError::Io("cut".to_owned()));
         self.node.data_faults.fail(EngineFault { persistent: true, ..cut });
-        // Poll each batch so that the group commit leader runs, then abandon the rest.
+        // Poll each pending batch once, so that the one leading the group commit makes progress.
+        // Abandon those that do not complete.
         for n in (0..self.waiting.len()).rev() {
             let first = poll(&mut self.waiting[n].1);
             if let Some(outcome) = first {

@@ -4,19 +4,15 @@
 use quire_bson::Document;
 use std::collections::BTreeMap;
 
-/// Document limit of the capped collection.
 pub const CAPPED_MAX: usize = 4;
 
-/// The expected contents of the test collections.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct DocumentsModel {
     pub rows: BTreeMap<i32, Document>,
-    /// Document ids in insertion order.
     pub order: Vec<i32>,
     pub capped: Vec<Document>,
 }
 
-/// One change in a batch.
 #[derive(Clone, Debug)]
 pub enum BatchStep {
     Put(i32, Document),
@@ -85,7 +81,6 @@ impl BatchHistory {
             }
             match outcome {
                 BatchOutcome::Lost => {}
-                // A batch with an unknown outcome is durable if a later one was acknowledged.
                 _ => model.apply(steps),
             }
         }

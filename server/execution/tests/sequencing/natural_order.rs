@@ -244,7 +244,8 @@ fn greatest_key_is_recovered_after_restart() {
     check(&node, &[10, 20, 30, 15]);
 }
 
-/// The deleted rows are skipped under the sequencer's lock, so that scan is bounded.
+/// An insert finds the collection's greatest key by skipping a limited number of deleted rows.
+/// Natural order must stay correct when a snapshot retains more deleted rows than that limit.
 #[test]
 fn rows_retained_by_snapshot_preserve_natural_order() {
     const ROWS: i32 = 34_000;

@@ -21,13 +21,11 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use std::task::{Context, Poll, Waker};
 use std::time::{Duration, Instant};
 
-/// Timeout for any wait in these tests.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Small enough that a test run spans several log segments.
+/// Log segment size, small enough that a test run spans several segments.
 const SEGMENT_BYTES: u64 = 16 << 10;
 
-/// A future for a batch's commit.
 pub type AwaitedBatch =
     Pin<Box<dyn Future<Output = quire_errors::Result<Option<Vec<ChangeVerdict>>>>>>;
 
@@ -117,7 +115,6 @@ impl SequencingNode {
         block_on(self.indexing(name, spec))
     }
 
-    /// Returns a future that creates and fills an index.
     pub fn indexing(
         &self,
         name: &str,
@@ -169,7 +166,6 @@ impl SequencingNode {
         self.sequencer.sequence(&self.collection(name), changes, true)
     }
 
-    /// Returns a future for the batch's outcome.
     pub fn wait_for(&self, sequenced: Sequenced) -> AwaitedBatch {
         let sequencer = self.sequencer.clone();
         Box::pin(async move { sequenced.committed(&sequencer).await })
@@ -196,7 +192,6 @@ pub fn replace(id: i32, seen: CurrentRow, doc: &Document) -> RowChange {
     RowChange::Replace { row_key, seen, doc, partial: Vec::new() }
 }
 
-/// Polls a future once.
 pub fn poll<F: Future + Unpin>(future: &mut F) -> Option<F::Output> {
     match Pin::new(future).poll(&mut Context::from_waker(Waker::noop())) {
         Poll::Ready(value) => Some(value),

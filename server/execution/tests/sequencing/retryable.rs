@@ -16,7 +16,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 const SESSION: SessionKey = SessionKey { id: [1; 16], user: [2; 32] };
 
-/// A commit gate that counts its calls, and fails if `closed` is set.
+/// A commit hook that counts its calls, and fails the commit if `closed` is set.
 #[derive(Default)]
 struct Gate {
     calls: AtomicU32,
@@ -119,7 +119,6 @@ fn record_from_earlier_epoch_is_rejected() {
 #[test]
 fn abandoned_write_resolves_at_last_proposed_position() {
     let node = node();
-    // The first batch leads the group commit, and the second queues after it.
     let mut first = node.wait_for(node.sequence("c", vec![insert(&doc! {"_id": 1})]).unwrap());
     let gate = Gate::default();
     let epoch = current_epoch(&node);

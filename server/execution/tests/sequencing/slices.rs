@@ -42,7 +42,7 @@ fn scan_with_write(
     }
 }
 
-/// The document's old key is already in the read-ahead buffer when it changes.
+/// Updates a document whose old index key is already in the scan's read-ahead buffer.
 #[test]
 fn sort_merge_returns_updated_document_at_new_position() {
     let node = SequencingNode::new();
@@ -63,7 +63,7 @@ fn sort_merge_returns_updated_document_at_new_position() {
     assert_eq!(found, [0, 1, 2, 4, 5, 9]);
 }
 
-/// The update moves the document within an index that is scanned instead of the collection.
+/// Updates move documents within the index during a covered scan; each must still be returned once.
 #[test]
 fn covered_scan_returns_updated_document_once() {
     let node = SequencingNode::new();
@@ -102,7 +102,7 @@ impl Supervisor for AlwaysInterrupt {
     fn on_end(&self) {}
 }
 
-/// A named snapshot keeps the deleted rows in storage, but scans never visit them.
+/// A scan must be interruptible while it skips deleted rows that a named snapshot keeps in storage.
 #[test]
 fn scan_is_interruptible_among_deleted_rows() {
     let node = SequencingNode::new();

@@ -44,7 +44,6 @@ impl IdentitySource for TestIdentities {
     }
 }
 
-/// A statement's result: its match count and any document it returned.
 type StatementOutput = (u64, Option<Document>);
 
 /// A statement that targets `{_id: 1, v: 1}` and has no effect if `v` differs.
@@ -66,7 +65,6 @@ const STATEMENTS: [Statement; 6] = [
 ];
 
 impl Statement {
-    /// Runs the statement. Updates set `n` to zero.
     async fn run(
         self,
         node: &SequencingNode,
@@ -129,7 +127,8 @@ fn node() -> SequencingNode {
     node
 }
 
-/// Earlier releases accepted schemas that are now rejected.
+/// A stored `$jsonSchema` validator must still work if an earlier release accepted it but the
+/// current one would reject it.
 #[test]
 fn legacy_schema_validator_still_applies() {
     let node = SequencingNode::new();

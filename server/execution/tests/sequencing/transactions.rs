@@ -18,7 +18,6 @@ use std::task::{Context, Wake, Waker};
 
 const SESSION: SessionKey = SessionKey { id: [1; 16], user: [2; 32] };
 
-/// Records whether it was woken or notified of a write.
 #[derive(Default)]
 struct Called(AtomicBool);
 
@@ -46,7 +45,8 @@ impl Wake for Called {
     }
 }
 
-/// Starts a transaction whose transaction number was checked in `epoch`.
+/// Starts a transaction. `epoch` is the write path's generation, which changes when a proposed log
+/// entry is lost.
 fn begin(node: &SequencingNode, epoch: u64) -> OpenTransaction {
     let budget = Arc::new(MemoryBudget::default());
     let memory = MemoryCharge::new(&budget, MemoryUser::Transactions);
@@ -67,7 +67,6 @@ async fn insert_in(
     insert_document_in(node, transaction, &doc! {"_id": id}).await
 }
 
-/// Inserts a document within a transaction.
 async fn insert_document_in(
     node: &SequencingNode,
     transaction: &OpenTransaction,
@@ -160,7 +159,8 @@ fn transaction_from_earlier_epoch_is_aborted() {
     assert!(begin(&node, epoch(&node)).is_alive());
 }
 
-/// A client may stop waiting for one large commit and submit the next at once.
+/// A client may stop waiting for one large transaction commit and immediately submit another. The
+/// server must still queue only one large commit at a time.
 #[test]
 fn large_commits_are_queued_one_at_a_time() {
     let node = node();
@@ -175,7 +175,8 @@ fn large_commits_are_queued_one_at_a_time() {
         }
     }
     let [(first, _), (second, _)] = &transactions;
-    // This batch leads the group commit, so nothing leaves the queue before it does.
+    // This earlier write leads the group commit, so no queued write reaches the log until it is
+    // awaited.
     let ahead = node.sequence("c", vec![insert(&doc! {"_id": 0})]).unwrap();
     let (watches, endless) = ([(); 2].map(|()| Called::default()), CommitDeadline::unlimited());
     let mut one = pin!(first.commit(&watches[0], &endless));

@@ -23,13 +23,12 @@ pub const NAME: &str = "failCommand";
 /// `configureFailPoint` is exempt, so that the fail point can always be disabled.
 const EXEMPT_COMMAND: &str = "configureFailPoint";
 
-/// The data of the `failCommand` fail point.
 #[derive(Debug)]
 pub struct FailCommand {
     commands: Vec<String>,
     all_commands: bool,
     requests: RequestFilter,
-    /// How long to block the request first.
+    /// How long to delay the request before it runs or fails (`blockTimeMS`).
     pub block: Option<Duration>,
     pub outcome: CommandOutcome,
     /// Whether the failure counts as a tripwire assertion (`tassert`).
@@ -41,7 +40,6 @@ pub struct FailCommand {
 /// What `failCommand` does with a request after any blocking.
 #[derive(Debug)]
 pub enum CommandOutcome {
-    /// The command runs normally.
     Run,
     CloseConnection,
     Fail(CommandError),
@@ -105,7 +103,6 @@ fn error(code: Code, extra: Option<RawDoc<'_>>) -> CommandError {
 }
 
 impl FailCommand {
-    /// Returns the `writeConcernError` to add to the reply, if any.
     pub fn write_concern_error(&self) -> Option<RawDoc<'_>> {
         match &self.outcome {
             CommandOutcome::WriteConcernError(error) => Some(error.as_raw()),

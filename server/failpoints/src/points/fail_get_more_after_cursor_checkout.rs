@@ -8,7 +8,6 @@ use quire_errors::{Code, CommandError, Result};
 
 pub const NAME: &str = "failGetMoreAfterCursorCheckout";
 
-/// The data of the `failGetMoreAfterCursorCheckout` fail point.
 #[derive(Debug)]
 pub struct FailGetMore {
     requests: RequestFilter,

@@ -17,7 +17,6 @@ use quire_errors::{Code, CommandError, Result};
 
 pub const NAME: &str = "onPrimaryTransactionalWrite";
 
-/// The data of the `onPrimaryTransactionalWrite` fail point.
 #[derive(Debug)]
 pub struct OnTransactionalWrite {
     /// Whether to close the connection instead of replying. A committed write is not undone.

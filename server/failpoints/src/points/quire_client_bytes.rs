@@ -22,7 +22,6 @@ pub const NAME: &str = "quireClientBytes";
 /// `configureFailPoint` is exempt, so that the fail point can always be disabled.
 const EXEMPT_COMMAND: &str = "configureFailPoint";
 
-/// The data of the `quireClientBytes` fail point.
 #[derive(Debug)]
 pub struct ClientBytes {
     pub delay: Option<Duration>,
@@ -31,7 +30,6 @@ pub struct ClientBytes {
     app_name: AppNameFilter,
 }
 
-/// A client request or reply, as seen by the fail point.
 #[derive(Clone, Copy, Debug)]
 pub struct ClientMessage<'a> {
     pub direction: TrafficDirection,

@@ -16,7 +16,6 @@ use std::time::Duration;
 
 pub const NAME: &str = "quireDisk";
 
-/// The data of the `quireDisk` fail point.
 #[derive(Debug)]
 pub struct Disk {
     pub fault: DiskFault,

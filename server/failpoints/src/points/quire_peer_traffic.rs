@@ -18,7 +18,6 @@ use std::time::Duration;
 
 pub const NAME: &str = "quirePeerTraffic";
 
-/// The data of the `quirePeerTraffic` fail point.
 #[derive(Debug)]
 pub struct PeerTraffic {
     pub fault: PeerFault,

@@ -10,10 +10,8 @@ use std::time::{Duration, Instant};
 
 const LIMIT: Duration = Duration::from_millis(100);
 
-/// Maximum time for a script to notice an interruption.
 const STOP_DEADLINE: Duration = Duration::from_secs(5);
 
-/// Runs a script with a time limit, and returns the result and the elapsed time.
 fn outcome(source: &str) -> (Result<bool, CommandError>, Duration) {
     let started = Instant::now();
     let document = DocBuf::from(&doc! {"a": 1});

@@ -1,17 +1,12 @@
-//! Catch-up for change streams whose resume point has been truncated from the log (opt-in).
+//! Opt-in catch-up for change streams whose resume point has been truncated from the log.
 //!
 //! Scans the collection in `_id` order and reports each document modified since the resume token.
 //! Deleted documents leave no trace, so the stream lists the `_id`s that remain instead. This needs
 //! no extra storage and works for tokens of any age.
 //!
-//! The scan runs in short steps, each on a fresh snapshot. A concurrent change to the scanned range
-//! is reported from the log as usual; any other is picked up when the scan reaches its document.
-//!
-//! ```text
-//!  _id ─► a b c d e f │ g h i j k l m n o
-//!         up to date, │ stale on the client,
-//!         from the log│ still to be scanned
-//! ```
+//! The scan runs in short steps, each on a fresh snapshot. A concurrent change to an already
+//! scanned document is reported from the log as usual; other changes are picked up when the scan
+//! reaches their document.
 
 use super::change::{ChangeKind, LoggedChange, append_namespace};
 use super::options::{CATCH_UP, PreImage, StreamOptions};
@@ -23,29 +18,32 @@ use quire_execution::local_failure;
 use quire_log::Timestamp;
 use std::ops::{Bound, ControlFlow};
 
-/// Limits for one catch-up step: documents scanned, and their approximate total size.
+/// When a change stream rescans its collection because its resume point was truncated, each step
+/// reads at most this many documents and bytes.
 const STEP_ROWS: usize = 1000;
 const STEP_BYTES: usize = 256 << 10;
 
-/// Maximum bytes of events per catch-up step, unless a single event is larger. Each token contains
-/// `_id`s, which can be large.
+/// Maximum bytes of events per step of a change stream's collection rescan, unless a single event
+/// is larger. Resume tokens contain `_id`s, which can be large.
 const STEP_EVENT_BYTES: usize = 1 << 20;
 
-/// Progress of a catch-up scan. Document keys are stored as `{_id: ...}`.
+/// How far a change stream has got in rescanning its collection after its resume point was
+/// truncated. Document keys are stored as `{_id: ...}`.
 #[derive(Clone)]
 pub(super) struct CatchUpPosition {
-    /// Changes since this timestamp are reported. It is rounded down to the second, because a
-    /// transaction's rows and events have different timestamps within one second; some changes may
-    /// be repeated.
+    /// The collection rescan reports changes made since this timestamp. It is rounded down to the
+    /// second, because a transaction's rows and its events have different timestamps within one
+    /// second. Some changes may therefore be reported twice.
     since: Timestamp,
-    /// The last document that is up to date on the client. `None` before the first.
+    /// The key of the last document that the collection rescan has brought up to date on the
+    /// client; `None` before the first.
     reported: Option<DocBuf>,
-    /// The end of the `_id` range already sent in a `remaining` event, if it is past the last
+    /// The end of the `_id` range for which the client has already been sent the list of `_id`s
+    /// that still exist (a `remaining` event). Set only if that range extends past the last
     /// reported document.
     listed: Option<DocBuf>,
 }
 
-/// The inputs for one step of a catch-up scan.
 pub(super) struct CatchUpStep<'a> {
     pub(super) view: &'a ReadView,
     pub(super) watched: &'a Namespace,
@@ -54,27 +52,28 @@ pub(super) struct CatchUpStep<'a> {
     pub(super) token: &'a ResumeToken,
 }
 
-/// A batch of consecutive documents from a catch-up scan.
+/// A batch of consecutive documents from a change stream's rescan of its collection.
 struct CatchUpBatch {
     ids: DocBuf,
     /// The modified documents, with their modification timestamps.
     changed: Vec<(Timestamp, DocBuf)>,
-    /// Key of the last document, if more may follow.
+    /// The key of the batch's last document, if more documents may follow it.
     last: Option<DocBuf>,
 }
 
 impl CatchUpPosition {
-    /// Returns the position before the first document.
     pub(super) fn since(since: Timestamp) -> CatchUpPosition {
         CatchUpPosition { since, reported: None, listed: None }
     }
 
-    /// Returns a position that restarts the scan with the same start time.
+    /// Returns a position that restarts the collection rescan from the first document, with the
+    /// same start time.
     pub(super) fn restart(&self) -> CatchUpPosition {
         CatchUpPosition::since(self.since)
     }
 
-    /// Parses the catch-up position in a resume token. Returns `None` if it has none.
+    /// Parses the progress of a collection rescan from a resume token. Returns `None` if the token
+    /// has none.
     pub(super) fn parse(position: RawDoc<'_>) -> Option<CatchUpPosition> {
         let RawValue::Timestamp { time, increment } = position.get("since")? else { return None };
         let id = |name| position.get(name).and_then(RawValue::as_document).map(DocBuf::from);
@@ -82,7 +81,7 @@ impl CatchUpPosition {
         Some(CatchUpPosition { since, reported: id("told"), listed: id("listed") })
     }
 
-    /// Encodes a resume token that includes this catch-up position.
+    /// Encodes a resume token that includes the progress of the collection rescan.
     pub(super) fn mark(&self, token: &ResumeToken) -> DocBuf {
         let (time, increment) = (self.since.seconds(), self.since.increment());
         let mut b = DocBuilder::new();
@@ -95,7 +94,8 @@ impl CatchUpPosition {
         token.to_doc_catching_up(b.finish().as_raw())
     }
 
-    /// Returns a copy of a log event whose resume token includes this catch-up position.
+    /// Returns a copy of a change event with the progress of the collection rescan added to its
+    /// resume token.
     pub(super) fn mark_event(&self, event: RawDoc<'_>, token: &ResumeToken) -> DocBuf {
         let mut b = DocBuilder::new();
         b.append_doc("_id", self.mark(token).as_raw());
@@ -104,8 +104,8 @@ impl CatchUpPosition {
         b.finish()
     }
 
-    /// Returns whether a logged change must be reported because the catch-up scan has already
-    /// passed its document.
+    /// Returns whether the collection rescan has already passed the changed document, in which case
+    /// the change must be reported from the log.
     pub(super) fn has_passed(&self, change: &LoggedChange<'_>) -> bool {
         let Some(changed) = change.kind.document_key() else { return true };
         let key = row_key(&changed);
@@ -132,7 +132,8 @@ impl CatchUpStep<'_> {
         let mut bytes = 0_usize;
         for (revision, doc) in &changed {
             if bytes > STEP_EVENT_BYTES {
-                // The next step scans the remaining documents again.
+                // The size limit for events is reached; the next step rescans the documents that
+                // are not reported yet.
                 return Ok(Some(position));
             }
             position.reported = Some(key_of(doc.as_raw()));
@@ -191,7 +192,8 @@ impl CatchUpStep<'_> {
         b.finish()
     }
 
-    /// Builds a `replace` event for a document that changed, however often and in whatever way.
+    /// Builds the `replace` event by which a collection rescan reports a document's current state,
+    /// regardless of how it was modified.
     fn changed(&self, position: &CatchUpPosition, revision: Timestamp, doc: RawDoc<'_>) -> DocBuf {
         let mut b = self.begin("replace", position, revision);
         b.append_doc("fullDocument", doc);
@@ -217,7 +219,6 @@ impl CatchUpStep<'_> {
     }
 }
 
-/// Returns the document key, `{_id: ...}`.
 fn key_of(doc: RawDoc<'_>) -> DocBuf {
     id_document(doc).unwrap_or_default()
 }
@@ -230,7 +231,6 @@ fn row_key(key: &DocBuf) -> Vec<u8> {
     id_row_key(id_in(key))
 }
 
-/// Returns the upper bound of all document keys, `{_id: MaxKey}`.
 fn max_key() -> DocBuf {
     let mut b = DocBuilder::new();
     b.append("_id", RawValue::MaxKey);

@@ -1,4 +1,4 @@
-//! Change events: converts the effects in a log entry to change stream event documents.
+//! Converts the row and catalog changes in a log entry to change stream events.
 
 #[cfg(test)]
 mod tests;
@@ -20,7 +20,7 @@ const EVENT_BYTES: usize = 512;
 pub(super) struct LoggedChange<'a> {
     pub(super) event_position: EventPosition,
     pub(super) kind: ChangeKind<'a>,
-    /// The collection, with its UUID and the name that it had. A view has no UUID.
+    /// The collection's UUID and its name at the time of the change. A view has no UUID.
     collection: Option<(Option<&'a [u8; 16]>, &'a Namespace)>,
     /// The pre-image, if the collection records them.
     image: Option<RawDoc<'a>>,
@@ -38,7 +38,7 @@ pub(super) enum ChangeKind<'a> {
         difference: RawDoc<'a>,
         row: &'a UpdatedRow,
     },
-    /// Holds the document key, `{_id: ...}`.
+    /// A delete, with the document key `{_id: ...}`.
     Delete(RawDoc<'a>),
     Drop,
     DropDatabase(&'a str),
@@ -51,7 +51,8 @@ pub(super) enum ChangeKind<'a> {
 }
 
 impl<'a> LoggedChange<'a> {
-    /// Returns the change for the effect at `position`, or `None` if that effect produces no event.
+    /// Returns the change at `position` in a log entry, or `None` if it produces no change stream
+    /// event.
     pub(super) fn at(
         position: usize,
         content: &'a Effects,
@@ -77,7 +78,6 @@ impl<'a> LoggedChange<'a> {
         Some(LoggedChange { event_position, kind, collection, image, wall_millis, transaction })
     }
 
-    /// Returns the collection's namespace at the time of the change.
     pub(super) fn namespace(&self) -> Option<&'a Namespace> {
         self.collection.map(|(_, namespace)| namespace)
     }
@@ -91,12 +91,10 @@ impl<'a> LoggedChange<'a> {
         self.collection.is_some_and(|(uuid, _)| uuid.is_none())
     }
 
-    /// Returns the pre-image, if one was recorded.
     pub(super) fn before(&self) -> Option<DocBuf> {
         self.image.map(DocBuf::from)
     }
 
-    /// Returns the post-image of an update, if a pre-image was recorded.
     pub(super) fn after(&self) -> Option<DocBuf> {
         let ChangeKind::Update { difference, row, .. } = self.kind else { return None };
         let before = self.image?;
@@ -199,7 +197,6 @@ impl<'a> LoggedChange<'a> {
         b.finish()
     }
 
-    /// Builds the `invalidate` event that ends a stream.
     pub(super) fn invalidate(&self) -> DocBuf {
         let mut b = DocBuilder::new();
         self.append_head(&mut b, (self.invalidation(), "invalidate"), None);
@@ -280,7 +277,6 @@ impl<'a> ChangeKind<'a> {
         matches!(self, ChangeKind::Replace(_) | ChangeKind::Update { .. } | ChangeKind::Delete(_))
     }
 
-    /// Returns the `documentKey` of the changed document.
     pub(super) fn document_key(&self) -> Option<DocBuf> {
         let doc = match self {
             ChangeKind::Insert(doc) | ChangeKind::Replace(doc) | ChangeKind::Delete(doc) => *doc,
@@ -298,7 +294,6 @@ impl<'a> ChangeKind<'a> {
         Some(key.finish())
     }
 
-    /// The `operationDescription` of the event.
     fn description(&self) -> Option<DocBuf> {
         match self {
             ChangeKind::Rename { to, dropped } => {

@@ -1,6 +1,7 @@
-//! The events that only streams with `showExpandedEvents` receive.
+//! Change stream DDL events, which only streams with `showExpandedEvents` receive.
 //!
-//! As in MongoDB, a time series appears as the view of its buckets: only changes of that view are events.
+//! As in MongoDB, a time series appears as a view on its buckets, and only changes to that view
+//! produce events.
 
 use crate::oplog_view::{Modification, command_of, identity_of};
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
@@ -21,7 +22,8 @@ impl<'a> DdlEvent<'a> {
     }
 }
 
-/// Returns the event for an effect, if it has one. `image` is the image that precedes the effect.
+/// Returns the DDL event for a logged catalog change, if it produces one. `image` is the previous
+/// state, which is logged just before the change.
 pub(super) fn event<'a>(
     content: &'a Effects,
     effect: &'a Effect,

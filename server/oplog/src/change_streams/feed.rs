@@ -35,9 +35,9 @@ const READ_BYTES: usize = 256 << 10;
 /// Capacity of the entry cache. The newest entry is cached even if it exceeds this.
 const RECENT_BYTES_MAX: usize = 16 << 20;
 
-/// Cache space reserved per change, and the size limit for caching its event. Larger events are
-/// rebuilt each time: that costs little more than a copy, and they can be far larger than their log
-/// entry.
+/// Maximum size of a change event that is cached; each change in a cached log entry is assumed to
+/// take this much. Larger events are rebuilt for each stream, which costs little more than copying
+/// them.
 const RECENT_EVENT_BYTES: usize = 2 << 10;
 
 /// Maximum number of cached entries returned by one read.
@@ -46,7 +46,8 @@ const CACHED_BATCH_MAX: usize = 64;
 /// Pause between batches of stream wake-ups.
 const PAUSE: Duration = Duration::from_millis(1);
 
-/// Number of entries searched for the log's first timestamp; term-start entries have none.
+/// The number of entries to search for the log's first timestamp. More than one is needed, because
+/// the empty entry that starts a Raft term may have no timestamp.
 const FIRST_ENTRIES: u64 = 8;
 
 /// A decoded log entry, shared by change streams.
@@ -55,8 +56,8 @@ pub(super) struct WatchedEntry {
     pub(super) time: Timestamp,
     pub(super) bytes: usize,
     content: Effects,
-    /// Lazily built events in the default format, one slot per effect. Only small events are
-    /// cached.
+    /// Lazily built change events with default options, one per change in the log entry. Only small
+    /// events are cached.
     plain: Box<[OnceLock<DocBuf>]>,
 }
 
@@ -71,17 +72,20 @@ impl WatchedEntry {
         Ok(WatchedEntry { index, time, bytes, content, plain })
     }
 
-    /// Returns the number of effects, each of which may produce an event.
+    /// Returns the number of row and catalog changes in the log entry, each of which may produce an
+    /// event.
     pub(super) fn len(&self) -> usize {
         self.content.effects.len()
     }
 
-    /// Returns whether this is a staged part of a large transaction, which may never commit.
+    /// Returns whether the log entry is one part of a large transaction that was split over several
+    /// entries, and which may never commit.
     pub(super) fn is_part(&self) -> bool {
         self.content.part().is_some()
     }
 
-    /// Returns how many immediately preceding transaction parts this entry commits.
+    /// If the log entry commits a split transaction, returns the number of its parts, which
+    /// immediately precede it.
     pub(super) fn parts(&self) -> Option<u64> {
         self.content.published_parts().map(u64::from).filter(|parts| *parts > 0)
     }
@@ -90,9 +94,11 @@ impl WatchedEntry {
         LoggedChange::at(position, &self.content, self.time)
     }
 
-    /// Returns the scopes that this entry affects, possibly with duplicates.
+    /// Returns the change stream scopes (collection, database, cluster) that the log entry affects,
+    /// possibly with duplicates.
     fn scopes(&self) -> impl Iterator<Item = StreamScope> {
-        // A staged part affects no stream; the commit entry carries the same collection names.
+        // An uncommitted part of a split transaction wakes no stream; its commit entry names the
+        // same collections.
         let content = Some(&self.content).filter(|_| !self.is_part());
         let names = content.into_iter().flat_map(|content| &content.names.collections);
         let known = names.map(|known| &known.namespace);
@@ -189,7 +195,8 @@ impl ChangeFeed {
         }
     }
 
-    /// Reads one batch of entries from `next` and records which scopes they affect.
+    /// Reads one batch of log entries from index `next`, and records which collections and
+    /// databases they affect.
     fn scan_entries(&self, next: u64, applied: u64) {
         let entries = self.read(next, applied).unwrap_or_default();
         let Some(last) = entries.back() else {
@@ -234,7 +241,8 @@ impl ChangeFeed {
             return self.read_log(next, through);
         }
         if next >= end {
-            // Read under the lock: any waiting stream needs these same entries.
+            // Read the log while holding the cache's lock, because any stream that is waiting for
+            // the lock needs these same entries.
             let read = self.read_log(next, through)?;
             recent.extend(next == end, &read);
             return Ok(read);
@@ -262,7 +270,8 @@ impl ChangeFeed {
         if time < self.retained_since(applied)? {
             return Err(history_lost());
         }
-        // Unapplied entries may still be overwritten.
+        // Never return a position past the first unapplied entry, since unapplied entries may still
+        // be overwritten.
         Ok(found.min(applied.index.next()).0)
     }
 
@@ -274,7 +283,6 @@ impl ChangeFeed {
                 return Ok(Timestamp::ZERO);
             }
             match self.log.read(first..=first.saturating_add(FIRST_ENTRIES), READ_BYTES) {
-                // The log was truncated concurrently; retry.
                 Err(LogError::Compacted(_)) => {}
                 Err(error) => return Err(unreadable(error)),
                 Ok(oldest) => {
@@ -287,8 +295,8 @@ impl ChangeFeed {
 }
 
 impl RecentEntries {
-    /// Adds entries to the cache. Unless they `follow` the cached entries, the cache is cleared
-    /// first.
+    /// Adds log entries to the cache. If they do not directly follow the cached entries (`follow`
+    /// is false), the cache is cleared first.
     fn extend(&mut self, follow: bool, read: &VecDeque<Arc<WatchedEntry>>) {
         if read.is_empty() {
             return;
@@ -330,7 +338,6 @@ fn complete_since(first: &Entry) -> Result<Timestamp> {
     })
 }
 
-/// Returns the error for a resume point that is no longer in the log.
 pub(super) fn history_lost() -> CommandError {
     CommandError::new(
         Code::ChangeStreamHistoryLost,

@@ -11,12 +11,11 @@ use quire_errors::{Code, CommandError, Result};
 use quire_execution::local_failure;
 use quire_log::Timestamp;
 
-/// A pre-image or post-image of a change event.
 #[derive(Default)]
 pub(super) enum EventImage {
     #[default]
     NotRequested,
-    /// Reported as null.
+    /// The image was requested but is unavailable, and is reported as null.
     Missing,
     Found(DocBuf),
 }
@@ -81,7 +80,6 @@ impl EventImages {
         Ok(EventImages { before, after })
     }
 
-    /// Returns whether neither image was requested.
     pub(super) fn none_requested(&self) -> bool {
         matches!((&self.before, &self.after), (EventImage::NotRequested, EventImage::NotRequested))
     }
@@ -90,7 +88,6 @@ impl EventImages {
 const PRE: (&str, &str) = ("pre-image", "update, delete and replace");
 const POST: (&str, &str) = ("post-image", "update");
 
-/// Returns the error for a required image that is unavailable.
 fn image_not_found(change: &LoggedChange<'_>, (image, events): (&str, &str)) -> CommandError {
     CommandError::new(
         Code::NoMatchingDocument,

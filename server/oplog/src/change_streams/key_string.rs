@@ -36,7 +36,6 @@ mod tag {
     pub(super) const MAX_KEY: u8 = 240;
 }
 
-/// Terminates a key.
 pub(super) const END: u8 = 4;
 
 const SIGN: u64 = 1 << 63;

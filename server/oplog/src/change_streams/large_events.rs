@@ -16,19 +16,17 @@ use std::sync::Arc;
 /// Maximum event size: a 16 MB document plus room for the event's other fields.
 const EVENT_BYTES_MAX: usize = (16 << 20) + (8 << 10);
 
-/// Overhead per fragment, excluding the event's own resume token.
+/// Bytes that each fragment of a split event needs besides its fields and the event's resume token.
 const HEAD_BYTES: usize = 128;
 
 /// The final stage of a change stream, which splits oversized events if requested.
 pub struct LargeEvents {
     are_split: bool,
-    /// The token that the stream resumed from. Cleared at the first event.
+    /// The resume token that the stream was opened with. Cleared when the first event is processed.
     start: Option<ResumeToken>,
-    /// Fragments not yet returned.
+    /// Fragments of a split event that have not been returned yet.
     waiting: VecDeque<DocBuf>,
-    /// Memory charge for the waiting fragments.
     memory: MemoryCharge,
-    /// The part that was returned last.
     current: Option<DocBuf>,
 }
 
@@ -42,7 +40,8 @@ impl LargeEvents {
         LargeEvents { are_split, start, waiting: VecDeque::new(), memory, current: None }
     }
 
-    /// Returns how many fragments of this event the client received before resuming.
+    /// Returns how many fragments of a split event the client had already received before it
+    /// resumed the stream.
     fn delivered_fragments(&mut self, token: RawDoc<'_>, is_large: bool) -> Result<usize> {
         let Some(start) = self.start.take() else { return Ok(0) };
         let Some(Some(last)) = start.matches_event(&ResumeToken::parse(token)?) else {
@@ -57,7 +56,8 @@ impl LargeEvents {
         };
         Err(CommandError::new(
             Code::ChangeStreamFatalError,
-            format!("cannot resume after an event fragment: the pipeline {lacks}"),
+            format!("cannot resume the change stream after a fragment of a split event: the pipeline \
+                 {lacks}"),
         ))
     }
 

@@ -6,8 +6,9 @@ use quire_bson::{DocBuf, FieldReader, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use quire_log::Timestamp;
 
-/// Option that enables catch-up when the resume point is no longer in the log. It is also accepted
-/// inside the resume token, for drivers that do not pass on unknown options.
+/// The name of Quire's `catchUp` option: if the resume point is no longer in the log, report the
+/// collection's current documents instead of failing. It is also accepted inside the resume token,
+/// for drivers that do not pass on unknown options.
 pub(super) const CATCH_UP: &str = "catchUp";
 
 /// The `fullDocument` option: which post-image an update event includes.
@@ -17,7 +18,8 @@ pub enum PostImage {
     None,
     /// `updateLookup`: the document's version at the time the event is read.
     Current,
-    /// The document right after the update, or null if unavailable.
+    /// `whenAvailable`: include the document as it was right after the update, or null if that
+    /// version is unavailable.
     WhenAvailable,
     Required,
 }
@@ -27,15 +29,14 @@ pub enum PostImage {
 pub enum PreImage {
     #[default]
     None,
-    /// The pre-image, or null if unavailable.
+    /// `whenAvailable`: include the document as it was before the change, or null if that version
+    /// is unavailable.
     WhenAvailable,
     Required,
 }
 
-/// The start position of a change stream.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum StreamStart {
-    /// Starts with the next change.
     #[default]
     Now,
     /// `startAtOperationTime` (inclusive).
@@ -54,7 +55,8 @@ pub struct StreamOptions {
     /// `showRawUpdateDescription`: report updates in the oplog's diff format.
     pub raw_differences: bool,
     pub whole_deployment: bool,
-    /// Catch-up progress: empty if it has not started, `None` if catch-up is disabled.
+    /// The position of the collection scan with which `catchUp` replaces lost log history. Empty if
+    /// no scan has started; `None` if `catchUp` is disabled.
     pub catch_up: Option<DocBuf>,
     /// How long pre-images and post-images stay available, in seconds. Set by the server, not the
     /// client.
@@ -117,14 +119,15 @@ fn choice<T: Copy + Default>(
     })
 }
 
-/// Parses the catch-up option. Must run before the resume token is consumed.
+/// Parses the `catchUp` option, which may also appear inside the resume token, so this must run
+/// before the token argument is consumed.
 fn catch_up(arguments: &mut FieldReader<'_>) -> Result<Option<DocBuf>> {
     let token = |name| arguments.peek(name)?.as_document();
     let token = ["resumeAfter", "startAfter"].into_iter().find_map(token);
     let is_requested = arguments.optional_bool(CATCH_UP)?.unwrap_or(false)
         || matches!(token.and_then(|token| token.get(CATCH_UP)), Some(RawValue::Boolean(true)));
-    // A catch-up in progress continues even without the option; otherwise the client would miss
-    // changes.
+    // If the resume token shows an unfinished `catchUp` collection scan, continue it even without
+    // the option; otherwise the client would miss changes.
     Ok(token.and_then(catch_up_of).or_else(|| is_requested.then(DocBuf::new)))
 }
 

@@ -26,10 +26,10 @@ const EVENT_TYPE: u64 = 128;
 
 const DATA: &str = "_data";
 
-/// Last byte of a token that has a catch-up document and its length after [`key_string::END`].
+/// The last byte of a resume token that has an appended `catchUp` scan position (a document
+/// followed by its length).
 const CATCH_UP_END: u8 = 5;
 
-/// Initial buffer capacity, enough for most tokens.
 const KEY_BYTES: usize = 128;
 
 /// The position of an event in stream order. A high-water mark sorts before the events with the
@@ -51,11 +51,10 @@ impl EventPosition {
     }
 }
 
-/// A change stream position: after an event, or before a timestamp (a high-water mark).
+/// A change stream position: just after an event, or just before a timestamp (a high-water mark).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResumeToken {
     position: EventPosition,
-    /// The encoded values, without the terminator.
     key: Vec<u8>,
 }
 
@@ -93,8 +92,8 @@ impl ResumeToken {
         ResumeToken { position, key }
     }
 
-    /// Advances the high-water mark to `time`. A stream that may need to catch up also records its
-    /// collection's UUID.
+    /// Advances the token's high-water mark to `time`. A stream opened with `catchUp` also records
+    /// its collection's UUID in the token.
     pub(super) fn advance_to(&mut self, time: Timestamp, uuid: Option<&[u8; 16]>) {
         let position = EventPosition::before(time);
         if position > self.position || uuid.is_some() && !self.position.is_event {
@@ -114,8 +113,8 @@ impl ResumeToken {
         self.position
     }
 
-    /// Returns the UUID of the collection whose documents the client has seen. `None` if the token
-    /// has none, or after a rename or invalidation.
+    /// Returns the collection UUID recorded in a resume token. Returns `None` if there is none, or
+    /// if the token belongs to a rename or `invalidate` event.
     pub(super) fn uuid(&self) -> Option<[u8; 16]> {
         let mut values = KeyStringReader::new(&self.key);
         values.timestamp()?;
@@ -128,8 +127,9 @@ impl ResumeToken {
         (!is_invalidation && !values.has_operation_type("rename")).then_some(uuid)
     }
 
-    /// Returns `Some` if this token belongs to `event`, with the fragment number if it is a
-    /// fragment's token.
+    /// Checks whether this resume token identifies the given event. Returns `None` if it does not,
+    /// `Some(None)` if it identifies the whole event, and `Some(Some(n))` if it identifies fragment
+    /// `n`.
     pub fn matches_event(&self, event: &ResumeToken) -> Option<Option<u64>> {
         let rest = self.key.strip_prefix(event.key.as_slice())?;
         if rest.is_empty() {
@@ -143,7 +143,8 @@ impl ResumeToken {
         self.to_doc_with(&[])
     }
 
-    /// Encodes the token with the given catch-up progress appended.
+    /// Encodes the resume token, appending the position of the `catchUp` collection scan so that
+    /// the scan can be resumed.
     pub(super) fn to_doc_catching_up(&self, position: RawDoc<'_>) -> DocBuf {
         let position = position.as_bytes();
         let length = u32::try_from(position.len()).unwrap_or(u32::MAX).to_be_bytes();
@@ -190,13 +191,15 @@ impl ResumeToken {
     }
 }
 
-/// Returns the catch-up progress stored in a token, if any.
+/// Returns the position of an unfinished `catchUp` collection scan stored in a resume token, if
+/// any.
 pub(super) fn catch_up_of(token: RawDoc<'_>) -> Option<DocBuf> {
     let Some(RawValue::String(text)) = token.get(DATA) else { return None };
     catch_up_in(&decode_hex(text)?).map(|(_, position)| position)
 }
 
-/// Returns the offset and contents of the catch-up document in a token's bytes, if any.
+/// Returns the offset and contents of the `catchUp` scan position in a resume token's bytes, if it
+/// has one.
 fn catch_up_in(bytes: &[u8]) -> Option<(usize, DocBuf)> {
     let (rest, length) = bytes.strip_suffix(&[CATCH_UP_END])?.split_last_chunk()?;
     let begin = rest.len().checked_sub(u32::from_be_bytes(*length) as usize)?;

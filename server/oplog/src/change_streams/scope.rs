@@ -10,7 +10,6 @@ const INTERNAL: [&str; 3] = ["admin", "config", "local"];
 pub enum StreamScope {
     Collection(Namespace),
     Database(String),
-    /// All databases except the internal ones.
     Deployment,
 }
 
@@ -24,7 +23,6 @@ impl StreamScope {
         [StreamScope::Collection(namespace.clone()), database].into_iter().chain(whole)
     }
 
-    /// Returns whether changes to this namespace are in scope.
     pub fn includes(&self, namespace: &Namespace) -> bool {
         match self {
             StreamScope::Collection(watched) => watched == namespace,

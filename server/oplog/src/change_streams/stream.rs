@@ -22,17 +22,17 @@ use std::sync::Arc;
 /// Maximum bytes of events produced per call, unless a single event is larger.
 const EVENT_BATCH_BYTES: usize = 64 << 10;
 
-/// Bytes of log scanned before yielding the thread, and the fixed cost counted per entry. Keeps a
-/// stream that finds no events from starving other tasks.
+/// A change stream yields the thread after scanning this many bytes of log, counting a fixed
+/// overhead for each entry. This keeps a stream that finds no events from starving other tasks.
 const SCAN_BYTES: usize = 256 << 10;
 const ENTRY_BYTES: usize = 256;
 
-/// The next log entry and effect to examine.
+/// A change stream's position in the log: the next entry, and the next change within that entry.
 #[derive(Clone, Copy)]
 struct StreamLogPosition {
     entry: u64,
     effect: usize,
-    /// While replaying the parts of a large transaction, the index of its commit entry.
+    /// While replaying a transaction that spans several log entries, the index of its commit entry.
     commit: Option<u64>,
 }
 
@@ -57,17 +57,20 @@ pub struct ChangeStream {
     watching: WatchRegistration,
     scope: StreamScope,
     options: StreamOptions,
-    /// Set until the stream has passed its resume point.
+    /// The state for skipping events up to the client's resume token; `None` once the stream has
+    /// passed the token.
     resumption: Option<Resumption>,
-    /// Set while the stream catches up from a resume point that is no longer in the log.
+    /// The position of the collection scan that the `catchUp` option starts when a stream's resume
+    /// point is no longer in the log. The scan reports the current documents in place of the lost
+    /// events.
     catch_up: Option<CatchUpPosition>,
-    /// `None` until the start position has been located.
+    /// The next log position to scan; `None` until the stream's start has been located.
     next: Option<StreamLogPosition>,
-    /// Read-ahead buffer, starting at the next entry.
+    /// Log entries read ahead, starting with the next one to scan.
     ahead: VecDeque<Arc<WatchedEntry>>,
-    /// Resume token after everything scanned so far.
+    /// The resume token that continues after everything the stream has scanned so far.
     token: ResumeToken,
-    /// Whether applied entries remain to be scanned.
+    /// Whether the log has applied entries that this stream has not scanned yet.
     is_behind: bool,
     is_over: bool,
 }
@@ -101,8 +104,9 @@ impl ChangeStream {
         }
     }
 
-    /// Locates the start of a stream that may catch up, and starts catch-up if the resume point is
-    /// no longer in the log.
+    /// Locates the resume point of a stream opened with the `catchUp` option. If that point is no
+    /// longer in the log, starts reporting the collection's current documents in place of the lost
+    /// events.
     fn locate_start(&mut self, view: &ReadView, applied: AppliedPosition) -> Result<()> {
         let Some(from) = self.resumption.as_ref().map(Resumption::token) else { return Ok(()) };
         let (position, uuid) = (from.position(), from.uuid());
@@ -113,7 +117,8 @@ impl ChangeStream {
                 self.next = Some(StreamLogPosition::at(entry));
                 return Ok(());
             }
-            // The catch-up progress refers to a different collection.
+            // The resume token records an unfinished scan of a different collection that had the
+            // same name, so that scan cannot continue.
             Ok(_) => history_lost(),
             Err(error) => error,
         };
@@ -124,7 +129,8 @@ impl ChangeStream {
         self.catch_up = Some(match &self.catch_up {
             Some(former) if is_same => former.restart(),
             None if is_same => CatchUpPosition::since(position.time),
-            // A renamed collection may hold documents of any age, so report them all.
+            // A collection renamed to the watched name may hold documents of any age, so report all
+            // of them.
             _ => CatchUpPosition::since(Timestamp::ZERO),
         });
         self.next = Some(StreamLogPosition::at(applied.index.next().0));
@@ -132,14 +138,16 @@ impl ChangeStream {
         Ok(())
     }
 
-    /// Returns the watched collection if catch-up is enabled.
+    /// Returns the watched collection, if the stream was opened with the `catchUp` option.
     fn watched<'v>(&self, view: &'v ReadView) -> Option<&'v Arc<Collection>> {
         let StreamScope::Collection(watched) = &self.scope else { return None };
         self.options.catch_up.as_ref()?;
         view.catalog().find(watched).filter(|found| !found.is_view())
     }
 
-    /// Runs one catch-up step. All log entries included in `view` must already have been reported.
+    /// Reports the next batch of the collection's current documents, which the `catchUp` option
+    /// sends in place of events that are no longer in the log. All log entries visible in the
+    /// snapshot `view` must already have been reported.
     fn continue_catch_up(
         &mut self,
         (view, applied): (&ReadView, Timestamp),
@@ -152,7 +160,8 @@ impl ChangeStream {
         let (options, token) = (&self.options, &self.token);
         self.catch_up =
             CatchUpStep { view, watched, options, token }.emit_events(position, events)?;
-        // If the step produced no events, yield before the next one.
+        // If the batch of scanned documents produced no events, yield before scanning the next
+        // batch.
         self.is_behind = events.is_empty() && self.catch_up.is_some();
         Ok(())
     }
@@ -184,14 +193,14 @@ impl ChangeStream {
         if !is_read {
             self.ahead = match position.commit {
                 Some(commit) => self.feed.read_parts(position.entry, commit - 1)?,
-                // `through` excludes entries that cannot affect this stream.
+                // Read only the run of consecutive log entries that may affect this change stream.
                 None => self.feed.read(position.entry, through)?,
             };
         }
         Ok(self.ahead.front().map(|entry| (entry.clone(), position)))
     }
 
-    /// Scans an entry from the given effect and produces up to one batch of events.
+    /// Produces up to one batch of events from a log entry, starting at the given change within it.
     fn scan_entry(
         &mut self,
         (entry, position): (&WatchedEntry, StreamLogPosition),
@@ -199,12 +208,13 @@ impl ChangeStream {
         events: &mut Vec<DocBuf>,
     ) -> Result<()> {
         if let Some(parts) = entry.parts() {
-            // A commit entry: go back and replay the parts of its transaction.
+            // This entry commits a transaction that spans several log entries, so go back and
+            // report the changes in those entries.
             let first = StreamLogPosition::at(entry.index.saturating_sub(parts));
             self.next = Some(StreamLogPosition { commit: Some(entry.index), ..first });
             return Ok(());
         }
-        // Skip a staged part until its transaction commits.
+        // Skip the entries of a multi-entry transaction until its commit entry is reached.
         let is_reported = position.commit.is_some() || !entry.is_part();
         let end = if is_reported { entry.len() } else { 0 };
         let (mut bytes, mut last, mut effect) = (0_usize, None, position.effect);
@@ -214,7 +224,8 @@ impl ChangeStream {
                 let before = events.len();
                 let plain = || entry.plain_event(effect, &change);
                 let emitted = match self.emit_events(&change, plain, snapshot, events) {
-                    // Return the earlier events first; the error recurs on the next call.
+                    // Return the events produced before the error first. The error recurs on the
+                    // next call.
                     Err(_) if !events.is_empty() => break,
                     emitted => emitted?,
                 };
@@ -236,8 +247,8 @@ impl ChangeStream {
         Ok(())
     }
 
-    /// Appends the events for a change: its own if in scope, then `invalidate` if it ends the
-    /// stream. Returns the position of the last one.
+    /// Appends the change event for a logged change if the stream watches it, followed by
+    /// `invalidate` if the change ends the stream. Returns the position of the last event appended.
     fn emit_events(
         &mut self,
         change: &LoggedChange<'_>,
@@ -298,7 +309,6 @@ impl ChangeStream {
         self.options.expanded && !matches!(self.scope, StreamScope::Collection(_))
     }
 
-    /// Returns whether the change invalidates the stream.
     fn is_invalidated_by(&self, change: &LoggedChange<'_>) -> bool {
         match (&self.scope, &change.kind) {
             _ if change.is_of_view() => false,
@@ -321,8 +331,8 @@ impl DocumentGenerator for ChangeStream {
         self.is_behind = false;
         if self.next.is_none() && self.options.catch_up.is_some() {
             if self.token.position() > EventPosition::before(applied.timestamp.next()) {
-                // This member lags behind the resume token, so its documents are too old for
-                // catch-up.
+                // This member has not yet replicated up to the resume token, so it cannot yet
+                // report current documents in place of lost events (the `catchUp` option).
                 return Ok(events);
             }
             self.locate_start(view, applied)?;
@@ -342,7 +352,8 @@ impl DocumentGenerator for ChangeStream {
         }
         if events.is_empty() && !self.is_over {
             let uuid = match self.is_behind {
-                // The name may refer to a different collection by now.
+                // The stream has not reached the end of the log, so keep the collection UUID in its
+                // resume token. The watched name may refer to a different collection by now.
                 true => self.token.uuid().filter(|_| self.options.catch_up.is_some()),
                 false => self.watched(view).map(|found| found.uuid),
             };

@@ -5,19 +5,16 @@
 
 use quire_bson::{ArrayBuilder, DocBuilder, RawDoc, RawElement, RawValue};
 
-/// Size at which a description is cut off, just above the reply limit. Paths repeat their prefixes,
-/// so a small diff could otherwise expand to gigabytes.
+/// Size at which an `updateDescription` is cut off, just above the reply size limit. Each dotted
+/// path repeats its parents' names, so a small diff could otherwise expand to gigabytes.
 const DESCRIPTION_BYTES_MAX: usize = 17 << 20;
 
-/// One component of a field path.
 #[derive(Clone, Copy)]
 enum PathPart<'a> {
     Field(&'a str),
-    /// An array index, as text.
     Item(&'a str),
 }
 
-/// The description built so far, and the current path in the diff.
 struct DescriptionBuilder<'a> {
     path: Vec<PathPart<'a>>,
     updated: DocBuilder,

@@ -1,23 +1,24 @@
 //! Paced wake-ups for change streams that watch the same namespace.
 //!
-//! Waking thousands of streams at once would starve writers of CPU. A round wakes a few immediately
-//! and spreads the rest over time. Events that arrive during a round wait for the next one, so more
-//! writes cause larger batches rather than more wake-ups.
+//! Waking thousands of streams at once would starve writers of CPU. Each wake-up round therefore
+//! wakes a few streams immediately and spreads the rest over time. Events that arrive during a
+//! round wait for the next one, so more writes cause larger batches rather than more wake-ups.
 
 use std::collections::btree_map::IntoValues;
 use std::task::Waker;
 use std::time::{Duration, Instant};
 
-/// Number of streams woken immediately at the start of a round. `AT_ONCE_MAX` caps each later
-/// batch, to keep the runtime's queues short.
+/// The number of waiting change streams that are woken without delay. The rest are woken later, in
+/// batches of limited size, to keep the async runtime's queues short.
 const AT_ONCE: usize = 16;
 const AT_ONCE_MAX: usize = 128;
 
-/// Delay per additional stream, divided by the number of CPUs. A wake-up costs about a third of
-/// this, including a client on the same machine.
+/// The delay between waking successive change streams on one CPU; it is divided by the number of
+/// CPUs. One wake-up takes about a third of this in CPU time, including that of a client on the
+/// same machine.
 const DELAY_PER_STREAM: Duration = Duration::from_micros(140);
 
-/// Maximum planned duration of a wake-up round, regardless of the number of streams.
+/// Maximum time over which the wake-ups of all change streams on one namespace are spread.
 const ROUND_MAX: Duration = Duration::from_millis(250);
 
 pub(super) struct WakeRound {
@@ -25,7 +26,7 @@ pub(super) struct WakeRound {
     length: Duration,
     /// Streams not yet woken, longest waiting first.
     left: IntoValues<u64, Waker>,
-    /// Number of streams whose wake-up is delayed.
+    /// The number of change streams that are woken gradually instead of immediately.
     delayed: usize,
 }
 
@@ -52,7 +53,8 @@ impl WakeRound {
         self.left.by_ref().take(due.min(AT_ONCE_MAX))
     }
 
-    /// Returns whether all streams have been woken and the next round may start.
+    /// Returns whether all waiting change streams have been woken, so that the next round of
+    /// wake-ups may start.
     pub(super) fn is_over(&self, now: Instant) -> bool {
         self.left.len() == 0 && self.time_remaining(now).is_zero()
     }

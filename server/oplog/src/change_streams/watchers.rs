@@ -1,8 +1,9 @@
-//! Registry of open change streams by scope, with the log entries that affect each scope.
+//! Registry of open change streams by what they watch (a collection, a database or the deployment),
+//! with the log entries relevant to each.
 //!
 //! A stream is woken only for relevant entries and skips the others without reading them. A single
-//! task, the follower ([`super::ChangeFeed::follow`]), scans each entry once, records it here and
-//! wakes the streams in paced rounds.
+//! background task ([`super::ChangeFeed::follow`]) scans each log entry once, records it here and
+//! wakes the affected streams at a limited rate.
 
 use super::scope::StreamScope;
 use super::wake_round::WakeRound;
@@ -13,7 +14,8 @@ use std::sync::Arc;
 use std::task::Waker;
 use std::time::Instant;
 
-/// Maximum entries recorded per scope. A stream that lags further scans the log itself.
+/// Maximum number of relevant log indexes remembered per watched namespace. A change stream that
+/// lags further behind scans the log itself.
 const TRACKED_ENTRIES_MAX: usize = 64;
 
 pub(super) struct Watchers {
@@ -26,34 +28,33 @@ pub(super) struct Watchers {
 
 #[derive(Default)]
 struct WatchersState {
-    /// Whether the follower task is scanning the log. Until it is, streams wake on every applied
-    /// entry.
+    /// Whether the background task that tracks relevant log entries is running. Otherwise every
+    /// change stream wakes on every applied entry.
     is_followed: bool,
-    /// Index of the next log entry to scan.
     next: u64,
     scopes: HashMap<StreamScope, WatchedScope>,
-    /// Scopes with pending wake-ups.
+    /// Watched namespaces that have change streams waiting to be woken.
     waking: Vec<StreamScope>,
 }
 
 #[derive(Default)]
 struct WatchedScope {
     signal: Arc<Signal>,
-    /// Number of open streams on this scope.
     streams: usize,
-    /// The list of relevant entries is complete from this log index on.
+    /// The log index from which the list of entries relevant to this namespace is complete.
     since: u64,
-    /// Indexes of the log entries that affect this scope.
+    /// Indexes of the log entries that affect the watched namespace.
     relevant: VecDeque<u64>,
-    /// One past the last entry that affects this scope.
+    /// One past the index of the last log entry that affects the watched namespace.
     touched: u64,
-    /// Streams have been woken for all entries before this index.
+    /// The namespace's change streams have been woken for all log entries before this index.
     woken: u64,
     round: Option<WakeRound>,
 }
 
 impl WatchedScope {
-    /// Restarts tracking at `next`. Streams must scan earlier entries themselves.
+    /// Restarts the tracking of relevant log entries at index `next`. Change streams must scan
+    /// earlier entries themselves.
     fn begin_at(&mut self, next: u64) {
         (self.since, self.touched, self.woken) = (next, next, next);
         self.relevant = VecDeque::new();
@@ -63,8 +64,8 @@ impl WatchedScope {
         self.woken < self.touched || self.round.is_some()
     }
 
-    /// Adds the wakers that are due, starting a new round if needed. Returns whether a round is
-    /// still in progress.
+    /// Collects the wakers of the change streams that are due to be woken. Returns whether other
+    /// streams are still waiting to be woken.
     fn wake_due(&mut self, (now, processors): (Instant, u32), due: &mut Vec<Waker>) -> bool {
         if let Some(round) = &mut self.round {
             due.extend(round.due(now));
@@ -95,7 +96,6 @@ impl Watchers {
         Watchers { state: Mutex::default(), opened: Signal::default(), processors }
     }
 
-    /// Waits until at least one stream is open.
     pub(super) async fn first(&self) {
         loop {
             let generation = self.opened.generation();
@@ -106,7 +106,8 @@ impl Watchers {
         }
     }
 
-    /// Returns whether any stream is open. If none is, marks the follower task as idle.
+    /// Returns whether any change stream is open. If none is, marks the background task that scans
+    /// the log as idle.
     pub(super) fn has_streams(&self) -> bool {
         let mut state = self.state.lock();
         let has_streams = !state.scopes.is_empty();
@@ -114,8 +115,8 @@ impl Watchers {
         has_streams
     }
 
-    /// Returns the next entry to scan, if any. Skips past `applied` if no stream is open or the
-    /// follower was idle.
+    /// Returns the index of the next log entry for the change stream background task to scan, if
+    /// any. If no change stream is open or the task was idle, skips all entries up to `applied`.
     pub(super) fn begin(&self, applied: u64) -> Option<u64> {
         let mut state = self.state.lock();
         if !state.is_followed || state.scopes.is_empty() {
@@ -125,14 +126,16 @@ impl Watchers {
         Some(state.next).filter(|next| *next <= applied)
     }
 
-    /// Records that the log was scanned up to `next`, and which scopes each entry affects.
+    /// Records that the log was scanned up to index `next`, and which watched namespaces each entry
+    /// affects.
     pub(super) fn note(&self, next: u64, touched: &[(u64, StreamScope)]) {
         let mut state = self.state.lock();
         let WatchersState { scopes, waking, .. } = &mut *state;
         for (entry, scope) in touched {
             let Some(watched) = scopes.get_mut(scope) else { continue };
             if watched.touched > *entry {
-                // An entry can list the same scope more than once.
+                // One log entry can affect the same watched namespace more than once; record it
+                // only once.
                 continue;
             }
             if !watched.is_waking() {
@@ -143,8 +146,8 @@ impl Watchers {
         state.next = next;
     }
 
-    /// Skips to `next` because earlier entries are unavailable. All streams are woken to check for
-    /// themselves.
+    /// Skips ahead to log index `next` because earlier entries are unavailable. All change streams
+    /// are woken to check whether they have lost history.
     pub(super) fn skip(&self, next: u64) {
         let mut state = self.state.lock();
         state.next = next;
@@ -171,7 +174,7 @@ impl Watchers {
     }
 }
 
-/// Registers a change stream with its scope until dropped.
+/// A change stream's registration as a watcher of its namespace, removed on drop.
 pub(super) struct WatchRegistration {
     watchers: Arc<Watchers>,
     scope: StreamScope,
@@ -191,24 +194,24 @@ impl WatchRegistration {
         WatchRegistration { watchers: watchers.clone(), scope: scope.clone() }
     }
 
-    /// Returns the signal notified on new changes in this scope, or `None` if the follower task is
-    /// idle.
+    /// Returns the signal notified on new changes to the watched namespace, or `None` if the
+    /// background task that scans the log is idle.
     pub(super) fn signal(&self) -> Option<Arc<Signal>> {
         let state = self.watchers.state.lock();
         let watched = state.scopes.get(&self.scope).filter(|_| state.is_followed)?;
         Some(watched.signal.clone())
     }
 
-    /// Returns whether streams were woken for an entry at or after `next`. Always true while the
-    /// follower task is idle.
+    /// Returns whether the namespace's change streams were woken for a log entry at or after
+    /// `next`. Always true while the background task that scans the log is idle.
     pub(super) fn was_woken(&self, next: u64) -> bool {
         let state = self.watchers.state.lock();
         let watched = state.scopes.get(&self.scope).filter(|_| state.is_followed);
         watched.is_none_or(|watched| next < watched.woken)
     }
 
-    /// Returns the first and last index of the next run of possibly relevant entries, at or after
-    /// `next`.
+    /// Returns the first and last index of the next run of consecutive log entries, at or after
+    /// `next`, that may affect the watched namespace.
     pub(super) fn first_from(&self, next: u64) -> (u64, u64) {
         let state = self.watchers.state.lock();
         let watched = state.scopes.get(&self.scope);
@@ -250,7 +253,6 @@ mod tests {
         StreamScope::Collection(Namespace::new("db", name).unwrap())
     }
 
-    /// Records entries and wakes the affected streams.
     fn note(watchers: &Watchers, entries: &[(u64, &str)], next: u64) {
         let touched = entries.iter().map(|(entry, name)| (*entry, collection(name)));
         watchers.note(next, &touched.collect::<Vec<_>>());

@@ -1,14 +1,15 @@
-//! The record of a `collMod` in the log.
+//! The record of a `collMod` command in the Raft log.
 //!
-//! The effects of a `collMod` hold complete new options, but the oplog and change streams report the request. So the
-//! command stores it in a [`quire_documents::Effect::PreImage`] before its last effect.
+//! The log stores a collection's complete new options, but the oplog and change streams must report
+//! what the client requested. The command therefore also logs its request, in a pre-image record
+//! ([`quire_documents::Effect::PreImage`]) just before its last catalog change.
 
 use quire_bson::{DocBuf, DocBuilder, RawDoc};
 
 /// A `collMod` request and the state before it, as stored in the log.
 #[derive(Clone, Copy, Debug)]
 pub struct Modification<'a> {
-    /// The options that the command set.
+    /// The options that the `collMod` command set.
     pub request: RawDoc<'a>,
     /// `stateBeforeChange` of the change event.
     pub state_before: RawDoc<'a>,

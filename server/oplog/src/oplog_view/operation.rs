@@ -1,8 +1,8 @@
-//! Converts log entries to operations in MongoDB's oplog format.
+//! Converts Raft log entries to operations in MongoDB's oplog format.
 //!
-//! An entry holds one or more operations, each with its own timestamp; the last has the entry's.
-//! Updates appear as diffs (`$v: 2`) and replacements as whole documents. Term-start entries have
-//! no timestamp and are omitted.
+//! An entry holds one or more operations, each with its own timestamp. The last operation has the
+//! timestamp of the entry itself. Updates appear as diffs (`$v: 2`) and replacements as whole
+//! documents. Entries that start a Raft term have no timestamp and are omitted.
 
 mod commands;
 mod time_series;
@@ -19,28 +19,25 @@ use quire_log::{Entry, EntryKind, Term, Timestamp};
 use quire_replset::{BoundConfig, OpTime};
 use transaction::OplogTransaction;
 
-/// One oplog document with its timestamp.
 pub struct OplogOperation {
     pub time: Timestamp,
     pub document: DocBuf,
 }
 
-/// The oplog form of a log entry.
 pub enum OplogEntryContent {
-    /// The entry's operations, in order.
     Operations(Vec<OplogOperation>),
-    /// The entry commits this many preceding transaction parts; convert them with [`of_part`].
+    /// The log entry commits a transaction whose changes are in the given number of preceding
+    /// entries. [`of_part`] converts those entries to oplog operations.
     Parts(u32),
 }
 
 /// A collection's UUID and name as recorded in a log entry.
 struct Target<'a> {
-    /// `None` for views and time series.
+    /// The collection's UUID; `None` for views and time series.
     uuid: Option<&'a [u8; 16]>,
     namespace: &'a Namespace,
 }
 
-/// The content of an oplog operation.
 enum Operation<'a> {
     Row {
         op: &'static str,
@@ -60,7 +57,7 @@ enum Operation<'a> {
     },
     /// The fields of an operation on the buckets of a time series.
     Bucket(DocBuf),
-    /// Several operations for one effect, as an `applyOps` command.
+    /// Several oplog operations that represent one logged change, shown as an `applyOps` command.
     Group(Vec<DocBuf>),
     DropDatabase(&'a str),
     /// Removal of a session record, shown as a delete from `config.transactions`.
@@ -68,7 +65,6 @@ enum Operation<'a> {
     Note(DocBuf),
 }
 
-/// Converts a log entry to its oplog form.
 pub fn convert_entry(entry: &Entry) -> Result<OplogEntryContent> {
     let operations = match entry.kind {
         EntryKind::TermStart => Vec::new(),
@@ -90,7 +86,7 @@ pub fn convert_entry(entry: &Entry) -> Result<OplogEntryContent> {
     Ok(OplogEntryContent::Operations(operations))
 }
 
-/// Converts one part of a committed large transaction to oplog operations.
+/// Converts one of the log entries of a committed multi-entry transaction to oplog operations.
 pub fn of_part(entry: &Entry, is_last: bool) -> Result<Vec<OplogOperation>> {
     let content = effects_of(entry)?;
     Ok(content.part().map_or_else(Vec::new, |part| {
@@ -98,7 +94,6 @@ pub fn of_part(entry: &Entry, is_last: bool) -> Result<Vec<OplogOperation>> {
     }))
 }
 
-/// Decodes the effects of a log entry.
 pub(crate) fn effects_of(entry: &Entry) -> Result<Effects> {
     Effects::decode(&entry.payload).map_err(|why| {
         let index = entry.index;
@@ -114,7 +109,8 @@ fn of_effects(entry: &Entry, content: &Effects) -> Result<Vec<OplogOperation>> {
         return Ok(OplogTransaction::whole(entry, name).operations(entry, content));
     }
     if content.part().is_some() {
-        // A staged part stays hidden until its transaction commits.
+        // An entry of a multi-entry transaction stays hidden from the oplog until the transaction
+        // commits.
         return Ok(Vec::new());
     }
     let effects = &content.effects;
@@ -143,14 +139,15 @@ fn of_effects(entry: &Entry, content: &Effects) -> Result<Vec<OplogOperation>> {
     Ok(converted)
 }
 
-/// Returns an effect's timestamp. An effect without a row revision counts back from the entry's
-/// timestamp by the number of effects after it.
+/// Returns the oplog timestamp of one change in a log entry. A document write carries its own
+/// timestamp. Any other change gets the entry's timestamp minus the number of changes that follow
+/// it.
 pub(crate) fn time_of(effect: &Effect, effects_after: usize, entry_time: Timestamp) -> Timestamp {
     effect.row_revision().unwrap_or(Timestamp(entry_time.0.saturating_sub(effects_after as u64)))
 }
 
-/// Converts an effect to an operation. Returns `None` for internal effects that the oplog does not
-/// show.
+/// Converts one logged change to an oplog operation. Returns `None` for internal changes that the
+/// oplog does not show.
 fn operation<'a>(
     content: &'a Effects,
     effect: &'a Effect,
@@ -239,7 +236,7 @@ pub(crate) fn identity_of(
     target(content, id).map(|Target { uuid, namespace }| (uuid, namespace))
 }
 
-/// Returns the oplog command for a catalog effect, such as `create`.
+/// Returns the oplog command, such as `create`, for a logged catalog change.
 pub(crate) fn command_of(content: &Effects, effect: &Effect) -> Option<DocBuf> {
     match commands::of(content, effect, None)? {
         Operation::Command { o, .. } => Some(o),
@@ -252,7 +249,8 @@ struct RetryableStatements<'a> {
     session: &'a SessionKey,
     number: i64,
     statements: &'a [Statements],
-    /// Number of ids already assigned from the first statement range.
+    /// A retryable write logs its statement ids as ranges. This is the number of ids in the current
+    /// range that are already assigned to oplog operations.
     assigned: u32,
     /// Optime of the previous write in the same entry (`prevOpTime`).
     previous: OpTime,
@@ -296,7 +294,6 @@ impl<'a> RetryableStatements<'a> {
     }
 }
 
-/// The timestamp, term and wall-clock time of an operation.
 struct OperationTime {
     time: Timestamp,
     term: Term,

@@ -1,10 +1,10 @@
 //! Scans the Raft log as the oplog, forwards or backwards.
 //!
-//! The scan reads only applied entries, so no reader sees an entry before its effects. If the log
-//! is truncated past its position, it fails with `CappedPositionLost`.
+//! The scan reads only applied entries, so no reader sees an entry before its changes are visible.
+//! If the log is truncated past its position, it fails with `CappedPositionLost`.
 //!
-//! A multi-entry transaction is reported at its commit by reading its parts again. Parts that were
-//! truncated are omitted, as in MongoDB.
+//! A transaction that spans several log entries is reported at its commit, by reading those entries
+//! again. Entries that have been truncated are omitted, as in MongoDB.
 
 use super::bounds::OplogBounds;
 use super::operation::{self, OplogEntryContent, OplogOperation};
@@ -22,7 +22,8 @@ const READ_BYTES: usize = 256 << 10;
 /// Maximum entries per read in a backward scan.
 const BACK_ENTRIES_MAX: u64 = 256;
 
-/// Attempts to locate the start position while the log is being truncated.
+/// Maximum attempts to locate the scan's start position, which concurrent log truncation can
+/// invalidate.
 const ATTEMPTS: usize = 8;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -37,11 +38,11 @@ pub struct OplogScan {
     direction: OplogDirection,
     /// Index of the next entry to read; `None` before the scan starts.
     next: Option<u64>,
-    /// Whether the scan has passed its bounds.
     ended: bool,
     /// Number of entries in the next backward read.
     stride: u64,
-    /// Transaction parts to report before the scan continues, and the index of their commit entry.
+    /// The log entries of a multi-entry transaction to report before the scan continues, and the
+    /// index of its commit entry.
     parts: Option<(Range<u64>, u64)>,
 }
 
@@ -129,7 +130,8 @@ impl OplogScan {
         Ok(documents)
     }
 
-    /// Returns the index of the last entry that may have operations within the bounds.
+    /// Returns the index of the last log entry that may have operations within the scan's timestamp
+    /// bounds.
     fn last_within(&self, through: u64) -> Result<u64> {
         if self.bounds.upper == OplogBounds::default().upper {
             return Ok(through);
@@ -163,8 +165,8 @@ impl OplogScan {
         }
     }
 
-    /// Appends an entry's operations. Returns true if it commits transaction parts, which must be
-    /// read next.
+    /// Appends a log entry's oplog operations. Returns true if the entry commits a multi-entry
+    /// transaction, whose earlier entries must be read next.
     fn emit_entry(&mut self, entry: &Entry, documents: &mut Vec<DocBuf>) -> Result<bool> {
         let parts = match operation::convert_entry(entry)? {
             OplogEntryContent::Operations(operations) => {
@@ -177,13 +179,15 @@ impl OplogScan {
         let first = end.saturating_sub(parts);
         self.parts = Some((first.max(self.log.first_index().0)..end, end));
         if self.direction == OplogDirection::Backward {
-            // Continue before the parts, so that they are not read twice.
+            // A backward scan continues from before the transaction's first log entry, so that its
+            // entries are not read twice.
             self.next = Some(first.saturating_sub(1));
         }
         Ok(true)
     }
 
-    /// Appends the operations of the next pending transaction part. Returns false if there is none.
+    /// Appends the operations of the next log entry of the multi-entry transaction being reported.
+    /// Returns false if none remains.
     fn emit_part(&mut self, documents: &mut Vec<DocBuf>) -> Result<bool> {
         let Some((left, end)) = &mut self.parts else { return Ok(false) };
         let next = match self.direction {
@@ -202,7 +206,7 @@ impl OplogScan {
         Ok(true)
     }
 
-    /// Appends the operations that lie within the bounds.
+    /// Appends the oplog operations that lie within the scan's timestamp bounds.
     fn add(&self, mut operations: Vec<OplogOperation>, documents: &mut Vec<DocBuf>) {
         if self.direction == OplogDirection::Backward {
             operations.reverse();

@@ -13,7 +13,6 @@ use std::sync::Arc;
 /// The only collation version that clients may request.
 const VERSION: &str = "57.1";
 
-/// The collation fields that the client specified.
 #[derive(Default)]
 struct CollationFields<'a> {
     locale: Option<&'a str>,
@@ -41,7 +40,8 @@ pub fn collation(spec: RawDoc<'_>) -> Result<Option<Arc<Collation>>> {
         return Err(fields::missing("collation.locale"));
     };
     if name == "simple" {
-        // The other fields have no effect on binary comparison.
+        // With locale `simple`, strings are compared as bytes and the other collation fields have
+        // no effect.
         return Ok(None);
     }
     let settings = complete(&fields, name, spec)?;

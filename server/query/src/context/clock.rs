@@ -3,8 +3,8 @@
 use std::fmt;
 use std::sync::Arc;
 
-/// Returns milliseconds since the Unix epoch. Supplied by the caller; the query language has no
-/// other live clock.
+/// A clock that returns milliseconds since the Unix epoch. It is supplied by the caller, and is the
+/// query language's only source of the current time.
 #[derive(Clone)]
 pub struct TickingClock(Arc<dyn Fn() -> i64 + Send + Sync>);
 

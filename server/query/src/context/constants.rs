@@ -25,7 +25,7 @@ pub struct Constants {
     pub user_roles: Option<Arc<[Bson]>>,
     /// The command's evaluated `let` variables. `None` is a missing value.
     pub variables: VariableScope<Option<Bson>>,
-    /// Variables that are bound on each execution, mapped to their slots in
+    /// Variables whose values are supplied on each execution, each mapped to its index in
     /// [`Variables`](crate::expression::Variables).
     pub unbound: VariableScope<usize>,
     /// Nesting depth of the sub-pipeline being parsed.
@@ -34,12 +34,14 @@ pub struct Constants {
     pub inner_stages: usize,
     /// Whether the stages being parsed come from a request or a view definition.
     pub origin: StageOrigin,
-    /// Seeds `$rand`, `$sampleRate`, `$sample` and the like, each differently.
+    /// The source of an independent seed for each random operator (`$rand`, `$sampleRate`,
+    /// `$sample`).
     pub random: RandomStream,
-    /// Within a `$lookup`: set once a random operator has been parsed, so that the result is not cached. Clones
-    /// share it, because the stages of a view are parsed only when the view is opened.
+    /// Within a `$lookup`, a flag set once a random operator has been parsed, so that the
+    /// sub-pipeline's result is not cached. Clones share the flag, because a view's stages are
+    /// parsed later, when the view is opened.
     pub uses_randomness: Option<Arc<AtomicBool>>,
-    /// An error in a constant expression is raised when the expression is evaluated, not when it is parsed.
+    /// Whether an error in a constant expression is raised at evaluation instead of at parse time.
     pub defers_constant_errors: bool,
     /// The collation used to compare, sort and group values.
     pub order: ValueOrder,
@@ -55,8 +57,9 @@ pub struct Constants {
     pub workspace: Workspace,
 }
 
-/// Whether stages come from a request, which is the default, or from a view's definition. Only the pipeline parser
-/// can create the second kind, whose reads need no privilege of the user.
+/// Whether pipeline stages come from a client request (the default) or from a view definition. A
+/// view's stages read other collections without a privilege check, so only the pipeline parser may
+/// mark stages as a view's.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct StageOrigin {
     is_view_definition: bool,
@@ -69,7 +72,8 @@ impl StageOrigin {
 }
 
 impl Constants {
-    /// Returns an independent stream for one random operator, and records that the query has one.
+    /// Returns an independent random number generator for one operator, and records that the query
+    /// uses randomness.
     pub(crate) fn random_stream(&self) -> RandomStream {
         if let Some(flag) = &self.uses_randomness {
             flag.store(true, Ordering::Relaxed);
@@ -77,18 +81,20 @@ impl Constants {
         self.random.clone()
     }
 
-    /// Whether [`Constants::random_stream`] has been called within the enclosing `$lookup`.
+    /// Returns whether the sub-pipeline of the enclosing `$lookup` uses a random operator.
     pub(crate) fn is_random(&self) -> bool {
         self.uses_randomness.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed))
     }
 
-    /// The constants for the stages of a view's definition. They see none of the request's variables: by binding
-    /// `CURRENT`, a client could otherwise change what the view's field paths refer to.
+    /// Returns the query context for the stages of a view's definition. They see none of the
+    /// request's variables: by binding `CURRENT`, a client could otherwise change what the view's
+    /// field paths refer to.
     pub(crate) fn for_view_definition(&self) -> Constants {
         Constants {
             origin: StageOrigin { is_view_definition: true },
             variables: VariableScope::default(),
-            // The slots remain, because the view's own variables are numbered after them.
+            // Hide the request's variables but keep their indexes reserved, because the view's own
+            // variables are numbered after them.
             unbound: self.unbound.without_names(),
             ..self.clone()
         }
@@ -99,14 +105,14 @@ impl Constants {
         self.variables.get(name)
     }
 
-    /// Returns the slot of a late-bound variable, which shadows a command variable of the same
-    /// name.
+    /// Returns the index of a variable whose value is supplied at execution time. Such a variable
+    /// shadows a command-level `let` variable of the same name.
     pub(crate) fn slot(&self, name: &str) -> Option<usize> {
         self.unbound.get(name).copied()
     }
 
-    /// Returns the constants for a filter stored in the catalog, which may use neither JavaScript
-    /// nor `$$USER_ROLES`.
+    /// Returns the query context for a filter stored in the catalog, which may use neither
+    /// JavaScript nor `$$USER_ROLES`.
     pub fn for_catalog(&self) -> Constants {
         Constants { scripting: Scripting::InCatalog, user_roles: None, ..self.clone() }
     }

@@ -4,7 +4,7 @@
 
 use std::sync::atomic::{AtomicU8, Ordering};
 
-/// The `$meta` names of the metadata that a filter computes.
+/// The `$meta` names of the metadata that `$text` and `$near` filters compute.
 pub(crate) const TEXT_SCORE: &str = "textScore";
 pub(crate) const DISTANCE: &str = "geoNearDistance";
 pub(crate) const NEAREST_POINT: &str = "geoNearPoint";
@@ -15,21 +15,20 @@ pub(crate) const RANDOM_VALUE: &str = "randVal";
 /// A kind of document metadata that a scan or stage can provide.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum MetadataKind {
-    /// The index key through which the document was found.
     IndexKey = 1 << 0,
-    /// The document's record id.
     RecordId = 1 << 1,
     /// The random number by which `$sample` selected the document.
     RandomValue = 1 << 2,
-    /// The document's sort key.
     SortKey = 1 << 3,
-    /// The relevance score. Stages that compute it always provide it, and set this flag.
+    /// `{$meta: "score"}`. Stages that compute a relevance score always provide it, and set this
+    /// flag to mark it available.
     Score = 1 << 4,
-    /// The `$text` relevance score. Set by the filter to indicate availability.
+    /// The `$text` relevance score. A `$text` filter sets this flag to mark the score as available.
     TextScore = 1 << 5,
-    /// The distance from the `$near` point. Set by the filter to indicate availability.
+    /// The distance from the `$near` point. A `$near` filter sets this flag to mark the distance as
+    /// available.
     Distance = 1 << 6,
-    /// Requests the filter's metadata: the text score or the distance.
+    /// Asks a `$text` or `$near` filter to compute each document's text score or distance.
     FilterMetadata = 1 << 7,
 }
 
@@ -56,7 +55,8 @@ impl RequestedMetadata {
         self.0.fetch_and(!(kind as u8), Ordering::Relaxed);
     }
 
-    /// Returns a copy without the filter's metadata, for documents from another source.
+    /// Returns a copy of the requested metadata without the text score and `$near` distance, for
+    /// documents that did not come from the query's `$text` or `$near` filter.
     pub(crate) fn without_filter(&self) -> RequestedMetadata {
         let of_filter =
             [MetadataKind::TextScore, MetadataKind::Distance, MetadataKind::FilterMetadata];

@@ -1,6 +1,6 @@
-//! What a query knows of its surroundings: time, variables, randomness, script engine, memory and disk.
+//! The evaluation context of a query: time, variables, randomness, script engine, memory and disk.
 //!
-//! [`constants::Constants`] holds all of it and is fixed when a command begins.
+//! [`constants::Constants`] holds this context, which is fixed when a command starts.
 
 pub(crate) mod clock;
 pub(crate) mod constants;

@@ -24,24 +24,21 @@ pub trait Scripts: fmt::Debug + Send + Sync {
     /// Compiles a function, an expression, or the body of a function.
     fn compile(self: Arc<Self>, source: &str) -> Result<Arc<dyn Script>>;
 
-    /// Returns whether any script has been compiled.
     fn are_used(&self) -> bool;
 
-    /// Releases all memory and detaches from the operation. Functions stay valid and are recompiled
-    /// on their next call.
+    /// Releases the script context's memory and detaches it from its operation. Compiled functions
+    /// stay usable and are recompiled on their next call.
     fn suspend(&self);
 
-    /// Attaches the context to another operation.
+    /// Attaches a suspended script context to a new operation, such as a `getMore`.
     fn resume(&self, check: Check);
 }
 
-/// A compiled script function.
 pub trait Script: fmt::Debug + Send + Sync {
     /// Calls the function with `document` bound to `this` and `obj`, and returns whether the result
     /// is truthy.
     fn holds(&self, document: RawDoc<'_>) -> Result<bool>;
 
-    /// Calls the function with `arguments` and returns its result.
     fn call(&self, arguments: &[Bson]) -> Result<Bson>;
 }
 
@@ -57,6 +54,5 @@ pub enum Scripting {
     On(Arc<dyn Scripts>),
 }
 
-/// The advice appended to the error when scripting is disabled.
 pub(crate) const HOW_TO_ENABLE: &str =
     "start the server without --noscripting and without security.javascriptEnabled: false";

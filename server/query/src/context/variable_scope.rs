@@ -40,13 +40,14 @@ impl<T> VariableScope<T> {
 }
 
 impl VariableScope<usize> {
-    /// Returns a scope in which no name is visible, and whose next slot follows the slots of this one.
+    /// Returns a scope that hides all current variables but reserves their indexes, so that new
+    /// variables get distinct ones.
     pub(crate) fn without_names(&self) -> Self {
         let (values, outer) = (HashMap::new(), VariableScope::default());
         VariableScope(Some(Arc::new(Bindings { values, count: self.count(), outer })))
     }
 
-    /// Returns this scope with each name bound to the next slot number.
+    /// Returns this scope with each name bound to the next free variable index.
     #[must_use]
     pub fn with_slots(&self, names: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
         let mut scope = self.clone();

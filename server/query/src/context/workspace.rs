@@ -11,7 +11,6 @@ pub struct Workspace {
     pub disk: DiskUse,
 }
 
-/// Whether stages may spill to disk.
 #[derive(Clone, Debug, Default)]
 pub enum DiskUse {
     /// `allowDiskUse` is false or was not set.

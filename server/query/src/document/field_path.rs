@@ -42,7 +42,6 @@ pub(crate) fn components(path: &str) -> Result<std::str::Split<'_, char>> {
     Ok(path.split('.'))
 }
 
-/// Validates a path and returns its components as owned strings.
 pub(crate) fn names(path: &str) -> Result<Vec<String>> {
     Ok(components(path)?.map(str::to_owned).collect())
 }
@@ -75,7 +74,6 @@ pub(crate) fn check_name(name: &str) -> Result<()> {
     components(name).map(|_| ())
 }
 
-/// Rejects an invalid field path.
 pub fn check_field_path(path: &str) -> Result<()> {
     components(path).map(|_| ())
 }

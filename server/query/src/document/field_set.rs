@@ -18,12 +18,10 @@ impl FieldSet {
     pub(crate) const NONE: FieldSet = FieldSet::Of(BTreeSet::new());
     pub(crate) const ALL: FieldSet = FieldSet::AllBut(BTreeSet::new());
 
-    /// Creates the set of the named fields.
     pub(crate) fn of<'n>(names: impl IntoIterator<Item = &'n str>) -> FieldSet {
         FieldSet::Of(names.into_iter().map(Box::from).collect())
     }
 
-    /// Creates the set of all fields except the named ones.
     pub(crate) fn all_but<'n>(names: impl IntoIterator<Item = &'n str>) -> FieldSet {
         FieldSet::AllBut(names.into_iter().map(Box::from).collect())
     }
@@ -36,7 +34,6 @@ impl FieldSet {
         }
     }
 
-    /// Adds the fields of another set (union).
     pub(crate) fn extend(&mut self, other: &FieldSet) {
         match (&mut *self, other) {
             (_, FieldSet::Of(names)) => names.iter().for_each(|name| self.add(name)),
@@ -49,7 +46,6 @@ impl FieldSet {
         }
     }
 
-    /// Returns the set difference.
     #[must_use]
     pub(crate) fn without(&self, other: &FieldSet) -> FieldSet {
         match (self, other) {
@@ -71,7 +67,6 @@ impl FieldSet {
         }
     }
 
-    /// Returns true if the sets have a field in common.
     pub(crate) fn intersects(&self, other: &FieldSet) -> bool {
         match (self, other) {
             (FieldSet::Of(a), FieldSet::Of(b)) => !a.is_disjoint(b),
@@ -83,16 +78,15 @@ impl FieldSet {
     }
 }
 
-/// Up to this many names are searched linearly.
+/// Maximum number of field names for which a linear search is used.
 const LINEAR_MAX: usize = 64;
 
-/// Copies a subset of a document's top-level fields. For duplicate field names, only the first
-/// occurrence counts, as in lookups.
+/// Copies a subset of a document's top-level fields. If a document repeats a field name, only the
+/// first occurrence counts.
 pub(crate) struct FieldPicker {
-    /// Reordered during use, unless there are more than [`LINEAR_MAX`], in which case they stay
-    /// sorted.
+    /// The field names to match. A list of up to [`LINEAR_MAX`] names is reordered during use; a
+    /// longer list stays sorted.
     names: Box<[PickedName]>,
-    /// True if `names` lists the fields to exclude.
     excludes: bool,
     picked: ScratchBuffer,
 }
@@ -107,7 +101,6 @@ impl FieldPicker {
         }
     }
 
-    /// Returns true if all fields are kept.
     pub(crate) fn picks_all(&self) -> bool {
         self.excludes && self.names.is_empty()
     }
@@ -121,8 +114,8 @@ impl FieldPicker {
         picked.make(|picked| append_picked(names, *excludes, doc, picked))
     }
 
-    /// Appends the [parts](PipelineRow::parts) of a row with only the selected fields, for
-    /// buffering.
+    /// Serialises a row with only the selected fields and appends it to `parts`, for stages that
+    /// buffer rows.
     #[inline]
     pub(crate) fn keep(&mut self, row: PipelineRow<'_>, parts: &mut Vec<u8>) {
         match (&*self.names, row.meta.is_empty() && !self.excludes) {
@@ -131,7 +124,6 @@ impl FieldPicker {
         }
     }
 
-    /// Appends the selected fields to another document.
     pub(crate) fn append(&mut self, doc: RawDoc<'_>, out: &mut DocBuilder) {
         append_picked(&mut self.names, self.excludes, doc, out);
     }
@@ -146,8 +138,8 @@ fn append_document_of(elements: &[u8], out: &mut Vec<u8>) {
     out.push(0);
 }
 
-/// Copies the named fields, or all others. Stops examining fields once every name is found, and
-/// copies adjacent fields together.
+/// Copies a document's named fields, or all its other fields if `excludes` is set. Stops examining
+/// fields once every name is found, and copies adjacent fields together.
 fn append_picked(names: &mut [PickedName], excludes: bool, doc: RawDoc<'_>, out: &mut DocBuilder) {
     if names.len() > LINEAR_MAX {
         return append_picked_of_many(names, excludes, doc, out);
@@ -251,8 +243,6 @@ mod tests {
             doc! { "y": 1, "b": 2, "a": 3, "x": 4 },
             doc! { "b": 1 },
             doc! {},
-            // With only `b`, the first document exactly fills the inline buffer and the second
-            // exceeds it.
             doc! { "a": 1, "b": "eleven byte" },
             doc! { "b": "twelve bytes", "a": 1 },
             doc! { "x": 1, "a": 2, "y": 3, "b": 4 },

@@ -5,7 +5,7 @@
 
 use hashbrown::HashMap;
 
-/// Up to this many entries are searched linearly.
+/// Maximum number of entries for which a linear search is used.
 const LINEAR_MAX: usize = 8;
 
 #[derive(Clone, Debug)]

@@ -27,7 +27,6 @@ pub struct FieldPath {
     parts: Arc<[Part]>,
 }
 
-/// One component of a path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 struct Part {
     name: Box<str>,
@@ -78,8 +77,8 @@ impl FieldPath {
         self.field_in(doc).filter(|field| field.tag() != ARRAY).map(RawElement::value)
     }
 
-    /// Returns the subfields of `field` that this path reads: its second component, or all
-    /// subfields if that is absent or numeric.
+    /// Returns the subfields of `field` that this path reads. That is the path's second component,
+    /// or all subfields if the path has no second component or it is numeric.
     pub(crate) fn fields_below(&self, field: &str) -> FieldSet {
         match self.parts.get(1) {
             _ if self.first() != field => FieldSet::NONE,
@@ -200,8 +199,8 @@ fn walk_array<'a, E>(
     Ok(false)
 }
 
-/// Traverses the array element selected by a numeric component. `at` is passed through unchanged,
-/// because an explicit index does not set the matched position.
+/// Traverses the array element selected by a numeric path component. The matched array position
+/// `at` is unchanged, because only implicit array traversal sets it.
 fn walk_position<'a, E>(
     item: RawElement<'a>,
     after: &[Part],
@@ -222,7 +221,6 @@ mod tests {
     use super::*;
     use quire_bson::{Bson, DocBuf, Document, bson, doc};
 
-    /// The visited values (`None` if missing), each with its matched array position.
     type Visits = Vec<(Option<Bson>, Option<usize>)>;
 
     fn visited(doc: &Document, path: &str, leaf: LeafArrays) -> Visits {

@@ -16,7 +16,6 @@ pub(crate) fn document(doc: RawDoc<'_>) -> String {
     out
 }
 
-/// Renders a single value.
 pub(crate) fn value(value: RawValue<'_>) -> String {
     let mut out = String::new();
     write_value(&mut out, value, 0);

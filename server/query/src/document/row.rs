@@ -19,7 +19,6 @@ impl<'a> From<RawDoc<'a>> for PipelineRow<'a> {
 }
 
 impl<'a> PipelineRow<'a> {
-    /// Returns a row with a new document and the same metadata.
     #[must_use]
     pub(crate) fn with(self, doc: RawDoc<'a>) -> PipelineRow<'a> {
         PipelineRow { doc, ..self }
@@ -66,12 +65,11 @@ impl<'a> PipelineRow<'a> {
 /// A consumer's flow-control response to each row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flow {
-    /// Send the next row.
     More,
     /// The row was accepted and the batch is full. Send the next row when the pipeline resumes.
     Full,
-    /// The row was accepted, and a stage must read another collection first. Unlike `Full`,
-    /// execution continues without a client request.
+    /// The row was accepted, but a stage must read another collection before taking more. The
+    /// pipeline then resumes without waiting for a `getMore`.
     Pause,
     /// No more rows are needed.
     End,

@@ -48,7 +48,6 @@ pub(crate) fn named_of<'v, const N: usize>(
     )
 }
 
-/// Returns the error for a missing required argument.
 pub(crate) fn missing(number: i32, field: &str, operator: &str) -> CommandError {
     CommandError::location(number, format!("Missing '{field}' parameter to {operator}"))
 }

@@ -86,7 +86,6 @@ fn shifted(at: i64, by: Number, shift: fn(i64, i64) -> Option<i64>) -> Result<i6
     moved.ok_or_else(|| CommandError::new(Code::Overflow, "date overflow"))
 }
 
-/// Returns both operands if they are numbers.
 fn numbers(left: &Value, right: &Value) -> Option<(Number, Number)> {
     Some((Number::from_bson(left.as_ref()?)?, Number::from_bson(right.as_ref()?)?))
 }

@@ -20,8 +20,8 @@ struct Junction {
 }
 
 impl Junction {
-    /// Folds constant operands: a constant either decides the result, in any position, or is
-    /// dropped.
+    /// Folds the constant operands of `$and` or `$or`. A constant that decides the result replaces
+    /// the whole expression, wherever it appears. Other constants are dropped.
     fn of(mut operands: Vec<ExpressionNode>, decider: bool) -> ExpressionNode {
         let truth = |node: &ExpressionNode| node.as_constant().map(|value| is_true(value.as_ref()));
         if operands.iter().any(|operand| truth(operand) == Some(decider)) {

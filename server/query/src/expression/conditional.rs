@@ -17,7 +17,7 @@ pub(super) const TABLE: Family = &[
 #[derive(Debug)]
 struct Branches {
     branches: Vec<(ExpressionNode, ExpressionNode)>,
-    /// If `None`, it is an error for no branch to match.
+    /// The `$switch` default. If `None`, evaluation fails when no branch matches.
     default: Option<ExpressionNode>,
 }
 

@@ -1,27 +1,26 @@
-//! The evaluation environment of an expression: a pipeline row and late-bound variables.
+//! The evaluation environment of an expression: a document, its metadata and variable values.
 //!
-//! A command's `let` variables are folded in at parse time. Variables in
-//! [`Constants::unbound`](crate::Constants::unbound) are resolved to slots and bound on each
-//! execution, so a correlated sub-pipeline (as in `$lookup`) is parsed only once.
+//! A command's `let` variables are substituted at parse time. Variables in
+//! [`Constants::unbound`](crate::Constants::unbound) get their values on each execution, so a
+//! correlated sub-pipeline (as in `$lookup`) is parsed only once.
 
 use super::value::Value;
 use crate::document::row::PipelineRow;
 use quire_bson::{Bson, RawDoc, RawValue};
 use std::sync::Arc;
 
-/// Variable values indexed by slot. Cheap to clone, and allocation-free when empty.
+/// Variable values, indexed by the number that the parser assigned to each variable. Cheap to
+/// clone, and allocation-free when empty.
 #[derive(Clone, Debug, Default)]
 pub struct Variables(Option<Arc<[Value]>>);
 
 static NO_VARIABLES: Variables = Variables(None);
 
 impl Variables {
-    /// Creates the variables from values in slot order. `None` is a missing value.
     pub fn new(values: Vec<Value>) -> Variables {
         Variables(if values.is_empty() { None } else { Some(values.into()) })
     }
 
-    /// Returns these variables extended with further values.
     #[must_use]
     pub(crate) fn with(&self, values: Vec<Value>) -> Variables {
         if values.is_empty() {
@@ -31,7 +30,7 @@ impl Variables {
         Variables(Some(known.iter().cloned().chain(values).collect()))
     }
 
-    /// Sets the variable in a slot, copying the values first if they are shared.
+    /// Sets the variable at index `slot`, first copying the values if they are shared.
     pub(crate) fn set(&mut self, slot: usize, value: Value) {
         if let Some(entry) = self.0.as_mut().and_then(|values| Arc::make_mut(values).get_mut(slot))
         {
@@ -48,7 +47,8 @@ impl Variables {
     }
 }
 
-/// A document that expressions see as a field of the root document, without it being copied there.
+/// A document that expressions see as a field of the root document, although it is stored
+/// separately to avoid a copy.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FieldOverlay<'a> {
     pub(crate) name: &'a str,
@@ -59,14 +59,12 @@ pub(crate) struct FieldOverlay<'a> {
 #[derive(Clone, Copy, Debug)]
 pub struct Env<'a> {
     pub(crate) root: RawDoc<'a>,
-    /// Overrides one field of the root document.
     pub(super) overlay: Option<&'a FieldOverlay<'a>>,
     meta: RawDoc<'a>,
     pub(crate) variables: &'a Variables,
 }
 
 impl<'a> Env<'a> {
-    /// Creates an environment without late-bound variables.
     pub fn of(row: impl Into<PipelineRow<'a>>) -> Env<'a> {
         Env::new(row, &NO_VARIABLES)
     }
@@ -87,7 +85,6 @@ impl<'a> Env<'a> {
         self.meta.get(name)
     }
 
-    /// Returns the value of the variable in a slot, or `None` if it is missing.
     pub(super) fn variable(&self, slot: usize) -> Option<&'a Bson> {
         self.variables.get(slot)
     }

@@ -7,13 +7,11 @@ use quire_bson::{Bson, DocBuf, Number, RawValue};
 #[derive(Debug)]
 pub enum Evaluated<'d> {
     Missing,
-    /// Borrowed from the document or from a constant in the expression.
     Borrowed(RawValue<'d>),
     Owned(Bson),
 }
 
 impl Evaluated<'_> {
-    /// Converts the result into an owned value.
     pub fn into_value(self) -> Value {
         match self {
             Evaluated::Missing => None,
@@ -22,7 +20,6 @@ impl Evaluated<'_> {
         }
     }
 
-    /// Returns the value if it is a number.
     pub fn number(&self) -> Option<Number> {
         match self {
             Evaluated::Missing => None,

@@ -25,12 +25,10 @@ impl ExpressionPath {
         Ok(ExpressionPath { parts: field_path::components(path)?.map(Box::from).collect() })
     }
 
-    /// Returns the first component, or `None` for the whole document.
     pub(crate) fn first(&self) -> Option<&str> {
         self.parts.first().map(|part| &**part)
     }
 
-    /// Returns the second component, if any.
     pub(super) fn second(&self) -> Option<&str> {
         self.parts.get(1).map(|part| &**part)
     }
@@ -39,7 +37,6 @@ impl ExpressionPath {
         self.parts.join(".")
     }
 
-    /// Returns the document in which traversal starts, and the remaining components.
     #[inline]
     fn begin<'d>(&self, env: Env<'d>) -> (RawDoc<'d>, &[Box<str>]) {
         match (env.overlay, self.parts.split_first()) {
@@ -79,13 +76,12 @@ impl ExpressionPath {
         }
     }
 
-    /// Evaluates the path against a computed value.
     pub(crate) fn in_value(&self, value: &Bson) -> Value {
         in_bson(value, &self.parts)
     }
 }
 
-/// Charges for decoding the top-level field in which a path begins.
+/// Reserves the memory needed to decode the top-level field of `path`.
 #[cold]
 fn charge_decoding(doc: RawDoc<'_>, path: &[Box<str>]) -> Result<WorkingMemory> {
     match path.first().map_or(Some(RawValue::Document(doc)), |first| doc.get(first)) {

@@ -29,7 +29,6 @@ pub fn hashed_index_key(value: RawValue<'_>) -> i64 {
     hash_of(holder.finish().as_raw())
 }
 
-/// Hashes the single value in a holder document.
 fn hash_of(holder: RawDoc<'_>) -> i64 {
     let mut hash = Md5::new_with_prefix(SEED.to_le_bytes());
     for element in holder {

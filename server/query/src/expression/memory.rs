@@ -42,8 +42,8 @@ pub(crate) fn measure(value: &Bson) -> Result<usize> {
     })
 }
 
-/// Collects the values of a list of expressions, with their total size. Fails as soon as they exceed
-/// the limit of one evaluation.
+/// Collects the values of a list of expressions, with their total size. Fails as soon as they
+/// exceed the memory limit for evaluating an expression.
 pub fn collect_values(
     values: impl Iterator<Item = Result<Option<Bson>>>,
     what: &str,
@@ -58,7 +58,6 @@ pub fn collect_values(
     Ok((all, bytes))
 }
 
-/// Returns a value's approximate size in memory.
 pub(crate) fn size_of_value(value: &Bson) -> usize {
     size_within(value, usize::MAX).unwrap_or(usize::MAX)
 }
@@ -96,7 +95,7 @@ fn fields_within(doc: &Document, levels: usize) -> Option<usize> {
     sizes.sum()
 }
 
-/// False for the common scalars, which need not be measured.
+/// Returns false for common fixed-size scalars, whose size need not be measured.
 pub(super) fn is_of_variable_size(value: &Bson) -> bool {
     !matches!(
         value,

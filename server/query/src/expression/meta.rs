@@ -18,8 +18,8 @@ pub(super) const TABLE: Family = &[(
     }),
 )];
 
-/// Metadata that may always be requested, with the flag that asks scans and stages to provide it.
-/// It is missing if none does.
+/// The `$meta` names that any query may request. Each is listed with a flag that tells scans and
+/// stages to provide the value. If nothing provides it, the value is missing.
 const OPTIONAL_METADATA: &[(&str, Option<MetadataKind>)] = &[
     ("indexKey", Some(MetadataKind::IndexKey)),
     ("randVal", Some(MetadataKind::RandomValue)),
@@ -32,8 +32,8 @@ const OPTIONAL_METADATA: &[(&str, Option<MetadataKind>)] = &[
     ("vectorSearchScore", None),
 ];
 
-/// Metadata that requires a provider in the query: its `$meta` name, its name in errors, and the
-/// provider's flag.
+/// The `$meta` names that are valid only if the query produces the value, as `$text` produces
+/// `textScore`. Each is listed with its name in error messages and its kind of metadata.
 const PROVIDED_METADATA: &[(&str, &str, MetadataKind)] = &[
     (DISTANCE, "$geoNear distance", MetadataKind::Distance),
     (NEAREST_POINT, "$geoNear point", MetadataKind::Distance),

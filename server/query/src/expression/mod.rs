@@ -1,8 +1,8 @@
 //! Aggregation expressions: parsing and evaluation.
 //!
-//! An expression is parsed once into a tree, with variables resolved to slots and constants folded.
-//! It is then evaluated against an [`Env`]: a raw document and the values of late-bound variables.
-//! Each operator family has a table that maps names to functions or parsers.
+//! An expression is parsed once into a tree, with variables resolved to indexes and constants
+//! folded. It is then evaluated against an [`Env`]: a raw document and the values of late-bound
+//! variables. Each operator family has a table that maps names to functions or parsers.
 //!
 //! Evaluation is pure: the time, `let` variables and random seed come from [`Constants`]. The
 //! parser limits tree depth, which bounds recursion.
@@ -97,7 +97,6 @@ pub(crate) fn invalid_stage(name: &str, error: CommandError) -> CommandError {
 pub struct Expression {
     node: ExpressionNode,
     reads: ExpressionReads,
-    /// The memory charge for the expression's constants.
     _memory: WorkingMemory,
 }
 
@@ -132,7 +131,6 @@ impl Expression {
         Ok(Expression { node, reads, _memory: memory })
     }
 
-    /// Creates an expression that always evaluates to `value`.
     pub fn constant(value: Bson) -> Expression {
         let node = ExpressionNode::Constant(Some(value));
         Expression { node, reads: ExpressionReads::NONE, _memory: WorkingMemory::default() }
@@ -190,8 +188,8 @@ impl Expression {
         self.node.evaluate(&mut EvaluationScope::with_variables(env, own))
     }
 
-    /// Returns the document fields that the expression reads, excluding those accessed through the
-    /// caller's variables.
+    /// Returns the document fields that the expression reads. Fields read through a variable that
+    /// the caller supplies are not included.
     pub(crate) fn reads(&self) -> &FieldSet {
         &self.reads.fields
     }
@@ -201,7 +199,6 @@ impl Expression {
         self.reads.below(field)
     }
 
-    /// Returns the value if the expression is constant.
     pub fn as_constant(&self) -> Option<&Option<Bson>> {
         if let ExpressionNode::Constant(value) = &self.node { Some(value) } else { None }
     }

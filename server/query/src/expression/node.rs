@@ -28,7 +28,6 @@ impl<'a> EvaluationScope<'a> {
         self.env
     }
 
-    /// Creates an empty scope for evaluating constant expressions.
     pub(crate) fn of_constants() -> EvaluationScope<'static> {
         EvaluationScope::new(Env::of(RawDoc::EMPTY))
     }
@@ -37,8 +36,9 @@ impl<'a> EvaluationScope<'a> {
         EvaluationScope { env, slots: variables.to_vec(), held_bytes: 0 }
     }
 
-    /// Charges an intermediate value until the current node finishes. Every part of a larger value
-    /// passes through here, so the memory and nesting limits are enforced before it is built.
+    /// Counts an intermediate value against the memory limit until the current operator finishes.
+    /// This is called for each part of a composite value, so the memory and nesting limits are
+    /// enforced before the whole value is built.
     pub(crate) fn hold(&mut self, value: &Value) -> Result<()> {
         let bytes = match value {
             Some(value) if memory::is_of_variable_size(value) => memory::measure(value)?,
@@ -48,13 +48,14 @@ impl<'a> EvaluationScope<'a> {
         memory::check(self.held_bytes, "the expression")
     }
 
-    /// Evaluates `node` while `value` is charged as held.
+    /// Evaluates `node` while counting `value` against the memory limit.
     pub(crate) fn holding(&mut self, value: &Value, node: &ExpressionNode) -> Result<Value> {
         self.hold(value)?;
         node.evaluate(self)
     }
 
-    /// Evaluates `node` with additional variables, in the slots assigned by the parser.
+    /// Evaluates `node` with additional local variables, given in the order in which the parser
+    /// declared them.
     pub(crate) fn with<const N: usize>(
         &mut self,
         values: [Value; N],
@@ -67,7 +68,6 @@ impl<'a> EvaluationScope<'a> {
         result
     }
 
-    /// Like [`EvaluationScope::with`], for a variable number of values.
     pub(crate) fn with_all(&mut self, values: Vec<Value>, node: &ExpressionNode) -> Result<Value> {
         let depth = self.slots.len();
         self.slots.extend(values);
@@ -89,15 +89,15 @@ pub(crate) type Variadic = fn(Vec<Value>) -> Result<Value>;
 pub(crate) type BinaryBy = fn(&ValueOrder, Value, Value) -> Result<Value>;
 pub(crate) type VariadicBy = fn(&ValueOrder, Vec<Value>) -> Result<Value>;
 
-/// A node of the expression tree.
 #[derive(Clone, Debug)]
 pub(crate) enum ExpressionNode {
     Constant(Value),
     /// A path in the current document. An empty path is the document itself.
     Field(ExpressionPath),
-    /// A path in a local variable, identified by its slot.
+    /// A path in a local variable (as from `$let`), identified by its index.
     Variable(usize, ExpressionPath),
-    /// A path in a late-bound variable of the environment, identified by its slot.
+    /// A path in a variable that is bound at execution time (as by `$lookup`), identified by its
+    /// index.
     EnvVariable(usize, ExpressionPath),
     Object(Vec<(String, ExpressionNode)>),
     Array(Vec<ExpressionNode>),
@@ -177,7 +177,8 @@ impl ExpressionNode {
     }
 }
 
-/// Separate from [`ExpressionNode::compute`] to keep its recursive stack frame small.
+/// Evaluates a collation-aware binary operator. Separate from [`ExpressionNode::compute`] to keep
+/// that recursive function's stack frame small.
 fn evaluate_by(
     function: BinaryBy,
     order: &ValueOrder,
@@ -198,7 +199,8 @@ fn evaluate_all_by(
     function(order, evaluate_all(operands, scope)?)
 }
 
-/// Evaluates all operands, charging them as held until the parent node finishes.
+/// Evaluates all operands, counting their values against the memory limit until the parent node
+/// finishes.
 pub(crate) fn evaluate_all(
     nodes: &[ExpressionNode],
     scope: &mut EvaluationScope<'_>,

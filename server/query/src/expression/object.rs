@@ -66,7 +66,8 @@ fn parse_name(
         ));
     }
     let node = parser.operand(field)?;
-    // Array and object literals count as non-constant, whatever they contain.
+    // As a field name argument, an array or object literal counts as non-constant, whatever it
+    // contains.
     let is_literal = match field {
         RawValue::Array(_) => false,
         RawValue::Document(doc) => doc.iter().all(|first| first.key().starts_with('$')),
@@ -133,7 +134,7 @@ fn parse_get_field(
     name: &'static str,
     operands: RawValue<'_>,
 ) -> Result<ExpressionNode> {
-    // Unless the operand is an object of named arguments, it is shorthand for a field of
+    // Unless its operand is an object of named arguments, `$getField` reads the named field from
     // `$$CURRENT`.
     let named_form = match operands {
         RawValue::Document(doc) => !doc.iter().next().is_some_and(|e| e.key().starts_with('$')),

@@ -31,13 +31,14 @@ pub(crate) const DEPTH_MAX: usize = 200;
 type FindOperator = fn(&str, Vocabulary) -> Option<&'static OperatorEntry>;
 
 pub(crate) struct Parser<'c> {
-    /// Injected to avoid a dependency cycle, since operators call the parser for their own
-    /// operands.
+    /// The operator lookup, passed in to avoid a dependency cycle: operators call the parser for
+    /// their own operands.
     find_operator: FindOperator,
     pub(super) constants: &'c Arc<Constants>,
-    /// The local variables in scope, with their slots.
+    /// Maps each local variable in scope to its index.
     slots: VariableScope<usize>,
-    /// The size of the constants in the tree. Folding and variables can make it far larger than the request.
+    /// The total size of the constants in the parsed expression. Constant folding and variable
+    /// substitution can make it far larger than the request.
     constant_bytes: usize,
     memory: WorkingMemory,
     depth: usize,
@@ -46,8 +47,9 @@ pub(crate) struct Parser<'c> {
     /// Errors from constant folding. They are reported after parsing, so that syntax errors take
     /// precedence, and are discarded for unreachable branches.
     failures: Vec<CommandError>,
-    /// Errors in the constant options of the operator being parsed. They are reported unless the
-    /// whole operator is constant, in which case its evaluation decides.
+    /// Errors in the constant options (such as a time zone) of the operator being parsed. If all
+    /// its operands are constant, these errors are dropped, and evaluating the operator decides
+    /// whether it fails.
     setting_errors: Vec<CommandError>,
 }
 
@@ -71,7 +73,6 @@ impl<'c> Parser<'c> {
         }
     }
 
-    /// Sets the prefix for constant folding errors.
     pub(super) fn fold_context(&mut self, context: &'static str) {
         self.fold_context = Some(context);
     }
@@ -82,12 +83,10 @@ impl<'c> Parser<'c> {
         self.reads.add_all();
     }
 
-    /// Returns the collation used to compare values.
     pub(super) fn order(&self) -> ValueOrder {
         self.constants.order.clone()
     }
 
-    /// Parses any expression.
     pub(super) fn operand(&mut self, value: RawValue<'_>) -> Result<ExpressionNode> {
         checkpoint()?;
         if self.depth >= DEPTH_MAX {
@@ -114,7 +113,8 @@ impl<'c> Parser<'c> {
         node
     }
 
-    /// Charges a constant, which replaces the operands that were parsed since `bytes_before`.
+    /// Counts a folded constant against the memory limit, in place of the operands that it
+    /// replaces. `bytes_before` is the total from before those operands were parsed.
     fn charge_constant(&mut self, bytes_before: usize, value: &Bson) -> Result<()> {
         self.constant_bytes = bytes_before.saturating_add(memory::measure(value)?);
         memory::check(self.constant_bytes, "the expression")?;
@@ -211,7 +211,7 @@ impl<'c> Parser<'c> {
             Syntax::VariadicBy(function) => {
                 ExpressionNode::VariadicBy(function, order, self.list(operands)?)
             }
-            _ => return Err(CommandError::internal("expected a collation-aware operator")),
+            _ => return Err(CommandError::internal("the expression parser expected an operator that compares values using a collation")),
         })
     }
 
@@ -259,7 +259,6 @@ impl<'c> Parser<'c> {
         ))
     }
 
-    /// Parses an optional operand.
     pub(super) fn optional(
         &mut self,
         operand: Option<RawValue<'_>>,
@@ -267,7 +266,6 @@ impl<'c> Parser<'c> {
         operand.map(|value| self.operand(value)).transpose()
     }
 
-    /// Parses a required operand, failing with `missing` if it is absent.
     pub(super) fn required(
         &mut self,
         operand: Option<RawValue<'_>>,
@@ -277,7 +275,6 @@ impl<'c> Parser<'c> {
     }
 }
 
-/// Returns the error for an unknown operator.
 fn unrecognized(name: &str) -> CommandError {
     CommandError::new(Code::InvalidPipelineOperator, format!("Unrecognized expression '{name}'"))
 }

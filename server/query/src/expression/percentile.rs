@@ -52,14 +52,12 @@ fn parse(
     Ok(parser.fold_operator(ExpressionNode::operator(Percentile { input, ranks }), constant))
 }
 
-/// The arguments `{input: …, p: […], method: "approximate"}`. `$median` has no `p`.
 pub(crate) struct PercentileOperands<'v> {
     pub(crate) input: RawValue<'v>,
     pub(crate) ranks: Option<RawValue<'v>>,
 }
 
 impl<'v> PercentileOperands<'v> {
-    /// Parses the arguments. `not_an_object` is the caller's error code for a non-object operand.
     pub(crate) fn read(
         name: &str,
         operand: RawValue<'v>,

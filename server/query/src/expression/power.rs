@@ -72,7 +72,6 @@ fn not_negative(x: Number) -> Result<()> {
     Err(CommandError::location(28714, "$sqrt's argument must be greater than or equal to 0"))
 }
 
-/// Converts two operands to numbers, with a separate error code for each.
 fn pair(left: &Value, right: &Value, name: &str, whats: [(&str, i32); 2]) -> Result<[Number; 2]> {
     let read = |value: &Value, (what, code): (&str, i32)| {
         value.as_ref().and_then(Number::from_bson).ok_or_else(|| {

@@ -32,7 +32,6 @@ impl ExpressionReads {
         self.fields = FieldSet::ALL;
     }
 
-    /// Returns the subfields of `field` that the expression reads.
     pub(super) fn below(&self, field: &str) -> FieldSet {
         match (&self.fields, self.below.get(field)) {
             (FieldSet::AllBut(_), _) => FieldSet::ALL,

@@ -65,8 +65,8 @@ fn to_places(operands: Vec<Value>, name: &str, mode: Mode) -> Result<Value> {
                 Mode::HalfToEven => Rounding::HalfEven,
                 Mode::TowardZero => Rounding::TowardZero,
             };
-            // If the result would need more than 34 digits, keep the value and pad it to full
-            // precision.
+            // If rounding a decimal would need more than 34 digits, keep its value and pad it to
+            // full precision.
             decimal(d.quantize(-places, rounding).unwrap_or_else(|| d.padded()))
         }
     }))

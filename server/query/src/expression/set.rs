@@ -43,7 +43,6 @@ fn elements(value: Value, number: i32, name: &str) -> Result<Vec<Bson>> {
     }
 }
 
-/// Returns the distinct elements, sorted.
 fn distinct(order: &ValueOrder, items: Vec<Bson>) -> Result<Vec<Bson>> {
     let mut items = sorted(items, |a, b| order.compare_bson(a, b))?;
     items.dedup_by(|a, b| order.compare_bson(a, b).is_eq());
@@ -139,7 +138,8 @@ fn intersection(order: &ValueOrder, operands: Vec<Value>) -> Result<Value> {
             common = Some(set);
             continue;
         };
-        // As in MongoDB, for equal numbers of different types keep the one from the smaller set.
+        // Of two equal numbers of different types, `$setIntersection` keeps the one from the
+        // smaller set, as in MongoDB.
         let (fewer, more) = if before.len() > set.len() { (set, before) } else { (before, set) };
         for item in fewer {
             checkpoint()?;

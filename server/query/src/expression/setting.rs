@@ -9,8 +9,9 @@ use quire_errors::{CommandError, Result};
 /// Parses a non-null option value. The second argument is the operator name, for errors.
 pub(crate) type ReadOperand<T> = fn(&Bson, &str) -> Result<T>;
 
-/// An operator option. A constant option is validated once at parse time. If all operands are
-/// constant, a null operand takes precedence over an invalid option.
+/// An operator's option, such as a time zone. A constant option is validated once, at parse time.
+/// As an exception, if all operands are constant and one is null, the result is null even if the
+/// option is invalid.
 #[derive(Debug)]
 pub(crate) struct OperandSetting<T> {
     operator: &'static str,
@@ -20,7 +21,6 @@ pub(crate) struct OperandSetting<T> {
 
 #[derive(Debug)]
 enum Source<T> {
-    /// A constant option. `None` is null.
     Fixed(Option<T>),
     Invalid(CommandError),
     Computed(ExpressionNode),
@@ -49,14 +49,12 @@ impl<T: Clone> OperandSetting<T> {
         Ok(OperandSetting { operator, read, source })
     }
 
-    /// Creates an option with a fixed value, such as a default.
     pub(crate) fn fixed(operator: &'static str, value: T) -> OperandSetting<T> {
         let read =
-            |_: &Bson, _: &str| Err(CommandError::internal("a fixed option must not be parsed"));
+            |_: &Bson, _: &str| Err(CommandError::internal("attempted to parse an expression option that already has a constant value"));
         OperandSetting { operator, read, source: Source::Fixed(Some(value)) }
     }
 
-    /// Parses an option, using `default` if it is omitted.
     pub(crate) fn parse_or(
         parser: &mut Parser<'_>,
         operator: &'static str,

@@ -169,7 +169,6 @@ fn without_zeros(number: &str) -> &str {
     if number.contains('.') { number.trim_end_matches('0').trim_end_matches('.') } else { number }
 }
 
-/// Returns a date value for milliseconds since the epoch.
 pub(crate) fn date(millis: i64) -> Value {
     Some(Bson::DateTime(DateTime::from_millis(millis)))
 }

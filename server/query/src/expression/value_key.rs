@@ -9,7 +9,6 @@ pub(crate) fn append_key(key: &mut Vec<u8>, value: RawValue<'_>, order: &ValueOr
     quire_keys::encode_value(key, order.key(value).value());
 }
 
-/// Appends the key of an expression result.
 pub(crate) fn append_evaluated_key(key: &mut Vec<u8>, value: &Evaluated<'_>, order: &ValueOrder) {
     value.with_raw(|value| append_key(key, value, order));
 }

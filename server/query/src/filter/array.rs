@@ -61,7 +61,6 @@ impl ElemMatch {
 pub(super) fn size(operator: &FieldOperator<'_>) -> Parsed {
     let size = non_negative(operator.element)
         .map_err(|why| CommandError::bad_value(format!("Failed to parse $size. {why}")))?;
-    // Saturate on platforms where `usize` is narrower than `u64`.
     Ok(Some(Predicate::Size(usize::try_from(size).unwrap_or(usize::MAX))))
 }
 

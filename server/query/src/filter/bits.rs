@@ -8,7 +8,6 @@ use crate::document::render;
 use quire_bson::{ArrayBuilder, RawElement, RawValue};
 use quire_errors::{CommandError, Result};
 
-/// The condition on the selected bits.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum BitOp {
     AllSet,
@@ -17,7 +16,7 @@ pub(crate) enum BitOp {
     AnyClear,
 }
 
-/// A test of bits at fixed positions.
+/// A `$bitsAllSet`, `$bitsAllClear`, `$bitsAnySet` or `$bitsAnyClear` predicate.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct BitTest {
     op: BitOp,

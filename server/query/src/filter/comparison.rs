@@ -15,7 +15,6 @@ use quire_collation::{Collation, ValueOrder};
 use quire_errors::{CommandError, Result};
 use std::cmp::Ordering;
 
-/// A comparison operator.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Op {
     Eq,
@@ -74,7 +73,8 @@ impl Compare {
         &self.operand
     }
 
-    /// Returns the collation used, which is binary if the operand contains no strings.
+    /// Returns the collation of this comparison, which is binary if the operand contains no
+    /// strings.
     pub(crate) fn order(&self) -> &ValueOrder {
         &self.order
     }
@@ -125,7 +125,8 @@ impl Compare {
         }
     }
 
-    /// Returns true if values of other types match, which requires a MinKey or MaxKey operand.
+    /// Returns true if the comparison matches values whose type differs from the operand's, which
+    /// happens only with a MinKey or MaxKey operand.
     fn beyond_class(&self) -> bool {
         match self.op {
             Op::Eq => false,
@@ -168,7 +169,7 @@ pub(crate) fn is_nan(value: RawValue<'_>) -> bool {
 /// The list of an `$in` or `$nin` predicate.
 #[derive(Clone, Debug)]
 pub(crate) struct In {
-    /// Sorted and deduplicated.
+    /// The listed values other than regular expressions, sorted and deduplicated.
     values: Vec<Operand>,
     patterns: Vec<RegexPattern>,
     has_null: bool,

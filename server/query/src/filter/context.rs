@@ -5,7 +5,6 @@ use quire_bson::{RawDoc, RawElement};
 use quire_errors::{Code, CommandError, Result};
 use std::sync::Arc;
 
-/// Maximum nesting depth of a filter.
 const DEPTH_MAX: usize = 100;
 
 /// The filter parser's context, which determines the operators allowed.
@@ -13,11 +12,11 @@ const DEPTH_MAX: usize = 100;
 pub(crate) struct FilterContext<'c> {
     pub(crate) constants: &'c Arc<Constants>,
     pub(crate) in_elem_match: bool,
-    /// Whether `$where` is allowed.
     pub(crate) scripts_allowed: bool,
-    /// Whether `$text` is allowed, which requires a collection to search.
+    /// Whether `$text` is allowed, which is true only in filters that search a collection directly.
     pub(crate) text_allowed: bool,
-    /// Whether `$near` is allowed, which implies a sort order.
+    /// Whether `$near` is allowed, which is true only where the filter may determine the result
+    /// order.
     pub(crate) near_allowed: bool,
     /// True when filtering array elements, where `$expr` and `$jsonSchema` are not allowed.
     pub(crate) of_element: bool,
@@ -40,28 +39,25 @@ impl<'c> FilterContext<'c> {
         }
     }
 
-    /// Returns the context for a filter stored in the catalog.
     pub(crate) fn of_stored(constants: &'c Arc<Constants>) -> FilterContext<'c> {
         FilterContext { is_stored: true, ..FilterContext::new(constants) }
     }
 
-    /// Returns the context for a filter on array elements.
     pub(crate) fn of_element(constants: &'c Arc<Constants>) -> FilterContext<'c> {
         FilterContext { of_element: true, ..FilterContext::new(constants) }
     }
 
-    /// Returns the context for a client's query filter.
     pub(crate) fn of_query(constants: &'c Arc<Constants>) -> FilterContext<'c> {
         let of_match = FilterContext::of_match(constants);
         FilterContext { scripts_allowed: true, near_allowed: true, ..of_match }
     }
 
-    /// Returns the context for a `$match` stage.
     pub(crate) fn of_match(constants: &'c Arc<Constants>) -> FilterContext<'c> {
         FilterContext { text_allowed: true, ..FilterContext::new(constants) }
     }
 
-    /// Rejects a whole-document operator in a filter on array elements.
+    /// Rejects an operator that needs the whole document, such as `$expr`, in a filter on array
+    /// elements.
     pub(crate) fn check_whole(&self, operator: &str) -> Result<()> {
         match self.of_element {
             true => Err(CommandError::new(

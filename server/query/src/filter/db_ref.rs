@@ -10,7 +10,6 @@ pub(crate) fn is_operators(doc: RawDoc<'_>) -> bool {
     first.key_bytes().starts_with(b"$") && !is_db_ref(doc)
 }
 
-/// The field names of a DBRef.
 const DB_REF_NAMES: &[&str] = &["$ref", "$id", "$db"];
 
 pub(super) fn is_db_ref_name(name: &str) -> bool {

@@ -8,14 +8,16 @@ use quire_bson::{Bson, Document};
 use quire_errors::{CommandError, Result};
 use std::cell::Cell;
 
-/// The limit on the decoded parts. A part counts once for each level at which it is nested.
+/// Maximum decoded size of the explanation of a validation failure. Each detail counts towards it
+/// once for every level at which it is nested.
 const BYTES_MAX: usize = 128 << 20;
 
 #[derive(Default)]
 pub(crate) struct DetailBudget(Cell<usize>);
 
 impl DetailBudget {
-    /// Counts a part of the explanation and returns it; fails once the budget is exhausted.
+    /// Counts one detail of a validation failure against the memory limit, and returns it. Fails
+    /// once the limit is exceeded.
     pub(super) fn spend(&self, part: Document) -> Result<Bson> {
         let part = Bson::Document(part);
         self.0.set(self.0.get().saturating_add(size_of_value(&part)));

@@ -50,7 +50,7 @@ pub(super) fn of_node(
             "specifiedAs": { "$sampleRate": sample.rate },
             "reason": "document was not sampled",
         },
-        // These three operators cannot occur in a validator.
+        // `$where`, `$near` and `$text` cannot occur in a validator.
         FilterNode::Where(_) => doc! { "operatorName": "$where", "reason": "script did not match" },
         FilterNode::Near(_) => {
             doc! { "operatorName": "$near", "reason": "no geometry was within the distance range" }

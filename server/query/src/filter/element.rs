@@ -5,7 +5,6 @@ use crate::document::render;
 use quire_bson::{ArrayBuilder, Number, RawElement, RawValue};
 use quire_errors::{CommandError, Result};
 
-/// A set of BSON types.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub(crate) struct TypeSet {
     /// One bit per type tag, as assigned by [`bit`].
@@ -37,7 +36,8 @@ const TYPES: &[(u8, i32, &str, bool)] = &[
     (0x7F, 127, "maxKey", false),
 ];
 
-/// Returns a type's bit: its tag, with MinKey and MaxKey mapped to adjacent free bits.
+/// Returns a type's bit in a `TypeSet`. The bit number is the BSON type tag, except for MaxKey (20)
+/// and MinKey (21).
 #[inline]
 fn bit(tag: u8) -> u32 {
     match tag {
@@ -81,7 +81,6 @@ impl TypeSet {
         self.bits == 0
     }
 
-    /// Returns the type tags in the set.
     pub(crate) fn tags(self) -> impl Iterator<Item = u8> {
         TYPES.iter().map(|t| t.0).filter(move |tag| self.has_tag(*tag))
     }

@@ -89,7 +89,6 @@ fn condition(operator: &FieldOperator<'_>, relation: GeoRelation) -> Result<GeoC
     Ok(GeoCondition { query: Arc::new(query), relation, operand })
 }
 
-/// Converts an invalid query geometry into a `BadValue` error.
 pub(crate) fn geometry_error(error: &GeometryError) -> CommandError {
     CommandError::bad_value(error.to_string())
 }

@@ -5,7 +5,6 @@
 use crate::document::render;
 use quire_bson::{Number, RawElement, RawValue};
 
-/// The reason why a number cannot be converted to an int64.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum IntegerConversionError {
     NanOrInfinity,

@@ -56,7 +56,6 @@ use quire_collation::ValueOrder;
 use quire_errors::Result;
 use std::sync::Arc;
 
-/// A parsed filter.
 #[derive(Clone, Debug)]
 pub struct Filter {
     root: FilterNode,
@@ -115,12 +114,12 @@ impl Filter {
         }
     }
 
-    /// Returns true if the document matches. The filter must have no late-bound variables.
+    /// Returns true if the document matches. The filter must not use variables that are bound at
+    /// evaluation time.
     pub fn matches(&self, doc: RawDoc<'_>) -> Result<bool> {
         self.root.matches(&Env::of(doc))
     }
 
-    /// Returns true if the environment's document matches.
     pub fn matches_in(&self, env: &Env<'_>) -> Result<bool> {
         self.root.matches(env)
     }
@@ -163,7 +162,6 @@ impl Filter {
         has_encryption_schema(&self.root)
     }
 
-    /// Returns the filter's collation.
     pub fn order(&self) -> &ValueOrder {
         &self.order
     }

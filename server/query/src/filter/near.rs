@@ -14,13 +14,13 @@ use quire_errors::{Code, CommandError, Result};
 use quire_geometry::NearQuery;
 use std::sync::Arc;
 
-/// A geospatial proximity predicate.
 #[derive(Clone, Debug)]
 pub(crate) struct NearCondition {
     /// The geospatial field. `$geoNear` may omit it and use the index's field.
     path: Option<FieldPath>,
     query: NearQuery,
-    /// A centre point that depends on variables. Until they are bound, `query` is a placeholder.
+    /// A `$geoNear` centre point that depends on pipeline variables. Until they are bound, the
+    /// `query` field is a placeholder.
     deferred_point: Option<Arc<PointInVariables>>,
     /// The operators as the client wrote them.
     shown: DocBuf,
@@ -102,19 +102,19 @@ impl NearCondition {
         &self.query
     }
 
-    /// Sets the geospatial field to search.
     pub(super) fn set_path(&mut self, path: &str) {
         self.path = Some(FieldPath::new(path));
     }
 
-    /// Replaces the proximity query, for example with one ring of the search.
+    /// Replaces the proximity query, for example to restrict it to one distance range of an outward
+    /// search.
     pub(super) fn set_query(&mut self, query: NearQuery) {
         self.query = query;
     }
 
-    /// Returns the distance to a document's nearest geometry and that geometry, or `None` if there
-    /// is none or it is out of range. Only the nearest counts, so each document falls into exactly
-    /// one search ring.
+    /// Returns a document's nearest geometry and its distance, or `None` if there is none or it is
+    /// out of range. Only the nearest geometry counts, so a search in rings of increasing distance
+    /// finds each document exactly once.
     pub(crate) fn nearest<'a>(&self, doc: RawDoc<'a>) -> Result<Option<(f64, RawValue<'a>)>> {
         let Some(path) = &self.path else {
             return Err(CommandError::new(
@@ -185,7 +185,6 @@ pub(super) fn parse(
     if context.in_elem_match {
         return Err(misplaced());
     }
-    // The proximity operator must come first.
     let is_first = operators.nth(0).is_some_and(|first| first.key() == operator.key());
     let options = match operator.value() {
         RawValue::Array(options) | RawValue::Document(options) if is_first => options,
@@ -230,7 +229,6 @@ fn distance(option: RawElement<'_>) -> Result<f64> {
     let distance_value = Number::from_raw(option.value()).map(Number::to_f64);
     let distance_value = distance_value
         .ok_or_else(|| CommandError::bad_value(format!("{name} must be a number")))?;
-    // This also rejects NaN.
     match distance_value >= 0.0 && distance_value.is_finite() {
         true => Ok(distance_value),
         false => Err(CommandError::bad_value(format!("{name} must be non-negative"))),
@@ -268,7 +266,6 @@ fn legacy_point(operator: RawElement<'_>) -> Result<Option<(NearQuery, f64)>> {
     let number = |part: RawElement<'_>| Number::from_raw(part.value()).map(Number::to_f64);
     let max = match parts.iter().map(number).collect::<Option<Vec<f64>>>().as_deref() {
         Some([_, _]) => f64::INFINITY,
-        // This also rejects NaN.
         Some([_, _, max]) if *max >= 0.0 => *max,
         Some([_, _, _]) => {
             return Err(CommandError::location(18522, "max distance must be non-negative"));

@@ -32,7 +32,6 @@ pub(crate) enum FilterNode {
     Constant(bool),
 }
 
-/// A predicate on one field path.
 #[derive(Clone, Debug)]
 pub(crate) struct FieldPredicate {
     pub(crate) path: FieldPath,
@@ -54,7 +53,6 @@ pub(crate) struct SampleRate {
 }
 
 impl FilterNode {
-    /// Returns true if the environment's document matches.
     pub(crate) fn matches(&self, env: &Env<'_>) -> Result<bool> {
         match self {
             FilterNode::And(conjunction) => conjunction.matches(env),
@@ -90,10 +88,10 @@ impl FilterNode {
     }
 }
 
-/// A logical AND of conditions.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Conjunction {
-    /// Sorted by first path component, so that each group is contiguous.
+    /// The field predicates, sorted by first path component so that those on the same top-level
+    /// field are adjacent.
     fields: Vec<FieldPredicate>,
     groups: Vec<Group>,
     others: Vec<FilterNode>,
@@ -110,7 +108,8 @@ struct Group {
     matches_missing: bool,
 }
 
-/// Limited by the 64-bit mask that tracks which fields were found.
+/// Maximum number of top-level fields that a conjunction evaluates in one pass, limited by the
+/// 64-bit mask that tracks which were found.
 const GROUPS_MAX: usize = 64;
 
 impl Conjunction {
@@ -207,7 +206,6 @@ impl Conjunction {
         Ok(missing.map(|(_, group)| group).all(|group| group.matches_missing))
     }
 
-    /// Returns the group for this element's name, with its index.
     #[inline]
     fn group_of(&self, element: RawElement<'_>) -> Option<(u32, &Group)> {
         let word = element.key_word();

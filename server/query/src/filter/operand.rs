@@ -3,7 +3,6 @@
 use quire_bson::{DocBuf, DocBuilder, RawElement, RawValue, compare};
 use std::cmp::Ordering;
 
-/// An owned, encoded BSON value.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Operand {
     tag: u8,
@@ -38,7 +37,7 @@ impl From<RawElement<'_>> for Operand {
 impl From<RawValue<'_>> for Operand {
     fn from(value: RawValue<'_>) -> Operand {
         if let RawValue::MinKey | RawValue::MaxKey | RawValue::Null | RawValue::Undefined = value {
-            // These common index bounds have no payload, so skip the allocation.
+            // MinKey, MaxKey, null and undefined have no payload, so skip the allocation.
             return Operand { tag: value.tag(), bytes: Box::default() };
         }
         let mut builder = DocBuilder::new();

@@ -73,7 +73,6 @@ const TREE_OPERATORS: &[(&str, TreeParser)] = &[
     ("$where", script::parse),
 ];
 
-/// Wraps a parsed operand in its predicate.
 fn test<T>(read: Result<T>, predicate: impl FnOnce(T) -> Predicate) -> Parsed {
     Ok(Some(predicate(read?)))
 }
@@ -104,12 +103,10 @@ pub(crate) fn is_tree_operator(name: &str) -> bool {
     TREE_OPERATORS.iter().any(|(known, _)| *known == name)
 }
 
-/// Returns true if `name` is a field operator such as `$gt`.
 pub(super) fn is_field_operator(name: &str) -> bool {
     FIELD_OPERATORS.iter().any(|(known, _)| *known == name)
 }
 
-/// Parses a whole filter document.
 pub(crate) fn document(filter: RawDoc<'_>, context: &FilterContext<'_>) -> Result<FilterNode> {
     let mut nodes = Vec::new();
     for element in filter {
@@ -142,8 +139,8 @@ fn field(
     context: &FilterContext<'_>,
     nodes: &mut Vec<FilterNode>,
 ) -> Result<()> {
-    // MongoDB allows one path component fewer in filters than elsewhere. The length check avoids
-    // counting for short paths.
+    // A filter path may have one component fewer than MongoDB allows elsewhere. Components are
+    // counted only for paths long enough to exceed the limit.
     if element.key_bytes().len() >= COMPONENTS_MAX - 1 && depth_below(1, element.key()).is_err() {
         return Err(CommandError::location(5_729_100, "FieldPath is too long"));
     }
@@ -174,8 +171,8 @@ fn field(
     Ok(())
 }
 
-/// Each predicate repeats its path, here and wherever the filter is serialised. This rejects a long path with a long
-/// `$all` list, which would take far more memory than the request.
+/// Rejects a long path combined with a long `$all` list. Each predicate stores and serialises its
+/// own copy of the path, which would take far more memory than the request.
 fn check_repetition(path: &str, predicates: usize, operators: RawDoc<'_>) -> Result<()> {
     const GROWTH_MAX: usize = 32;
     let written = path.len() + operators.as_bytes().len();
@@ -208,7 +205,8 @@ pub(crate) fn operators(
         };
         let operator = FieldOperator { path, element, siblings: operators, context: &context };
         match parser(&operator)? {
-            // Flatten `All`, since the list is already a conjunction.
+            // Flatten the predicates of `$all` into the enclosing list, which is already a
+            // conjunction.
             Some(Predicate::All(all)) => predicates.extend(all),
             Some(predicate) => predicates.push(predicate),
             None => {}

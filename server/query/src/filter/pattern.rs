@@ -27,7 +27,7 @@ pub(super) fn regex(operator: &FieldOperator<'_>) -> Result<RegexPattern> {
     RegexPattern::new(source, options)
 }
 
-/// Rejects `$options` without `$regex`, which is the operator that parses it.
+/// Rejects `$options` without `$regex`. If both are present, the `$regex` parser reads the options.
 pub(super) fn options(operator: &FieldOperator<'_>) -> Result<()> {
     if operator.siblings.get("$regex").is_none() {
         return Err(CommandError::bad_value("$options needs a $regex"));

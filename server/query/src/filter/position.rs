@@ -47,7 +47,6 @@ impl FilterNode {
         }
     }
 
-    /// Returns the predicate if this node is a single field predicate.
     fn only_field(&self) -> Option<&FieldPredicate> {
         match self {
             FilterNode::Field(field) => Some(field),
@@ -57,8 +56,8 @@ impl FilterNode {
     }
 }
 
-/// MongoDB rewrites an `$or` of equalities on one path to `$in`, so such an `$or` does yield a
-/// position.
+/// Returns the matched array position for an `$or` of equalities on one path. Unlike other `$or`s
+/// it has one, because MongoDB rewrites it to `$in`.
 fn equal_to_any(branches: &[FilterNode], doc: RawDoc<'_>) -> Result<Option<usize>> {
     let fields: Option<Vec<&FieldPredicate>> =
         branches.iter().map(FilterNode::only_field).collect();

@@ -29,7 +29,8 @@ pub(crate) enum Predicate {
     ElemMatch(ElemMatch),
     Not(Box<Predicate>),
     All(Vec<Predicate>),
-    /// A predicate that matches null, and also matches if the path yields no values at all.
+    /// Wraps a predicate that matches null, so that it also matches if the path yields no values at
+    /// all.
     OrNoValues(Box<Predicate>),
     Never,
 }
@@ -37,7 +38,6 @@ pub(crate) enum Predicate {
 /// The location that a predicate is evaluated against.
 #[derive(Clone, Copy)]
 pub(crate) enum PredicateTarget<'a, 'p> {
-    /// A path into a document.
     Document(RawDoc<'a>, &'p FieldPath),
     /// A path whose top-level field has already been found.
     Field(RawElement<'a>, &'p FieldPath),
@@ -81,12 +81,10 @@ impl Predicate {
         }
     }
 
-    /// Returns the predicate without its `OrNoValues` wrapper.
     pub(super) fn unwrapped(&self) -> &Predicate {
         if let Predicate::OrNoValues(inner) = self { inner } else { self }
     }
 
-    /// Returns true if the predicate matches at `target`.
     pub(crate) fn matches(&self, target: PredicateTarget<'_, '_>) -> Result<bool> {
         match self {
             Predicate::Not(inner) => Ok(!inner.matches(target)?),

@@ -19,8 +19,8 @@ impl Filter {
         fields
     }
 
-    /// Returns true if the filter may use the record id or index key metadata. The parser marks any
-    /// `$meta` as reading all fields.
+    /// Returns true if the filter may use the record id or index key through `$meta`. This relies
+    /// on dependency analysis reporting that any filter with `$meta` reads all fields.
     pub fn may_read_scan_metadata(&self, requested: &RequestedMetadata) -> bool {
         let is_requested =
             requested.has(MetadataKind::RecordId) || requested.has(MetadataKind::IndexKey);

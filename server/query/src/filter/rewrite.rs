@@ -10,7 +10,6 @@ use crate::limits::interruption::checkpoint;
 use quire_errors::Result;
 
 impl Filter {
-    /// Splits the filter into its conjuncts.
     pub(crate) fn conditions(&self) -> Vec<Filter> {
         let alone = |root: FilterNode| Filter { root, order: self.order.clone() };
         match &self.root {
@@ -22,7 +21,6 @@ impl Filter {
         }
     }
 
-    /// Combines filters into a conjunction.
     pub(crate) fn all_of(filters: Vec<Filter>) -> Result<Filter> {
         let mut filters = filters.into_iter();
         let Some(first) = filters.next() else { return Ok(Filter::everything()) };
@@ -47,8 +45,8 @@ impl Filter {
         Ok(root.map(|root| Filter { root, order: self.order.clone() }))
     }
 
-    /// Returns true if the filter uses only comparisons, so that values that compare equal (such as
-    /// one group's keys) all match or all fail.
+    /// Returns true if the filter uses only comparisons. Such a filter gives the same result for
+    /// values that compare equal, such as the keys of one `$group` group.
     pub(crate) fn only_compares(&self) -> bool {
         only_compares(&self.root)
     }

@@ -10,7 +10,6 @@ use quire_bson::{RawDoc, RawElement, RawValue};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
-/// A compiled `$where` function.
 #[derive(Clone, Debug)]
 pub(crate) struct WhereClause {
     script: Arc<dyn Script>,
@@ -22,7 +21,6 @@ impl WhereClause {
         self.script.holds(doc)
     }
 
-    /// Returns the function's source code.
     pub(super) fn source(&self) -> &str {
         &self.source
     }

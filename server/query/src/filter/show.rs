@@ -9,7 +9,6 @@ use super::node::{FieldPredicate, FilterNode};
 use super::predicate::Predicate;
 use quire_bson::{DocBuilder, RawValue};
 
-/// Appends a filter tree to an open document.
 pub(super) fn node(node: &FilterNode, out: &mut DocBuilder) {
     match node {
         FilterNode::And(conjunction) => {

@@ -45,13 +45,13 @@ impl TextCondition {
         self.search = Some(Arc::new(TextSearch::new(&self.query, rules)));
     }
 
-    /// Skips rechecking documents if the indexed terms alone decide the search.
+    /// Marks `$text` as needing no recheck against the documents, if the text index's terms alone
+    /// decide whether a document matches.
     pub(super) fn trust_index(&mut self) {
         self.satisfied_by_index =
             self.search.as_ref().is_some_and(|search| search.is_covered_by_terms());
     }
 
-    /// Returns the compiled search, or `None` before an index is bound.
     pub(super) fn compiled_search(&self) -> Option<&TextSearch> {
         self.search.as_deref()
     }

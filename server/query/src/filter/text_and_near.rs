@@ -17,7 +17,6 @@ use quire_text::{TextRules, TextSearch};
 use std::sync::Arc;
 
 impl Filter {
-    /// Returns true if the filter has a `$text`, which must be bound to a text index before use.
     pub fn searches_text(&self) -> bool {
         text_in(self.root()).is_some()
     }
@@ -37,7 +36,8 @@ impl Filter {
     #[must_use]
     pub fn after_text_index(&self) -> Filter {
         let mut trusted = self.clone();
-        // Skip `$text` under `$or`, since other indexes find the other branches' documents.
+        // A `$text` under `$or` must still be rechecked, since the other branches' documents come
+        // from other indexes.
         let nodes = match trusted.root_mut() {
             FilterNode::And(conjunction) => conjunction.others_mut(),
             node => std::slice::from_mut(node),
@@ -64,12 +64,12 @@ impl Filter {
         Filter::parse(query, constants)?.and_also(FilterNode::Near(Box::new(near)))
     }
 
-    /// Returns true if the filter has a geospatial proximity condition.
     pub fn is_near(&self) -> bool {
         near_in(self.root()).is_some()
     }
 
-    /// Returns true if the proximity condition has no field yet. [`Filter::near_in`] sets it.
+    /// Returns true if the `$geoNear` condition does not name a field, so that [`Filter::near_in`]
+    /// must set it from the index.
     pub fn needs_geo_field(&self) -> bool {
         near_in(self.root()).is_some_and(|near| near.path().is_none())
     }
@@ -124,7 +124,8 @@ impl NearRings {
         NearRings { filter: filter.clone(), latest: None }
     }
 
-    /// Returns the filter for the next ring, or `None` after the last.
+    /// Returns the filter for the next distance range of a `$near` search, or `None` after the last
+    /// range.
     pub fn next(&mut self, had_matches: bool) -> Option<Filter> {
         let whole = *near_in(self.filter.root())?.query();
         let ring = match &self.latest {
@@ -200,7 +201,6 @@ fn is_text_negated(node: &FilterNode) -> bool {
     }
 }
 
-/// Returns the filter's top-level `$near`.
 fn near_in(node: &FilterNode) -> Option<&NearCondition> {
     match node {
         FilterNode::Near(near) => Some(near),

@@ -1,11 +1,12 @@
-//! Cooperative interruption and yielding for long computations (epoch interruption).
+//! Cooperative interruption and yielding for long computations.
 //!
-//! Every loop over client-controlled data calls [`checkpoint`], which consults the request's
-//! [`Supervisor`]. The supervisor is installed in a thread-local by [`supervised`] rather than
-//! passed as an argument.
+//! Every loop over client-controlled data calls [`checkpoint`], which asks the request's
+//! [`Supervisor`] whether to continue. [`supervised`] installs the supervisor in a thread-local, so
+//! it need not be passed as an argument.
 //!
-//! This module reads no clock. The process advances a global epoch every few milliseconds while any
-//! computation runs. Within one epoch, a checkpoint costs two loads and a comparison.
+//! This module reads no clock. Instead, the process increments a global tick counter (`EPOCH`)
+//! every few milliseconds while any computation runs. Until that counter changes, a call to
+//! [`checkpoint`] costs only two loads and a comparison.
 
 use quire_errors::Result;
 use quire_memory::{MemoryBudget, MemoryCharge, MemoryUser};
@@ -16,12 +17,12 @@ use std::sync::atomic::{AtomicU32, Ordering};
 
 /// Schedules and interrupts the computations of one request.
 pub trait Supervisor: Send + Sync {
-    /// Called at the first checkpoint of a computation. The epoch must keep advancing until the
-    /// computation ends.
+    /// Called at the first interruption check of a computation. From then until the computation
+    /// ends, the supervisor must keep calling [`advance_epoch`] periodically.
     fn on_start(&self) -> Result<()>;
 
-    /// Called at the first checkpoint of each later epoch. Fails if the computation must stop, and
-    /// may block until it is allowed to continue.
+    /// Called at the first interruption check after each timer tick. Fails if the computation must
+    /// stop, and may block until it is allowed to continue.
     fn on_tick(&self) -> Result<()>;
 
     /// Called when the computation finishes or is suspended and releases the thread.
@@ -30,7 +31,8 @@ pub trait Supervisor: Send + Sync {
     /// Called when the computation spills to disk.
     fn on_spill(&self) {}
 
-    /// The thread is waiting for another process, and uses no CPU until its next checkpoint.
+    /// Called when the thread is waiting for another process and will use no CPU until its next
+    /// interruption check.
     fn blocked(&self) {}
 
     /// The budget to which the request's working memory is charged.
@@ -39,19 +41,21 @@ pub trait Supervisor: Send + Sync {
     }
 }
 
-/// The global interruption epoch. Always odd, so it never equals `NOT_STARTED`.
+/// A global counter that advances every few milliseconds to trigger interruption checks. Always
+/// odd, so it never equals `NOT_STARTED`.
 static EPOCH: AtomicU32 = AtomicU32::new(1);
 
-/// The thread-local epoch before a computation reaches its first checkpoint.
+/// The value of `LAST_EPOCH` before a computation makes its first interruption check.
 const NOT_STARTED: u32 = 0;
 
 thread_local! {
-    /// The epoch in which this thread last consulted its supervisor.
+    /// The value of the global tick counter `EPOCH` when this thread last checked for interruption.
     static LAST_EPOCH: Cell<u32> = const { Cell::new(NOT_STARTED) };
     static SUPERVISOR: RefCell<Option<Arc<dyn Supervisor>>> = const { RefCell::new(None) };
 }
 
-/// Advances the epoch, so the next checkpoint on each thread consults its supervisor.
+/// Advances the global tick counter, so that the next [`checkpoint`] on each thread checks whether
+/// its request should yield or stop.
 pub fn advance_epoch() {
     EPOCH.fetch_add(2, Ordering::Relaxed);
 }
@@ -64,8 +68,8 @@ pub fn checkpoint() -> Result<()> {
     if LAST_EPOCH.get() == epoch { Ok(()) } else { poll_supervisor(epoch) }
 }
 
-/// A [`checkpoint`] for a loop that cannot fail: it only lets other clients run. If the computation has to
-/// stop, the next checkpoint reports it.
+/// Lets other clients run, like [`checkpoint`], in a loop that cannot return an error. If the
+/// computation has been interrupted, the next call to [`checkpoint`] reports it.
 #[inline]
 pub(crate) fn yield_point() {
     let _ = checkpoint();
@@ -81,26 +85,27 @@ fn poll_supervisor(epoch: u32) -> Result<()> {
         NOT_STARTED => supervisor.on_start(),
         _ => supervisor.on_tick(),
     };
-    // After a failure, record a stale epoch so the next checkpoint fails too, in case a caller
-    // swallowed the error.
+    // After an interruption, store an outdated value of the tick counter, so that the next
+    // interruption check also fails even if a caller ignored this error.
     LAST_EPOCH.set(if answer.is_ok() { epoch } else { epoch ^ 1 << 31 });
     answer
 }
 
-/// Reports a spill to disk to the current supervisor.
+/// Reports a spill to disk to the [`Supervisor`] of the request that runs on this thread.
 pub(crate) fn note_disk_use() {
     SUPERVISOR.with_borrow(|supervisor| supervisor.iter().for_each(|it| it.on_spill()));
 }
 
-/// Reports that this thread is waiting for another process, so that it delays neither connections nor other
-/// computations. Call it after a [`checkpoint`], and repeatedly while the wait lasts.
+/// Reports that this thread is waiting for another process, so that the scheduler lets other work
+/// run. Call it after a [`checkpoint`], and repeatedly while the wait lasts.
 pub fn note_blocked() {
     if let Some(supervisor) = SUPERVISOR.with_borrow(Option::clone) {
         supervisor.blocked();
     }
 }
 
-/// Returns an empty charge on the budget of the request that runs on this thread, if there is one.
+/// Returns a zero-byte reservation against the memory budget of the request that runs on this
+/// thread, if there is such a request.
 pub(crate) fn request_charge() -> Option<MemoryCharge> {
     SUPERVISOR.with_borrow(|supervisor| {
         Some(MemoryCharge::new(supervisor.as_ref()?.memory()?, MemoryUser::Stages))
@@ -117,9 +122,7 @@ pub fn supervised<T>(
     compute()
 }
 
-/// Guard that restores the thread's previous supervisor, even on panic.
 struct Supervision<'s> {
-    /// Holds the previous supervisor while the new one is installed.
     previous: &'s mut Option<Arc<dyn Supervisor>>,
     previous_epoch: u32,
 }
@@ -150,7 +153,6 @@ mod tests {
     use std::sync::Arc;
     use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 
-    /// A supervisor that counts its callbacks and interrupts on demand.
     #[derive(Default)]
     struct CountingSupervisor {
         begun: AtomicU32,

@@ -8,7 +8,7 @@ use quire_errors::Result;
 use std::cmp::Ordering;
 use std::mem;
 
-/// Number of elements sorted or merged between two checkpoints.
+/// Number of elements sorted or merged between two checks for interruption.
 const RUN: usize = 4096;
 
 /// Sorts stably, like [`slice::sort_by`].
@@ -62,7 +62,6 @@ mod tests {
     #[test]
     fn matches_standard_stable_sort() {
         for len in [0, 1, RUN, RUN + 1, 5 * RUN + 17] {
-            // Few distinct keys, so that ties exercise stability.
             let items: Vec<(usize, usize)> =
                 (0..len).map(|n| (n.wrapping_mul(2_654_435_761) % 97, n)).collect();
             let mut expected = items.clone();

@@ -10,10 +10,11 @@ use quire_errors::Result;
 use quire_memory::MemoryCharge;
 use std::sync::Arc;
 
-/// Smaller amounts are not charged, so that ordinary requests never touch the shared counter.
+/// Allocations below this size do not count towards the server's memory limit, so that ordinary
+/// requests never touch its shared counter.
 const UNCHARGED_BYTES: usize = 2 << 10;
 
-/// Shorter specifications are parsed without estimating the size of their trees.
+/// Specifications up to this size are parsed without estimating the size of their parse trees.
 const SHORT_SPEC_BYTES: usize = 16 << 10;
 
 /// Approximate size of the parse tree for an array item, a named field, and a further path component.
@@ -24,7 +25,8 @@ const COMPONENT_BYTES: usize = 384;
 /// Measured peak memory per filter predicate while its conjunction is sorted.
 const CONDITION_BYTES: usize = 768;
 
-/// A charge on the budget of the current request, released when the last clone is dropped.
+/// Memory reserved from the server's budget for the current request. It is released when the last
+/// clone is dropped.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct WorkingMemory(Option<Arc<MemoryCharge>>);
 
@@ -35,7 +37,8 @@ impl WorkingMemory {
         Ok(memory)
     }
 
-    /// Charges the estimated size of the parse tree of `spec`, considering `levels` levels of it.
+    /// Reserves memory for the estimated size of the parse tree of `spec`, down to a depth of
+    /// `levels`.
     #[inline]
     pub(crate) fn for_parsing(spec: RawDoc<'_>, levels: usize) -> Result<WorkingMemory> {
         match spec.as_bytes().len() <= SHORT_SPEC_BYTES {
@@ -44,7 +47,8 @@ impl WorkingMemory {
         }
     }
 
-    /// Like [`WorkingMemory::for_parsing`] for a filter, whose conditions are much larger than other nodes.
+    /// Reserves memory for the parse tree of a filter, whose conditions take much more space than
+    /// other nodes.
     #[inline]
     pub(crate) fn for_filter(filter: RawDoc<'_>) -> Result<WorkingMemory> {
         if filter.as_bytes().len() <= SHORT_SPEC_BYTES {
@@ -54,7 +58,8 @@ impl WorkingMemory {
         WorkingMemory::of(conditions(filter) * CONDITION_BYTES + operands)
     }
 
-    /// Charges the estimated size of a decoded document or array, if it is larger than a stored one can be.
+    /// Reserves memory for decoding a document or array, if it exceeds the maximum size of a stored
+    /// document.
     #[inline]
     pub(crate) fn for_decoding(doc: RawDoc<'_>) -> Result<WorkingMemory> {
         match doc.as_bytes().len() <= BYTES_MAX {
@@ -63,7 +68,6 @@ impl WorkingMemory {
         }
     }
 
-    /// Raises the charge to at least `bytes`.
     #[inline]
     pub(crate) fn grow_to(&mut self, bytes: usize) -> Result<()> {
         let held = self.0.as_ref().map_or(UNCHARGED_BYTES, |charge| charge.bytes());

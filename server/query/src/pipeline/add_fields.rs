@@ -15,7 +15,6 @@ use quire_errors::{CommandError, Result};
 use smallvec::{SmallVec, smallvec};
 use std::sync::Arc;
 
-/// The assignments at one level of the document.
 #[derive(Debug, Default)]
 pub(super) struct AssignedFields {
     entries: NameMap<Node>,
@@ -84,7 +83,6 @@ impl Stage for AddFields {
 }
 
 impl AssignedFields {
-    /// Parses a document that maps field paths to expressions.
     pub(super) fn parse(spec: RawDoc<'_>, constants: &Arc<Constants>) -> Result<AssignedFields> {
         read(spec, constants, 0)
     }
@@ -223,7 +221,8 @@ fn read(spec: RawDoc<'_>, constants: &Arc<Constants>, depth: usize) -> Result<As
     for element in spec {
         checkpoint()?;
         field_path::components(element.key())?;
-        // Dotted names and nested objects together determine the depth of the tree.
+        // Each component of a dotted name counts towards the nesting limit, as a nested object
+        // does.
         let depth = field_path::depth_below(depth, element.key())?;
         let node = match element.value() {
             RawValue::Document(below) if is_literal_object(below) => {

@@ -8,7 +8,6 @@ use std::cmp::Ordering;
 #[derive(Clone, Copy, Debug)]
 pub(super) enum AxisPoint {
     Number(Number),
-    /// Milliseconds since the epoch.
     Date(i64),
     /// A value that is neither a number nor a date, identified by its type name.
     Other(&'static str),

@@ -37,13 +37,12 @@ impl Pipeline {
         }
     }
 
-    /// Returns whether the pipeline ends with `$changeStreamSplitLargeEvent`.
     pub fn splits_events(&self) -> bool {
         self.splits_events
     }
 
-    /// Instantiates the stages for a change stream, followed by the resume token check and then
-    /// `last`.
+    /// Instantiates a change stream's pipeline. It appends a check that the resume token is
+    /// unmodified, and then the optional stage `last`.
     pub fn start_for_change_stream(&self, last: Option<Box<dyn Stage>>) -> StageChain {
         let stages = self.stages.iter().map(|stage| stage.start(&self.variables));
         let kept: Box<dyn Stage> = Box::new(ResumeTokenCheck);

@@ -6,8 +6,6 @@ use quire_bson::{Bson, DocBuf, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
-/// Evaluates the operand of `$documents`, which must yield an array of objects, with the pipeline's
-/// `variables`.
 pub fn documents(
     options: RawValue<'_>,
     constants: &Arc<Constants>,

@@ -17,7 +17,6 @@ impl Endpoint {
         Endpoint { name, spec: builder.finish() }
     }
 
-    /// Returns the stage name, including the `$`.
     pub fn name(&self) -> &'static str {
         self.name
     }

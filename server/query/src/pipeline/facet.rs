@@ -66,14 +66,13 @@ impl StageDefinition for Facet {
 }
 
 struct Running {
-    /// The sub-pipelines. Empty once the result document has been emitted.
+    /// The `$facet` sub-pipelines. Empty once the result document has been emitted.
     branches: Vec<Branch>,
-    /// Number of leading branches that have finished.
+    /// Number of `$facet` sub-pipelines, counted from the first, that have finished.
     finished: usize,
     memory: StageMemory,
 }
 
-/// One sub-pipeline and its results so far.
 struct Branch {
     name: String,
     chain: StageChain,
@@ -87,7 +86,7 @@ impl Stage for Running {
             let taken = branch.run(&mut self.memory, |chain, keep| chain.push(row, keep))?;
             flow = match (flow, taken) {
                 (Flow::Pause, _) | (_, Flow::Pause) => Flow::Pause,
-                // The other branches may still need input.
+                // This sub-pipeline needs no more input, but the others may.
                 (flow, Flow::End) => flow,
                 _ => Flow::More,
             };
@@ -141,7 +140,6 @@ impl Stage for Running {
 }
 
 impl Branch {
-    /// Drives the sub-pipeline with `run` and collects its output.
     fn run<T>(
         &mut self,
         memory: &mut StageMemory,
@@ -193,7 +191,7 @@ pub(super) fn parse(
     // in their stages.
     let written = pipelines.iter().map(|pipeline| Ok((pipeline.key(), stages_of(pipeline)?)));
     let written: Vec<(&str, RawDoc<'_>)> = written.collect::<Result<_>>()?;
-    // An empty sub-pipeline counts as one stage towards the limit.
+    // An empty sub-pipeline counts as one stage towards the limit on the number of stages.
     let stages = written.iter().map(|(_, stages)| stages.count().max(1)).sum();
     let inner = Arc::new(nested_constants(constants, stages)?);
     let parsed = written.into_iter().map(|(name, stages)| {
@@ -236,8 +234,8 @@ fn stages_of(pipeline: RawElement<'_>) -> Result<RawDoc<'_>> {
     }
 }
 
-/// Rejects stages with a position requirement, and nested `$facet`s. `outer` names the enclosing
-/// stage if it is not the `$facet` itself.
+/// Rejects stages that `$facet` cannot contain: those that must be first or last in a pipeline, and
+/// nested `$facet`s. `outer` names the enclosing stage if it is not the `$facet` itself.
 fn check_stages(stages: RawDoc<'_>, vocabulary: Vocabulary, outer: Option<&str>) -> Result<()> {
     for stage in stages.iter().filter_map(|stage| stage.value().as_document()?.nth(0)) {
         let name = stage.key();

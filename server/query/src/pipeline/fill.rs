@@ -103,7 +103,8 @@ fn read_output(name: &'static str, output: RawDoc<'_>) -> Result<(DocBuilder, Do
                 });
                 continue;
             }
-            // MongoDB accepts an empty specification and fills nothing.
+            // MongoDB accepts an output field with neither `method` nor `value`, and does not fill
+            // it.
             (None, None) => continue,
         };
         functions.append_with(path, |filled| {
@@ -155,7 +156,8 @@ fn append_partition(
         (Some(other), None) => wrong_type("partitionBy", other, "[string, object]"),
         (None, None) => Ok(()),
         (None, Some(fields)) => {
-            // Field names in an object expression cannot contain dots, so use numbered names.
+            // Build the partition key as an object with numbered field names, because names in an
+            // object expression cannot contain dots.
             let mut partition = DocBuilder::new();
             for field in fields {
                 let Some(path) = field.value().as_str() else {

@@ -11,9 +11,8 @@ use quire_errors::Result;
 pub enum Stopped {
     /// The consumer's batch is full.
     Full,
-    /// The time slice expired. The producer can be resumed later.
+    /// The query has used up its CPU time slice, and can be resumed later.
     Yield,
-    /// The input is exhausted, or the consumer needs no more rows.
     End,
 }
 
@@ -21,7 +20,8 @@ pub enum Stopped {
 pub trait Output {
     fn push(&mut self, row: PipelineRow<'_>) -> Result<Flow>;
 
-    /// Consumes a joined row whose foreign document has not been materialised into it yet.
+    /// Consumes a row from `$lookup` and its matched foreign document, which have not been merged
+    /// into one document yet.
     fn push_joined(&mut self, joined: JoinedRow<'_>) -> Result<Flow> {
         self.push(joined.materialise())
     }
@@ -42,32 +42,34 @@ pub trait Input {
 /// The result of one call to a stage.
 #[derive(Clone, Copy, Debug)]
 pub enum StageStep<'a> {
-    /// A row for the next stage.
     Row(PipelineRow<'a>),
-    /// The same, and [`Stage::resume`] must be called before the stage takes another row.
+    /// A row for the next stage. [`Stage::resume`] must be called before this stage receives
+    /// another input row.
     RowThenResume(PipelineRow<'a>),
-    /// The stage has no row to pass on. The flow goes to the source of the rows.
+    /// The stage produced no row. The [`Flow`] tells the upstream source whether to send more.
     NoRow(Flow),
 }
 
-/// One running stage. It returns rows to the loop in [`StageChain`](super::Chain) and never calls the next stage, so the
-/// depth of the stack does not depend on the length of the pipeline.
+/// A running pipeline stage. It returns its rows to the loop that drives the pipeline and never
+/// calls the next stage itself, so the stack depth does not depend on the length of the pipeline.
 pub trait Stage: Send {
     /// Processes one row. A row that is returned borrows from the input or from a buffer of the stage.
     fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>>;
 
-    /// Processes a joined row whose foreign document has not been materialised into it yet.
+    /// Processes a row from `$lookup` and its matched foreign document, which have not been merged
+    /// into one document yet.
     fn push_joined<'a>(&'a mut self, joined: JoinedRow<'a>) -> Result<StageStep<'a>> {
         self.push(joined.materialise())
     }
 
-    /// Returns the next row that the input so far yields. It may also be called when none is pending.
+    /// Returns the next pending output row without consuming new input. May also be called when no
+    /// row is pending.
     fn resume(&mut self) -> Result<StageStep<'_>> {
         Ok(StageStep::NoRow(Flow::More))
     }
 
-    /// Called before more input arrives. Emits rows that were held back by a full output or by a
-    /// pending foreign read.
+    /// Emits rows that the stage held back because its output was full or it was reading another
+    /// collection. Called before it receives more input.
     fn go_on(
         &mut self,
         output: &mut dyn Output,
@@ -109,10 +111,8 @@ pub trait Stage: Send {
     fn input_needed(&self, wanted: u64) -> u64;
 }
 
-/// The input row count that a blocking stage requires.
 pub(super) const ALL_ROWS: u64 = u64::MAX;
 
-/// An empty input.
 pub(super) struct NoMoreRows;
 
 impl Input for NoMoreRows {

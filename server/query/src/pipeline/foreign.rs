@@ -20,11 +20,9 @@ pub enum ForeignSource<'a> {
     Documents(Vec<DocBuf>),
 }
 
-/// A pipeline to run on a foreign collection.
 pub struct ForeignQuery<'a> {
     pub source: ForeignSource<'a>,
     pub pipeline: Pipeline,
-    /// The constants with which the pipeline was parsed.
     pub constants: &'a Arc<Constants>,
 }
 
@@ -38,7 +36,6 @@ pub struct ForeignCursor {
     pub is_in_id_order: bool,
 }
 
-/// The document count and data size of a foreign collection.
 #[derive(Clone, Copy, Debug)]
 pub struct ForeignSize {
     pub documents: u64,
@@ -55,7 +52,6 @@ pub trait ForeignCollections {
     /// Pushes the next documents into `output`. An exhausted cursor is closed automatically.
     fn read(&mut self, cursor: &ForeignCursor, output: &mut dyn Output) -> Result<Stopped>;
 
-    /// Closes a cursor before it is exhausted.
     fn close(&mut self, cursor: ForeignCursor);
 }
 

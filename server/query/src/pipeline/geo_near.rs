@@ -30,7 +30,6 @@ const LEGACY_OPTIONS: &[(&str, i32, &str)] = &[
 /// Maximum number of components in a path option, to bound the nesting of output documents.
 const PATH_DEPTH_MAX: usize = 180;
 
-/// The parsed options of `$geoNear`.
 struct GeoNearOptions<'a> {
     near: RawValue<'a>,
     spherical: bool,
@@ -75,7 +74,8 @@ impl StageDefinition for GeoNearOutputFields {
     }
 
     fn reads(&self) -> FieldSet {
-        // Setting a nested field preserves its siblings, so the top-level field is also read.
+        // The stage also reads the top-level fields that it writes, because setting a nested field
+        // must preserve its siblings.
         self.writes()
     }
 }
@@ -234,7 +234,6 @@ fn distance(name: &str, value: RawValue<'_>, code: i32, constants: &Arc<Constant
     let number = given.as_ref().and_then(Number::from_bson).map(Number::to_f64);
     let number =
         number.ok_or_else(|| CommandError::type_mismatch(format!("{name} must be a number")))?;
-    // This comparison also rejects NaN.
     match number >= 0.0 {
         true => Ok(number),
         false => Err(CommandError::bad_value(format!("{name} must be non-negative"))),
@@ -263,7 +262,6 @@ fn output_path(name: &str, value: RawValue<'_>, code: i32) -> Result<Vec<String>
     }
 }
 
-/// Parses the `key` option: the path of the geospatial field.
 fn key(value: RawValue<'_>) -> Result<&str> {
     let path = value.as_str().ok_or_else(|| {
         let given = value.type_name();

@@ -18,7 +18,6 @@ pub struct JoinedRow<'a> {
     pub(super) document: RawDoc<'a>,
     /// Selects the needed fields of the foreign document. `None` keeps all fields.
     pub(super) picker: Option<&'a mut FieldPicker>,
-    /// Scratch buffer for the combined document.
     pub(super) scratch: &'a mut ScratchBuffer,
 }
 
@@ -33,7 +32,8 @@ impl<'a> JoinedRow<'a> {
         row.with(set_with(scratch, row.doc, path, &mut put))
     }
 
-    /// Exposes the foreign document to expressions, if the `as` path is a top-level field.
+    /// Lets expressions read the foreign document as if it were a field of the input row. This is
+    /// possible only if the `as` path is a top-level field.
     pub(super) fn virtual_field(&self) -> Option<FieldOverlay<'a>> {
         let [name] = self.path else { return None };
         Some(FieldOverlay { name, document: self.document })

@@ -24,7 +24,8 @@ impl Stage for Limit {
             return Ok(StageStep::NoRow(Flow::End));
         }
         self.left = self.left.saturating_sub(1);
-        // After the last row, `resume` stops the scan before it reads another one.
+        // When the limit is reached, ask the driver to call `resume`, which ends the scan before it
+        // reads another row.
         Ok(if self.left == 0 { StageStep::RowThenResume(row) } else { StageStep::Row(row) })
     }
 
@@ -93,7 +94,7 @@ fn non_negative(name: &str, number: i32, spec: RawValue<'_>) -> Result<u64> {
         )
     };
     if Number::from_raw(spec).is_none() {
-        return Err(reject("the value should be a number"));
+        return Err(reject("a number"));
     }
     let exact = crate::expression::exact_integer(spec).ok_or_else(|| reject("an integer"))?;
     u64::try_from(exact).map_err(|_| reject("a non-negative number"))

@@ -16,7 +16,7 @@ pub(super) const STAGE_BYTES_MAX: usize = 100 * 1024 * 1024;
 /// pressure.
 const SMALL_BYTES: usize = 16 << 10;
 
-/// A stage reserves ahead by its current usage divided by this number.
+/// A stage reserves extra memory in advance, equal to its current usage divided by this number.
 const AHEAD_PARTS: usize = 8;
 
 /// Tracks the memory used by one stage.
@@ -26,7 +26,6 @@ pub(super) struct StageMemory {
     charge: MemoryCharge,
 }
 
-/// The memory limit that was exceeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum MemoryLimitHit {
     Stage,
@@ -38,7 +37,8 @@ impl StageMemory {
         StageMemory { used: 0, charge: MemoryCharge::new(&workspace.memory, MemoryUser::Stages) }
     }
 
-    /// Charges `bytes`. They are counted even on failure, because they are already allocated.
+    /// Counts `bytes` against the memory limits. They are counted even if a limit is exceeded,
+    /// because they are already allocated.
     #[inline]
     pub(super) fn take(&mut self, bytes: usize) -> Result<(), MemoryLimitHit> {
         self.used = self.used.saturating_add(bytes);
@@ -82,7 +82,6 @@ impl StageMemory {
         note_disk_use();
     }
 
-    /// Returns the error for an exhausted server-wide memory budget.
     pub(super) fn server_limit_error(&self) -> CommandError {
         self.charge.reject().into()
     }

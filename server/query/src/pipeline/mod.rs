@@ -92,15 +92,16 @@ use quire_errors::Result;
 use std::sync::Arc;
 
 impl Pipeline {
-    /// Parses a pipeline from a BSON array of stages.
     pub fn parse(stages: RawDoc<'_>, constants: &Arc<Constants>) -> Result<Pipeline> {
         parse::pipeline(stages, constants)
     }
 
-    /// Parses a view's `definition`, followed by the client's `stages`. With `hides_source`, the
-    /// client's stages run after a security barrier and cannot read index keys or the view's sort
-    /// keys, which may contain fields that the view removes. The same applies between stacked
-    /// views, which start at the positions `starts` in `definition`.
+    /// Parses a view's `definition`, followed by the client's `stages`.
+    ///
+    /// If `hides_source` is true, the user may not read the view's source collection. The client's
+    /// stages then cannot be moved before the view's, and cannot read index keys or sort keys,
+    /// which might expose fields that the view removes. When views are nested, `starts` gives the
+    /// stage at which each begins, and they are isolated from each other in the same way.
     pub fn parse_on_view(
         definition: RawDoc<'_>,
         starts: &[usize],
@@ -145,7 +146,6 @@ impl Pipeline {
         optimise::needed(&self.stages) == FieldSet::NONE
     }
 
-    /// Instantiates the stages as a runnable chain.
     pub fn start(&self) -> StageChain {
         self.start_with(&self.variables)
     }

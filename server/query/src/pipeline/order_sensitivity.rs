@@ -22,7 +22,6 @@ const ORDER_INSENSITIVE: &[&str] = &[
     "$sum",
 ];
 
-/// How a stage treats the order of its input.
 enum Order {
     Preserves,
     Exposes,

@@ -17,7 +17,6 @@ use quire_bson::{FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
-/// Maximum number of stages in a pipeline.
 pub(super) const STAGES_MAX: usize = 1000;
 
 /// The stages of a view's definition, which run before the client's.
@@ -43,10 +42,9 @@ pub(super) fn pipeline_on_view(
     let view_stages = view.map_or(RawDoc::EMPTY, |view| view.stages);
     let view_count = view_stages.count();
     let count = view_count.saturating_add(stages.count());
-    // Number of parsed stages that belong to the view.
     let mut view_end = 0;
-    // For each stacked view: the end index of its parsed stages, and constants that record the
-    // metadata it needs.
+    // For each view in a chain of views on views: where its parsed stages end, and the evaluation
+    // context that records which metadata it uses.
     let mut layers: Vec<(usize, Constants)> = Vec::new();
     if count > STAGES_MAX {
         return Err(CommandError::location(
@@ -54,10 +52,11 @@ pub(super) fn pipeline_on_view(
             format!("Pipeline length must be no longer than {STAGES_MAX} stages"),
         ));
     }
-    // The estimate for the outermost pipeline includes its sub-pipelines.
+    // Reserve memory for parsing. Only the outermost pipeline does so recursively, so that
+    // sub-pipelines are not counted twice.
     let levels = if constants.inner_stages == 0 { usize::MAX } else { 0 };
     let _memory = WorkingMemory::for_parsing(stages, levels)?;
-    // A position error is reported only if every stage parses.
+    // An error about a misplaced stage is reported only if every stage parses.
     let mut misplaced: Option<CommandError> = None;
     for (at, element) in view_stages.iter().chain(stages.iter()).enumerate() {
         if let Some(view) = view.filter(|view| view.hides_source)
@@ -82,8 +81,9 @@ pub(super) fn pipeline_on_view(
         misplaced = misplaced.or(position_error);
         match entry.parse {
             table::StageParser::Stages(parse) => {
-                // `$sample` has no expressions, and checks at run time which metadata the whole
-                // command needs.
+                // A view's `$sample` is parsed with the command's evaluation context instead of the
+                // view's. It has no expressions, and it must know which `$meta` values the whole
+                // command uses.
                 let own = view.filter(|_| at < view_count && entry.name != "$sample");
                 let parsed = parse(entry.name, spec, own.map_or(constants, |view| view.constants))?;
                 if let Some(view) = own {
@@ -122,9 +122,9 @@ pub(super) fn pipeline_on_view(
     Ok(pipeline)
 }
 
-/// Hides the sort keys and filtered-out documents of each view layer from the layers above it. A
-/// view on another view is trusted no more than the client's stages, because the client may have
-/// defined it.
+/// Hides each view's sort keys and filtered-out documents from the stages that follow it. A view
+/// defined on another view is treated as untrusted, like the client's own stages, because the
+/// client may have defined it.
 fn isolate(stages: Vec<StageSpec>, layers: &[(usize, Constants)]) -> Result<Vec<StageSpec>> {
     let mut remaining = stages.into_iter();
     let mut isolated: Vec<StageSpec> = Vec::new();
@@ -141,7 +141,8 @@ fn isolate(stages: Vec<StageSpec>, layers: &[(usize, Constants)]) -> Result<Vec<
     Ok(isolated)
 }
 
-/// Whether a pipeline is only `{$match: {}}` or `{$skip: 0}`, which MongoDB removes in front of `$geoNear`.
+/// Returns whether a pipeline is only `{$match: {}}` or `{$skip: 0}`, which MongoDB removes before
+/// a `$geoNear`.
 fn is_no_op(pipeline: &Pipeline) -> bool {
     let [only] = pipeline.stages.as_slice() else { return false };
     match only.kind {
@@ -170,7 +171,6 @@ pub(super) fn unrecognized(name: &str) -> CommandError {
     CommandError::location(40324, format!("Unrecognized pipeline stage name: '{name}'"))
 }
 
-/// The stages allowed in an update pipeline.
 const UPDATE_STAGES: [&str; 6] =
     ["$addFields", "$set", "$project", "$unset", "$replaceRoot", "$replaceWith"];
 
@@ -183,7 +183,8 @@ pub(super) fn update(stages: RawDoc<'_>, constants: &Arc<Constants>) -> Result<P
             )));
         }
     }
-    // MongoDB does not optimise these pipelines, so a constant fails only when a document reaches it.
+    // MongoDB does not optimise update pipelines, so an invalid constant expression fails only when
+    // it is evaluated.
     let constants = Constants { defers_constant_errors: true, ..Constants::clone(constants) };
     pipeline(stages, &Arc::new(constants))
 }

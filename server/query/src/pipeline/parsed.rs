@@ -16,7 +16,8 @@ pub struct Pipeline {
     pub(super) sink: Option<Endpoint>,
     /// True if oversized change events are split (`$changeStreamSplitLargeEvent`).
     pub(super) splits_events: bool,
-    /// Values of the variables that were unbound at parse time.
+    /// The values of variables that are known only at run time, such as those from a `$lookup`'s
+    /// `let`.
     pub(super) variables: Variables,
     /// The output fields that the consumer needs, if known.
     pub(super) wanted: Option<FieldSet>,
@@ -28,7 +29,6 @@ impl Pipeline {
         self.source.as_ref()
     }
 
-    /// Returns the sink stage (`$out` or `$merge`), if any.
     pub fn sink(&self) -> Option<&Endpoint> {
         self.sink.as_ref()
     }
@@ -37,7 +37,6 @@ impl Pipeline {
         &self.stages
     }
 
-    /// Returns whether the pipeline has no stages.
     pub fn is_empty(&self) -> bool {
         self.stages.is_empty()
     }
@@ -54,7 +53,8 @@ impl Pipeline {
         self.needs_index() || self.stages.first().is_some_and(StageSpec::searches_text)
     }
 
-    /// Binds the variables that were unbound at parse time.
+    /// Sets the values of variables that are known only at run time, such as those from a
+    /// `$lookup`'s `let`.
     #[must_use]
     pub fn with_variables(self, variables: Variables) -> Pipeline {
         Pipeline { variables, ..self }
@@ -78,7 +78,6 @@ impl Pipeline {
         &self.variables
     }
 
-    /// Prepends a filter stage.
     #[must_use]
     pub fn with_leading_filter(mut self, filter: &Arc<Filter>) -> Pipeline {
         self.stages.insert(0, StageSpec::filter(filter.clone()));

@@ -16,7 +16,6 @@ const LENGTH_BYTES: usize = 4;
 /// The encoded keys by which a document was sorted.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PartitionKeys<'a> {
-    /// The partition key.
     pub(super) partition: &'a [u8],
     /// The key for the sort pattern; equal for ties.
     pub(super) sort_key: &'a [u8],

@@ -89,7 +89,8 @@ pub(super) fn parse_unset(
     let invalid = |number, message: &str| CommandError::location(number, message);
     let mut exclusion = DocBuilder::new();
     let mut exclude = |field: &str| {
-        // A null byte would truncate the name and remove the wrong field.
+        // Reject a null byte in a `$unset` field name: it would truncate the name and remove the
+        // wrong field.
         if field.contains('\0') {
             let message = "$unset field names cannot contain an embedded null byte";
             return Err(invalid(9_527_900, message));

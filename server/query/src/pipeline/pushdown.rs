@@ -13,7 +13,6 @@ use std::sync::Arc;
 /// The leading `$match`, `$sort`, `$skip` and `$limit` of a pipeline.
 #[derive(Clone, Debug, Default)]
 pub struct PushdownPrefix {
-    /// The conjunction of all leading `$match` stages.
     filter: Option<StageSpec>,
     sort: Option<StageSpec>,
     window: Vec<StageSpec>,
@@ -25,9 +24,9 @@ pub struct PushdownPrefix {
 pub enum PushedDown {
     Nothing,
     Filter,
-    /// Filter and sort.
+    /// The scan filters and sorts.
     Sort,
-    /// Filter, sort, skip and limit.
+    /// The scan filters, sorts, skips and limits.
     Window,
 }
 
@@ -62,7 +61,8 @@ impl PushdownPrefix {
         }
     }
 
-    /// Returns whether the prefix has no sort, skip or limit.
+    /// Returns whether the leading stages that can be pushed into the scan include no `$sort`,
+    /// `$skip` or `$limit`.
     pub fn only_filters(&self) -> bool {
         self.sort.is_none() && self.window.is_empty()
     }
@@ -82,8 +82,8 @@ impl PushdownPrefix {
         NeededFields::of(&fields, below, filter)
     }
 
-    /// Returns the prefix stages that must still run on the output of a scan that executes
-    /// `provided`.
+    /// Returns the leading stages that must still run after a scan that executes only the
+    /// `provided` part of them.
     pub fn remaining(&self, provided: PushedDown) -> Pipeline {
         let mut stages = Vec::new();
         if provided < PushedDown::Filter {
@@ -100,8 +100,8 @@ impl PushdownPrefix {
 }
 
 impl Pipeline {
-    /// Optimises the pipeline and splits off its pushdown prefix: leading `$match` stages, then at
-    /// most one each of `$sort`, `$skip` and `$limit`, in that order.
+    /// Optimises the pipeline and splits off the leading stages that a scan can execute: any
+    /// `$match` stages, then at most one each of `$sort`, `$skip` and `$limit`, in that order.
     pub fn split_pushdown_prefix(self) -> Result<(PushdownPrefix, Pipeline)> {
         let mut pipeline = self.optimised()?;
         let mut rest = std::mem::take(&mut pipeline.stages).into_iter().peekable();
@@ -130,7 +130,6 @@ impl Pipeline {
     }
 }
 
-/// Merges `$match` stages into one.
 fn merge(mut stages: Vec<StageSpec>) -> Result<Option<StageSpec>> {
     if stages.len() < 2 {
         return Ok(stages.pop());

@@ -14,7 +14,6 @@ use std::sync::Arc;
 struct Redact {
     decision: Arc<Expression>,
     variables: Variables,
-    /// The row that was returned last.
     output: Option<DocBuf>,
 }
 
@@ -32,7 +31,7 @@ impl Stage for Redact {
     fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
         let _memory = WorkingMemory::for_decoding(row.doc)?;
         let kept = self.level(Env::new(row, &self.variables), row.doc.to_document())?;
-        // The decoded document is much larger, and is dropped before later stages run.
+        // Encode now, so that the much larger decoded document is freed before later stages run.
         match kept.map(|kept| DocBuf::from(&kept)) {
             Some(kept) => Ok(StageStep::Row(row.with(self.output.insert(kept).as_raw()))),
             None => Ok(StageStep::NoRow(Flow::More)),

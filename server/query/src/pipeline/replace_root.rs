@@ -12,11 +12,10 @@ use std::sync::Arc;
 
 #[derive(Clone, Debug)]
 struct Replace {
-    /// The name of the expression in the error for a non-object result.
+    /// How the error message for a non-object result refers to the stage's expression.
     label: &'static str,
     root: Arc<Expression>,
     variables: Variables,
-    /// The row that was returned last.
     output: Option<DocBuf>,
 }
 
@@ -36,7 +35,7 @@ impl StageDefinition for Replace {
 
 impl Stage for Replace {
     fn push<'a>(&'a mut self, row: PipelineRow<'a>) -> Result<StageStep<'a>> {
-        // The decoded document is much larger, and is dropped before later stages run.
+        // Encode now, so that the much larger decoded document is freed before later stages run.
         let root = match self.root.evaluate(Env::new(row, &self.variables))? {
             Some(Bson::Document(root)) => DocBuf::from(&root),
             other => return Err(self.not_an_object_error(other.as_ref(), row.doc)),

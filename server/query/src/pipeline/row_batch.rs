@@ -7,7 +7,7 @@
 use crate::document::row::{Flow, PipelineRow};
 use crate::expression::Variables;
 
-/// Row count of the first batch. Later batches grow up to `ROWS_MAX`.
+/// The number of input documents in the first `$lookup` batch. Later batches grow up to `ROWS_MAX`.
 const ROWS_FIRST: usize = 100;
 pub(super) const ROWS_MAX: usize = 1000;
 
@@ -21,7 +21,6 @@ const RETAINED_BYTES_MAX: usize = 64 << 10;
 #[derive(Clone, Copy)]
 pub(super) struct WaitingRow<'a> {
     pub(super) row: PipelineRow<'a>,
-    /// The variables for the foreign pipeline.
     pub(super) variables: &'a Variables,
 }
 
@@ -29,16 +28,13 @@ pub(super) struct LookupRowBatch {
     /// The serialised rows; `ends` holds the end offset of each.
     bytes: Vec<u8>,
     ends: Vec<usize>,
-    /// Per-row variables. Empty if all rows use `common_variables`.
+    /// The `let` variables of each input document. Empty if all documents use `common_variables`.
     own_variables: Vec<Variables>,
     common_variables: Variables,
-    /// Number of rows already removed from the front of the batch.
     consumed: usize,
-    /// Memory used by the batch, in bytes.
     held: usize,
-    /// Target row count of the current batch.
     target_rows: usize,
-    /// Upper limit on the target row count.
+    /// The maximum number of documents to which a `$lookup` batch may grow.
     rows_max: usize,
     bytes_max: usize,
     /// True if the batch is full or the input has ended.
@@ -120,7 +116,6 @@ impl LookupRowBatch {
         (self.consumed..self.ends.len()).filter_map(|number| self.get(number))
     }
 
-    /// Removes and returns the first row.
     #[inline]
     pub(super) fn take_first(&mut self) -> Option<WaitingRow<'_>> {
         let first = self.consumed;

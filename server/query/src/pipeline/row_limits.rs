@@ -11,15 +11,19 @@ use crate::limits::working_memory::WorkingMemory;
 use quire_bson::validate::{DEPTH_MAX, is_nested_deeper_than};
 use quire_errors::{Code, CommandError, Result};
 
-/// Buffers for rows up to this size are not charged.
+/// A stage's output buffer counts against the memory budget only if it holds a document larger than
+/// this.
 const SMALL_ROW_BYTES: usize = 16 << 10;
 
-/// Wraps a stage to check its output.
+/// Wraps a pipeline stage to enforce the depth, size and memory limits on the documents that it
+/// outputs.
 pub(super) struct LimitedStage {
-    /// `None` after a blocking stage has emitted its last row, which frees its buffers and files.
+    /// The wrapped stage. Dropped once a blocking stage has emitted its last row, to free its
+    /// buffers and files.
     stage: Option<Box<dyn Stage>>,
     is_blocking: bool,
-    /// A stage reuses its output buffer, which stays as large as the largest row.
+    /// The memory reserved for the stage's reused output buffer, which stays as large as the
+    /// largest document that it has held.
     buffer: WorkingMemory,
 }
 

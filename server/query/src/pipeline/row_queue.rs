@@ -40,7 +40,6 @@ impl RowQueue {
         self.len == 0
     }
 
-    /// Returns the memory used by the queued rows.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }

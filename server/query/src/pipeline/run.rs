@@ -17,7 +17,6 @@ use quire_errors::Result;
 /// A running pipeline. It owns all its state, so it can be suspended between batches.
 pub struct StageChain {
     stages: Vec<Box<dyn Stage>>,
-    /// True once the input has ended.
     ended: bool,
     /// Number of leading stages that have emitted all their rows.
     finished: usize,
@@ -28,12 +27,10 @@ impl StageChain {
         StageChain { stages, ended: false, finished: 0 }
     }
 
-    /// Returns an exhausted pipeline.
     pub fn ended() -> StageChain {
         StageChain { stages: Vec::new(), ended: true, finished: 0 }
     }
 
-    /// Returns whether the chain has no stages.
     pub fn is_empty(&self) -> bool {
         self.stages.is_empty()
     }
@@ -171,14 +168,15 @@ impl Output for Downstream<'_> {
 }
 
 impl Downstream<'_> {
-    /// Sends one row with `send`, then backtracks: resumes the stages that have more rows, the last one first.
-    /// If the flow stops earlier, [`StageChain::go_on`] resumes them in the same order.
+    /// Sends one document down the pipeline with `send`, then resumes the stages that have more
+    /// documents to emit, the last one first. If the consumer stops early, [`StageChain::resume`]
+    /// later continues in the same order.
     #[inline]
     fn drive(
         &mut self,
         send: impl FnOnce(&mut [Box<dyn Stage>], &mut dyn Output, &mut usize) -> Result<Flow>,
     ) -> Result<Flow> {
-        // Only this many stages, counted from the first, may have more rows.
+        // Only the first `pending` stages may still have rows to emit.
         let mut pending = 0;
         let mut flow = send(self.stages, self.output, &mut pending)?;
         while flow == Flow::More
@@ -192,8 +190,9 @@ impl Downstream<'_> {
     }
 }
 
-/// Passes a row through `stages`, until one consumes it or it reaches `output`. `passed` stages precede them, the last
-/// of which returned `step`. Raises `pending` to include each stage that asks to be resumed.
+/// Passes the row in `step` through `stages` until a stage consumes it or it reaches `output`.
+/// `passed` is the number of earlier stages. Raises `pending` to cover every stage that asks to be
+/// resumed.
 #[inline]
 fn forward<'a>(
     mut step: StageStep<'a>,
@@ -219,7 +218,6 @@ fn forward<'a>(
     }
 }
 
-/// An input that yields a single document.
 struct Single<'a>(RawDoc<'a>);
 
 impl Input for Single<'_> {

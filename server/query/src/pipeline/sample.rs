@@ -17,7 +17,6 @@ use std::sync::Arc;
 #[derive(Clone, Debug)]
 struct Sample {
     size: u64,
-    /// The random stream, which each run of the stage copies.
     random: RandomStream,
     constants: Arc<Constants>,
 }
@@ -48,7 +47,7 @@ impl StageDefinition for Sample {
 struct Running {
     random: RandomStream,
     sorter: Sorter,
-    /// True if an expression reads the random key as metadata.
+    /// True if an expression reads a document's random sort key with `{$meta: "randVal"}`.
     exposes_keys: bool,
 }
 

@@ -17,7 +17,8 @@ use quire_bson::{DocBuf, RawDoc, RawValue};
 use quire_errors::Result;
 use std::sync::Arc;
 
-/// Passes documents on unchanged, but claims to write every field, so that no filter moves past it.
+/// An optimisation barrier: passes documents through unchanged, but declares that it writes every
+/// field, so that no filter is moved across it.
 #[derive(Debug)]
 struct SecurityBarrier;
 
@@ -47,8 +48,9 @@ fn may_leak(filter: &DocBuf) -> bool {
 }
 
 impl Pipeline {
-    /// Inserts a barrier before the first filter that has an `$expr`. That filter's other
-    /// predicates stay before the barrier.
+    /// Inserts a stage that blocks filter reordering before the first `$match` that has an `$expr`,
+    /// so that the expression cannot see documents that a view hides. The other predicates of that
+    /// `$match` stay in front of the inserted stage.
     pub fn with_security_barrier(mut self) -> Result<Pipeline> {
         let first = self.stages.iter().enumerate().find_map(|(at, stage)| match &stage.kind {
             StageKind::Match(filter) if may_leak(stage.to_bson()) => {

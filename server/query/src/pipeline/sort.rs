@@ -14,11 +14,9 @@ use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
-/// A parsed `$sort`.
 #[derive(Clone, Debug)]
 pub(super) struct SortSpec {
     pub(super) pattern: SortPattern,
-    /// The top-k limit, if any.
     pub(super) limit: Option<u64>,
     /// The fields that later stages need.
     pub(super) retained: FieldSet,
@@ -51,9 +49,9 @@ pub(super) struct Sort {
     pattern: SortPattern,
     retained: FieldPicker,
     sorter: Sorter,
-    /// The top-k cutoff, set once `limit` documents are held.
+    /// In a top-k sort, the cutoff beyond which documents are discarded. Set once `limit` documents
+    /// are held.
     bound: Option<SortBound>,
-    /// Scratch buffer for the current document's key.
     key: Vec<u8>,
 }
 
@@ -116,7 +114,6 @@ pub(super) fn parse(
     Ok(vec![StageSpec::new(name, spec, StageKind::Sort(sort))])
 }
 
-/// Parses the sort pattern of a stage.
 pub(super) fn read_pattern(pattern: RawDoc<'_>, constants: &Arc<Constants>) -> Result<SortPattern> {
     if pattern.get("$natural").is_some() {
         // `$natural` is not valid in a pipeline sort, so reject it as a field path.

@@ -11,8 +11,8 @@ use crate::sort::SortPattern;
 use quire_bson::{DocBuilder, RawValue, ScratchBuffer};
 use quire_errors::Result;
 
-/// An internal stage that attaches the sort key to each document. It keeps the default
-/// [`StageDefinition::writes`], so that a filter that reads the key is not moved before it.
+/// An internal stage that attaches the sort key to each document. It declares that it may modify
+/// any field, so that the optimiser never moves a filter that reads the sort key before it.
 #[derive(Debug)]
 struct AttachSortKey(SortPattern);
 
@@ -72,7 +72,8 @@ pub(super) fn attach_sort_keys(stages: &mut Vec<StageSpec>, constants: &Constant
 }
 
 impl Pipeline {
-    /// Adapts the pipeline to presorted input by prepending a sort key stage, if one is needed.
+    /// Prepends a stage that attaches sort keys as metadata, if the pipeline reads `{$meta:
+    /// "sortKey"}` and its input is already sorted.
     #[must_use]
     pub fn over_sorted(mut self, pattern: &SortPattern, constants: &Constants) -> Pipeline {
         if constants.metadata.has(MetadataKind::SortKey) && !pattern.is_empty() {

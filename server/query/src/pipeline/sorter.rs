@@ -1,6 +1,7 @@
-//! A stable external merge sort of keyed rows.
+//! A stable external merge sort of documents by their sort keys.
 //!
-//! Rows are sorted in memory, and spilled to disk in sorted runs when they exceed the memory limit.
+//! Documents are sorted in memory, and spilled to disk in sorted runs when they exceed the memory
+//! limit.
 
 #[cfg(test)]
 mod tests;
@@ -33,7 +34,6 @@ impl Keyed {
         size_of::<Keyed>() + self.key.len() + self.row.len()
     }
 
-    /// Overwrites the entry, reusing its allocations.
     fn replace(&mut self, key: &[u8], sequence: u64, row: PipelineRow<'_>) {
         self.key.clear();
         self.key.extend_from_slice(key);
@@ -68,12 +68,12 @@ pub(super) struct Sorter {
     /// The stage name used in error messages.
     stage: &'static str,
     heap: BinaryHeap<Keyed>,
-    /// The top-k limit; while merging runs, the number of rows still to emit.
+    /// The number of documents that a top-k sort keeps. While spilled runs are merged, it counts
+    /// the documents still to be output.
     limit: Option<u64>,
     next_sequence: u64,
     memory: StageMemory,
     disk: DiskUse,
-    /// The spilled runs, if any.
     runs: Option<RunWriter>,
     /// The sorted output, once the input has ended.
     sorted: Option<Sorted>,
@@ -98,7 +98,6 @@ impl Sorter {
         }
     }
 
-    /// Returns whether the heap holds `limit` rows.
     fn is_full(&self) -> bool {
         self.limit.is_some_and(|limit| self.heap.len() as u64 >= limit)
     }
@@ -113,7 +112,8 @@ impl Sorter {
         self.heap.peek().filter(|_| self.is_full()).map(|last| last.key.as_slice())
     }
 
-    /// Adds a row. In a top-k sort, a row that does not qualify is not copied.
+    /// Adds a document to the sort. In a top-k sort, a document outside the top k so far is
+    /// discarded without being copied.
     pub(super) fn add(&mut self, key: &[u8], row: PipelineRow<'_>) -> Result<()> {
         let sequence = self.next_sequence;
         self.next_sequence = self.next_sequence.saturating_add(1);
@@ -173,7 +173,7 @@ impl Sorter {
         self.finish_keyed(&mut |_: &[u8], row: PipelineRow<'_>| output.push(row))
     }
 
-    /// Like [`Sorter::finish`], but also passes each row's key.
+    /// Ends the input and outputs the documents in sorted order, each with its sort key.
     pub(super) fn finish_keyed(&mut self, take: &mut TakeKeyed<'_>) -> Result<Flow> {
         if self.sorted.is_none() {
             self.sorted = Some(self.sort()?);
@@ -197,7 +197,7 @@ impl Sorter {
             None => Flow::More,
         };
         if flow == Flow::More {
-            // Everything was emitted: later stages can use the memory and the disk space.
+            // All rows have been emitted, so release the memory and disk space for later stages.
             self.sorted = Some(Sorted::InMemory(Vec::new().into_iter()));
             self.memory.set_used(0);
         }

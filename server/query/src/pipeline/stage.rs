@@ -24,16 +24,17 @@ pub(super) trait StageDefinition: std::fmt::Debug + Send + Sync {
     /// Instantiates the stage with the given variable bindings.
     fn start(&self, variables: &Variables) -> Box<dyn Stage>;
 
-    /// Returns how the stage's output rows relate to its input rows.
     fn rows(&self) -> RowMapping;
 
-    /// The fields that may come out other than they came in. By default all, so that no filter moves past the stage.
+    /// Returns the fields that the stage may modify. The default is all fields, so that no filter
+    /// is moved past the stage.
     fn writes(&self) -> FieldSet {
         FieldSet::ALL
     }
 
     /// Returns the top-level fields that the stage reads, excluding those it only passes through. A
-    /// field overwritten in place counts as read, because its position matters.
+    /// field that the stage overwrites counts as read, because the new value takes the old field's
+    /// position in the document.
     fn reads(&self) -> FieldSet {
         FieldSet::ALL
     }
@@ -43,8 +44,8 @@ pub(super) trait StageDefinition: std::fmt::Debug + Send + Sync {
         if self.reads().has(field) { FieldSet::ALL } else { FieldSet::NONE }
     }
 
-    /// Returns the input fields that reappear unchanged under an output path. A grouping stage
-    /// reports its key fields, since documents with equal keys stay together.
+    /// Returns the input fields that the stage outputs unchanged under another path. A grouping
+    /// stage includes its key fields, since filtering on a key keeps or drops whole groups.
     fn renames(&self) -> Vec<RenamedField> {
         Vec::new()
     }
@@ -55,7 +56,6 @@ pub(super) trait StageDefinition: std::fmt::Debug + Send + Sync {
         Ok((None, conditions))
     }
 
-    /// Returns this stage coalesced with the next one, if possible.
     fn coalesce(&self, _next: &StageSpec) -> Option<Arc<dyn StageDefinition>> {
         None
     }
@@ -71,8 +71,8 @@ pub(super) trait StageDefinition: std::fmt::Debug + Send + Sync {
         false
     }
 
-    /// Returns a variant of the stage that buffers only the fields needed by itself and the
-    /// downstream stages.
+    /// Returns a copy of the stage that buffers only the fields that it and later stages need, or
+    /// `None` if it cannot prune fields.
     fn with_needed_fields(
         &self,
         _wanted: &WantedFields,
@@ -93,23 +93,22 @@ pub(super) trait StageDefinition: std::fmt::Debug + Send + Sync {
     }
 }
 
-/// The result of absorbing predicates: the rewritten stage, if any, and the remaining predicates.
 pub(super) type AbsorbedPredicates = (Option<Arc<dyn StageDefinition>>, Vec<Filter>);
 
-/// Longer names are not tracked, because the optimiser copies the name into every renamed condition.
+/// Maximum length of a renamed field that the optimiser tracks, since it copies the name into every
+/// rewritten predicate.
 const RENAMED_BYTES_MAX: usize = 256;
 
 /// An input field that a stage outputs unchanged under another path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct RenamedField {
-    /// The top-level input field.
     pub(super) from: String,
     pub(super) to: String,
 }
 
 impl RenamedField {
-    /// Creates a rename, or returns `None` if `from` is too long or dotted. A dotted path may
-    /// traverse arrays, which changes the value's shape.
+    /// Records that a stage outputs the field `from` as `to`. Returns `None` if `from` is too long
+    /// or is a dotted path, which may traverse arrays and so change the value's structure.
     pub(super) fn of(from: String, to: &str) -> Option<RenamedField> {
         let is_at_top = (1..=RENAMED_BYTES_MAX).contains(&from.len()) && !from.contains('.');
         is_at_top.then(|| RenamedField { from, to: to.to_owned() })
@@ -122,17 +121,18 @@ impl RenamedField {
     }
 }
 
-/// The output fields of a stage that later stages need.
+/// The fields of a stage's output that later stages need.
 #[derive(Clone, Debug)]
 pub(super) struct WantedFields {
     pub(super) fields: FieldSet,
-    /// True if the order of the fields is observable.
+    /// Whether the order of the fields can affect the pipeline's result.
     pub(super) exposes_field_order: bool,
 }
 
 impl WantedFields {
-    /// Returns the input fields to retain for a stage that modifies `writes` and fully overwrites
-    /// `replaces`. Overwritten fields are retained only if field order is observable.
+    /// Returns the input fields that a stage must keep, given the fields it modifies (`writes`) and
+    /// those it fully overwrites (`replaces`). Overwritten fields are kept only if field order is
+    /// observable.
     pub(super) fn fields_to_retain(&self, writes: &FieldSet, replaces: &FieldSet) -> FieldSet {
         let mut kept = self.fields.clone();
         kept.extend(writes);
@@ -140,7 +140,6 @@ impl WantedFields {
     }
 }
 
-/// How a stage's output rows relate to its input rows.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum RowMapping {
     /// One output row per input row, in order.
@@ -170,7 +169,6 @@ impl StageKind {
     }
 }
 
-/// One stage of a parsed pipeline.
 #[derive(Clone, Debug)]
 pub struct StageSpec {
     name: &'static str,
@@ -193,7 +191,6 @@ impl StageSpec {
         StageSpec::new("$match", spec, StageKind::Match(filter))
     }
 
-    /// Returns the stage name, including the `$`.
     pub fn name(&self) -> &'static str {
         self.name
     }
@@ -216,7 +213,6 @@ impl StageSpec {
         out.finish()
     }
 
-    /// Returns this stage coalesced with the next one, if possible.
     pub(super) fn coalesce(&self, next: &StageSpec) -> Option<StageKind> {
         match &self.kind {
             StageKind::Other(stage) => stage.coalesce(next).map(StageKind::Other),

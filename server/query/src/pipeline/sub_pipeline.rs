@@ -12,21 +12,19 @@ use std::sync::Arc;
 /// Maximum nesting depth of sub-pipelines.
 const NESTING_MAX: usize = 20;
 
-/// A parsed sub-pipeline.
 #[derive(Debug)]
 pub(super) struct SubPipeline {
-    /// The sub-pipeline's own source stage, if any.
+    /// The sub-pipeline's first stage, if that stage generates its own documents (such as
+    /// `$documents`).
     pub(super) source: Pipeline,
-    /// The stages after the source.
     pub(super) stages: Pipeline,
-    /// The constants with which the sub-pipeline was parsed.
     pub(super) constants: Arc<Constants>,
 }
 
-/// Source stages that run against a database rather than a collection.
+/// Document-generating stages that run against a database rather than a collection.
 const DATABASE_SOURCES: &[&str] = &["$currentOp", "$documents", "$listLocalSessions"];
 
-/// Rejects a collection pipeline that starts with a database-level source stage.
+/// Rejects a pipeline on a collection that starts with a database-level stage such as `$currentOp`.
 pub(super) fn check_on_collection(pipeline: &Pipeline) -> Result<()> {
     match pipeline.source().filter(|source| DATABASE_SOURCES.contains(&source.name())) {
         Some(source) => Err(not_on_collection(source.name())),
@@ -40,8 +38,8 @@ pub(super) fn not_on_collection(source: &str) -> CommandError {
     ))
 }
 
-/// Parses the sub-pipeline of stage `name`, with `variables` in scope. `sink` is the error code
-/// used if it contains a sink or `$changeStream`.
+/// Parses the sub-pipeline of the stage `name`, with `variables` in scope. Fails with the error
+/// code `sink` if it contains `$out`, `$merge` or `$changeStream`.
 pub(super) fn parse(
     name: &str,
     sink: i32,
@@ -60,7 +58,8 @@ pub(super) fn parse(
     if name == "$lookup" {
         constants.uses_randomness = Some(Arc::default());
     }
-    // The outer filter's metadata does not apply to the sub-pipeline's documents.
+    // Metadata produced by the outer pipeline's filter, such as a text score, is not available in
+    // the sub-pipeline.
     constants.metadata = constants.metadata.without_filter();
     constants.unbound = constants.unbound.with_slots(variables);
     let constants = Arc::new(constants);
@@ -75,7 +74,8 @@ pub(super) fn parse(
     Ok(SubPipeline { source, stages, constants })
 }
 
-/// What is parsed within so many stages more.
+/// Returns the context for parsing a sub-pipeline of `stages` stages. Fails if the nested pipelines
+/// together exceed the stage limit.
 pub fn nested_constants(constants: &Constants, stages: usize) -> Result<Constants> {
     let inner_stages = constants.inner_stages.saturating_add(stages);
     if inner_stages > STAGES_MAX {

@@ -18,9 +18,10 @@ pub(super) type ParseStages =
 
 pub(super) enum StageParser {
     Stages(ParseStages),
-    /// A source stage, implemented by the command layer.
+    /// A stage that generates documents, such as `$currentOp`. The command layer implements it.
     Source,
-    /// A sink stage, implemented by the command layer.
+    /// A stage that writes the pipeline's output (`$out` or `$merge`). The command layer implements
+    /// it.
     Sink,
     /// `$changeStreamSplitLargeEvent`, implemented by the change stream itself.
     EventSplitter,
@@ -78,7 +79,6 @@ const fn search_stage(name: &'static str) -> StageEntry {
     unstable(stage(name, unavailable::parse_search))
 }
 
-/// Marks a stage as outside the Stable API.
 const fn unstable(entry: StageEntry) -> StageEntry {
     StageEntry { stable: false, ..entry }
 }
@@ -157,7 +157,6 @@ pub(super) fn find_in(vocabulary: Vocabulary, name: &str) -> Option<&'static Sta
     find(name).filter(|entry| entry.since <= vocabulary)
 }
 
-/// Returns the names of all stages.
 pub fn stage_names() -> impl Iterator<Item = &'static str> {
     STAGES.iter().map(|entry| entry.name)
 }

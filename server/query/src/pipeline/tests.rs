@@ -82,7 +82,8 @@ pub(super) fn run_with(
     run_both(pipeline.start_with(variables), pipeline.start_with(variables), docs)
 }
 
-/// Runs two identical chains with different batch sizes and checks that they agree.
+/// Runs two instances of the same pipeline with different batch sizes and checks that their outputs
+/// agree.
 fn run_both(first: StageChain, second: StageChain, docs: Vec<Document>) -> Result<Vec<Document>> {
     let at_once = run_for(first, docs.clone(), Flow::More)?;
     let one_by_one = run_for(second, docs, Flow::Full)?;
@@ -90,7 +91,6 @@ fn run_both(first: StageChain, second: StageChain, docs: Vec<Document>) -> Resul
     Ok(at_once)
 }
 
-/// Runs a pipeline with a consumer that responds to every row with `flow`.
 fn run_for(mut chain: StageChain, docs: Vec<Document>, flow: Flow) -> Result<Vec<Document>> {
     let mut source = YieldingInput { docs: docs.into_iter(), yielded: false };
     let mut out = Vec::new();
@@ -106,7 +106,8 @@ pub(super) fn run(
     stages: impl IntoIterator<Item = Document>,
     docs: impl IntoIterator<Item = Document>,
 ) -> Result<Vec<Document>> {
-    // Parsed twice from one seed, because a second run of the same `$sample` draws again.
+    // Parse twice with the same seed, because rerunning one parsed `$sample` would draw new random
+    // numbers.
     let stages: Vec<Document> = stages.into_iter().collect();
     run_both(parse(stages.clone())?.start(), parse(stages)?.start(), docs.into_iter().collect())
 }

@@ -32,7 +32,6 @@ pub(super) fn parse_distribution(
     Err(CommandError::location(code, format!("The {name} stage {why}")))
 }
 
-/// Rejects an Atlas Search stage.
 pub(super) fn parse_search(
     _: &'static str,
     _: RawValue<'_>,
@@ -41,8 +40,8 @@ pub(super) fn parse_search(
     Err(no_search_service())
 }
 
-/// Returns the error for stages and commands that need a search service. Driver tests look for the
-/// word "Atlas".
+/// Returns the error for stages and commands that need a search service. The message must contain
+/// "Atlas", which driver tests look for.
 pub fn no_search_service() -> CommandError {
     CommandError::new(
         Code::from_number(31082),

@@ -14,7 +14,6 @@ use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
-/// A parsed `$unionWith`.
 #[derive(Debug)]
 struct Spec {
     /// The foreign collection, or `None` if the sub-pipeline has its own source.
@@ -88,7 +87,6 @@ struct Running {
     progress: UnionProgress,
 }
 
-/// The progress of the sub-pipeline.
 enum UnionProgress {
     NotStarted,
     Reading(ForeignCursor),

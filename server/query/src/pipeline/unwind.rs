@@ -12,12 +12,10 @@ use quire_bson::{Elements, RawDoc, RawValue, ScratchBuffer};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
-/// A parsed `$unwind`.
 #[derive(Clone, Debug)]
 pub(super) struct Unwind {
     pub(super) path: Vec<String>,
     pub(super) index: Option<Vec<String>>,
-    /// The `preserveNullAndEmptyArrays` option.
     pub(super) preserve: bool,
 }
 
@@ -50,7 +48,7 @@ struct Running {
     unwind: Unwind,
     scratch: ScratchBuffer,
     with_index: ScratchBuffer,
-    /// A copy of the input row, while its array has more elements.
+    /// A copy of the input document, kept while elements of its array remain to be output.
     row: OwnedPipelineRow,
     next: Option<ArrayPosition>,
 }
@@ -156,7 +154,6 @@ pub(super) fn parse(
 }
 
 impl Unwind {
-    /// Parses the operand of `$unwind`.
     pub(super) fn read(spec: RawValue<'_>) -> Result<Unwind> {
         match spec {
             RawValue::String(path) => {

@@ -54,7 +54,6 @@ pub(super) fn visit_elements(value: RawValue<'_>, visit_value: &mut dyn FnMut(Ra
     }
 }
 
-/// Maps undefined to null.
 fn present(value: RawValue<'_>) -> RawValue<'_> {
     if matches!(value, RawValue::Undefined) { RawValue::Null } else { value }
 }

@@ -16,7 +16,6 @@ pub(crate) struct IndexedFieldInfo<'o> {
     pub(crate) dotted: bool,
     /// True if some document has an array on the path.
     pub(crate) multikey: bool,
-    /// The collation of the index.
     pub(crate) order: &'o ValueOrder,
 }
 
@@ -84,7 +83,8 @@ fn of_compare(op: Op, operand: &Operand) -> Option<Intervals> {
     let alone =
         matches!(value, RawValue::Null | RawValue::Undefined | RawValue::MinKey | RawValue::MaxKey);
     if alone || is_nan(value) {
-        // Single-valued types and NaN match only themselves.
+        // Null, undefined, MinKey, MaxKey and NaN compare only with themselves, so `$gte` and
+        // `$lte` act as equality and `$gt` and `$lt` match nothing.
         return Some(match op {
             Op::Gte | Op::Lte => Intervals::of(vec![Interval::point(operand.clone())]),
             Op::Eq | Op::Gt | Op::Lt => Intervals::none(),
@@ -111,8 +111,8 @@ fn of_compare(op: Op, operand: &Operand) -> Option<Intervals> {
 fn of_equality(operand: &Operand) -> Intervals {
     let mut list = vec![Interval::point(operand.clone())];
     if let RawValue::Array(items) = operand.value() {
-        // An array is indexed whole if it is an element of an outer array, and otherwise by its
-        // elements.
+        // To match an array by equality, scan two index keys: its first element, and the whole
+        // array. The whole array is the key when it is nested in another array.
         let first = items.iter().next().map_or(RawValue::Undefined.into(), Operand::from);
         list.push(Interval::point(first));
     }
@@ -160,7 +160,6 @@ fn of_pattern(pattern: &RegexPattern, field_info: IndexedFieldInfo<'_>) -> Inter
 fn text_after(prefix: &str) -> Option<String> {
     let mut end = prefix.to_owned();
     while let Some(last) = end.pop() {
-        // The range of `char` skips the surrogates.
         if let Some(next) = (last..=char::MAX).nth(1) {
             end.push(next);
             return Some(end);
@@ -181,7 +180,8 @@ fn of_negation(inner: &Predicate, field_info: IndexedFieldInfo<'_>) -> Option<In
         Predicate::Compare(compare) if compare.op() == Op::Eq => {
             vec![field_info.indexed(compare.operand(), compare.order())?]
         }
-        // These bounds are exact, so their complement bounds the negation.
+        // A comparison with an ordinary scalar has exact index bounds, so the bounds of its
+        // negation are the complement of those.
         Predicate::Compare(compare) if is_plain(compare.operand().value()) => {
             return Some(of_predicate(inner, field_info)?.complement());
         }

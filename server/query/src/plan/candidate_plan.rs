@@ -23,7 +23,8 @@ pub(super) enum PlanRank {
     UnionOfEqualities,
     /// A range scan that provides the sort order.
     SortedRange,
-    /// An unbounded scan in sort order, for a query with a limit.
+    /// A full index scan that provides the sort order, and can stop early because the query has a
+    /// limit.
     SortedEarly,
     Range,
     UnionOfRanges,
@@ -52,7 +53,6 @@ impl PlanRank {
     }
 }
 
-/// One candidate plan for a query.
 #[derive(Clone)]
 pub(super) struct CandidatePlan<'i> {
     pub(super) rank: PlanRank,
@@ -72,10 +72,9 @@ pub(super) enum PlanTarget<'i> {
         at: usize,
         index: Cow<'i, IndexDescription>,
         scan: ScanBounds,
-        /// Number of leading fields whose values are exploded into separate scans, which are merged
-        /// on the remaining fields.
+        /// Number of leading index fields for which each value gets its own scan. The scans are
+        /// merge-sorted on the remaining fields.
         exploded_fields: usize,
-        /// The covered fields, if no documents need to be fetched.
         covered_fields: Option<CoveredFields>,
     },
     Union(Vec<CandidatePlan<'i>>),
@@ -124,7 +123,6 @@ impl<'i> CandidatePlan<'i> {
         (self.rank, Reverse(equal), !self.provides_sort, reads, ranges, !range, fields)
     }
 
-    /// Returns whether the plan is covered and fetches no documents.
     pub(super) fn is_covered(&self) -> bool {
         matches!(self.target, PlanTarget::Index { covered_fields: Some(_), .. })
     }
@@ -134,7 +132,8 @@ impl<'i> CandidatePlan<'i> {
         QueryPlan { access: self.into_access(), provides_sort }
     }
 
-    /// Returns the scanned key ranges, each with its index, or `None` for the primary rows.
+    /// Returns the key ranges that the plan scans, each with its index. The index is `None` for a
+    /// scan of the collection itself.
     pub(super) fn visited(&self) -> Vec<(Option<usize>, Vec<Range>)> {
         match &self.target {
             PlanTarget::Nothing => Vec::new(),
@@ -151,8 +150,8 @@ impl<'i> CandidatePlan<'i> {
         }
     }
 
-    /// Returns whether this plan dominates `other`: it has all of its bounds, and provides the sort
-    /// and covers the query whenever `other` does.
+    /// Returns whether this plan is at least as good as `other`: it has all of its index bounds,
+    /// and provides the sort and covers the query whenever `other` does.
     pub(super) fn dominates(&self, other: &CandidatePlan<'_>) -> bool {
         let (Some(own), Some(others)) = (self.bounds(), other.bounds()) else { return false };
         (self.provides_sort || !other.provides_sort)
@@ -160,7 +159,8 @@ impl<'i> CandidatePlan<'i> {
             && others.iter().all(|bound| own.contains(bound))
     }
 
-    /// Returns the leading bounds by field path, or `None` unless the plan is a single scan.
+    /// Returns the bounds on the scan's leading equality fields and the next field, by field path.
+    /// Returns `None` unless the plan is a single scan.
     fn bounds(&self) -> Option<Vec<(&str, &Intervals)>> {
         let (index, scan) = match &self.target {
             PlanTarget::Rows { scan, .. } => (&*ROWS, scan),
@@ -175,8 +175,8 @@ impl<'i> CandidatePlan<'i> {
         Some(leading.filter(|(_, bounds)| !bounds.is_all()).collect())
     }
 
-    /// Returns whether both scans have the same direction and key suffix after their exploded
-    /// fields.
+    /// Returns whether two index scans can be merge-sorted: they have the same direction, and the
+    /// same fields after their leading equality fields.
     pub(super) fn has_same_suffix(&self, other: &CandidatePlan<'_>) -> bool {
         let suffix = |plan: &CandidatePlan<'_>| match &plan.target {
             PlanTarget::Index { index, exploded_fields, .. } => {
@@ -249,8 +249,8 @@ impl<'i> CandidatePlan<'i> {
     }
 }
 
-/// Returns whether the scan may find a document more than once. With a single point on every field,
-/// it cannot.
+/// Returns whether an index scan may find a document more than once. It cannot if every index field
+/// is fixed to one value.
 fn repeats(index: &IndexDescription, scan: &ScanBounds) -> bool {
     scan.has_several_keys || index.multikey != 0 && scan.fixed_fields < index.spec.fields.len()
 }
@@ -269,7 +269,8 @@ fn index_scan(
     IndexScan { index: at, ranges, checks, backwards, repeats, covered_fields: None, bounds }
 }
 
-/// Builds one scan per combination of values of the exploded leading fields.
+/// Builds the inputs of a merge sort: one index scan per combination of values of the leading
+/// equality fields.
 fn merged(
     at: usize,
     index: &IndexDescription,

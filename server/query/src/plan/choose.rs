@@ -22,11 +22,11 @@ use std::borrow::Cow;
 /// Maximum number of scans in a sort-merge. Each needs a seek before the first result.
 const SCANS_MAX: usize = 200;
 
-/// Maximum number of `$or` branches for which keys are counted. Larger unions are planned by rules
-/// alone, since a query that stops early never reaches most branches.
+/// Maximum number of `$or` branches for which the planner counts index keys to estimate cost.
+/// Larger `$or`s are planned by rules alone, since a query that stops early never reaches most
+/// branches.
 const MEASURED_BRANCHES_MAX: usize = 32;
 
-/// The inputs for choosing a plan.
 #[derive(Clone, Copy)]
 pub(super) struct PlannerInput<'q> {
     pub(super) sort: &'q [(String, i32)],
@@ -102,8 +102,9 @@ pub fn candidates(
 /// Maximum number of `$or`s in a conjunction that are considered for union plans.
 const UNIONS_MAX: usize = 16;
 
-/// Each branch of a union repeats the bounds of the enclosing conjunction, and each merged scan repeats those of
-/// the other fields. A plan whose bounds would take more memory is not considered.
+/// Maximum memory for the index bounds of a candidate plan; larger plans are not considered. Each
+/// union branch repeats the bounds of the enclosing conjunction, and each merged scan repeats the
+/// bounds of the other fields.
 const BOUNDS_BYTES_MAX: usize = 96 << 20;
 
 impl<'q> PlannerInput<'q> {
@@ -165,7 +166,7 @@ impl<'q> PlannerInput<'q> {
         cost::best(plans, !self.sort.is_empty(), self.wanted, self.numbers)
     }
 
-    /// Enumerates all candidate plans, starting with the primary key scan `rows`.
+    /// Enumerates all candidate plans, starting with `rows`, the scan of the collection itself.
     fn plans(
         self,
         conditions: &PlannerPredicates<'_>,
@@ -231,7 +232,8 @@ impl<'q> PlannerInput<'q> {
         found.ok_or_else(text::no_index_error)
     }
 
-    /// Plans a proximity query on a geospatial index. No index provides distance order.
+    /// Plans a `$near` query on a geospatial index. The index scan itself does not return documents
+    /// in distance order.
     fn near(
         self,
         conditions: &PlannerPredicates<'_>,
@@ -278,8 +280,8 @@ impl<'q> PlannerInput<'q> {
         scan.direction(index, self.sort, ScanOrdering { ends_in_id, ..manner })
     }
 
-    /// Finds how an index scan can provide the sort order. Returns the number of leading equality
-    /// fields to explode into separate merged scans, and the direction.
+    /// Finds how an index scan can provide the sort order. Returns the scan direction, and the
+    /// number of leading equality fields whose values need separate scans that are merge-sorted.
     pub(super) fn order(
         self,
         scan: &ScanBounds,
@@ -310,8 +312,8 @@ impl<'q> PlannerInput<'q> {
             || conditions.constrains(first)
     }
 
-    /// Returns the covered fields, if the index covers the query. Merged scans always fetch
-    /// documents.
+    /// Returns the fields to read from index entries, if the index covers the query. A plan that
+    /// merges several index scans is never covered.
     pub(super) fn covered_fields(
         self,
         index: &IndexDescription,
@@ -321,7 +323,7 @@ impl<'q> PlannerInput<'q> {
         covered::covered_fields(index, needed, self.clustered)
     }
 
-    /// Plans a scan of the primary rows, bounded by any `_id` predicates.
+    /// Plans a scan of the collection itself, bounded by any `_id` predicates.
     fn collection(self, conditions: &PlannerPredicates<'_>) -> CandidatePlan<'q> {
         if !self.clustered {
             return CandidatePlan {
@@ -389,7 +391,8 @@ impl<'q> PlannerInput<'q> {
         branches: &[FilterNode],
     ) -> Result<Option<CandidatePlan<'q>>> {
         let numbers = self.numbers.filter(|_| branches.len() <= MEASURED_BRANCHES_MAX);
-        // A union deduplicates by row, so its branches are never covered.
+        // The branches of an `$or` union cannot be covered queries, because the union fetches
+        // documents to remove duplicates.
         let unsorted = PlannerInput { sort: &[], wanted: None, needed: None, numbers, ..self };
         let (mut plans, mut bytes) = (Vec::with_capacity(branches.len()), 0);
         for branch in branches {
@@ -453,8 +456,8 @@ impl<'q> PlannerInput<'q> {
         }))
     }
 
-    /// Plans one branch of a sort-merge, compatible with the `first` branch. Also returns its
-    /// number of scans.
+    /// Plans one `$or` branch as index scans that can be merge-sorted with those of the `first`
+    /// branch. Also returns the number of scans.
     fn sorted_branch(
         self,
         conditions: &PlannerPredicates<'_>,

@@ -1,12 +1,13 @@
 //! Cost-based plan selection by counting index keys (index dives).
 //!
-//! Rules cannot know selectivity, which depends on the queried values. Keys are counted on all
-//! candidates in growing rounds until one is exhausted. That costs a fraction of the best plan's
-//! own work and needs no plan cache, which could be wrong for other values.
+//! Fixed rules cannot know selectivity, which depends on the queried values. The planner therefore
+//! counts the keys in each candidate plan's ranges, in rounds with a growing limit, until it has
+//! counted all the keys of one plan. That costs a fraction of running the best plan. It needs no
+//! cached plans, which could be wrong for other values.
 //!
-//! The recent cost of queries with the same shape limits the counting effort. Ranges too long to
-//! count are estimated from their size on disk. For queries with a limit, the candidates may also
-//! get a short trial run.
+//! The recent cost of queries with the same query shape limits the counting effort. Ranges too long
+//! to count are estimated from their size on disk. For queries with a limit, the candidates may
+//! also get a short trial run.
 
 mod trial;
 
@@ -19,14 +20,13 @@ use std::fmt::Debug;
 
 /// Key counts and trial runs on a collection, supplied to the planner by the executor.
 pub trait IndexStatistics: Debug {
-    /// Counts the keys in `ranges` of an index, or of the rows if `index` is `None`, stopping at
-    /// `most`. Each seek counts as one key.
+    /// Counts the keys in `ranges` of an index, or of the collection itself if `index` is `None`,
+    /// stopping at `most`. Each seek counts as one key.
     fn count(&self, index: Option<usize>, ranges: &[Range], most: u64) -> Result<u64>;
 
     /// Estimates the number of keys in `ranges` without scanning.
     fn estimate(&self, index: Option<usize>, ranges: &[Range]) -> Result<u64>;
 
-    /// Returns the number of documents in the collection.
     fn documents(&self) -> Result<u64>;
 
     /// Returns the recent number of keys and documents examined by queries of this shape, if known.
@@ -37,45 +37,39 @@ pub trait IndexStatistics: Debug {
     fn try_plan(&self, plan: &QueryPlan, target_matches: u64, most: u64) -> Result<PlanTrial>;
 }
 
-/// The result of a trial run of a plan.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct PlanTrial {
-    /// Number of documents examined.
     pub examined: u64,
-    /// Number of examined documents that matched.
     pub matching: u64,
 }
 
-/// A top-ranked plan with fewer keys than this is chosen without comparison.
+/// If the plan that the rules rank first scans fewer keys than this, it is chosen without measuring
+/// the others.
 const FEW: u64 = 64;
 
-/// Total key counting budget across all candidates (about 1 ms). Earlier rounds add about a third.
+/// Maximum number of index keys counted across all candidate plans in the last round of cost
+/// estimation (about 1 ms). Earlier rounds add about a third.
 const COUNTED_MAX: u64 = 8192;
 
 /// Maximum number of candidates compared, taken in rank order.
 const CONTENDERS_MAX: usize = 8;
 
-/// Minimum cost of fetching one document, in index keys scanned.
+/// Fetching one document costs at least as much as scanning this many index keys.
 const KEYS_FOR_DOCUMENT: u64 = 4;
 
-/// Minimum cost of the best single plan before index intersection is considered.
+/// Index intersection is considered only if the best single-index plan is expected to scan at least
+/// this many keys.
 const INTERSECTION_COST_MIN: u64 = 1024;
 
-/// The outcome of comparing the candidates.
 enum Selection {
-    /// The candidate at this position.
     One(usize),
-    /// The intersection of the candidates at these two positions.
     Both(usize, usize),
 }
 
-/// A candidate plan with its measurements.
 struct Contender<'w> {
-    /// Position in the list of all candidates.
     position: usize,
     is_bounded: bool,
     provides_sort: bool,
-    /// True if the plan fetches no documents.
     is_covered: bool,
     visited: Vec<(Option<usize>, Vec<Range>)>,
     statistics: &'w dyn IndexStatistics,
@@ -107,7 +101,8 @@ pub(super) fn best<'q>(
     })
 }
 
-/// Selects the cheapest candidate, keeping the top-ranked one unless another is clearly cheaper.
+/// Selects the cheapest candidate plan. The plan that the fixed rules rank first wins unless
+/// another is clearly cheaper.
 fn cheapest(
     plans: &[CandidatePlan<'_>],
     sorts: bool,
@@ -211,8 +206,8 @@ fn counting_budget(
     wanted: Option<u64>,
     usual_work: Option<u64>,
 ) -> u64 {
-    // Beyond sqrt(limit * documents) keys, matches are dense enough that an unbounded scan in sort
-    // order wins.
+    // Counting more than sqrt(limit * documents) keys is pointless: with that many matches,
+    // scanning an index in sort order until the limit is reached is cheaper.
     let is_enough = wanted.map_or(u64::MAX, |wanted| wanted.saturating_mul(documents).isqrt());
     let affordable = usual_work.map_or(COUNTED_MAX, |work| work.min(COUNTED_MAX));
     let each = affordable / u64::try_from(plans).unwrap_or(u64::MAX).max(1);
@@ -288,7 +283,8 @@ mod tests {
         lengths: Vec<u64>,
         usual_work: Option<u64>,
         counted: Cell<u64>,
-        /// Per index, the number of non-matching documents before the first match.
+        /// For each index, the number of non-matching documents that a scan reads before its first
+        /// match.
         before: Vec<u64>,
         tried: Cell<u64>,
     }
@@ -331,7 +327,6 @@ mod tests {
         chosen_by(filter, sort, wanted, (lengths, None))
     }
 
-    /// Like `chosen`, with a recorded cost for the query shape.
     fn chosen_by(
         filter: Document,
         sort: Document,
@@ -359,8 +354,9 @@ mod tests {
         planned(filter, sort, &indexes, &options).chars().take(1).collect()
     }
 
-    /// Returns the index chosen for a limit of ten, given the non-matching documents that precede
-    /// the matches, and the number of documents examined in trials.
+    /// Returns the index that the planner chooses for a query with a limit of ten, and the number
+    /// of documents examined in trial runs. `before` is the number of non-matching documents that
+    /// precede the matches in each index.
     fn chosen_by_trial(
         filter: &Document,
         sort: &Document,
@@ -381,7 +377,7 @@ mod tests {
         assert_eq!(by(both(), [100, 500_000, 0]), "a");
         assert_eq!(by(both(), [500_000, 200_000, 0]), "b");
         assert_eq!(by(doc! {"a": 1, "b": {"$gt": 2}}, [500_000, 100, 0]), "b");
-        // A small difference does not override the rank order.
+        // A slightly smaller key count does not override the plan that the rules rank first.
         assert_eq!(by(both(), [110, 100, 0]), "a");
         assert_eq!(by(both(), [60, 2, 0]), "a");
     }
@@ -399,8 +395,8 @@ mod tests {
         let most = 1_000_000;
         let both = "both a_1: a: [1, 1] and b_1: b: [2, 2]";
         assert_eq!(plan([20_000, 10_000, most], None), both);
-        // No intersection if it would still fetch half the documents, or if the scan is short
-        // anyway.
+        // The planner does not intersect indexes if the intersection would still fetch half the
+        // documents, or if one index scan is short anyway.
         assert_eq!(plan([600_000, 400_000, most], None), "b_1: b: [2, 2]");
         assert_eq!(plan([20_000, 900, most], None), "b_1: b: [2, 2]");
         assert_eq!(plan([20_000, 10_000, most], Some(5)), "b_1: b: [2, 2]");

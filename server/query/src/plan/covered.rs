@@ -1,21 +1,20 @@
 //! Covered queries: decides whether index keys supply every needed field, so that no document is
 //! fetched.
 //!
-//! Most values can be decoded exactly from a key, and each index entry records whether its values
-//! can. The scan fetches the document for an entry that cannot, so a covered plan is always
+//! Most values can be decoded exactly from an index key, and each index entry records whether that
+//! is true of its values. If it is not, the scan fetches that document, so a covered plan is always
 //! correct.
 
 use super::description::IndexDescription;
 use crate::plan::NeededFields;
 use quire_keys::{FieldOrder, IndexKind, is_within};
 
-/// The primary key field.
 const ID: &str = "_id";
 
 /// The fields that a covered scan reads from index entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct CoveredFields {
-    /// A bit mask over the index fields.
+    /// A bit mask of the index fields that the query needs.
     fields: u32,
     id: bool,
 }
@@ -27,7 +26,8 @@ impl CoveredFields {
         bits.is_some_and(|bits| bits & 1 == 1)
     }
 
-    /// Returns whether `_id` is needed, which is decoded from the primary key.
+    /// Returns whether the covered query needs `_id`, which is decoded from the primary key in the
+    /// index entry.
     pub fn has_id(self) -> bool {
         self.id
     }
@@ -53,14 +53,16 @@ pub(super) fn covered_fields(
         let has_path = |n: &usize| {
             fields.get(*n).is_some_and(|it| !it.has_position() && is_within(path, &it.path))
         };
-        // Prefer the shortest path, which contains the longer ones.
+        // If the index has several fields that contain the needed path, such as `a` and `a.b`, use
+        // the shortest, since its value includes the others.
         let length = |n: &usize| fields.get(*n).map_or(0, |field| field.path.len());
         let position = (0..fields.len()).filter(has_path).min_by_key(length)?;
         covered_fields.fields |= 1_u32.checked_shl(u32::try_from(position).ok()?)?;
     }
     let paths = fields.iter().enumerate().filter(|(n, _)| covered_fields.has(*n));
     let paths: Vec<&str> = paths.map(|(_, field)| &*field.path).collect();
-    // With `_id` included, the entry does not record the order of the other fields.
+    // A result with `_id` and several other fields cannot be covered, because the index entry does
+    // not record their order in the document.
     let has_order = !(covered_fields.id && needed.exposes_field_order());
     (has_order && are_adjacent(&paths)).then_some(covered_fields)
 }
@@ -131,7 +133,7 @@ mod tests {
             Some((true, true, true))
         );
         assert_eq!(covered_fields(a(), doc! {"b": 1}), Some((true, true, true)));
-        // The index does not record the order of the two fields in the document.
+        // Not covered: the index does not record the order of `a` and `b` in the document.
         assert_eq!(covered_fields(a(), doc! {"a": 1, "b": 1}), None);
         assert_eq!(covered_fields(a(), doc! {"c": 1}), None);
         assert_eq!(covered_fields(doc! {"c": 1}, doc! {"a": 1}), None);

@@ -7,7 +7,6 @@ use quire_errors::Result;
 use quire_keys::IndexSpec;
 use std::sync::Arc;
 
-/// An index available to the planner: its specification and runtime state.
 #[derive(Clone, Debug)]
 pub struct IndexDescription {
     pub spec: Arc<IndexSpec>,
@@ -19,7 +18,6 @@ pub struct IndexDescription {
 }
 
 impl IndexDescription {
-    /// Fails if the partial filter cannot be parsed.
     pub fn new(spec: Arc<IndexSpec>, multikey: u32) -> Result<IndexDescription> {
         let partial = spec.partial_filter.as_ref().map(|filter| {
             let constants = Constants { order: spec.order.clone(), ..Constants::default() };

@@ -13,8 +13,8 @@ use crate::filter::{FieldPredicate, Filter, FilterNode, Predicate};
 use quire_keys::{FieldOrder, IndexKind};
 
 impl QueryPlan {
-    /// Returns whether the plan is a single index scan in which every key belongs to a distinct
-    /// matching document. `indexes` is the list used for planning.
+    /// Returns whether the plan is a single index scan in which every key belongs to a different
+    /// document that matches the filter. `indexes` is the list from which the plan was chosen.
     pub fn is_exact_index_scan(&self, filter: &Filter, indexes: &[IndexDescription]) -> bool {
         let AccessPath::Index(scan) = &self.access else { return false };
         let Some(index) = indexes.get(scan.index) else { return false };

@@ -1,7 +1,7 @@
 //! Index bounds for `$expr` comparisons between a field and a constant.
 //!
-//! Unlike query predicates, expressions have no type bracketing, and order missing below all other
-//! values. They also compare arrays as a whole, which an index cannot answer.
+//! Unlike query predicates, expressions compare values across types, and sort a missing field below
+//! all other values. They also compare arrays as a whole, which an index cannot do.
 
 use super::bounds::{IndexedFieldInfo, is_plain};
 use super::interval::{Interval, Intervals};
@@ -9,7 +9,7 @@ use crate::filter::{Op, Operand};
 use quire_bson::RawValue;
 use quire_collation::ValueOrder;
 
-/// Maximum number of comparisons extracted.
+/// The maximum number of `$expr` comparisons that are used for index bounds.
 const COMPARISONS_MAX: usize = 100;
 
 /// A comparison of a field with a constant in `$expr`.

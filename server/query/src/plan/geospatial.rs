@@ -24,13 +24,13 @@ pub(crate) fn check(sort: &[(String, i32)], options: &PlanOptions<'_>) -> Result
     }
 }
 
-/// Returns the cell ranges that cover a geospatial predicate, or `None` if it gives no bounds.
+/// Returns the ranges of geospatial index cells that cover a predicate's region, or `None` if the
+/// predicate gives no index bounds.
 pub(crate) fn of_predicate(predicate: &Predicate, index: &IndexSpec) -> Option<Intervals> {
     let Predicate::Geo(geo) = predicate else { return None };
     of_geo_query(geo.query(), &index.kind)
 }
 
-/// Returns a finer check for the individual cells within those ranges.
 pub(crate) fn cell_check(predicate: &Predicate, index: &IndexSpec) -> Option<GeoCellFilter> {
     let Predicate::Geo(geo) = predicate else { return None };
     match &index.kind {

@@ -9,7 +9,6 @@ use quire_keys::{IndexSpec, Range, encode_field};
 use std::cmp::Ordering;
 use std::ops::Bound;
 
-/// A parsed hint.
 #[derive(Clone, Debug)]
 pub enum Hint {
     Name(String),
@@ -49,8 +48,8 @@ impl Hint {
         }
     }
 
-    /// Returns whether the hint names the `_id` index, which for a clustered collection is the rows
-    /// themselves.
+    /// Returns whether the hint names the `_id` index. A clustered collection has no separate `_id`
+    /// index, because its documents are stored by `_id`.
     pub(crate) fn matches_id_index(&self) -> bool {
         match self {
             Hint::Name(name) => name == "_id_",

@@ -8,7 +8,7 @@ use super::predicates::PlannerPredicates;
 use crate::filter::{FieldPredicate, FilterNode, Op, Operand, Predicate, is_nan};
 use quire_collation::ValueOrder;
 
-/// Maximum number of `$or` branches checked individually.
+/// Maximum number of `$or` branches that are checked one by one against a partial index filter.
 const BRANCHES_MAX: usize = 1000;
 
 /// Returns whether every document that satisfies `conditions` matches `wanted`.
@@ -16,7 +16,8 @@ pub(crate) fn implies(conditions: &PlannerPredicates<'_>, wanted: &FilterNode) -
     if holds_directly(conditions, wanted) {
         return true;
     }
-    // Otherwise, every branch of some `$or` must imply it.
+    // If the query's top-level predicates do not imply the partial index filter, it is implied only
+    // if every branch of some `$or` implies it.
     let mut unions = conditions.unions.iter().filter(|branches| branches.len() <= BRANCHES_MAX);
     unions.any(|branches| {
         branches.iter().all(|branch| holds_directly(&conditions.with_branch(branch), wanted))
@@ -46,7 +47,8 @@ fn holds_directly(conditions: &PlannerPredicates<'_>, wanted: &FilterNode) -> bo
 
 fn field_implied(conditions: &PlannerPredicates<'_>, wanted: &FieldPredicate) -> bool {
     let mut same_path = conditions.on_path(wanted.path.as_str());
-    // Predicates inside `$elemMatch` treat arrays differently, so they prove nothing here.
+    // Predicates inside `$elemMatch` treat arrays differently, so they cannot imply the partial
+    // filter.
     same_path.any(|c| c.within.is_none() && predicate_implies(&c.predicate, &wanted.predicate))
 }
 
@@ -89,8 +91,8 @@ fn predicate_implies(known: &Predicate, wanted: &Predicate) -> bool {
     }
 }
 
-/// Returns whether values that are equal under the collation `known` are indistinguishable to
-/// `wanted`.
+/// Returns whether the predicate `wanted` gives the same result for any two values that are equal
+/// under the collation `known`.
 fn is_by_same_order(known: &ValueOrder, wanted: &Predicate) -> bool {
     known.collation().is_none()
         || match wanted {
@@ -118,8 +120,9 @@ fn accepts_value(wanted: &Predicate, value: &Operand) -> bool {
     single
         && wanted.matches_single(Some(value.value())).unwrap_or(false)
         && (!missing_too || wanted.matches_missing())
-        // Equal numbers may have different types. Strings also equal the long-deprecated symbols,
-        // but this is ignored because many partial indexes test for strings.
+        // Equality with a number also matches equal numbers of other types, so it implies a `$type`
+        // test only if that test accepts all numeric types. The same problem with strings and the
+        // deprecated symbol type is ignored, because many partial indexes test for strings.
         && (!matches!(wanted, Predicate::Type(_)) || !value.value().is_number() || has_numbers(wanted))
 }
 

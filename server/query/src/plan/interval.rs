@@ -8,7 +8,7 @@ use crate::filter::Operand;
 use quire_bson::RawValue;
 use std::cmp::Ordering;
 
-/// The values between two bounds.
+/// An interval of values between two bounds.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Interval {
     pub(crate) low: Operand,
@@ -95,7 +95,6 @@ impl Intervals {
         Intervals { list: merged }
     }
 
-    /// Splits the set into single-interval sets.
     pub(crate) fn singletons(&self) -> impl Iterator<Item = Intervals> {
         self.list.iter().map(|interval| Intervals { list: vec![interval.clone()] })
     }
@@ -108,7 +107,6 @@ impl Intervals {
         self.list.len()
     }
 
-    /// Returns the approximate memory size.
     pub(crate) fn bytes(&self) -> usize {
         let values = self.list.iter().map(|one| one.low.bytes().len() + one.high.bytes().len());
         values.sum::<usize>() + self.list.len() * size_of::<Interval>()

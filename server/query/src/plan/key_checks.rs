@@ -1,8 +1,9 @@
-//! Per-key checks of the index bounds that scan ranges cannot express, with skip-scan support.
+//! Checks individual index keys against the bounds that key ranges cannot express, and tells the
+//! scan where to skip ahead.
 //!
 //! After the first non-equality field, matching keys are not contiguous. Checking each key avoids
-//! fetching documents and yields the next position to seek to. Geospatial cells in a key are also
-//! tested more precisely than by their ranges.
+//! fetching documents and gives the next position to seek to. Geospatial cells in a key are also
+//! tested more precisely than key ranges allow.
 
 use super::interval::Intervals;
 use super::ranges;
@@ -13,7 +14,8 @@ use std::ops::Bound;
 /// Constraints on individual fields of an index key.
 #[derive(Clone, Debug, Default)]
 pub struct KeyChecks {
-    /// Field positions in ascending order, each with its sorted ranges of encoded values.
+    /// The index fields to check, in order of position, each with its sorted ranges of allowed
+    /// encoded values.
     fields: Vec<(usize, Vec<Range>)>,
     /// Checks on geospatial cell fields, by position.
     cells: Vec<(usize, GeoCellFilter)>,
@@ -30,12 +32,10 @@ impl KeyChecks {
         KeyChecks { fields: left.map(check).collect(), cells: Vec::new() }
     }
 
-    /// Adds checks on geospatial cells.
     pub(crate) fn and_cells(self, cells: &[(usize, GeoCellFilter)]) -> KeyChecks {
         KeyChecks { cells: cells.to_vec(), ..self }
     }
 
-    /// Returns whether there are no checks.
     pub fn is_empty(&self) -> bool {
         self.fields.is_empty() && self.cells.is_empty()
     }
@@ -62,8 +62,8 @@ impl KeyChecks {
         self.cells.iter().all(passes)
     }
 
-    /// Returns the key to seek to after a rejected `key`; for a backward scan, the end of the
-    /// preceding matches. Returns `None` if the very next key may match.
+    /// Returns the key to which a scan should seek after `key` failed the bounds checks, skipping
+    /// keys that cannot match. Returns `None` if the very next key may match.
     pub fn next_seek_key(&self, key: &[u8], backwards: bool) -> Option<Vec<u8>> {
         let (mut before, mut fields) = (0, 0);
         for (position, ranges) in &self.fields {

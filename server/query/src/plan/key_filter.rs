@@ -20,9 +20,9 @@ pub struct KeyFilter {
 }
 
 impl QueryPlan {
-    /// For a single index scan, returns the predicates of `filter` that its entries can evaluate
-    /// but its bounds do not enforce. `indexes` is the list used for planning; `is_by_id` is true
-    /// if rows are keyed by `_id`.
+    /// For a single index scan, returns the predicates of `filter` that can be evaluated on index
+    /// entries and are not already enforced by the index bounds. `is_by_id` is true if documents
+    /// are stored by `_id`.
     pub fn key_filter(
         &self,
         filter: &Filter,
@@ -35,8 +35,8 @@ impl QueryPlan {
             return Ok(None);
         };
         let is_residual = |node: &FilterNode| is_residual(node, index, is_by_id);
-        // A covered scan already filters on entries, and most filters are fully enforced by their
-        // bounds.
+        // No separate index filter is needed if the scan is covered, or if its bounds already
+        // enforce the whole filter.
         if scan.covered_fields.is_some() || !is_residual(filter.root()) {
             return Ok(None);
         }
@@ -81,7 +81,7 @@ fn is_residual(node: &FilterNode, index: &IndexDescription, is_by_id: bool) -> b
     }
 }
 
-/// Returns whether a predicate is evidently enforced exactly by its bounds.
+/// Returns true if the predicate is of a kind that its index bounds enforce exactly.
 fn has_exact_bounds(predicate: &Predicate) -> bool {
     match predicate {
         Predicate::Compare(compare) => {

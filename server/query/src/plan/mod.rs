@@ -2,8 +2,8 @@
 //!
 //! A plan specifies which keys to scan. The filter is rechecked on every document, so index bounds
 //! may be too wide but never too narrow. Candidate plans are ranked by fixed rules, and by counting
-//! keys where the rules cannot decide. Collections are clustered by `_id` by default, so predicates
-//! on `_id` use the primary rows directly.
+//! keys where the rules cannot decide. Documents are stored in `_id` order by default, so
+//! predicates on `_id` need no separate index.
 
 mod bounds;
 mod candidate_plan;
@@ -45,7 +45,6 @@ use quire_collation::ValueOrder;
 use quire_keys::{IndexField, IndexSpec, Range};
 use std::sync::Arc;
 
-/// The chosen plan for a query.
 #[derive(Clone, Debug)]
 pub struct QueryPlan {
     pub access: AccessPath,
@@ -95,15 +94,14 @@ pub struct MergedScan {
     pub prefix: Vec<u8>,
 }
 
-/// A scan of one index.
 #[derive(Clone, Debug)]
 pub struct IndexScan {
     /// The index's position in the planner's list of indexes.
     pub index: usize,
-    /// Key ranges relative to the index, starting with the first field. Unbounded ends stop at the
-    /// ends of the index.
+    /// The key ranges to scan. Each key starts with the index's first field, without any storage
+    /// prefix. An unbounded range stops at the start or end of the index.
     pub ranges: Vec<Range>,
-    /// The bounds that the ranges cannot express, checked on each key.
+    /// Index bounds that the key ranges cannot express, and that are therefore checked on each key.
     pub checks: KeyChecks,
     pub backwards: bool,
     /// True if a document can have several matching entries, so results must be deduplicated.
@@ -117,7 +115,6 @@ pub struct IndexScan {
 #[derive(Clone, Debug)]
 pub struct VisitedBounds {
     spec: Arc<IndexSpec>,
-    /// One interval set per index field.
     intervals: Vec<Intervals>,
     backwards: bool,
 }
@@ -143,7 +140,8 @@ pub struct PlanOptions<'a> {
     /// True if rows are keyed by `_id`. Otherwise they are keyed by insertion order, and `_id_` is
     /// a secondary index.
     pub clustered: bool,
-    /// True if natural order is `_id` order, which then also orders equal index keys.
+    /// Whether the collection's natural order is `_id` order. If so, index entries with equal keys
+    /// are also ordered by `_id`.
     pub natural_by_id: bool,
     /// True if geospatial proximity queries may run without an index, as on time series
     /// collections.
@@ -156,11 +154,10 @@ pub struct PlanOptions<'a> {
     pub wanted: Option<u64>,
     /// The fields that the query reads, if it does not need whole documents.
     pub needed: Option<&'a NeededFields>,
-    /// True if result order is unobservable unless a sort is requested.
+    /// True if the caller does not depend on the order of results, other than a requested sort.
     pub ignores_order: bool,
     /// A source of key counts for cost estimation.
     pub numbers: Option<&'a dyn IndexStatistics>,
-    /// The collation of the sort.
     pub sort_order: &'a ValueOrder,
 }
 

@@ -10,10 +10,12 @@ use crate::projection::Projection;
 use crate::sort::SortPattern;
 use std::collections::BTreeSet;
 
-/// No index covers more fields, and each costs a pass over the filter and the projection.
+/// Maximum number of needed fields to track. No index covers more, and each field costs a pass over
+/// the filter and the projection.
 const FIELDS_MAX: usize = 64;
 
-/// Each path below a field repeats the field's name. Above this total, the whole field counts as needed.
+/// Each needed subpath (`a.b`, `a.c`) repeats its parent field's name. If these repeats exceed this
+/// many bytes, the whole parent field is treated as needed.
 const REPEATED_BYTES_MAX: usize = 64 << 10;
 
 /// The paths that a query reads: top-level fields, or their direct subfields.
@@ -25,8 +27,9 @@ pub struct NeededFields {
 }
 
 impl NeededFields {
-    /// Combines the paths that `filter` reads with the consumer's `fields`, whose subfields `below`
-    /// supplies. Returns `None` if the whole document may be needed.
+    /// Returns the paths that a query needs: those that `filter` reads, plus the top-level `fields`
+    /// of its output. `below` returns the subfields used within one field. Returns `None` if the
+    /// whole document may be needed.
     pub(crate) fn of(
         fields: &FieldSet,
         below: impl Fn(&str) -> FieldSet,
@@ -103,7 +106,6 @@ impl NeededFields {
         self.paths.iter().map(|path| &**path)
     }
 
-    /// Returns whether the client can observe the order of the fields other than `_id`.
     pub(crate) fn exposes_field_order(&self) -> bool {
         self.exposes_field_order
     }

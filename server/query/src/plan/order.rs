@@ -9,7 +9,8 @@ pub(crate) struct KeyField<'a> {
     pub(crate) order: FieldOrder,
     /// True if all scanned keys have the same value in this field.
     pub(crate) fixed: bool,
-    /// True if the key value is the document's sort value, which excludes multikey fields.
+    /// True if the field's value in the index key is the value by which the document sorts. False
+    /// for a multikey field.
     pub(crate) sorts: bool,
     /// True if no two documents share a value.
     pub(crate) unique: bool,

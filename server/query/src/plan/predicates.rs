@@ -12,8 +12,9 @@ use crate::filter::{
 use quire_collation::ValueOrder;
 use std::borrow::Cow;
 
-/// Maximum number of predicates used for bounds; the rest are only rechecked. Planning compares
-/// predicates pairwise, and must not take longer than the query.
+/// The maximum number of predicates used for index bounds. The rest are only evaluated on the
+/// fetched documents. Planning compares predicates pairwise, and must not take longer than the
+/// query.
 const CANDIDATES_MAX: usize = 1000;
 
 /// A predicate that every matching document satisfies.
@@ -35,20 +36,18 @@ pub(crate) struct ElemMatchScope {
     pub(crate) same_value: bool,
 }
 
-/// The planner's view of a conjunction.
+/// The predicates that must all hold for a filter to match, in the form that the planner uses.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PlannerPredicates<'f> {
     pub(crate) candidates: Vec<IndexablePredicate<'f>>,
-    /// The `$text` predicate, if any.
     pub(crate) text: Option<&'f TextCondition>,
-    /// The geospatial proximity predicate, if any.
     pub(crate) near: Option<&'f NearCondition>,
     /// Indexable comparisons from `$expr`, which use the collation in `order`.
     pub(crate) expr_comparisons: Vec<ExprComparison>,
     pub(crate) order: ValueOrder,
     /// The branches of each `$or` in the conjunction.
     pub(crate) unions: Vec<&'f [FilterNode]>,
-    /// True when nothing can match.
+    /// True if the filter cannot match any document.
     pub(crate) never: bool,
     elem_matches: usize,
 }
@@ -62,7 +61,7 @@ impl<'f> PlannerPredicates<'f> {
         conditions
     }
 
-    /// Returns these predicates with all `$or`s replaced by one branch.
+    /// Returns the predicates for one `$or` branch: the branch's own, plus those outside any `$or`.
     pub(crate) fn with_branch(&self, branch: &'f FilterNode) -> PlannerPredicates<'f> {
         let mut conditions = PlannerPredicates { unions: Vec::new(), ..self.clone() };
         conditions.add(branch);
@@ -151,7 +150,8 @@ impl<'f> PlannerPredicates<'f> {
                 for field in conjunction.fields() {
                     let inner = Cow::Owned(format!("{path}.{}", field.path.as_str()));
                     match &field.predicate {
-                        // A nested `$elemMatch` has its own element scope.
+                        // A nested `$elemMatch` matches its own array element, independently of the
+                        // outer one.
                         Predicate::ElemMatch(test) => self.add_elem_match(inner, test),
                         predicate => self.push(inner, Cow::Borrowed(predicate), Some(within)),
                     }

@@ -8,12 +8,13 @@ use quire_bson::RawValue;
 use quire_keys::{FieldOrder, Range, encode_field, successor};
 use std::ops::Bound;
 
-/// Maximum number of ranges in the cross product of several fields' value lists. Beyond it, later
-/// fields are left to the filter. A single list may be longer.
+/// The maximum number of key ranges produced by combining the value lists (such as `$in`) of
+/// several index fields. Beyond it, later fields do not narrow the ranges. A single list may be
+/// longer.
 const COMBINATIONS_MAX: usize = 4096;
 
-/// Each range repeats the values of the fields before its last one. A field that would add more repeated bytes
-/// than this is left to the filter.
+/// Maximum total size of the key prefixes repeated across ranges. A field that would exceed it is
+/// checked by the filter instead of bounding the scan.
 const REPEATED_BYTES_MAX: usize = 64 << 20;
 
 /// Returns the sorted key ranges that contain every key within the bounds of all fields.
@@ -72,7 +73,7 @@ pub(crate) fn prefix<'a>(fields: impl Iterator<Item = (FieldOrder, &'a Interval)
     bytes
 }
 
-/// Encodes each value of a set of points.
+/// Encodes each value of an interval set that consists only of single values.
 pub(crate) fn points(intervals: &Intervals) -> Vec<Vec<u8>> {
     extended(&[Vec::new()], FieldOrder::Ascending, intervals)
 }
@@ -116,7 +117,6 @@ fn range(prefix: &[u8], order: FieldOrder, interval: &Interval) -> Range {
     }
 }
 
-/// Returns the lower bound of a range.
 pub(crate) fn start(range: &Range) -> &[u8] {
     match &range.lower {
         Bound::Included(bytes) | Bound::Excluded(bytes) => bytes,

@@ -21,7 +21,6 @@ use quire_keys::{FieldOrder, IndexField, IndexKind, IndexSpec};
 pub(crate) struct SyntheticField {
     pub(crate) at: usize,
     pub(crate) intervals: Intervals,
-    /// Checks on the field's geospatial cells, if any.
     pub(crate) cells: Vec<GeoCellFilter>,
 }
 
@@ -35,9 +34,10 @@ impl SyntheticField {
 #[derive(Clone, Debug)]
 pub(crate) struct ScanBounds {
     pub(crate) bounds: Vec<Intervals>,
-    /// Number of leading fields bounded by one or more points.
+    /// The number of leading index fields that are restricted to one or more single values, as by
+    /// equality or `$in`.
     pub(crate) equal_fields: usize,
-    /// Number of leading fields bounded by exactly one point.
+    /// The number of leading index fields that are restricted to exactly one value.
     pub(crate) fixed_fields: usize,
     /// True if the field after the equality prefix has a selective range.
     pub(crate) has_range: bool,
@@ -47,7 +47,7 @@ pub(crate) struct ScanBounds {
     pub(crate) cells: Vec<(usize, GeoCellFilter)>,
 }
 
-/// One option for a field's bounds, with the `$elemMatch` that it comes from.
+/// Candidate bounds for one index field, with the `$elemMatch` that they come from.
 #[derive(Default)]
 struct Choice {
     intervals: Intervals,
@@ -65,7 +65,8 @@ pub(crate) fn of_index(
     of_index_with(conditions, index, None)
 }
 
-/// Like `of_index`, with caller-supplied bounds for a synthetic key field.
+/// Returns the scan bounds of an index like `of_index`. The caller supplies the bounds of a key
+/// field that is not a document value, such as a text term.
 pub(crate) fn of_index_with(
     conditions: &PlannerPredicates<'_>,
     index: &IndexDescription,
@@ -158,7 +159,8 @@ fn bounded(
     let fixed_fields = bounds.iter().take_while(|b| b.is_single_point()).count();
     let has_range = bounds.get(equal_fields).is_some_and(|b| !b.is_all())
         && weak.get(equal_fields) == Some(&false);
-    // A geometry with several cells already marks the index as multikey.
+    // Geospatial fields are ignored when deciding whether a document can have several keys, because
+    // a geometry that spans several cells already makes the index multikey.
     let has_several_keys = synthetic.is_some_and(|synthetic| {
         !synthetic.intervals.is_single_point()
             && fields.get(synthetic.at).is_some_and(|field| !field.is_geospatial())
@@ -205,7 +207,8 @@ fn choose_bounds(
     fitting.min_by_key(|choice| tightness(&choice.intervals, choice.weak))
 }
 
-/// Intersects all choices, which is valid for a non-multikey field.
+/// Intersects the bounds of all predicates on a field, which is valid only if the field is not
+/// multikey.
 fn intersect_all(choices: Vec<Choice>) -> Vec<Choice> {
     let merged = choices.into_iter().reduce(|a, b| Choice {
         intervals: a.intervals.intersection(&b.intervals),
@@ -216,7 +219,8 @@ fn intersect_all(choices: Vec<Choice>) -> Vec<Choice> {
     merged.into_iter().collect()
 }
 
-/// For a multikey field, intersects only the predicates of the same value-form `$elemMatch`.
+/// For a multikey field, intersects only the bounds of predicates within the same `$elemMatch` on
+/// values, such as `{$elemMatch: {$gt: 1, $lt: 5}}`.
 fn intersect_by_element(choices: Vec<Choice>) -> Vec<Choice> {
     let mut merged: Vec<Choice> = Vec::new();
     for choice in choices {
@@ -242,8 +246,8 @@ fn may_combine(
 ) -> bool {
     let shared =
         field.path.split('.').zip(other.path.split('.')).take_while(|(a, b)| a == b).count();
-    // Parallel arrays cannot be indexed, so only a shared array matters. Its keys pair values of
-    // the same element.
+    // Two multikey fields conflict only if they lie under the same array. Each key then holds
+    // values of one element, so both predicates must come from one `$elemMatch` on that array.
     shared == 0
         || !other_multikey
         || (within.is_some()
@@ -251,8 +255,8 @@ fn may_combine(
             && within.is_some_and(|within| within.components == shared))
 }
 
-/// Ranks bounds by selectivity; smaller is better. Points come first, then two-sided ranges, then
-/// one-sided ones.
+/// Ranks index bounds by selectivity; smaller is better. Single values come first, then two-sided
+/// ranges, then one-sided ones.
 fn tightness(intervals: &Intervals, weak: bool) -> (u8, usize) {
     let class = if intervals.is_points() {
         0
@@ -266,7 +270,8 @@ fn tightness(intervals: &Intervals, weak: bool) -> (u8, usize) {
     (class, intervals.len())
 }
 
-/// Returns whether an interval is bounded on both sides within its type bracket.
+/// Returns whether an interval has a real bound at both ends, rather than extending to the minimum
+/// or maximum of its type.
 fn is_two_sided(interval: &super::interval::Interval) -> bool {
     let open = |value: quire_bson::RawValue<'_>| {
         matches!(value, quire_bson::RawValue::Double(x) if !x.is_finite())
@@ -283,7 +288,8 @@ fn is_two_sided(interval: &super::interval::Interval) -> bool {
 pub(crate) struct ScanOrdering {
     /// True if entries with equal keys are in `_id` order.
     pub(crate) ends_in_id: bool,
-    /// Number of leading fields whose values are exploded into separate, merged scans.
+    /// Number of leading index fields whose `$in` values each get a separate scan, to be merged in
+    /// sort order (MongoDB's "explode for sort").
     pub(crate) exploded_fields: usize,
     /// True if the scan is merged with other `$or` branches, so a field that is constant here may
     /// vary overall.
@@ -307,11 +313,11 @@ impl ScanBounds {
             keys.push(KeyField {
                 path: &field.path,
                 order: field.order,
-                // A multikey field is fixed only within the single-point prefix, where every
-                // scanned key has that value.
+                // A multikey field counts as constant only among the leading equality fields, where
+                // every scanned key has the same value.
                 fixed: is_exploded || is_same && (!multikey || n < self.fixed_fields),
-                // A geospatial cell holds many locations, and exploded values are interleaved by
-                // the merge.
+                // An index field cannot provide a sort order if it holds geospatial cells, or if
+                // the separate scans of its `$in` values are merged.
                 sorts: !multikey
                     && !field.has_position()
                     && !field.is_geospatial()

@@ -308,7 +308,7 @@ fn in_list_explodes_into_sort_merge() {
         &[index(doc! {"a": 1})],
         "side by side a_1: a: [1, 1] and a_1: a: [2, 2], sorted",
     );
-    // The merged output is not ordered by the exploded field.
+    // Merging one scan per `$in` value cannot provide a sort that ends with the `$in` field.
     let one_scan = "a_1_b_-1: a: [1, 1] [2, 2], b: [MaxKey, MinKey]";
     check_sorted(several(), doc! {"b": -1, "a": 1}, &ab, one_scan);
     check_sorted(several(), doc! {"a": 1, "b": -1}, &ab, &format!("{one_scan}, sorted"));
@@ -333,7 +333,8 @@ fn or_branches_sort_merge_on_common_suffix() {
         &indexes,
         "union of a_1_c_1: a: [1, 1], c: [MinKey, MaxKey] and d_1: d: [2, 2]",
     );
-    // A field that is constant within a branch varies between branches.
+    // Each `$or` branch fixes `c` to a different value, so the branches must be merged to sort by
+    // `c`.
     check_sorted(
         doc! {"$or": [{"a": 1, "c": 6}, {"a": 2, "c": 5}]},
         doc! {"c": 1},

@@ -44,7 +44,6 @@ pub(crate) fn is_in(branches: &[FilterNode]) -> bool {
     branches.iter().any(|branch| text_in(branch).is_some())
 }
 
-/// Returns the error for a `$text` query without a usable index.
 pub(crate) fn no_index_error() -> CommandError {
     CommandError::new(
         Code::NoQueryExecutionPlans,

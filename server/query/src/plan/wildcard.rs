@@ -13,11 +13,10 @@ use quire_keys::{FieldOrder, IndexField, IndexKind, IndexSpec, WildcardScope, ar
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Maximum number of filter paths considered, since further ones help little.
 const PATHS_MAX: usize = 16;
 
-/// Returns the usable scans, each with the index specialised to its path. The most selective is
-/// last.
+/// Returns the possible scans of a wildcard index, each with the index viewed as an ordinary index
+/// on one queried path. The most selective scan is last.
 pub(crate) fn scans(
     conditions: &PlannerPredicates<'_>,
     index: &IndexDescription,
@@ -45,12 +44,13 @@ fn on_path(
     let index = as_index_on(index, at, path);
     let paths = if only_exists { with_below(path) } else { Intervals::of(vec![point(path)]) };
     let scan = scan::of_index_with(&conditions, &index, Some(&SyntheticField::of(at, paths)))?;
-    // The scan is useful only if the path's entries are contiguous or the prefix has a range.
+    // A wildcard index scan is useful only if the queried path's entries are contiguous or a field
+    // before the wildcard has a range bound.
     (scan.equal_fields > at || scan.has_range).then_some((index, scan))
 }
 
-/// Returns a scan bounded only by the fields before the wildcard, for which every document has an
-/// entry.
+/// Returns a scan of a compound wildcard index that is bounded only by the fields before the
+/// wildcard. Every document has an index entry for those fields.
 fn prefix_scan(
     conditions: &PlannerPredicates<'_>,
     index: &IndexDescription,
@@ -110,7 +110,7 @@ fn serves(candidate: &IndexablePredicate<'_>, scope: &WildcardScope) -> bool {
                 | RawValue::MaxKey
         )
     };
-    // `{}` and `[]` have entries of their own.
+    // `{}` and `[]` have their own wildcard index entries.
     let has_entry = |value: &Operand| match value.value() {
         RawValue::Document(inner) | RawValue::Array(inner) => inner.is_empty(),
         _ => scalar(value),

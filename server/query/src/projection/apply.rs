@@ -10,7 +10,6 @@ use crate::limits::interruption::checkpoint;
 use quire_bson::{ArrayBuilder, DocBuilder, RawDoc, RawElement, RawValue};
 use quire_errors::{CommandError, Result};
 
-/// The context for projecting one document.
 #[derive(Clone, Copy)]
 pub(super) struct ProjectionRun<'r> {
     pub(super) env: &'r Env<'r>,
@@ -18,18 +17,16 @@ pub(super) struct ProjectionRun<'r> {
     pub(super) kind: ProjectionKind,
 }
 
-/// The state of the positional `$` operator.
 #[derive(Clone, Copy)]
 pub(super) enum Matched {
     /// The position to select in the first array on the path; `None` if the filter matched no
     /// element.
     At(Option<usize>),
-    /// The element was already selected at an outer level.
+    /// The positional `$` operator has already selected its element in an enclosing array.
     Above,
 }
 
 impl ProjectionRun<'_> {
-    /// Projects one level of the document.
     pub(super) fn fields(
         self,
         fields: &Fields,
@@ -42,7 +39,6 @@ impl ProjectionRun<'_> {
                 Some(node) => {
                     self.field(node, element, out)?;
                     awaited = awaited.saturating_sub(1);
-                    // All included fields have been found.
                     if awaited == 0 && self.kind == ProjectionKind::Inclusion {
                         break;
                     }
@@ -62,7 +58,8 @@ impl ProjectionRun<'_> {
             Node::Include => {
                 out.append_element(element);
             }
-            // Computed and `$elemMatch` fields are appended at the end of the level.
+            // Computed and `$elemMatch` fields are appended later, after the other fields of the
+            // same subdocument.
             Node::Exclude | Node::Computed(_) | Node::ElemMatch(_) => {}
             Node::Slice(slice) => append_slice(*slice, element, out),
             Node::Positional => match (element.value(), self.matched) {
@@ -93,13 +90,11 @@ impl ProjectionRun<'_> {
             _ if self.kind == ProjectionKind::Exclusion => {
                 out.append_element(element);
             }
-            // A scalar has no subfields to include.
             _ => {}
         }
         outcome
     }
 
-    /// Projects each element of an array.
     fn items(self, fields: &Fields, array: RawDoc<'_>, out: &mut ArrayBuilder) -> Result<()> {
         if let Matched::At(position) = self.matched
             && fields.positional
@@ -135,8 +130,8 @@ impl ProjectionRun<'_> {
         outcome
     }
 
-    /// Appends computed fields, `$elemMatch` results, and levels that exist only for their computed
-    /// subfields.
+    /// Appends computed fields, `$elemMatch` results, and subdocuments that exist only for their
+    /// computed fields.
     fn added_fields(self, fields: &Fields, doc: RawDoc<'_>, out: &mut DocBuilder) -> Result<()> {
         for (name, node) in fields.entries.iter() {
             checkpoint()?;

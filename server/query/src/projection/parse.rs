@@ -58,7 +58,7 @@ fn mark_contents(fields: &mut Fields) {
     }
 }
 
-/// Parser state for the rules that span several fields.
+/// What the projection parser has seen so far, for validating rules that involve several fields.
 #[derive(Default)]
 struct Seen {
     kind: Option<ProjectionKind>,
@@ -70,7 +70,8 @@ struct Seen {
 }
 
 impl Seen {
-    /// Returns the kind of a projection that has only `_id` and operators valid in both kinds.
+    /// Decides between inclusion and exclusion for a projection that names only `_id` and operators
+    /// valid in both.
     fn ambiguous_kind(&self) -> ProjectionKind {
         let inclusion =
             if self.slice { self.id_included } else { self.elem_match || self.id_included };
@@ -93,7 +94,6 @@ impl Parser<'_> {
         fields: &mut Fields,
     ) -> Result<()> {
         checkpoint()?;
-        // Dotted names and nested objects together determine the depth of the tree.
         field_path::depth_below(depth, element.key())?;
         let positional = positional_part(element.key());
         if positional.is_some() && self.mode == ProjectionMode::Aggregate {
@@ -203,7 +203,6 @@ impl Parser<'_> {
         Ok(())
     }
 
-    /// Parses an operator or a nested projection.
     fn sub_document(
         &mut self,
         element: RawElement<'_>,
@@ -334,7 +333,6 @@ impl Parser<'_> {
     }
 }
 
-/// Adds a node at a dotted path, creating intermediate levels.
 fn add_at(fields: &mut Fields, path: &str, node: Node) -> Result<()> {
     field_path::components(path)?;
     let (level, name) = match path.rsplit_once('.') {
@@ -347,14 +345,15 @@ fn add_at(fields: &mut Fields, path: &str, node: Node) -> Result<()> {
     Ok(())
 }
 
-/// Returns the level under `path`, creating it if needed, so `{"a.b": 1, a: {c: 1}}` merges into
-/// one level.
+/// Returns the nested projection at `path`, creating it if needed, so that `{"a.b": 1, a: {c: 1}}`
+/// merges under one `a`.
 fn level_at<'f>(fields: &'f mut Fields, path: &str) -> Result<&'f mut Fields> {
     field_path::components(path)?;
     descend(fields, path, path)
 }
 
-/// Returns the level under the prefix `above`. `path` is the full path, for error messages.
+/// Returns the nested projection at the path prefix `above`, creating it if needed. `path` is the
+/// full path, for error messages.
 fn descend<'f>(fields: &'f mut Fields, above: &str, path: &str) -> Result<&'f mut Fields> {
     let mut level = fields;
     let mut passed = 0;

@@ -54,7 +54,6 @@ impl ArraySlice {
         (first, limit.min(len - first))
     }
 
-    /// Returns the sliced elements of `array`.
     pub(super) fn of(self, array: RawDoc<'_>) -> impl Iterator<Item = quire_bson::RawElement<'_>> {
         let (first, count) = self.window(array.count());
         array.iter().skip(first).take(count)

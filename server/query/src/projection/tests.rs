@@ -112,7 +112,8 @@ fn positional_operator_keeps_matched_element() {
     assert_eq!(project(doc! { "a.$": 1 }, doc, Some(9)), Err(51247));
     let doc = doc! { "a": [{ "b": [1, 2], "c": 1 }, { "b": [3, 4], "c": 2 }] };
     assert_eq!(project(doc! { "a.b.$": 1 }, doc, Some(1)), Ok(doc! { "a": [{ "b": [3, 4] }] }));
-    // A non-array or missing field needs no matched position.
+    // A positional projection of a non-array or missing field succeeds even if the filter matched
+    // no array element.
     let doc = doc! { "_id": 1, "a": [1, 2], "b": 1 };
     assert_eq!(project(doc! { "b.$": 1 }, doc.clone(), None), Ok(doc! { "_id": 1, "b": 1 }));
     assert_eq!(project(doc! { "c.$": 1 }, doc, None), Ok(doc! { "_id": 1 }));
@@ -231,7 +232,6 @@ fn invalid_slice_reports_both_syntaxes() {
     assert_ne!(code, 31273);
     assert!(message.starts_with("Invalid $slice syntax. The given syntax { $slice: \"x\" }"));
     assert!(message.contains("Location31273: $slice only supports numbers and [skip, limit]"));
-    // A `$slice` with a path collision also reports both errors.
     let beside = doc! { "a.$": 1, "a": { "$slice": 1 } };
     let (code, message) = parse_error(beside, Some(doc! { "a": 1 }), ProjectionMode::Find);
     assert_eq!(code, 28667);

@@ -18,7 +18,6 @@ pub(super) fn expression(value: RawValue<'_>) -> Bson {
     }
 }
 
-/// Returns whether a value is a literal.
 fn is_constant(value: RawValue<'_>) -> bool {
     match value {
         RawValue::String(text) => !text.starts_with('$'),

@@ -5,7 +5,6 @@ use super::QueryShape;
 use super::stages::has_options;
 use quire_bson::{Bson, Document};
 
-/// Maps an identifier to its replacement.
 type Rename<'r> = &'r dyn Fn(&str) -> String;
 
 impl QueryShape {
@@ -88,7 +87,6 @@ fn renamed(value: &Bson, rename: Rename<'_>) -> Bson {
     }
 }
 
-/// Transforms a field name. Operator names are kept.
 fn key(name: &str, rename: Rename<'_>) -> String {
     if name.starts_with('$') { name.to_owned() } else { transform_path(name, rename) }
 }

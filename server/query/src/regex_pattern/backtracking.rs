@@ -14,11 +14,12 @@ const STEPS_MAX: usize = 1_000_000;
 /// Texts up to this length are searched in a single call.
 const SHORT_BYTES_MAX: usize = 1024;
 
-/// The size limits that are tried for each automaton of a pattern, and the limit for all of them together.
+/// The size limits for each automaton that a pattern compiles to, tried from smallest to largest,
+/// and the limit for all its automata together.
 const AUTOMATON_BYTES: [usize; 4] = [4 << 10, 64 << 10, 512 << 10, PROGRAM_BYTES_MAX];
 const AUTOMATA_BYTES_MAX: usize = 64 << 20;
 
-/// The approximate compiled size of a pattern for which [`may_expand`] is false.
+/// The approximate compiled size per character of a pattern for which [`may_expand`] is false.
 const BYTES_PER_CHARACTER: usize = 256;
 
 /// Whether a pattern has counted repetitions or Unicode classes, whose compiled size is not proportional
@@ -35,9 +36,9 @@ pub(super) struct Backtracking {
 }
 
 impl Backtracking {
-    /// The engine compiles one automaton per segment between backtracking constructs and does not
-    /// report their sizes. The smallest limit under which the pattern compiles is used as an upper
-    /// bound.
+    /// Compiles a backtracking pattern and estimates its size. `fancy_regex` does not report the
+    /// sizes of its automata, so the smallest size limit under which the pattern compiles serves as
+    /// an upper bound.
     pub(super) fn new(text: &str) -> Result<Backtracking, Box<fancy_regex::Error>> {
         let automata = 1 + text.matches(['(', '|']).count() + text.matches("\\").count() / 2;
         let build = |limit: usize| -> Result<Backtracking, Box<fancy_regex::Error>> {
@@ -54,7 +55,6 @@ impl Backtracking {
         larger.fold(build(smallest), |built, limit| built.or_else(|_| build(limit)))
     }
 
-    /// Returns an upper bound on the size of the compiled pattern.
     pub(super) fn bytes(&self) -> usize {
         self.bytes
     }
@@ -69,7 +69,6 @@ impl Backtracking {
         .map(|found| found.is_some())
     }
 
-    /// Returns the first match at or after byte `from`, followed by its capture groups.
     pub(super) fn captures_at(&self, text: &str, from: usize) -> Result<Option<Captured>> {
         let groups = |found: Captures<'_, str>| -> Captured {
             found.iter().map(|group| group.map(|group| group.range())).collect()

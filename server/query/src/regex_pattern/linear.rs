@@ -1,8 +1,8 @@
 //! The linear-time regex engine, with interruptible searches.
 //!
-//! The engine's worst case is one step per pattern state per byte, and it cannot be interrupted, so
-//! it is called directly only if that bound is small. Longer searches drive its lazy DFAs byte by
-//! byte, checking for interruption.
+//! In the worst case, the regex library takes one step per pattern state for each byte of text, and
+//! it cannot be interrupted. It is therefore called directly only if that cost is small. Longer
+//! searches run its lazy DFAs byte by byte, checking for interruption.
 
 use super::{Captured, PROGRAM_BYTES_MAX, limit_exceeded};
 use crate::limits::interruption::checkpoint;
@@ -24,8 +24,8 @@ const GROUP_STEPS_MAX: usize = 40_000_000;
 /// Approximate size of one state of a compiled pattern.
 const STATE_BYTES: usize = 64;
 
-/// Capacity of a lazy DFA's cache during a search. The next constant limits what is retained
-/// between searches.
+/// Capacity of a lazy DFA's cache during a search, and the largest cache that is retained between
+/// searches.
 const CACHE_BYTES: usize = 4 << 20;
 const RETAINED_BYTES_MAX: usize = 64 << 10;
 
@@ -36,13 +36,11 @@ const STRIDE: usize = 64;
 pub(super) struct Linear {
     text: Box<str>,
     regex: meta::Regex,
-    /// Approximate number of states in the compiled pattern.
     states: usize,
     /// The lazy DFAs, built on first use. `None` if they cannot be built.
     automata: OnceLock<Option<Automata>>,
 }
 
-/// The reason a DFA search ended early.
 enum Stopped {
     Interrupted(CommandError),
     /// The DFA gave up, for example at a Unicode word boundary next to non-ASCII text.
@@ -67,7 +65,6 @@ impl Linear {
         Ok(Linear { text: text.into(), regex, states, automata: OnceLock::new() })
     }
 
-    /// Returns the size of the compiled pattern.
     pub(super) fn bytes(&self) -> usize {
         self.states * STATE_BYTES
     }
@@ -83,7 +80,6 @@ impl Linear {
         Ok(self.regex.is_match(text))
     }
 
-    /// Returns the first match at or after byte `from`, followed by its capture groups.
     pub(super) fn captures_at(&self, text: &str, from: usize) -> Result<Option<Captured>> {
         let rest = from..text.len();
         let steps = self.steps(rest.len());
@@ -133,8 +129,8 @@ impl Linear {
 }
 
 impl Stopped {
-    /// Fails unless the search can fall back to the uninterruptible engine, whose worst case is
-    /// `steps`.
+    /// Decides whether a search that the DFA abandoned can be redone by the uninterruptible engine.
+    /// Fails if the search was interrupted, or if the worst case of `steps` steps is too slow.
     fn check_fallback(self, steps: usize) -> Result<()> {
         match self {
             Stopped::Interrupted(error) => Err(error),
@@ -148,7 +144,6 @@ impl Stopped {
 #[derive(Debug)]
 struct Automata {
     regex: lazy::Regex,
-    /// The DFA cache retained from the previous search.
     retained: Mutex<Option<Box<lazy::Cache>>>,
 }
 

@@ -1,9 +1,8 @@
-//! Compiled regular expressions, for filters and expressions.
+//! Compiled regular expressions for filters and expressions.
 //!
-//! Owns the choice of engine. A pattern written for PCRE is translated; what needs no backtracking
-//! runs in time linear in the text, the rest (look-around, back-references, possessive repetition)
-//! in an engine whose backtracking is capped. Searches that could take long can be stopped. Compiled
-//! once, when the query is parsed.
+//! A PCRE pattern is translated and compiled once, when the query is parsed. Patterns that need no
+//! backtracking run in linear time; the rest (look-around, back-references, possessive repetition)
+//! run in an engine with a backtracking limit. Long searches can be interrupted.
 
 mod backtracking;
 mod linear;
@@ -26,7 +25,6 @@ const PROGRAM_BYTES_MAX: usize = 4 << 20;
 /// Fixed memory overhead per pattern, beyond the size that the engine reports.
 const ENGINE_BYTES: usize = 4 << 10;
 
-/// A compiled regular expression.
 #[derive(Clone)]
 pub(crate) struct RegexPattern {
     source: Box<str>,
@@ -152,7 +150,7 @@ fn flags(options: &str) -> Result<PatternFlags> {
             'm' => flags.multi_line = true,
             's' => flags.dot_all = true,
             'x' => flags.extended = true,
-            // Matching is always Unicode-aware.
+            // The `u` option is a no-op, because matching is always Unicode-aware.
             'u' => {}
             _ => {
                 return Err(CommandError::location(

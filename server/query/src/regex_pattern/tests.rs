@@ -171,7 +171,6 @@ fn long_texts_match_like_short_texts() {
         ("[a-w]", "", None),
         (r"(?<=x)b", "b", Some(vec![Some(end..end + 1)])),
     ] {
-        // Shorten the text for lookaround, which tries each position separately.
         let skipped = if source.starts_with("(?<") { end - 2000 } else { 0 };
         let text = format!("{}{tail}", &long[skipped..]);
         let pattern = RegexPattern::new(source, "").unwrap();

@@ -7,7 +7,6 @@
 
 use std::fmt::Write;
 
-/// The option flags of a pattern.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct PatternFlags {
     pub(super) ignore_case: bool,
@@ -20,13 +19,13 @@ pub(super) struct PatternFlags {
 
 pub(super) struct TranslatedPattern {
     pub(super) text: String,
-    /// True if the pattern needs the backtracking engine.
     pub(super) backtracking: bool,
 }
 
 pub(super) fn translate(source: &str, flags: PatternFlags) -> Result<TranslatedPattern, String> {
     let first = Translator::new(source, flags, false).run()?;
-    // The backtracking engine has no ASCII word boundary, so translate again for it.
+    // The backtracking engine lacks ASCII word boundaries, so a pattern that needs that engine is
+    // translated again without relying on them.
     if first.backtracking { Translator::new(source, flags, true).run() } else { Ok(first) }
 }
 
@@ -79,7 +78,6 @@ struct Translator {
     unicode_classes: bool,
 }
 
-/// One member of a character class.
 enum Member {
     Char(char),
     Set(String),
@@ -270,7 +268,6 @@ impl Translator {
         Ok(())
     }
 
-    /// Returns the opening of the lookaround that was just consumed, prefixed with `start`.
     fn opened_since(&self, start: &str) -> String {
         let previous = self.at.checked_sub(2).and_then(|at| self.chars.get(at));
         let last = self.at.checked_sub(1).and_then(|at| self.chars.get(at));
@@ -514,7 +511,6 @@ impl Translator {
         }
     }
 
-    /// Writes `low`, or the range that starts with it.
     fn range_from(&mut self, low: char) -> Result<(), String> {
         self.literal(low);
         let after = self.chars.get(self.at + 1);
@@ -569,7 +565,6 @@ impl Translator {
     }
 }
 
-/// Writes a literal character, escaping it if necessary.
 fn push_literal(out: &mut String, c: char) {
     if c.is_alphanumeric() || c == '_' || !c.is_ascii() {
         out.push(c);

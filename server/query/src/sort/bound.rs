@@ -1,28 +1,31 @@
-//! The cutoff of a top-k sort.
+//! The cutoff of a top-k sort: the value of the worst document that it currently keeps.
 //!
-//! A top-k sort rejects most of its input. When it sorts by one numeric field, comparing with the
-//! cutoff avoids encoding a key.
+//! A top-k sort rejects most of its input. When it sorts by one numeric field, comparing that
+//! number with the cutoff avoids encoding a sort key.
 
 use super::{SortPattern, SortSource};
 use quire_bson::{RawDoc, RawValue};
 use quire_keys::leading_number;
 
-/// The numeric value of the last retained row, truncated towards zero to a double.
+/// The cutoff of a top-k sort: the numeric sort value of the worst document that it keeps, rounded
+/// towards zero to a double.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SortBound(f64);
 
 impl SortPattern {
-    /// Returns the cutoff for the last retained key. Only single-field patterns have one.
+    /// Returns the cutoff of a top-k sort, given the sort key of the worst document that it keeps.
+    /// Only patterns with a single field have a cutoff.
     pub(crate) fn bound(&self, last: &[u8]) -> Option<SortBound> {
         self.only_field()?;
         leading_number(last).map(SortBound)
     }
 
-    /// Returns true if the document certainly sorts after the cutoff. Otherwise its key must be
-    /// compared.
+    /// Returns true if the document certainly sorts after the top-k cutoff and can be discarded. If
+    /// false, its full sort key must be compared.
     pub(crate) fn is_past_cutoff(&self, doc: RawDoc<'_>, bound: SortBound) -> bool {
         let Some((name, direction)) = self.only_field() else { return false };
-        // Other numeric types may not convert to a double exactly.
+        // Only doubles and 32-bit integers are compared with the cutoff, because other numeric
+        // types may not convert to a double exactly.
         let number = match doc.get(name) {
             Some(RawValue::Double(number)) => number,
             Some(RawValue::Int32(number)) => f64::from(number),

@@ -10,10 +10,9 @@ use crate::limits::interruption::checkpoint;
 use quire_bson::{RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 
-/// The traversal state of one pattern field.
+/// How far the path of one sort pattern field has been followed into a document.
 #[derive(Clone, Copy)]
 enum Cursor<'a, 'p> {
-    /// The value to sort by.
     Value(RawValue<'a>),
     /// A document and the non-empty remainder of the path.
     Inside(RawDoc<'a>, &'p [String]),
@@ -22,18 +21,17 @@ enum Cursor<'a, 'p> {
 }
 
 impl<'a> Cursor<'a, '_> {
-    /// Returns the resolved value, or null.
     fn value(self) -> RawValue<'a> {
         if let Cursor::Value(value) = self { value } else { RawValue::Null }
     }
 }
 
-/// Appends the sort key of `row` to `out`.
 pub(super) fn write(sort: &SortPattern, row: PipelineRow<'_>, out: &mut Vec<u8>) -> Result<()> {
     let start = out.len();
     for (source, (_, direction)) in sort.sources.iter().zip(&sort.fields) {
         let Cursor::Value(value) = follow(begin(row, source)) else {
-            // An array was found, so fall back to choosing among its elements.
+            // The sort path reaches an array, so use the slower method that picks the smallest key
+            // among the array's elements.
             out.truncate(start);
             return write_smallest(sort, row, out);
         };
@@ -74,14 +72,14 @@ pub(super) fn values<'a>(sort: &SortPattern, row: PipelineRow<'a>) -> Result<Vec
     Ok(best.values.unwrap_or_default())
 }
 
-/// The smallest key so far, stored in place at the end of the output.
+/// The smallest sort key found so far among a document's array elements, stored at the end of the
+/// output buffer.
 struct Best<'b, 'a> {
     sort: &'b SortPattern,
     start: usize,
     out: &'b mut Vec<u8>,
     scratch: Vec<u8>,
     found: bool,
-    /// The key's values, if the caller needs them.
     values: Option<Vec<RawValue<'a>>>,
 }
 
@@ -112,8 +110,9 @@ impl<'b, 'a> Best<'b, 'a> {
     }
 }
 
-/// Offers every candidate key to `best`. Each level consumes a path component or ends at an array's
-/// elements, so recursion is no deeper than the longest path.
+/// Generates the sort key of every combination of a document's array elements, and keeps the
+/// smallest in `best`. Each recursive call consumes a path component or enters an array, so the
+/// depth is bounded by the longest path.
 fn expand<'a>(cursors: &[Cursor<'a, '_>], best: &mut Best<'_, 'a>) -> Result<()> {
     let mut shared: Option<RawDoc<'a>> = None;
     for cursor in cursors {
@@ -145,7 +144,8 @@ fn expand<'a>(cursors: &[Cursor<'a, '_>], best: &mut Best<'_, 'a>) -> Result<()>
     Ok(())
 }
 
-/// Replaces an array cursor with one of its elements. `None` means that the array is empty.
+/// Advances a sort path that has reached an array to one of the array's elements. `element` is
+/// `None` if the array is empty.
 fn choose<'a, 'p>(cursor: Cursor<'a, 'p>, element: Option<RawValue<'a>>) -> Cursor<'a, 'p> {
     match (cursor, element) {
         (Cursor::Array(_, []), Some(value)) => Cursor::Value(value),
@@ -158,8 +158,8 @@ fn choose<'a, 'p>(cursor: Cursor<'a, 'p>, element: Option<RawValue<'a>>) -> Curs
     }
 }
 
-/// Follows nested documents and numeric array indexes until it reaches a value or an array to
-/// choose from.
+/// Follows a sort path through nested documents and numeric array indexes, until it reaches a value
+/// or an array whose elements must each be tried.
 fn follow<'a, 'p>(cursor: Cursor<'a, 'p>) -> Cursor<'a, 'p> {
     let Cursor::Inside(mut doc, mut path) = cursor else {
         return cursor;
@@ -176,7 +176,8 @@ fn follow<'a, 'p>(cursor: Cursor<'a, 'p>) -> Cursor<'a, 'p> {
             };
             value = element.value();
             path = rest;
-            // As in an index, an array that the last component selects by position is one value.
+            // If the path ends in a numeric index that selects a nested array, that array is
+            // treated as a single value, as it is in an index.
             if let (RawValue::Array(selected), []) = (value, path) {
                 return Cursor::Value(if selected.is_empty() {
                     RawValue::Undefined

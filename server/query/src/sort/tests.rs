@@ -11,7 +11,6 @@ fn parse_error(spec: Document) -> (i32, String) {
     (error.code().number(), error.message().to_owned())
 }
 
-/// Returns the indexes of `docs` in sorted order.
 fn sorted(spec: Document, docs: Vec<Document>) -> Vec<i32> {
     let sort = pattern(spec);
     let mut keyed: Vec<_> = docs

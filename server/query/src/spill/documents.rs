@@ -6,10 +6,8 @@ use crate::document::row::{Flow, PipelineRow};
 use quire_bson::RawDoc;
 use quire_errors::Result;
 
-/// Read buffer size.
 const READ_BYTES: usize = 64 << 10;
 
-/// Writes documents to a spill file.
 pub struct DocumentSpill(RecordWriter);
 
 impl DocumentSpill {
@@ -55,7 +53,6 @@ impl SpilledDocuments {
         Ok(Flow::More)
     }
 
-    /// Releases the read buffer while the cursor is idle.
     pub fn on_idle(&mut self) {
         self.reader.rest();
     }

@@ -17,10 +17,10 @@ const MERGING_BYTES_MAX: usize = 16 << 20;
 const AHEAD_BYTES_MIN: usize = 4 << 10;
 const AHEAD_BYTES_MAX: usize = 256 << 10;
 
-/// Maximum number of runs. With full-size runs this allows several hundred gigabytes.
+/// Maximum number of sorted runs that an external sort can merge. With full-size runs this allows
+/// several hundred gigabytes.
 const RUNS_MAX: usize = MERGING_BYTES_MAX / AHEAD_BYTES_MIN;
 
-/// A consumer of rows and their sort keys.
 pub(crate) type TakeKeyed<'a> = dyn FnMut(&[u8], PipelineRow<'_>) -> Result<Flow> + 'a;
 
 /// Writes consecutive sorted runs to one file.
@@ -39,7 +39,8 @@ impl RunWriter {
         if self.runs.len() >= RUNS_MAX {
             return Err(CommandError::new(
                 Code::ExceededMemoryLimit,
-                "sort exceeded the maximum number of spilled runs for the available memory",
+                "sort exceeded the maximum number of spilled runs (sorted temporary files) that \
+                 can be merged in the available memory",
             ));
         }
         let start = self.records.position();
@@ -64,14 +65,13 @@ impl RunWriter {
     }
 }
 
-/// The next key of a run.
+/// The next key of a sorted run.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Head {
     key: Vec<u8>,
     run: usize,
 }
 
-/// A k-way merge of sorted runs.
 pub(crate) struct Merge {
     file: Box<dyn SpillFile>,
     runs: Vec<RecordReader>,
@@ -95,12 +95,12 @@ impl Merge {
         Ok(Merge { file, runs, heads, ahead })
     }
 
-    /// Returns the maximum memory used by the read buffers.
     pub(crate) fn bytes(&self) -> usize {
         self.runs.len().saturating_mul(self.ahead)
     }
 
-    /// Passes the next rows in order to `take` until it stops or the countdown `left` reaches zero.
+    /// Passes the next merged rows to `take` in sorted order, until `take` asks to stop or the
+    /// remaining row count `left` reaches zero.
     pub(crate) fn produce(
         &mut self,
         left: &mut Option<u64>,

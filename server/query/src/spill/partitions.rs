@@ -12,13 +12,10 @@ use std::ops::Range;
 
 const PARTITIONS: usize = 32;
 
-/// Write buffer size per partition.
 const CHUNK_BYTES: usize = 16 << 10;
 
-/// Read buffer size, large enough for most whole chunks.
 const READ_BYTES: usize = 2 * CHUNK_BYTES;
 
-/// Writes records to partitions selected by hash.
 pub(crate) struct PartitionWriter {
     file: Box<dyn SpillFile>,
     written: u64,
@@ -82,7 +79,6 @@ impl Partition {
 pub(crate) struct SpilledPartitions {
     file: Box<dyn SpillFile>,
     partitions: Vec<Vec<Range<u64>>>,
-    /// Total number of records written.
     pub(crate) records: usize,
     pub(crate) bytes: u64,
 }

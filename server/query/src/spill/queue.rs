@@ -5,10 +5,8 @@ use super::records::{RecordReader, RecordWriter};
 use crate::document::row::{OwnedPipelineRow, PipelineRow};
 use quire_errors::Result;
 
-/// Read buffer size.
 const READ_BYTES: usize = 64 << 10;
 
-/// A FIFO queue of rows backed by a spill file.
 pub(crate) struct SpilledQueue {
     records: RecordWriter,
     reader: RecordReader,
@@ -24,7 +22,6 @@ impl SpilledQueue {
         self.records.put(&[], row)
     }
 
-    /// Removes and returns the oldest row.
     pub(crate) fn take(&mut self) -> Result<Option<OwnedPipelineRow>> {
         if !self.reader.load(self.records.file(), READ_BYTES)? {
             self.records.flush()?;
@@ -39,7 +36,6 @@ impl SpilledQueue {
         Ok(Some(row))
     }
 
-    /// Releases the read buffer while the cursor is idle.
     pub(crate) fn on_idle(&mut self) {
         self.reader.rest();
     }

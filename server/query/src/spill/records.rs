@@ -8,11 +8,9 @@ use crate::document::row::PipelineRow;
 use quire_errors::{CommandError, Result};
 use std::ops::Range;
 
-/// Size of the length and checksum fields.
 const HEADER_BYTES: usize = 8;
 const NUMBER_BYTES: usize = 4;
 
-/// Write buffer size.
 const WRITTEN_BYTES: usize = 256 << 10;
 
 const RELEASED_BYTES_MIN: u64 = 1 << 20;
@@ -62,7 +60,6 @@ impl RecordWriter {
     }
 }
 
-/// Encodes a record at the end of `buffer`.
 pub(super) fn append_record(buffer: &mut Vec<u8>, key: &[u8], row: PipelineRow<'_>) -> Result<()> {
     let [doc, meta] = row.parts();
     let key_bytes = number(key.len())?;
@@ -163,14 +160,14 @@ impl RecordReader {
         record.get(part).unwrap_or_default()
     }
 
-    /// Advances to the next record.
     pub(super) fn advance(&mut self) {
         let Some((_, row)) = self.current.take() else { return };
         self.start = self.start.saturating_add(row.end);
         self.rest.start = self.rest.start.saturating_add(row.end as u64);
     }
 
-    /// Frees the disk space of the records before the current one, once that is worth a system call.
+    /// Frees the disk space of consumed records, once enough has accumulated to justify a system
+    /// call.
     pub(super) fn release_consumed(&mut self, file: &mut dyn SpillFile) {
         if self.rest.start.saturating_sub(self.released) >= RELEASED_BYTES_MIN {
             file.release(self.released..self.rest.start);
@@ -178,12 +175,12 @@ impl RecordReader {
         }
     }
 
-    /// Extends the range after more records have been written.
+    /// Extends the file range that this reader covers, after more records have been written.
     pub(super) fn extend(&mut self, end: u64) {
         self.rest.end = end;
     }
 
-    /// Frees the buffer, keeping only the offset.
+    /// Frees the read buffer, keeping only the file offset at which to continue.
     pub(super) fn rest(&mut self) {
         *self = RecordReader { released: self.released, ..RecordReader::new(self.rest.clone()) };
     }

@@ -8,7 +8,6 @@ use quire_errors::Result;
 /// Spilled rows, addressed by insertion index.
 pub(crate) struct SpilledRows {
     records: RecordWriter,
-    /// The file offset of each row.
     offsets: Vec<u64>,
 }
 
@@ -25,7 +24,7 @@ impl SpilledRows {
         self.records.put(&[], row)
     }
 
-    /// Flushes the rows. It must be called before any is read.
+    /// Flushes the spilled rows to the file. Must be called before any row is read.
     pub(crate) fn end(&mut self) -> Result<()> {
         self.records.flush()
     }

@@ -27,7 +27,6 @@ fn spilled_documents_round_trip() {
     assert_eq!(found, documents());
 }
 
-/// A file that corrupts one byte on write.
 struct CorruptFile {
     file: Box<dyn SpillFile>,
     at: usize,

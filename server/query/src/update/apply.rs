@@ -31,14 +31,13 @@ pub(super) struct UpdateRun<'r> {
     pub(super) matched: Option<usize>,
     /// True if an upsert is creating the document.
     pub(super) insert: bool,
-    /// The current path in the traversal.
     pub(super) path: String,
     /// Number of nulls added as array padding so far.
     pub(super) padding: usize,
-    /// A lower bound on the bytes written since the first `$[]` or `$[identifier]`, where one value
-    /// can be repeated many times. `None` before that.
+    /// A lower bound on the bytes written since the update reached its first `$[]` or
+    /// `$[identifier]`, which can write one value many times. `None` until then.
     pub(super) repeated: Option<usize>,
-    /// The paths of nested values that operators replaced as a whole.
+    /// The paths of the subdocuments and arrays that update operators overwrote entirely.
     pub(super) whole: ReplacedPaths,
 }
 
@@ -71,7 +70,6 @@ impl UpdateRun<'_> {
         Ok(changed)
     }
 
-    /// Runs `step` with `name` appended to the current path.
     fn at<R>(&mut self, name: &str, step: impl FnOnce(&mut Self) -> R) -> R {
         let len = self.path.len();
         if len > 0 {
@@ -128,7 +126,8 @@ impl UpdateRun<'_> {
         Ok(changed)
     }
 
-    /// Returns the plan's children, with the positional `$` child resolved to the matched index.
+    /// Returns the sub-plans for each field at this level of the update, with the positional `$`
+    /// replaced by the array index that the filter matched.
     fn children<'p>(
         &self,
         plan: &'p FieldsPlan,
@@ -267,7 +266,8 @@ impl UpdateRun<'_> {
         check_min_size(*repeated)
     }
 
-    /// Rejects a path that traverses a scalar, unless all of its operators ignore that.
+    /// Fails if an update path continues through a scalar value, unless all operators on that path
+    /// ignore this case, as `$unset` does.
     fn check_blocked_path(
         &mut self,
         name: &str,

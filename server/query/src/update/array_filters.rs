@@ -10,7 +10,7 @@ use std::sync::Arc;
 /// Maximum nesting depth of `$and`, `$or` and `$nor`.
 const DEPTH_MAX: usize = 100;
 
-/// The filters of one update, by identifier.
+/// The `arrayFilters` of one update, by identifier.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ArrayFilters {
     filters: NameMap<ArrayFilter>,

@@ -39,7 +39,8 @@ fn check_size(doc: RawDoc<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Rejects a document by a lower bound on its size, before it is built.
+/// Rejects an updated document before it is built, if a lower bound on its size already exceeds the
+/// limit.
 pub(super) fn check_min_size(size: usize) -> Result<()> {
     if size <= BYTES_MAX {
         return Ok(());

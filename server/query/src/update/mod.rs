@@ -40,7 +40,6 @@ pub use timestamps::fill_timestamps;
 /// The command options that affect how an update is parsed.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct UpdateOptions<'a> {
-    /// The command's `arrayFilters`.
     pub array_filters: Option<RawDoc<'a>>,
     /// True if all matching documents are updated, not only the first.
     pub multi: bool,
@@ -49,17 +48,15 @@ pub struct UpdateOptions<'a> {
 /// The result of applying an update to a document.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UpdateOutcome {
-    /// The update is a no-op for this document.
     NoChange,
     Changed {
         doc: DocBuf,
-        /// The paths of nested values that operators replaced as a whole. `None` for other update
-        /// forms.
+        /// The paths of the subdocuments and arrays that update operators overwrote entirely.
+        /// `None` for replacement and pipeline updates.
         whole: Option<ReplacedPaths>,
     },
 }
 
-/// The form of an update.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UpdateKind {
     Operators,
@@ -67,7 +64,6 @@ pub enum UpdateKind {
     Pipeline,
 }
 
-/// A parsed update.
 #[derive(Clone, Debug)]
 pub struct Update {
     form: Form,
@@ -118,7 +114,8 @@ impl Update {
     /// update operators. Empty timestamps in full documents and diffs are not filled in.
     pub fn from_oplog(o: RawDoc<'_>, constants: &Arc<Constants>) -> Result<Update> {
         let form = match (o.get("$v"), o.get("diff")) {
-            // Only a full document has `_id`, and it may also have fields named `$v` or `diff`.
+            // An oplog `o` with an `_id` is a full document, even if it has fields named `$v` or
+            // `diff`.
             _ if o.get("_id").is_some() => Form::Exact(o.into()),
             (Some(_), Some(RawValue::Document(difference))) => Form::Difference(difference.into()),
             (None, _) if !is_operators(o) => Form::Exact(o.into()),
@@ -133,7 +130,7 @@ impl Update {
         Ok(Update::of(form, constants))
     }
 
-    /// Returns the update with values for the variables that were unbound at parse time.
+    /// Returns a copy of the update with values for the variables that are known only at run time.
     #[must_use]
     pub fn with_variables(&self, variables: Variables) -> Update {
         Update { variables, ..self.clone() }
@@ -207,8 +204,8 @@ impl Update {
         Ok(fill_timestamps(made.as_raw(), &self.constants).unwrap_or(made))
     }
 
-    /// Returns the updated document and the paths that operators replaced as a whole, or `None` for
-    /// a known no-op.
+    /// Returns the updated document and the paths of nested values that operators overwrote
+    /// entirely, or `None` if the update is known to change nothing.
     fn changed(
         &self,
         doc: RawDoc<'_>,
@@ -232,12 +229,12 @@ impl Update {
                 if !run.document(plan, &mut tree)? {
                     return Ok(None);
                 }
-                // Reserve some slack, because most updates grow the document.
                 let after = tree.into_document(doc.as_bytes().len() + 64);
                 return Ok(Some((after, Some(run.whole))));
             }
             Form::Replacement(new) => {
-                // An upsert may store any field name that an insert may.
+                // Reject `$`-prefixed field names only when replacing an existing document. An
+                // upsert may store any name that an insert may.
                 if !insert {
                     replacement::reject_dollar_names(new.as_raw())?;
                 }
@@ -258,8 +255,8 @@ impl Update {
         Ok(after.map(|after| (after, None)))
     }
 
-    /// Validates the `_id` of a document from an oplog. It may differ in representation, but must
-    /// compare equal.
+    /// Checks that a document from an oplog entry keeps the stored document's `_id`. The two values
+    /// may differ in type (such as 1 and 1.0), but must compare equal.
     fn check_same_id(&self, before: RawDoc<'_>, after: DocBuf) -> Result<DocBuf> {
         match (before.get("_id"), after.as_raw().get("_id")) {
             (Some(old), Some(new)) if self.constants.order.compare(old, new).is_eq() => Ok(after),
@@ -288,7 +285,8 @@ fn operators(
     constants: &Arc<Constants>,
     options: UpdateOptions<'_>,
 ) -> Result<Form> {
-    // Only operators and paths become nodes; values stay in their encoded form.
+    // Reserve memory for parsing. Only operators and paths become parse tree nodes; values stay
+    // encoded as BSON.
     let _memory = WorkingMemory::for_parsing(doc, 2)?;
     let filters = options.array_filters.unwrap_or(RawDoc::EMPTY);
     let mut filters = ArrayFilters::parse(filters, constants)?;

@@ -53,7 +53,6 @@ pub(super) enum Blocked {
     CannotTraverse,
 }
 
-/// The context in which an operator is applied.
 pub(super) struct OperatorContext<'p> {
     /// The document before the update.
     pub(super) document: RawDoc<'p>,
@@ -64,7 +63,6 @@ pub(super) struct OperatorContext<'p> {
 }
 
 impl OperatorContext<'_> {
-    /// Returns the last component of the path.
     pub(super) fn name(&self) -> &str {
         self.path.rsplit('.').next().unwrap_or_default()
     }
@@ -96,7 +94,6 @@ impl<'a> Argument<'a> {
 /// The operators that one argument expands to, each with its path. Only `$rename` expands to two.
 pub(super) type ParsedOperator = Vec<(String, Arc<dyn UpdateOperator>)>;
 
-/// Wraps a single operator at the argument's own path.
 pub(super) fn one(
     argument: &Argument<'_>,
     operator: impl UpdateOperator + 'static,

@@ -7,7 +7,6 @@ use std::cmp::Ordering;
 /// Maximum number of path components. No document can be nested more deeply.
 const COMPONENTS_MAX: usize = 200;
 
-/// One component of a path.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum PathComponent<'p> {
     Name(&'p str),

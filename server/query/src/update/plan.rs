@@ -19,7 +19,7 @@ pub(super) enum UpdatePlan {
     Elements(ElementsPlan),
 }
 
-/// One operator at the end of its path.
+/// An update operator and the path that it applies to.
 #[derive(Clone, Debug)]
 pub(super) struct UpdateLeaf {
     /// The path as the client wrote it, for error messages.
@@ -72,7 +72,8 @@ impl UpdatePlan {
         }
     }
 
-    /// Creates the node that precedes the component `next`, or the leaf if there is none.
+    /// Creates an empty node of the update plan that can have the path component `next` as a child.
+    /// Returns the leaf itself if the path has ended.
     fn node_before(next: Option<&PathComponent<'_>>, leaf: &UpdateLeaf) -> UpdatePlan {
         match next {
             None => UpdatePlan::Leaf(leaf.clone()),
@@ -132,7 +133,9 @@ impl FieldsPlan {
             self.child(name, UpdatePlan::node_before(rest.first(), &leaf));
         loop {
             let next = parts.get(depth);
-            // A leaf must be new, and an intermediate node must be of the same kind.
+            // The new path conflicts with an existing one unless it ends in a new leaf, and both
+            // paths treat each shared prefix in the same way (as named fields or as array
+            // elements).
             let fits = if next.is_none() { inserted } else { plan.continues_with(next) };
             if !fits {
                 return Err(conflict(&leaf.path, depth));
@@ -156,7 +159,6 @@ impl ElementsPlan {
     }
 }
 
-/// Returns the entry for `name`, and whether it was just inserted.
 fn child_of<K: Ord>(
     children: &mut BTreeMap<K, UpdatePlan>,
     name: K,

@@ -30,7 +30,6 @@ fn parse(update: impl Into<Bson>, filters: &[Document]) -> Result<Update> {
     Update::parse(value, &constants(), UpdateOptions { array_filters, multi: false })
 }
 
-/// The updated document, or the error code and message.
 type Outcome = std::result::Result<Document, (i32, String)>;
 
 fn outcome(result: Result<UpdateOutcome>, before: &Document) -> Outcome {
@@ -56,7 +55,6 @@ fn update(doc: Document, update: impl Into<Bson>) -> Outcome {
     update_at(&doc, update, &[], None)
 }
 
-/// Applies each update to its document and checks the outcome.
 fn check(table: Vec<(Document, Document, Outcome)>) {
     for (before, change, expected) in table {
         assert_eq!(update(before.clone(), change.clone()), expected, "{before} {change}");

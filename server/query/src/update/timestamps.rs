@@ -6,7 +6,6 @@
 use crate::Constants;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawElement, RawValue};
 
-/// The BSON type tag of a timestamp.
 const TIMESTAMP: u8 = 0x11;
 
 /// Returns the command's time as a timestamp (seconds and increment).
@@ -37,7 +36,8 @@ pub fn fill_timestamps(doc: RawDoc<'_>, constants: &Constants) -> Option<DocBuf>
     Some(out.finish())
 }
 
-/// Tests the raw bytes, because this runs on every field of every stored document.
+/// Returns whether a field other than `_id` is `Timestamp(0, 0)`. Tests the raw bytes, because it
+/// runs on every field of every stored document.
 fn is_empty_timestamp(element: RawElement<'_>) -> bool {
     element.tag() == TIMESTAMP && element.value_bytes() == [0; 8] && element.key_bytes() != b"_id"
 }

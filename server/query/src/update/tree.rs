@@ -27,7 +27,6 @@ impl TreeValue {
         TreeValue::held_by(&holder.finish())
     }
 
-    /// Builds an array of values.
     pub(super) fn array(items: &[TreeValue]) -> TreeValue {
         let mut holder = DocBuilder::new();
         holder.append_array("", |array| {
@@ -66,9 +65,9 @@ pub(super) enum Tree<'a> {
 /// The partially expanded fields of a document.
 #[derive(Clone, Debug)]
 pub(super) struct TreeFields<'a> {
-    /// A removed field leaves `None`, so that positions stay valid.
+    /// The expanded fields. A removed field leaves `None`, so that positions stay valid.
     opened: Vec<Option<TreeField<'a>>>,
-    /// The remaining fields, not yet expanded.
+    /// The remaining fields, not yet decoded.
     rest: Elements<'a>,
     /// The first position of each name, built once an update has looked up many fields.
     index: Option<Box<FieldIndex<'a>>>,
@@ -78,11 +77,11 @@ pub(super) struct TreeFields<'a> {
 #[derive(Clone, Debug, Default)]
 struct FieldIndex<'a> {
     positions: HashMap<Cow<'a, str>, usize>,
-    /// The number of opened fields that are in `positions`.
+    /// The number of decoded fields that have been added to `positions`.
     covered: usize,
 }
 
-/// After this many linear searches in one document, its fields are indexed.
+/// After this many linear searches for a field in one document, a hash map of its fields is built.
 const LINEAR_LOOKUPS_MAX: usize = 32;
 
 impl<'a> TreeFields<'a> {
@@ -125,7 +124,7 @@ impl<'a> TreeFields<'a> {
         self.opened.get_mut(at)?.as_mut().map(|field| &mut field.value)
     }
 
-    /// Appends a field for which [`TreeFields::position`] returned `None`.
+    /// Appends a new field. [`TreeFields::position`] must have returned `None` for its name.
     pub(super) fn push(&mut self, field: TreeField<'a>) {
         self.opened.push(Some(field));
     }
@@ -138,7 +137,6 @@ impl<'a> TreeFields<'a> {
     }
 }
 
-/// A field name and its value.
 #[derive(Clone, Debug)]
 pub(super) struct TreeField<'a> {
     pub(super) name: Cow<'a, str>,
@@ -159,7 +157,6 @@ impl<'a> Tree<'a> {
         Tree::Document(TreeFields::new(Vec::new(), doc.iter()))
     }
 
-    /// Builds a document from new fields.
     pub(super) fn of_fields(opened: Vec<TreeField<'a>>) -> Tree<'a> {
         Tree::Document(TreeFields::new(
             opened.into_iter().map(Some).collect(),
@@ -171,7 +168,6 @@ impl<'a> Tree<'a> {
         Tree::Raw { tag: element.tag(), bytes: element.value_bytes() }
     }
 
-    /// Returns the BSON type tag.
     pub(super) fn tag(&self) -> u8 {
         match self {
             Tree::Raw { tag, .. } => *tag,
@@ -190,7 +186,6 @@ impl<'a> Tree<'a> {
         matches!(self.tag(), DOCUMENT | ARRAY)
     }
 
-    /// Returns MongoDB's name for the value's type.
     pub(super) fn type_name(&self) -> &'static str {
         self.with_value(|value| value.type_name())
     }
@@ -224,7 +219,6 @@ impl<'a> Tree<'a> {
         }
     }
 
-    /// Calls `look` with the value as a `RawValue`.
     pub(super) fn with_value<R>(&self, look: impl FnOnce(RawValue<'_>) -> R) -> R {
         look(RawValue::decode(self.tag(), &self.bytes()))
     }

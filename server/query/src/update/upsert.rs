@@ -8,7 +8,7 @@ use quire_errors::{Code, CommandError, Result};
 /// first.
 pub(super) fn base(filter: &Filter) -> Result<DocBuf> {
     let mut equalities = filter.equalities();
-    // The sort is stable, so the other fields keep their order.
+    // Move `_id` to the front. The sort is stable, so the other fields keep their order.
     equalities.sort_by_key(|(path, _)| path != "_id");
     reject_conflicts(&equalities)?;
     let mut base = Document::new();

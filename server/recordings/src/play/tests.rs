@@ -41,7 +41,6 @@ impl ReplayTarget for &mut FakeServer {
     }
 }
 
-/// Builds a recording from pairs of command and reply.
 fn recording(exchanges: &[(Document, Document)]) -> Vec<u8> {
     let start = RecordingHeader { version: "8.0".to_owned(), at_millis: 0 };
     let mut file = start.to_bytes();

@@ -8,12 +8,10 @@ use quire_errors::{Code, CommandError, Result};
 /// The term of the initial configuration, before any primary exists.
 pub const TERM_INITIAL: i64 = 0;
 
-/// The node's context for validating a `replSetInitiate` configuration.
 pub struct Initiate<'a> {
     /// The replica set name given by `--replSet`.
     pub set_name: &'a str,
     pub is_self: &'a (dyn Fn(&HostPort) -> bool + Sync),
-    /// A newly generated replica set id.
     pub replica_set_id: ObjectId,
     pub allow_multiple_arbiters: bool,
 }

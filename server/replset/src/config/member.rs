@@ -7,7 +7,6 @@ use quire_bson::{Bson, Document, FieldReader, RawDoc, doc, fields};
 use quire_errors::{CommandError, Result};
 use std::collections::HashSet;
 
-/// A member's `_id`, which is stable for as long as it belongs to the replica set.
 pub type MemberId = i32;
 
 const ID_MAX: i64 = 255;
@@ -36,7 +35,6 @@ pub struct MemberConfig {
     /// Whether the member is an arbiter, which votes but holds no data.
     pub arbiter_only: bool,
     pub build_indexes: bool,
-    /// Whether the member is hidden from clients.
     pub hidden: bool,
     /// The configured priority. Elections use [`MemberConfig::effective_priority`].
     pub priority: f64,
@@ -92,8 +90,8 @@ impl MemberConfig {
     /// Checks that the member's options are consistent, and defaults an arbiter's priority to zero.
     fn normalise_and_check(&mut self) -> Result<()> {
         if self.arbiter_only {
-            // Arbiters are never electable, so the default priority is treated as zero rather than
-            // rejected.
+            // Arbiters are never electable, so an arbiter's default priority of 1 is changed to
+            // zero rather than rejected.
             if self.priority == 1.0 {
                 self.priority = 0.0;
             }
@@ -157,7 +155,6 @@ impl MemberConfig {
         self.has_vote && !self.newly_added
     }
 
-    /// Returns whether the member stores data and so counts towards write concerns.
     pub fn is_data_bearing(&self) -> bool {
         !self.arbiter_only
     }
@@ -167,7 +164,6 @@ impl MemberConfig {
         if self.newly_added { 0.0 } else { self.priority }
     }
 
-    /// Returns whether the member can become primary.
     pub fn is_electable(&self) -> bool {
         !self.arbiter_only && self.is_voter() && self.effective_priority() > 0.0
     }

@@ -12,20 +12,18 @@ use crate::host_port::HostPort;
 use quire_bson::RawDoc;
 use quire_errors::{Code, CommandError, Result};
 
-/// A forced reconfiguration raises the version by this minimum plus a random amount within the
-/// span.
+/// A forced reconfiguration raises the configuration version by `FORCED_JUMP_MIN` plus a random
+/// amount below `FORCED_JUMP_SPAN`.
 const FORCED_JUMP_MIN: i64 = 10_000;
 const FORCED_JUMP_SPAN: u32 = 100_000;
 
-/// Whether a reconfiguration is safe or forced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Force {
     Safe,
-    /// Carries random bits for the version increment.
+    /// A forced reconfiguration, with random bits for the version increment.
     Forced(u32),
 }
 
-/// The node's context for validating a `replSetReconfig` configuration.
 pub struct Reconfig<'a> {
     pub current: &'a ReplicaSetConfig,
     pub is_self: &'a (dyn Fn(&HostPort) -> bool + Sync),
@@ -68,8 +66,8 @@ impl Reconfig<'_> {
             }
         }
         for member in &mut next.members {
-            // Members are matched by `_id`. If a new address leads to a different node, binding
-            // detects that later.
+            // Members are matched by `_id`. If a changed address leads to a different server, that
+            // is detected later from its Raft node id.
             let old = self.current.member(member.id);
             let waits = match (old, self.force) {
                 (Some(old), _) => old.newly_added,

@@ -4,7 +4,6 @@ use super::ReplicaSetConfig;
 use crate::host_port::HostPort;
 use quire_errors::{Code, CommandError, Result};
 
-/// The error message of a node that is not in its configuration.
 pub const NO_LONGER_MEMBER: &str = "Our replica set config is invalid or we are not a member of it";
 
 /// Returns the index of the member that is this node. Fails unless exactly one matches.

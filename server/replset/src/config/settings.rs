@@ -5,15 +5,16 @@ use super::number;
 use quire_bson::{Bson, Document, FieldReader, Number, ObjectId, RawDoc, RawValue, doc};
 use quire_errors::{CommandError, Result};
 
-/// Default election timeout. A tenth of MongoDB's, because heartbeats are cheap here, so failover
-/// takes one second instead of ten.
+/// The default election timeout. It is a tenth of MongoDB's because Quire's heartbeats are cheap,
+/// so failover takes one second instead of ten.
 pub const ELECTION_TIMEOUT_MILLIS: i64 = 1000;
 
 const MILLIS_MAX: i64 = i32::MAX as i64;
 
 #[derive(Clone, Debug, PartialEq)]
 pub struct ReplicaSetSettings {
-    /// Stored but without effect: the leader always replicates directly to every member.
+    /// `chainingAllowed` is stored but has no effect, because the leader always replicates directly
+    /// to every member.
     pub chaining_allowed: bool,
     pub heartbeat_interval_millis: i64,
     pub heartbeat_timeout_secs: i64,

@@ -7,7 +7,6 @@ mod parse;
 mod reconfig;
 mod validate;
 
-/// Parses a configuration, panicking on error.
 pub(crate) fn parsed(doc: Document) -> ReplicaSetConfig {
     ReplicaSetConfig::parse(DocBuf::from(&doc).as_raw()).unwrap()
 }
@@ -26,7 +25,6 @@ pub(crate) fn with_members(members: &[Document]) -> Document {
     doc! { "_id": "rs0", "version": 1, "members": members }
 }
 
-/// Returns a predicate that matches a host name on any port.
 fn named(name: &'static str) -> impl Fn(&HostPort) -> bool {
     move |host| host.host() == name
 }

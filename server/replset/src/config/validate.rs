@@ -102,7 +102,8 @@ fn check_counts(config: &ReplicaSetConfig, allow_multiple_arbiters: bool) -> Res
             members.len()
         ));
     }
-    // `newlyAdded` members count towards the limit, because they will get their vote automatically.
+    // `newlyAdded` members count towards the limit on voting members, because they will get their
+    // vote automatically.
     let votes = members.iter().filter(|member| member.has_vote).count();
     if votes == 0 || votes > VOTERS_MAX {
         return reject(format!(

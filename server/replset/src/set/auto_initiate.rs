@@ -12,7 +12,6 @@ use quire_errors::Code;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// Delay between initiation attempts.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
 /// Maximum number of distinct failure reasons to log. Each is logged once.

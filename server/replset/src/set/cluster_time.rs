@@ -14,7 +14,6 @@ use std::sync::atomic::Ordering;
 /// Maximum distance of a client's cluster time ahead of the wall clock: one year, as in MongoDB.
 const DRIFT_MAX_SECONDS: u64 = 365 * 24 * 60 * 60;
 
-/// Converts an applied position to an `OpTime`.
 pub(super) fn op_time(applied: AppliedPosition) -> OpTime {
     let (seconds, increment) = (applied.timestamp.seconds(), applied.timestamp.increment());
     if applied.index.0 == 0 {
@@ -32,7 +31,6 @@ fn from_bson(time: Timestamp) -> u64 {
 }
 
 impl ReplicaSet {
-    /// Returns `$clusterTime`: the highest timestamp seen from clients or in the log.
     pub fn cluster_time(&self) -> Timestamp {
         self.cluster_time_at(self.operation_time())
     }
@@ -53,8 +51,8 @@ impl ReplicaSet {
         Ok(())
     }
 
-    /// Records a cluster time from a client that is not authorised to advance it. It may come from
-    /// another member, so reads are allowed to wait for it.
+    /// Records a cluster time from a client that is not authorised to advance it. The client may
+    /// have got it from another member, so reads are allowed to wait for it.
     pub fn note_unverified_time(&self, time: Timestamp) -> Result<()> {
         self.check_drift(time)?;
         self.unverified_time.fetch_max(from_bson(time), Ordering::AcqRel);

@@ -1,7 +1,8 @@
 //! Gossip: best-effort state exchange between members, outside the Raft log.
 //!
-//! It feeds `replSetGetStatus` and the choice of a successor; safety does not depend on it. A
-//! member in initial sync also learns the configuration from it, for status reporting.
+//! It provides the data for `replSetGetStatus` and for choosing the next primary at a step-down;
+//! safety does not depend on it. A member in initial sync also learns the replica set configuration
+//! from it, for status reporting.
 
 use super::{PeerGossip, PeerNotice, ReplicaSet};
 use crate::{BoundConfig, MemberId, MemberState, OpTime, RaftId};
@@ -23,7 +24,7 @@ pub(super) struct Gossip {
     pub(super) elected_millis: i64,
     /// Whether the sender requests the receiver's state in reply.
     pub(super) wants_reply: bool,
-    /// The encoded configuration if the receiver has none; otherwise empty.
+    /// The encoded replica set configuration if the receiver has none; otherwise empty.
     pub(super) detail: Vec<u8>,
 }
 
@@ -96,7 +97,6 @@ impl ReplicaSet {
         self.is_kept_from_standing(inner) || inner.maintenance > 0
     }
 
-    /// Builds this member's gossip message.
     fn gossip_of(&self, wants_reply: bool) -> Option<Gossip> {
         let parts = self.parts.get()?;
         let applied = parts.replica.applied();
@@ -126,8 +126,8 @@ impl ReplicaSet {
             let interval = detail.config.settings.heartbeat_interval_millis.max(1);
             let interval = Duration::from_millis(u64::try_from(interval).unwrap_or(2_000));
             let regular = inner.last_gossip.is_none_or(|at| at.elapsed() >= interval);
-            // Report eligibility changes immediately, because a primary uses them to choose its
-            // successor.
+            // Gossip immediately when this member's eligibility to become primary changes, because
+            // a primary that steps down uses it to choose its successor.
             let is_ineligible = self.is_ineligible(&inner);
             inner.gossip_is_due |= is_ineligible != inner.gossiped_ineligible;
             inner.gossiped_ineligible = is_ineligible;

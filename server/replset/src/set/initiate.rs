@@ -15,7 +15,6 @@ pub(super) const SELF_ELECTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// Polling interval for replica state changes, which have no reliable notification.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
-/// The result of `replSetInitiate`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Initiated {
     /// Whether a default configuration was generated because none was given.
@@ -98,10 +97,12 @@ impl ReplicaSet {
     async fn default_configuration(&self) -> DocBuf {
         let founding = &self.startup;
         let local = HostPort::new("127.0.0.1", founding.address.port());
-        // Prefer a seed that resolves to this process, since peers use that name. The host name may
-        // not work if the server listens only on localhost.
+        // For this member's own address, prefer a seed host that resolves to this process, since
+        // peers use that name. The machine's host name may not work if the server listens only on
+        // localhost.
         let seeds_are_local = founding.seeds.iter().any(HostPort::is_localhost);
-        // Either all members use localhost addresses, or none does.
+        // Choose an address of the same kind as the seed hosts, because either all members or none
+        // may use localhost.
         let names = match seeds_are_local {
             true => [&local, &founding.address],
             false => [&founding.address, &local],
@@ -134,8 +135,8 @@ impl ReplicaSet {
             let ticket = parts.sequencer.propose_membership(&next.leave_joint())?;
             ticket.await.map_err(quire_execution::lost)?;
         }
-        // The replica reports the change asynchronously. Wait, so that the caller never sees the
-        // old configuration.
+        // Wait until the new configuration is visible, since the Raft layer reports it
+        // asynchronously and the caller must not see the old one.
         let installed = &detail.config;
         let is_visible =
             || self.bound_config().is_some_and(|visible| !visible.config.is_older_than(installed));
@@ -143,7 +144,6 @@ impl ReplicaSet {
         Ok(())
     }
 
-    /// Returns the current Raft voters.
     pub(super) fn voters(&self) -> std::collections::BTreeSet<RaftId> {
         self.inner.lock().view.membership.voters.clone()
     }

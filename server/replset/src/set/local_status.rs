@@ -8,12 +8,12 @@ use quire_consensus::{Candidacy, ELECTION_TICKS, Membership, Observer, Role};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// A snapshot of this member's replica set status.
 #[derive(Clone, Debug)]
 pub struct LocalStatus {
     pub state: MemberState,
     pub is_writable: bool,
-    /// The primary's index in the configuration's members; `own` is this member's.
+    /// `primary` is the primary's position in the configuration's member list, and `own` is this
+    /// member's position.
     pub primary: Option<usize>,
     pub own: Option<usize>,
     pub term: i64,
@@ -29,7 +29,6 @@ impl LocalStatus {
         (self.state, self.is_writable, self.primary, self.own, version)
     }
 
-    /// Returns this node's member configuration.
     pub fn own_member(&self) -> Option<&MemberConfig> {
         self.bound_config.as_ref()?.config.members.get(self.own?)
     }
@@ -97,8 +96,8 @@ impl Inner {
         self.bound_config.as_ref().filter(|_| !self.view.membership.detail.is_empty())
     }
 
-    /// Returns whether the member may appear as primary. Unelectable members lead only to hand
-    /// over, invisibly to clients.
+    /// Returns whether a member may appear to clients as primary. An unelectable member can become
+    /// Raft leader, but only to hand leadership over, and clients never see that.
     pub(super) fn may_lead(&self, position: Option<usize>) -> bool {
         let member = self
             .bound_config
@@ -240,9 +239,9 @@ impl ReplicaSet {
         let others = others.filter_map(|(member, node)| {
             Some((*node, bound_config.config.member(*member)?.host.clone()))
         });
-        // A new member replays configurations from before it was added. Their addresses may be
-        // dead, or belong to the replica set that a backup was taken from, so it only answers the
-        // members that contact it.
+        // Do not connect to the members of a configuration that does not include this node. A new
+        // member replays configurations from before it was added, whose addresses may be dead or
+        // belong to the replica set that a backup was taken from.
         let others = if own.is_some() { others.collect() } else { Vec::new() };
         self.host_env.set_members(own.as_ref(), others);
         if let Some(parts) = self.parts.get() {
@@ -268,12 +267,13 @@ impl ReplicaSet {
             inner.candidacy = (number, Some(candidacy));
             (number, candidacy)
         };
-        // The version number lets the replica ignore this update if a newer one arrives first.
+        // The version number lets the Raft layer ignore this change of election eligibility if a
+        // newer one arrives first.
         parts.replica.set_candidacy(number, candidacy);
     }
 
-    /// Returns whether a freeze or the host environment prevents this member from standing for
-    /// election.
+    /// Returns whether `replSetFreeze`, a recent step-down or the host process prevents this member
+    /// from standing for election.
     pub(super) fn is_kept_from_standing(&self, inner: &Inner) -> bool {
         inner.is_frozen() || !self.host_env.allows_standing()
     }
@@ -285,7 +285,8 @@ impl ReplicaSet {
         let state = inner.local_status(node).state;
         let local_status = election::CandidateStatus {
             own,
-            // Treat a primary as a secondary: its candidacy matters only after it loses leadership.
+            // Evaluate a primary's eligibility for election as if it were a secondary, because
+            // eligibility matters only after it loses leadership.
             state: if state == MemberState::Primary { MemberState::Secondary } else { state },
             is_frozen: self.is_kept_from_standing(inner) || inner.stepping_down,
             in_maintenance: inner.maintenance > 0,
@@ -302,7 +303,8 @@ impl ReplicaSet {
                 let among_equals = order.map_or(0, |order| order.rank(config, own, is_up));
                 let rank = election::rank(config, own, is_up).saturating_add(among_equals);
                 let ticks = u32::try_from(ELECTION_TICKS).unwrap_or(u32::MAX);
-                // Add a quarter of the election timeout for each member that should campaign first.
+                // Add a quarter of the election timeout for each member that should campaign before
+                // this one.
                 let delay_ticks = ticks.saturating_mul(rank) / 4;
                 Candidacy { stands: true, delay_ticks }
             }

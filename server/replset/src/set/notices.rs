@@ -8,21 +8,23 @@ use quire_bson::{Binary, BinarySubtype, DocBuf, DocumentLimits, RawDoc, RawValue
 use quire_documents::SessionKey;
 use std::time::{Duration, Instant};
 
-/// Minimum interval between notices of ongoing snapshot reads.
+/// Minimum interval between the messages that tell other members that this member is serving
+/// snapshot reads.
 const SNAPSHOT_NOTICE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// After this long without a notice of snapshot reads, other members may have stopped retaining every state.
+/// If no member has announced snapshot reads for this long, other members may have stopped
+/// retaining a snapshot for every timestamp.
 const SNAPSHOT_NOTICE_LIFETIME: Duration = Duration::from_secs(5);
 
-/// The time allowed for such a notice to arrive.
+/// The time allowed for an announcement of snapshot reads to reach the other members.
 const SNAPSHOT_NOTICE_DELAY: Duration = Duration::from_millis(25);
 
-/// A best-effort notice to other members.
 #[derive(Clone, Debug, PartialEq)]
 pub enum PeerNotice {
     /// A client is doing snapshot reads on the sender and may continue on another member.
     SnapshotReads,
-    /// A client has read the state at this time, and its session may continue on another member.
+    /// A client has read the snapshot at this timestamp, and its session may continue on another
+    /// member.
     SnapshotPinned(Timestamp),
     /// Session activity, sent to the primary, which persists it for all members.
     Sessions(SessionUses),
@@ -132,8 +134,9 @@ impl PeerNotice {
 }
 
 impl ReplicaSet {
-    /// Asks the other members to retain their recent states. The first read after a pause waits briefly, or they
-    /// could discard the state that it is about to choose.
+    /// Asks the other members to retain their recent snapshots. If no such request was sent
+    /// recently, waits briefly for it to arrive, so that they do not discard the snapshot that the
+    /// caller is about to read.
     pub async fn announce_snapshot_reads(&self) {
         let previous = {
             let mut inner = self.inner.lock();
@@ -180,7 +183,6 @@ impl ReplicaSet {
 }
 
 impl super::Inner {
-    /// Returns the Raft ids of all other members.
     pub(super) fn other_nodes(&self, own: RaftId) -> Vec<RaftId> {
         let Some(detail) = &self.bound_config else { return Vec::new() };
         detail.nodes.values().copied().filter(|node| *node != own).collect()

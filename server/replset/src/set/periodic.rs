@@ -1,7 +1,7 @@
 //! Periodic replica set maintenance.
 //!
-//! Sends gossip, promotes members that have caught up, rebinds members whose disk was replaced, and
-//! performs priority takeover.
+//! Sends status gossip, promotes caught-up members to voters, updates the Raft id of members whose
+//! disk was replaced, and performs priority takeover.
 
 use super::ReplicaSet;
 use super::quorum_check::PROBE_TIMEOUT;
@@ -13,14 +13,13 @@ use std::time::{Duration, Instant};
 /// The interval at which the periodic maintenance task must be run.
 pub const PERIODIC_TASK_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Interval between identity probes of unreachable members.
+/// Interval between attempts to ask unreachable members for their Raft node id.
 const PROBE_INTERVAL: Duration = Duration::from_millis(1_000);
 
 /// Maximum lag, in entries, at which a member counts as caught up.
 const LAG_MAX: u64 = 1_000;
 
 impl ReplicaSet {
-    /// Runs one round of periodic maintenance.
     pub async fn run_periodic_tasks(&self) {
         self.broadcast_gossip();
         self.count_elections();
@@ -33,7 +32,7 @@ impl ReplicaSet {
         }
         let outcome = self.run_leader_tasks(&detail, view.stalled).await;
         if let Err(error) = outcome {
-            tracing::debug!(target: "REPL", id = 7_200_041, error = %error, "Periodic primary task failed");
+            tracing::debug!(target: "REPL", id = 7_200_041, error = %error, "A periodic replica set maintenance task failed on the primary");
         }
     }
 
@@ -56,8 +55,8 @@ impl ReplicaSet {
         Ok(())
     }
 
-    /// Estimates the number of failed elections from the time without a leader. After enough of
-    /// them, unelectable voters may stand.
+    /// Estimates the number of failed elections from the time spent without a leader. After enough
+    /// failures, voters with priority 0 may also stand for election.
     fn count_elections(&self) {
         let mut inner = self.inner.lock();
         let Some(detail) = inner.bound_config.clone() else { return };
@@ -84,8 +83,8 @@ impl ReplicaSet {
         let has_caught_up = |node: RaftId| {
             let peer = peers.iter().find(|peer| peer.node == node);
             peer.is_some_and(|peer| {
-                // A peer that has accepted nothing from this leader may still have a different
-                // history.
+                // Require the peer to have stored at least one entry from this leader, because
+                // until then its log may belong to a different history.
                 peer.active
                     && !peer.needs_snapshot
                     && peer.durable.0 > 0
@@ -109,8 +108,8 @@ impl ReplicaSet {
         self.install(next, sets).await
     }
 
-    /// Probes unreachable members and binds those that respond for the first time or with a new
-    /// node id.
+    /// Contacts unreachable members, and records the Raft node id of any that responds for the
+    /// first time or with a new id.
     async fn bind_replaced_nodes(&self, detail: &BoundConfig) -> Result<()> {
         let away = {
             let mut inner = self.inner.lock();
@@ -147,8 +146,8 @@ impl ReplicaSet {
                     target: "REPL",
                     id = 7_200_043,
                     host = host.to_string(),
-                    "A new node responded at a member's address; adding it as a learner until it \
-                     catches up"
+                    "A server with a new node id responded at a member's address; adding it as a \
+                     Raft learner until it catches up"
                 );
                 return self.configure(&next, sets).await;
             }

@@ -6,13 +6,14 @@ use quire_bson::ObjectId;
 use quire_errors::{Code, CommandError, Result};
 use std::time::Duration;
 
-/// Timeout for probes that other operations wait on.
+/// Timeout for asking a host for its identity while another operation waits for the answer.
 pub(super) const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Timeout for probes that every host must answer. Equals MongoDB's heartbeat timeout.
+/// Timeout for contacting the hosts of a new configuration when all of them must answer. Equals
+/// MongoDB's heartbeat timeout.
 pub(super) const QUORUM_CHECK_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The probe results for the hosts of a configuration.
+/// The identity that each host of a configuration reported, or the error from contacting it.
 pub(super) struct QuorumAnswers {
     answers: Vec<(HostPort, std::result::Result<PeerIdentity, String>)>,
     process: ObjectId,
@@ -74,7 +75,7 @@ impl QuorumAnswers {
                 // An incompatible member is reported in preference to unreachable ones.
                 Some(Ok(identity)) => is_new(identity, host, config)?,
                 Some(Err(reason)) => unreachable_hosts.push(format!("{host} failed with {reason}")),
-                None => unreachable_hosts.push(format!("{host} failed with no probe result")),
+                None => unreachable_hosts.push(format!("{host} failed with no reply to the quorum check")),
             }
         }
         if unreachable_hosts.is_empty() {

@@ -55,7 +55,8 @@ impl ReplicaSet {
         self.install(&detail, sets).await
     }
 
-    /// Validates the proposed configuration and binds its members to nodes.
+    /// Validates a proposed replica set configuration and maps each of its members to a Raft node
+    /// id.
     async fn check_next(&self, proposed: RawDoc<'_>, force: Force) -> Result<BoundConfig> {
         let current = self.bound_config().ok_or_else(crate::status::not_initialized)?;
         let found = self.probe_hosts(hosts_of(proposed), PROBE_TIMEOUT).await;
@@ -99,8 +100,8 @@ impl ReplicaSet {
         self.install(&detail, detail.initial_sets(self.startup.node)).await
     }
 
-    /// Binds unbound members to the nodes that responded at their addresses. Unreachable ones are
-    /// bound later.
+    /// Assigns each new member the Raft node id reported by the server at its address. Unreachable
+    /// members get theirs later.
     fn bind_new_members(
         &self,
         detail: &mut BoundConfig,

@@ -11,7 +11,6 @@ use quire_bson::{Document, Timestamp};
 use quire_errors::Result;
 
 impl ReplicaSet {
-    /// Returns the `replSetGetStatus` reply.
     pub fn status(&self) -> Result<Document> {
         let parts = self.parts()?;
         let applied = super::cluster_time::op_time(parts.replica.applied());

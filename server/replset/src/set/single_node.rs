@@ -21,11 +21,11 @@ use std::sync::Arc;
 /// Which address a single-node replica set advertises to clients.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum AdvertisedAddress {
-    /// The address on which each client connected.
+    /// Advertise to each client the address on which it connected.
     AsReached,
-    /// The server's configured address.
+    /// Advertise the server's configured address.
     AsConfigured,
-    /// No address: clients see a standalone server.
+    /// Advertise no address, so that clients see a standalone server.
     Nowhere,
 }
 
@@ -97,8 +97,8 @@ impl ReplicaSet {
         self.advertised.is_some()
     }
 
-    /// Returns whether terms restart with each new data directory and so must not be reported to
-    /// drivers.
+    /// Returns whether Raft terms restart with each new data directory, as on a standalone server.
+    /// Such terms must not be reported to drivers.
     pub fn has_ephemeral_terms(&self) -> bool {
         self.has_ephemeral_terms
     }
@@ -108,8 +108,9 @@ impl ReplicaSet {
         if self.is_standalone() { Err(status::not_replicated()) } else { Ok(()) }
     }
 
-    /// Returns whether a client that connected to `reached` sees a replica set. Unix socket clients
-    /// of a standalone server do not, since their socket path may differ.
+    /// Returns whether a client that connected to the local address `reached` sees the server as a
+    /// replica set. Without `--replSet`, Unix socket clients do not, since the socket's path may
+    /// differ for them.
     pub fn is_advertised_at(&self, reached: Option<SocketAddr>) -> bool {
         match self.advertised {
             None => true,

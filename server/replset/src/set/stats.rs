@@ -14,23 +14,21 @@ pub struct MemberStats {
     pub state: MemberState,
     /// The last applied optime, or null if unknown.
     pub op_time: OpTime,
-    /// The last durable log index; `applied` is the last applied one. For peers, both are known
-    /// only on the leader.
+    /// `durable` is the member's last log index synced to disk, and `applied` its last applied
+    /// index. Only the leader knows them for other members.
     pub durable: Option<u64>,
     pub applied: Option<u64>,
 }
 
-/// A snapshot of replica set statistics.
 #[derive(Clone, Debug, PartialEq)]
 pub struct ReplicaSetStats {
     pub name: String,
     pub state: MemberState,
     pub is_writable: bool,
     pub term: i64,
-    /// This member's last log index; `committed` is its commit index.
+    /// `last` is this member's last log index, and `committed` its commit index.
     pub last: u64,
     pub committed: u64,
-    /// In configuration order. Empty if there is no configuration.
     pub members: Vec<MemberStats>,
 }
 

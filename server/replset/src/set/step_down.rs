@@ -19,10 +19,9 @@ const HANDOVER_TIMEOUT: Duration = Duration::from_millis(800);
 /// Timeout for the election started by `replSetStepUp`.
 const STEP_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The options of `replSetStepDown`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct StepDownOptions {
-    /// How long the member does not stand for election afterwards.
+    /// How many seconds the member must not stand for election after stepping down.
     pub seconds: u32,
     /// How long to wait for a secondary to catch up (`secondaryCatchUpPeriodSecs`).
     pub catch_up_seconds: u32,
@@ -58,8 +57,9 @@ impl ReplicaSet {
         Ok(())
     }
 
-    /// Returns the previous and current status to announce after a step-down. If the primary
-    /// resumed, it was previously unwritable.
+    /// Returns the member's previous and current status, for notifying listeners when a step-down
+    /// ends. If the step-down failed and the primary accepts writes again, the previous status is
+    /// reported as unwritable.
     fn status_transition(&self, resumed: bool) -> (super::LocalStatus, super::LocalStatus) {
         let now = self.local_status();
         let mut before = now.clone();
@@ -76,8 +76,8 @@ impl ReplicaSet {
         let mut transfer_started = None;
         loop {
             let seen = self.progressed.generation();
-            // Check the published role rather than the Raft core's, so that no client sees this
-            // member as primary after the reply.
+            // Check the role that clients can see rather than Raft's internal one, so that no
+            // client sees this member as primary after `replSetStepDown` replies.
             if self.inner.lock().view.role != Role::Leader {
                 return Ok(());
             }
@@ -106,13 +106,14 @@ impl ReplicaSet {
         }
     }
 
-    /// Returns the best successor that has the entire log, if any.
+    /// Returns the best member to transfer leadership to, among those that have the entire log.
     pub(super) fn successor(&self) -> Option<RaftId> {
         let (last, _) = self.log_position();
         self.successor_with(last.0)
     }
 
-    /// Returns the best successor that has the log up to index `last`.
+    /// Returns the best member to transfer leadership to, among those that have the log up to index
+    /// `last`.
     fn successor_with(&self, last: u64) -> Option<RaftId> {
         let detail = self.bound_config()?;
         let own = detail.member_of(self.startup.node)?.id;
@@ -232,7 +233,7 @@ impl ReplicaSet {
             return;
         }
         let seconds = u32::try_from(timeout.as_secs()).unwrap_or(u32::MAX).max(1);
-        // Wait for catch-up only if an electable member is available.
+        // Wait for a secondary to catch up only if an electable one is available.
         let catch_up_seconds = self.successor_with(0).map_or(0, |_| seconds);
         let _ = self.hand_over(StepDownOptions { seconds, catch_up_seconds, force: true }).await;
     }
@@ -242,7 +243,7 @@ impl ReplicaSet {
 /// unwritable.
 struct StepDownGuard<'a> {
     set: &'a ReplicaSet,
-    /// The end of the freeze period, set if the step-down succeeded.
+    /// When the member may stand for election again. Set only if the step-down succeeded.
     frozen_until: Option<Instant>,
 }
 

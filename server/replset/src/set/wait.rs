@@ -13,8 +13,8 @@ use std::time::{Duration, Instant};
 /// Polling interval, in case a signal is missed.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How long to wait while no primary is known. Elections take less, so a longer absence means that
-/// there is no majority.
+/// How long to wait for a new primary while none is known. An election takes less time than this,
+/// so a longer wait means that no majority is available.
 const NO_PRIMARY_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl ReplicaSet {
@@ -89,15 +89,16 @@ impl ReplicaSet {
         }
     }
 
-    /// Waits until the primary recorded in `of` has lost that role, as far as this member knows.
+    /// Waits until the member that is primary in the given status is no longer primary, as far as
+    /// this member knows.
     pub async fn await_primary_change(&self, of: &LocalStatus) {
         let mut last_seen = Instant::now();
         loop {
             let seen = self.progressed.generation();
             let now = self.local_status();
             match now.primary_host() {
-                // A new term counts even for the same host, since stepping down aborted its
-                // operations.
+                // A new term counts as a change of primary even if the same host was re-elected,
+                // since stepping down aborted its operations.
                 Some(host) if now.term != of.term || of.primary_host() != Some(host) => return,
                 Some(_) => last_seen = Instant::now(),
                 None if last_seen.elapsed() >= NO_PRIMARY_TIMEOUT => return,
@@ -123,8 +124,9 @@ impl ReplicaSet {
             }
             if self.inner.lock().view.role == Role::Leader {
                 if wanted > self.seen() {
-                    // Only an unauthorised client has reported this time. If it is genuine, it is
-                    // applied after a read barrier.
+                    // Only an unauthenticated or unprivileged client has reported this cluster
+                    // time. If it is genuine, this member has reached it once a read barrier
+                    // completes.
                     self.read_barrier().await?;
                     let is_there = self.applied_time() >= wanted;
                     return if is_there {
@@ -133,7 +135,8 @@ impl ReplicaSet {
                         Err(self.future_time_error(name, after))
                     };
                 }
-                // No other write may reach that timestamp, so write a no-op.
+                // Write a no-op so that the log reaches the requested cluster time even if no other
+                // write arrives.
                 self.write_noop(doc! { "msg": "periodic noop" }).await?;
                 continue;
             }
@@ -156,7 +159,6 @@ impl ReplicaSet {
         ))
     }
 
-    /// Writes a no-op entry to the log.
     pub async fn write_noop(&self, note: quire_bson::Document) -> Result<()> {
         let parts = self.parts()?;
         // The entry's timestamp must be later than any cluster time that clients have seen.

@@ -8,26 +8,22 @@ use quire_bson::{Bson, Document, doc};
 /// Reported as `maxFailedInitialSyncAttempts` for compatibility. Quire retries indefinitely.
 const REPORTED_MAX_ATTEMPTS: i32 = 10;
 
-/// A failed initial sync attempt.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Attempt {
     pub duration_millis: i64,
-    /// The reason for the failure.
     pub status: String,
     pub source: HostPort,
     pub bytes: u64,
 }
 
-/// The progress of an initial sync.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InitialSync {
-    /// Milliseconds since the Unix epoch.
     pub start_millis: i64,
     pub elapsed_millis: i64,
     /// Estimated total size, if the sync source reported it.
     pub bytes_total: Option<u64>,
     pub bytes_copied: u64,
-    /// The optime of the snapshot, after which log replay starts.
+    /// The optime of the snapshot being copied by initial sync; log replay starts after it.
     pub begins_at: OpTime,
     /// Number of entries applied after the snapshot.
     pub applied_entries: u64,
@@ -58,7 +54,7 @@ impl InitialSync {
         reply
     }
 
-    /// Estimates the remaining time from the average copy rate so far.
+    /// Estimates the remaining initial sync time from the average copy rate so far.
     fn remaining_millis(&self) -> Option<i64> {
         let (total, copied) = (self.bytes_total?, self.bytes_copied);
         let left = u128::from(total.saturating_sub(copied));

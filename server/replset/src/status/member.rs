@@ -5,10 +5,8 @@ use crate::config::{MemberConfig, TERM_UNINITIALIZED};
 use crate::state::MemberState;
 use quire_bson::{Bson, Document, Timestamp, doc};
 
-/// The status of the local member or of a peer.
 #[derive(Clone, Debug)]
 pub enum MemberStatus<'a> {
-    /// The member that is answering the command.
     SelfStatus(SelfStatus<'a>),
     Other(LastHeard<'a>),
 }
@@ -28,7 +26,6 @@ pub struct SelfStatus<'a> {
 #[derive(Clone, Debug)]
 pub struct LastHeard<'a> {
     pub member: &'a MemberConfig,
-    /// Whether the peer is reachable.
     pub is_up: bool,
     /// The peer's last reported state. Not shown while it is unreachable.
     pub state: MemberState,
@@ -49,7 +46,6 @@ pub struct LastHeard<'a> {
     pub config_term: i64,
 }
 
-/// The `stateStr` of an unreachable member.
 const UNREACHABLE: &str = "(not reachable/healthy)";
 
 impl MemberStatus<'_> {
@@ -61,7 +57,6 @@ impl MemberStatus<'_> {
     }
 }
 
-/// Returns the leading fields common to all members.
 fn head(member: &MemberConfig, is_up: bool, state: MemberState, uptime_secs: i64) -> Document {
     let state = if is_up { state } else { MemberState::Down };
     doc! {

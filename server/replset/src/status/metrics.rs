@@ -10,7 +10,6 @@ use quire_bson::{Document, doc};
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct CandidateMetrics {
     pub reason: ElectionReason,
-    /// Milliseconds since the Unix epoch, like all other times in this struct.
     pub date_millis: i64,
     pub term: i64,
     pub committed: OpTime,
@@ -58,7 +57,6 @@ impl CandidateMetrics {
 pub struct ParticipantMetrics {
     pub voted_for_candidate: bool,
     pub term: i64,
-    /// Milliseconds since the Unix epoch.
     pub date_millis: i64,
     pub candidate: MemberId,
     /// The reason for voting against the candidate, if any.

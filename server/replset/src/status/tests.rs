@@ -323,7 +323,8 @@ fn initial_sync_progress_is_reported() {
         "initialSyncOplogStart": Timestamp { time: 5, increment: 1 },
     };
     assert_eq!(reply(initial_sync.clone()), wanted);
-    // There is no estimate if nothing has been copied or the total size is unknown.
+    // Initial sync reports no remaining time if nothing has been copied or the total size is
+    // unknown.
     for odd in [
         InitialSync { bytes_copied: 0, ..initial_sync.clone() },
         InitialSync { bytes_total: None, ..initial_sync.clone() },

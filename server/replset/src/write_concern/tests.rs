@@ -12,7 +12,6 @@ fn concern(w: impl Into<Bson>) -> WriteConcern {
     parse(doc! { "w": w.into() }).unwrap()
 }
 
-/// Returns a configuration with two data centres of two members each, plus an arbiter.
 fn config() -> ReplicaSetConfig {
     let dc = |name: &str, rack: &str| doc! { "tags": { "dc": name, "rack": rack } };
     let mut doc = with_members(&[
@@ -135,7 +134,8 @@ fn unsatisfiable_write_concerns_are_rejected() {
 
 #[test]
 fn numeric_and_tag_concerns_count_applied_members() {
-    // Neither the arbiter nor durable but unapplied entries count.
+    // Neither the arbiter nor members that have the write on disk but have not applied it count
+    // towards `w: N`.
     let progress = progress(&[(0, 9, 9), (1, 9, 4), (2, 9, 5), (3, 5, 5), (4, 9, 9)]);
     let table: [(WriteConcern, [bool; 3]); 7] = [
         (concern(1), [true, true, true]),
@@ -154,7 +154,7 @@ fn numeric_and_tag_concerns_count_applied_members() {
 
 #[test]
 fn majority_counts_durable_data_bearing_voters() {
-    // With four voters, one an arbiter, all three data-bearing voters are required.
+    // Of four voters one is an arbiter, so `w: "majority"` requires all three data-bearing voters.
     let config = config();
     assert_eq!(config.write_majority_count(), 3);
     let table = [
@@ -171,7 +171,8 @@ fn majority_counts_durable_data_bearing_voters() {
 
 #[test]
 fn write_majority_is_capped_by_data_bearing_voters() {
-    // Primary and arbiter: the election majority is two, but the write majority is one.
+    // With only a primary and an arbiter, an election needs two votes, but `w: "majority"` needs
+    // only one member.
     let config = parsed(with_members(&[doc! {}, doc! { "arbiterOnly": true }]));
     assert_eq!(majority_index(&config, &progress(&[(0, 6, 6)])), 6);
 }

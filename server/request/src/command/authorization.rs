@@ -1,7 +1,7 @@
-//! Who may run a command, in MongoDB's terms: privileges, each an action on a resource.
+//! The privileges that a command requires, each an action on a resource as in MongoDB.
 //!
-//! Each command says here what it takes, or it does not compile. `quire-security` checks that before
-//! the command runs. The namespaces that the command then opens are checked again.
+//! Every command must declare them. `quire-security` checks them before the command runs, and the
+//! namespaces that the command then opens are checked again.
 
 use quire_access::{AccessRights, ActionSet, UserName};
 use quire_bson::{RawDoc, RawValue};
@@ -11,21 +11,20 @@ use quire_query::Vocabulary;
 
 pub use quire_access::{AccessTarget, PrivilegeAction, RequiredPrivileges};
 
-/// The authorisation that a command requires.
 #[derive(Clone, Copy)]
 pub enum Authorization {
-    /// None: unauthenticated clients may run the command.
+    /// Unauthenticated clients may run the command.
     Anyone,
     /// Any authenticated user may run the command, on resources that the user owns.
     AnyUser,
-    /// All these actions on the resource.
+    /// Requires all of these actions on the resource.
     On(Resource, &'static [PrivilegeAction]),
-    /// Actions on several resources, all of which are required.
+    /// The command requires the listed actions on each of several resources.
     OnAll(&'static [(Resource, &'static [PrivilegeAction])]),
-    /// The function computes all required privileges. The resource and actions only document the
-    /// typical case.
+    /// A function computes the required privileges from the request. The listed resource and
+    /// actions only document the typical case.
     ByRequest(Resource, &'static [PrivilegeAction], PrivilegeResolver),
-    /// The privileges of the nested commands that this one explains or executes.
+    /// The command requires the privileges of the nested commands that it explains or executes.
     OfNested(PrivilegeResolver),
 }
 
@@ -34,18 +33,16 @@ pub enum Authorization {
 /// in argument parsing.
 pub type PrivilegeResolver = fn(&AccessRequest<'_>, &mut RequiredPrivileges) -> Result<()>;
 
-/// The resource that a privilege action applies to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Resource {
     Cluster,
-    /// Returns the command's database as a privilege target.
+    /// The database that the command runs in.
     Database,
     /// The collection named by the command's first field, or the database if it names none
     /// (`{aggregate: 1}`).
     Collection,
     /// A resource specific to the request, which only [`Authorization::ByRequest`] can determine.
     Named,
-    /// `local.oplog.rs`.
     Oplog,
 }
 
@@ -54,7 +51,7 @@ pub enum Resource {
 pub struct AccessRequest<'a> {
     pub request: &'a Request,
     pub rights: &'a AccessRights,
-    /// `None` under the localhost exception, before the first user exists.
+    /// The authenticated user; `None` under the localhost exception, before the first user exists.
     pub user: Option<&'a UserName>,
     /// The operators and stages available in the emulated version.
     pub vocabulary: Vocabulary,
@@ -99,7 +96,6 @@ impl<'a> AccessRequest<'a> {
         self.body().nth(0).map_or(RawValue::Null, |element| element.value())
     }
 
-    /// Returns the named collection in the command's database.
     pub fn collection(&self, name: &str) -> AccessTarget {
         AccessTarget::collection(self.database(), name)
     }

@@ -13,7 +13,6 @@ pub enum OperationClass {
     Command,
 }
 
-/// The classes of the `opLatencies` statistics.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LatencyClass {
     Reads,

@@ -8,7 +8,7 @@ use quire_replset::read_preference::MemberRequirement;
 /// and write concerns it accepts, and its latency class.
 #[derive(Clone, Copy)]
 pub enum DataUse {
-    /// No data access: runs on any member in any state.
+    /// The command accesses no data, and runs on any member in any state.
     None,
     /// Inspects this member's own storage, such as sizes and files. Runs on any data-bearing
     /// member.
@@ -16,10 +16,11 @@ pub enum DataUse {
     /// Lists collections, indexes or settings. Like reads, runs on a secondary if the read
     /// preference allows it.
     Lists,
-    /// Reads documents.
+    /// The command only reads documents.
     Reads(ReadLevels),
-    /// Reads documents, and also writes if the function returns true for the request. A writing
-    /// request is routed like a read and then forwarded to the primary.
+    /// The command reads documents, and also writes if the given function returns true for the
+    /// request. A request that writes is accepted wherever a read would be, and is then forwarded
+    /// to the primary.
     ReadsOrWrites(ReadLevels, fn(RawDoc<'_>) -> bool),
     /// Explains how another command would read or write.
     Explains,
@@ -30,11 +31,10 @@ pub enum DataUse {
     Writes,
     /// Changes collections, indexes or cluster-wide settings, on the primary only.
     Alters,
-    /// Like `Alters`, but accepts no write concern.
+    /// The command changes the catalog or settings on the primary, but accepts no write concern.
     AltersWithoutConcern,
 }
 
-/// The read concern levels that a command supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadLevels {
     All,
@@ -69,19 +69,17 @@ impl DataUse {
         matches!(self, DataUse::Writes | DataUse::Alters | DataUse::ReadsOrWrites(..))
     }
 
-    /// Returns whether the command accepts a read concern. `explain` follows the command that it
-    /// explains.
+    /// Returns whether the command accepts a read concern. For `explain`, the explained command
+    /// decides.
     pub fn takes_read_concern(self) -> bool {
         matches!(self, DataUse::Reads(_) | DataUse::ReadsOrWrites(..) | DataUse::Explains)
     }
 
-    /// Returns whether the command supports `readConcern: {level: "snapshot"}`.
     pub fn reads_at_snapshot(self) -> bool {
         use ReadLevels::All;
         matches!(self, DataUse::Reads(All) | DataUse::ReadsOrWrites(All, _))
     }
 
-    /// Returns whether the command supports retryable writes.
     pub fn is_retryable(self) -> bool {
         matches!(self, DataUse::Writes)
     }

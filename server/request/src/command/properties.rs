@@ -14,14 +14,14 @@ use std::fmt;
 /// Checks whether a request supports a read concern level.
 pub type CheckReadLevel = fn(RawDoc<'_>, ReadConcernLevel) -> Result<()>;
 
-/// The target of a command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DatabaseScope {
-    /// Any database.
+    /// The command runs on any database.
     Anywhere,
-    /// The `admin` database alone.
+    /// The command runs only on the `admin` database.
     Admin,
-    /// A collection named by the first field, which logs and the profiler report.
+    /// The command targets the collection named by its first field, which logs and the profiler
+    /// report.
     Collection,
 }
 
@@ -29,14 +29,14 @@ pub enum DatabaseScope {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Admission {
     Ordinary,
-    /// Admitted even under overload, because it releases resources that other operations wait for.
+    /// The command runs even under overload, because it releases resources that other operations
+    /// wait for.
     Ahead,
-    /// Handshake and monitoring commands: always admitted and not counted as load, since they
-    /// mostly wait.
+    /// Handshake and monitoring commands, which are never rejected for overload and do not count as
+    /// load, since they mostly wait.
     Always,
 }
 
-/// Who a command is available to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Audience {
     Public,
@@ -44,11 +44,10 @@ pub enum Audience {
     Tests,
 }
 
-/// The declared properties of a command.
 pub struct CommandProperties {
     pub name: &'static str,
     pub aliases: &'static [&'static str],
-    /// One line for `listCommands`.
+    /// The one-line description that `listCommands` returns.
     pub help: &'static str,
     pub authorization: Authorization,
     pub data_use: DataUse,
@@ -61,14 +60,13 @@ pub struct CommandProperties {
     pub api: Api,
     pub admission: Admission,
     pub audience: Audience,
-    /// If set, the command exists only in emulated versions with this behaviour.
+    /// If set, the command exists only when the emulated MongoDB version has this behaviour.
     pub required_behaviour: Option<Behaviour>,
     /// Whether the command is allowed in multi-document transactions.
     pub in_transactions: bool,
 }
 
 impl CommandProperties {
-    /// The properties of an ordinary command that may run in any database.
     pub const fn new(
         name: &'static str,
         help: &'static str,

@@ -7,7 +7,6 @@ use std::time::{Duration, Instant};
 /// Upper bound on the wait for a token.
 const WAIT_MAX_SECS: f64 = 86_400.0;
 
-/// The result of requesting a token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TakenToken {
     Now,
@@ -19,7 +18,7 @@ pub enum TakenToken {
 #[derive(Clone, Copy, Debug)]
 struct State {
     rate: TokenRate,
-    /// Negative when future tokens are reserved.
+    /// The number of available tokens; negative when future tokens are reserved.
     tokens: f64,
     at: Instant,
 }

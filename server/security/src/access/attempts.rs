@@ -12,29 +12,29 @@ use std::collections::HashMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::time::{Duration, Instant};
 
-/// Number of failed logins answered without delay for one user at one address. The next constant
-/// applies to all users at an address.
+/// How many failed logins from one address are answered without delay: for a single user, and for
+/// all users together.
 const UNDELAYED_PER_USER: u32 = 10;
 const UNDELAYED_PER_ADDRESS: u32 = 100;
 
-/// The interval between two delayed replies.
+/// The interval between two delayed replies to failed logins.
 const DELAY_STEP: Duration = Duration::from_millis(200);
 
 /// The failure count resets after this long without another failure.
 const FAILURE_TTL: Duration = Duration::from_secs(60);
 
-/// Maximum delay. It is below the drivers' connection timeout, so that a client still learns that
-/// its password is wrong.
+/// Maximum delay of the reply to a failed login. It is below the drivers' connection timeout, so
+/// that a client still learns that its password is wrong.
 const DELAY_MAX: Duration = Duration::from_secs(5);
 
-/// The number of sources that are tracked. Beyond it the oldest are evicted.
+/// Maximum number of tracked sources of failed logins. Above it, the oldest are evicted.
 const SOURCES_MAX: usize = 10_000;
 
 /// A source of failed logins: an address, optionally with a user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 struct Source {
     address: Option<IpAddr>,
-    /// A digest of the user name, whose length the client controls.
+    /// A fixed-size digest of the user name, used because a client can send a name of any length.
     user: Option<[u8; 32]>,
 }
 
@@ -46,7 +46,6 @@ struct Failures {
     answered: Instant,
 }
 
-/// Recent failed logins.
 #[derive(Debug, Default)]
 pub(super) struct LoginAttempts {
     sources: Mutex<HashMap<Source, Failures>>,
@@ -95,7 +94,7 @@ fn network(address: IpAddr) -> IpAddr {
     }
 }
 
-/// Evicts expired sources or, if there are none, the older half.
+/// Evicts the failed-login records that have expired or, if none has, the older half of them.
 fn evict(sources: &mut HashMap<Source, Failures>, now: Instant) {
     sources.retain(|_, known| now.saturating_duration_since(known.last) <= FAILURE_TTL);
     if sources.len() < SOURCES_MAX {
@@ -153,7 +152,7 @@ mod tests {
         assert_eq!(attempts.failed(HERE, &user("new"), now), DELAY_STEP);
     }
 
-    /// A `Copy` type owns no heap memory.
+    /// Returns the size of `T`. The `Copy` bound proves that it owns no heap memory.
     fn bytes_of<T: Copy>() -> usize {
         size_of::<T>()
     }

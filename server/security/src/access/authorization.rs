@@ -41,7 +41,8 @@ pub fn authorize(security: &SecurityState, operation: &Operation, request: &Requ
         return Err(CommandError::new(Code::Unauthorized, message));
     };
     if rights.is_expected {
-        // Record which member must create the first user, before that user can create others.
+        // Determine whether this member must store the initial user (given at startup) now, before
+        // that user can create other users.
         lacks_first_user(security)?;
     }
     let login = client.login.current();
@@ -130,7 +131,8 @@ fn unauthenticated_rights(
     privileges.grant(ResourcePattern::Cluster, set_up);
     let set = security.groups.replica_set();
     if set.is_some_and(|set| set.local_status().state == MemberState::Arbiter) {
-        // An arbiter stores no data, so it never has users.
+        // An arbiter stores no data and so never has users. The localhost exception therefore also
+        // lets clients monitor it and shut it down.
         let actions = ActionSet::of(&[GetCmdLineOpts, GetParameter, ServerStatus, Shutdown]);
         privileges.grant(ResourcePattern::Cluster, actions);
     }

@@ -14,7 +14,6 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// Whether authentication is required, and the cached state of users, keys and failed logins.
 #[derive(Default)]
 pub struct AccessControl {
-    /// True if authentication and privileges are enforced.
     is_enforced: bool,
     pub(super) members: MemberKeys,
     pub(super) expected: ExpectedUser,
@@ -29,24 +28,26 @@ pub struct AccessControl {
 /// The initial user, who may log in before the user document exists; see `first_user`.
 #[derive(Default)]
 pub(super) struct ExpectedUser {
-    /// Cleared once it is no longer needed, so that dropping the stored user does not revive it.
+    /// The initial user's in-memory record. Cleared once it is no longer needed, so that it does
+    /// not become valid again if the stored user is dropped.
     pub(super) record: Mutex<Option<UserRecord>>,
-    /// True if this member was primary while no user existed. It then creates the initial user,
-    /// even if other users have been created since.
+    /// True if this member was primary while no user existed. It must then store the initial user
+    /// (given at startup), even if other users have been created since.
     pub(super) is_created_here: AtomicBool,
 }
 
 impl ExpectedUser {
-    /// Returns whether this member creates the initial user. If not, a stored user of that name may
-    /// have a different password.
+    /// Returns whether this member is the one that stores the initial user (given at startup). If
+    /// it is not, a stored user of that name may have a different password.
     pub(super) fn is_created_here(&self) -> bool {
         self.is_created_here.load(Ordering::SeqCst)
     }
 }
 
 impl AccessControl {
-    /// Creates the state. A client that proves one of the `members` keys is a member. During
-    /// `transitionToAuth`, logins work but `is_enforced` is false.
+    /// Creates the access control state. A client that authenticates with one of the `members` keys
+    /// counts as a replica set member. During `transitionToAuth`, logins work but `is_enforced` is
+    /// false.
     pub fn new(is_enforced: bool, members: MemberKeys) -> AccessControl {
         AccessControl { is_enforced, members, ..AccessControl::default() }
     }

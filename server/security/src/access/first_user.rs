@@ -16,7 +16,8 @@ use std::sync::atomic::Ordering;
 
 const DATABASE: &str = "admin";
 
-/// Lets this user log in with the `root` role for as long as [`lacks_first_user`] returns true.
+/// Lets the initial user (given at startup) log in with the `root` role until its user document has
+/// been written.
 pub fn expect_first_user(security: &SecurityState, name: &str, password: &str) -> Result<()> {
     let mut credentials = Vec::new();
     for mechanism in ScramMechanism::ALL {
@@ -40,7 +41,8 @@ pub fn expect_first_user(security: &SecurityState, name: &str, password: &str) -
 /// Also records whether this member must write it.
 pub fn lacks_first_user(security: &SecurityState) -> Result<bool> {
     let (documents, expected) = (&security.groups.metadata().documents, &security.access.expected);
-    // Check leadership first: a primary has applied all existing users.
+    // Check whether this member is primary before looking for users, because a primary has applied
+    // all existing users.
     let leads = security.groups.accepts_writes();
     if security.access.awaits_first_user(documents)? {
         expected.is_created_here.fetch_or(leads, Ordering::SeqCst);
@@ -55,8 +57,9 @@ pub fn lacks_first_user(security: &SecurityState) -> Result<bool> {
     Ok(record.is_some())
 }
 
-/// Returns the provisional record if `name` is the initial user. It is unavailable during initial
-/// sync, when the users are not yet known.
+/// Returns the in-memory record of the initial user (given at startup), if `name` is that user and
+/// it is not stored yet. Returns `None` during initial sync, when the stored users are not yet
+/// known.
 pub(super) fn expected_record(
     security: &SecurityState,
     name: &UserName,
@@ -68,15 +71,16 @@ pub(super) fn expected_record(
     Ok(is_initial_user.then_some(record))
 }
 
-/// Returns a user's current rights and their data version, from the initial user's provisional
-/// record or from the stored documents.
+/// Returns a user's current privileges and the version of the user data from which they were read.
+/// For the initial user they may come from its in-memory record.
 pub(super) fn current_rights(
     security: &SecurityState,
     name: &UserName,
     granted: Option<&[RoleName]>,
 ) -> Result<(u64, Option<Arc<AccessRights>>)> {
     let documents = &security.groups.metadata().documents;
-    // Read the version first, so that any later change triggers another lookup.
+    // Read the version of the user data before the data itself, so that any later change triggers
+    // another lookup.
     let version = documents.server_data_version();
     let Some(record) = expected_record(security, name)? else {
         return security.access.rights.lookup(documents, name, granted);

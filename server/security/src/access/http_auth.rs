@@ -14,7 +14,6 @@ use quire_request::client::Client;
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
-/// The HTTP authentication scheme, also logged as the mechanism name.
 const BASIC_SCHEME: &str = "Basic";
 
 /// Checks the `Authorization` header of a status or metrics request. Deriving the key from the

@@ -18,7 +18,7 @@ const ROLES: &str = "$impersonatedRoles";
 /// The `userId` field, present only for users stored in `admin.system.users`.
 const USER_ID: &str = "$impersonatedUserId";
 
-/// Names the client's user, if there is one, in a command that is forwarded.
+/// Adds the client's authenticated user, if any, to a forwarded command.
 pub fn append_impersonation(command: &mut DocBuilder, client: &Client) {
     let Some(user) = client.login.current() else { return };
     let rights = user.rights.lock().1.clone();
@@ -31,7 +31,7 @@ pub fn append_impersonation(command: &mut DocBuilder, client: &Client) {
     });
 }
 
-/// Restores the member's own login when the forwarded command ends.
+/// A guard that restores the member's own login when the forwarded command ends.
 pub struct Impersonation<'a> {
     client: &'a Client,
     member: Arc<LoggedIn>,
@@ -43,7 +43,8 @@ impl Drop for Impersonation<'_> {
     }
 }
 
-/// Logs a member's connection in as the user that `command` names, until the result is dropped.
+/// Authenticates a member's connection as the user that `command` names, until the returned guard
+/// is dropped.
 pub fn impersonate<'a>(
     security: &SecurityState,
     client: &'a Client,
@@ -62,8 +63,9 @@ pub fn impersonate<'a>(
     if MemberKeys::is_name(&name) {
         return Ok(None);
     }
-    // This member may know of a revocation that the sender has not applied yet, so the user's document has priority.
-    // The listed roles apply to a user whose certificate or token grants them.
+    // Prefer the stored user document, because this member may have applied a revocation that the
+    // sender has not. The listed roles are used only for a user whose certificate or token grants
+    // them.
     let (id, granted) = match audit.get(USER_ID) {
         Some(RawValue::Binary { bytes, .. }) => (bytes.try_into().ok(), None),
         Some(_) => return Err(malformed()),
@@ -80,7 +82,8 @@ pub fn impersonate<'a>(
     let rights = rights.filter(|rights| rights.id == id).ok_or_else(|| {
         CommandError::new(Code::Unauthorized, format!("User {name} no longer exists"))
     })?;
-    // Never refreshed: that would check the user's address restrictions against the member's address.
+    // These privileges are never refreshed: a refresh would check the user's address restrictions
+    // against the forwarding member's address.
     let user = LoggedIn::new(name, member.mechanism, granted, (u64::MAX, rights));
     client.login.log_in(Arc::new(user));
     Ok(Some(Impersonation { client, member }))

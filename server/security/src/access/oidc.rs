@@ -16,10 +16,8 @@ use quire_execution::wait::BoxedFuture;
 use quire_request::client::Client;
 use std::sync::Arc;
 
-/// A client's message in the OIDC conversation.
 #[derive(Clone, Copy)]
 enum TokenMessage<'a> {
-    /// The client presents a JWT.
     Token(&'a str),
     /// The client requests the identity provider's details, optionally for a principal name.
     ProviderRequest(Option<&'a str>),

@@ -36,7 +36,8 @@ pub fn adopt_session(
     Ok(())
 }
 
-/// Adds the user digest (`uid`) to an `lsid`. Other members may supply their client's digest.
+/// Adds the user digest (`uid`) to an `lsid`. Only a replica set member may supply another user's
+/// digest, on behalf of its client.
 fn with_user_digest(lsid: RawDoc<'_>, digest: [u8; 32], may_name_others: bool) -> Result<DocBuf> {
     match lsid.get("uid") {
         Some(RawValue::Binary { bytes, .. }) if bytes == digest => return Ok(lsid.into()),
@@ -57,13 +58,14 @@ fn foreign_session_error() -> CommandError {
     CommandError::new(Code::Unauthorized, message)
 }
 
-/// Returns the owner to record for a new cursor or session. Without enforced access control there
-/// is none, even after a login.
+/// Returns the digest of the user who owns a new cursor or session. Returns `None` if access
+/// control is not enforced, even after a login.
 pub fn owner(security: &SecurityState, client: &Client) -> Option<[u8; 32]> {
     if security.access.is_enforced() { client.login.digest() } else { None }
 }
 
-/// Returns the user digest for the client's sessions, or the anonymous digest if there is no owner.
+/// Returns the user digest (`uid`) for the client's sessions. Without an authenticated user or
+/// enforced access control, it is the anonymous digest.
 pub fn own_digest(security: &SecurityState, client: &Client) -> [u8; 32] {
     owner(security, client).unwrap_or(ANONYMOUS_UID)
 }

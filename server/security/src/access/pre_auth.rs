@@ -12,13 +12,12 @@ use std::time::Duration;
 /// Time limit for a connection's first request.
 const FIRST_REQUEST_MAX: Duration = Duration::from_secs(30);
 
-/// Size multiplier for authentication messages, because an OIDC token can list many groups.
+/// Authentication messages may be this many times larger than an unauthenticated client's other
+/// messages, because an OIDC token can list many groups.
 const LOGIN_FACTOR: usize = 4;
 
-/// The authentication commands.
 const AUTH_COMMANDS: [&str; 3] = ["saslStart", "saslContinue", "authenticate"];
 
-/// The limits for an unauthenticated client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PreAuthLimits {
     pub message_bytes_max: usize,

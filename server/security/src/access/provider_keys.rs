@@ -13,17 +13,15 @@ use serde_json::Value;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// Retry interval after a failed fetch.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
-/// How long cached keys stay valid while their provider is unreachable, since it may have revoked
-/// one.
+/// How long cached signing keys stay valid while their identity provider is unreachable. The time
+/// is limited because the provider may have revoked a key.
 const STALE_KEYS_TTL: Duration = Duration::from_secs(24 * 3600);
 
 /// Maximum time that a client waits for a key fetch.
 const FETCH_WAIT_MAX: Duration = Duration::from_secs(15);
 
-/// The OIDC identity providers and their cached signing keys.
 pub struct ProviderKeys {
     pub(super) providers: IdentityProviders,
     /// One entry per distinct issuer, which providers with different audiences may share.
@@ -45,10 +43,8 @@ struct IssuerKeys {
 struct PublishedKeys {
     keys: Arc<TokenKeys>,
     fetched_at: Option<Instant>,
-    /// When the last fetch finished.
     attempted_at: Option<Instant>,
     is_fetching: bool,
-    /// The error of the last fetch, if it failed.
     failure: Option<String>,
 }
 
@@ -67,7 +63,6 @@ impl ProviderKeys {
         self.issuers.iter().find(|known| known.issuer == name)
     }
 
-    /// Returns a provider's cached keys.
     pub(super) fn of(&self, provider: &IdentityProvider) -> Arc<TokenKeys> {
         let issuer = self.issuer(&provider.issuer);
         issuer.map(|issuer| issuer.published.lock().keys.clone()).unwrap_or_default()
@@ -86,7 +81,6 @@ impl ProviderKeys {
         }
     }
 
-    /// Returns each issuer with its cached keys.
     pub fn known(&self) -> impl Iterator<Item = (&str, Arc<TokenKeys>)> {
         self.issuers.iter().map(|issuer| (&*issuer.issuer, issuer.published.lock().keys.clone()))
     }
@@ -118,7 +112,6 @@ impl ProviderKeys {
         }
     }
 
-    /// Returns the number of distinct issuers.
     pub(super) fn issuers_count(&self) -> usize {
         self.issuers.len()
     }
@@ -146,7 +139,8 @@ impl IssuerKeys {
         }
     }
 
-    /// Requests a refresh. Returns the fetch generation that precedes its result.
+    /// Requests a refresh of the signing keys. The refresh is complete once the count of finished
+    /// fetches exceeds the returned value.
     fn request_refresh(&self) -> u64 {
         let published = self.published.lock();
         // A fetch already in flight may predate a key rotation, so wait for the next one.
@@ -172,8 +166,8 @@ impl IssuerKeys {
         race(self.fetch_finished.changed_since(answers), host.sleep(FETCH_WAIT_MAX)).await;
     }
 
-    /// Fetches the keys. Returns the refresh request generation at the start, and the delay until
-    /// the next fetch.
+    /// Fetches the issuer's signing keys. Returns how many refreshes had been requested when the
+    /// fetch began, and the delay until the next fetch.
     async fn fetch(&self, host: &dyn Host) -> (u64, Duration) {
         let refresh_requested = {
             let mut published = self.published.lock();
@@ -189,7 +183,8 @@ impl IssuerKeys {
         let mut published = self.published.lock();
         (published.is_fetching, published.attempted_at) = (false, Some(now));
         published.failure = answer.as_ref().err().cloned();
-        // Notifying first is safe, because woken waiters block on the lock.
+        // Waiters can be notified before the keys are stored, because they block on the lock that
+        // is still held.
         self.fetch_finished.notify();
         match answer {
             Ok(keys) => {
@@ -223,9 +218,9 @@ async fn fetch_keys(host: &dyn Host, issuer: &str) -> Result<TokenKeys, String> 
     let discovery: Value = serde_json::from_slice(&discovery).map_err(|error| error.to_string())?;
     let text = |name: &str| discovery.get(name).and_then(Value::as_str);
     if text("issuer") != Some(issuer) {
-        return Err("the discovery document names a different issuer".to_owned());
+        return Err("the OIDC discovery document names a different issuer than the configured one".to_owned());
     }
-    let location = text("jwks_uri").ok_or("the discovery document has no jwks_uri")?;
+    let location = text("jwks_uri").ok_or("the OIDC discovery document has no jwks_uri")?;
     if issuer.starts_with("https://") && !location.starts_with("https://") {
         return Err("jwks_uri must be an https:// URL".to_owned());
     }

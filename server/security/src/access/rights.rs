@@ -21,25 +21,26 @@ const ROLES: &str = "system.roles";
 /// Maximum number of cached users. When it is reached, the cache is cleared.
 const CACHED_USERS_MAX: usize = 1000;
 
-/// Cached rights by user name; `None` for users that do not exist.
 type RightsByName = HashMap<UserName, Option<Arc<AccessRights>>>;
 
-/// A cache of user rights, valid for one data version.
+/// A cache of users' resolved privileges, valid until any user or role changes.
 #[derive(Debug, Default)]
 pub(super) struct RightsCache {
     cache: Mutex<(u64, RightsByName)>,
 }
 
 impl RightsCache {
-    /// Returns a user's current rights and their data version, or `None` if the user does not
-    /// exist. A user with externally `granted` roles needs no document.
+    /// Returns a user's current privileges (`None` if the user does not exist) and the version of
+    /// the user and role data that they reflect. A user whose roles are `granted` by a certificate
+    /// or token needs no stored document.
     pub(super) fn lookup(
         &self,
         documents: &Documents,
         name: &UserName,
         granted: Option<&[RoleName]>,
     ) -> Result<(u64, Option<Arc<AccessRights>>)> {
-        // Read the version first, so that any later change triggers another lookup.
+        // Read the version of the user data before the data itself, so that any later change
+        // triggers another lookup.
         let version = documents.server_data_version();
         if let Some(roles) = granted {
             let user = UserRecord {
@@ -72,7 +73,8 @@ impl RightsCache {
 
 pub(super) fn rights(documents: &Documents, user: UserRecord) -> Result<AccessRights> {
     let granted = resolve(&user.roles, &mut |name| read_role(documents, name))?;
-    // Warn only for stored users: external providers list many groups that are not roles here.
+    // Warn about missing roles only for stored users, because identity providers list many groups
+    // that are not roles in this database.
     for missing in granted.missing.iter().filter(|_| user.id.is_some()) {
         tracing::warn!(
             target: "ACCESS",
@@ -99,15 +101,13 @@ fn role_document(name: &RoleName) -> Bson {
     bson!({ "_id": name.id(), "role": &*name.role, "db": &*name.database })
 }
 
-/// Reads a user from `admin.system.users`.
 pub fn read_user(documents: &Documents, name: &UserName) -> Result<Option<UserRecord>> {
     let record = look_up(documents, USERS, &name.id(), UserRecord::read)?;
-    // Ids can collide: user `a.b` of database `c` and user `b` of `c.a`, if such a database
-    // existed.
+    // Check the name as well as the `_id`, since user `a.b` of database `c` and user `b` of a
+    // database `c.a` would have the same `_id`.
     Ok(record.filter(|record| record.name == *name))
 }
 
-/// Reads a user-defined role from `admin.system.roles`.
 pub fn read_role(documents: &Documents, name: &RoleName) -> Result<Option<RoleRecord>> {
     let record = look_up(documents, ROLES, &name.id(), RoleRecord::read)?;
     Ok(record.filter(|record| record.name == *name))
@@ -130,7 +130,6 @@ fn look_up<T>(
     found.transpose()
 }
 
-/// Returns whether any user or role exists.
 pub(super) fn any_exist(documents: &Documents) -> Result<bool> {
     let view = documents.live();
     for name in [USERS, ROLES] {

@@ -24,7 +24,6 @@ use sha2::{Digest, Sha256};
 use std::sync::Arc;
 use std::time::Instant;
 
-/// The `conversationId` of every SASL conversation. A connection has at most one at a time.
 pub(super) const CONVERSATION_ID: i32 = 1;
 
 /// The client's first SASL message (`saslStart`).
@@ -93,8 +92,8 @@ pub fn begin(
         reject_login((security, client), &user, mechanism.name(), &fault.to_string())
     })?;
     let user = UserName::new(opening.user(), message.database);
-    // Drivers assume that a speculative reply is for the mechanism that they negotiate, so reject
-    // one that the user does not have.
+    // Reject speculative authentication with a mechanism for which the user has no credentials.
+    // Drivers assume that a speculative reply uses the same mechanism that they then negotiate.
     if message.is_speculative && !mechanisms_of(security, &user)?.contains(&mechanism.name()) {
         let reason = format!("Unable to use {} based authentication for user", mechanism.name());
         return Err(CommandError::new(Code::MechanismUnavailable, reason));
@@ -141,7 +140,8 @@ pub async fn proceed(
     let signature = match answered.verify(payload) {
         Ok(signature) => signature,
         Err(fault) => {
-            // Logged first, because the client may disconnect during the delay.
+            // Log the failed login before delaying the reply, because the client may disconnect
+            // during the delay.
             let error = reject_login((security, client), &user, mechanism, &fault.to_string());
             let address = client.remote.map(|remote| remote.ip());
             let delay = security.access.attempts.failed(address, &user, Instant::now());
@@ -200,15 +200,14 @@ pub(super) fn credentials(
     fake.map(|fake| vec![fake]).map_err(|fault| CommandError::internal(fault.to_string()))
 }
 
-/// Returns the secret from which fake credentials are derived. It is the same on all members and
-/// across restarts, and is hidden from unauthenticated clients.
+/// Returns the secret from which fake SCRAM credentials for unknown users are derived. It is the
+/// same on all members and across restarts, and is hidden from unauthenticated clients.
 fn secret(security: &SecurityState) -> [u8; 32] {
     let catalog = security.groups.metadata().documents.catalog();
     let users = catalog.find_by_name("admin", "system.users");
     Sha256::digest(users.map(|users| users.uuid).unwrap_or_default()).into()
 }
 
-/// Generates a random SCRAM salt.
 pub fn salt(security: &SecurityState, mechanism: ScramMechanism) -> Vec<u8> {
     let mut salt = Vec::with_capacity(mechanism.salt_bytes());
     while salt.len() < mechanism.salt_bytes() {
@@ -218,7 +217,6 @@ pub fn salt(security: &SecurityState, mechanism: ScramMechanism) -> Vec<u8> {
     salt
 }
 
-/// Generates a random SCRAM server nonce.
 fn nonce(security: &SecurityState) -> String {
     STANDARD.encode([(); 3].map(|()| security.host.random().to_le_bytes()).concat())
 }
@@ -302,7 +300,6 @@ pub(super) fn log_in_with_info(
     Ok(())
 }
 
-/// Records an authentication attempt in the audit log.
 fn audit_login(
     (security, client): (&SecurityState, &Client),
     user: &UserName,

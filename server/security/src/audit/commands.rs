@@ -22,7 +22,6 @@ use quire_request::operations::Operation;
 use quire_request::redaction;
 use std::sync::Arc;
 
-/// Maximum size of the command arguments in an `authCheck` record.
 const COMMAND_BYTES_MAX: usize = 50_000;
 
 /// User management commands. The audit event has the same name as the command.
@@ -70,7 +69,7 @@ impl<'a> AuditContext<'a> {
 /// A running command whose audit events are written when it ends or is dropped.
 pub struct AuditedCommand<'a> {
     context: AuditContext<'a>,
-    /// `None` once the events have been written.
+    /// The state captured before the command ran; `None` once the audit events have been written.
     before: Option<Box<BeforeCommand>>,
 }
 
@@ -79,7 +78,8 @@ pub struct AuditedCommand<'a> {
 struct BeforeCommand {
     /// For a write command, the target collections that did not exist yet.
     missing: Vec<Namespace>,
-    /// The catalog, if the command can replace whole databases.
+    /// The catalog before the command ran, saved only for commands that can replace whole
+    /// databases.
     replaced: Option<Arc<Catalog>>,
     replica_set_config: Option<Document>,
     /// For `logout`, the users authenticated on the connection.
@@ -147,7 +147,8 @@ impl BeforeCommand {
         let ns = context.operation.namespace.as_str();
         let one = |kind, param| vec![AuditEvent { kind, param, result: 0 }];
         match command.name {
-            // The collection already existed, or will be audited when its transaction commits.
+            // Do not audit `create` if the collection already existed. In a transaction, the
+            // creation is audited at commit.
             "create" if self.missing.is_empty() || context.generic.in_transaction => Vec::new(),
             "create" => {
                 one("createCollection", with(doc! { "ns": ns }, body, &["viewOn", "pipeline"]))
@@ -297,7 +298,6 @@ fn auth_check_param(context: &AuditContext<'_>) -> Document {
     }
 }
 
-/// Copies the listed fields, where present, from the command into `param`.
 fn with(mut param: Document, body: RawDoc<'_>, fields: &[&str]) -> Document {
     for field in fields {
         param.extend(body.get(field).map(|value| ((*field).to_owned(), value.to_bson())));

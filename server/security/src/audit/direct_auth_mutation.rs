@@ -8,7 +8,6 @@ use super::AuditEvent;
 use super::commands::{AuditContext, named_collections};
 use quire_bson::{RawValue, doc};
 
-/// The database that stores all users and roles.
 const DATABASE: &str = "admin";
 
 /// The role and user collections, each with the `_mergeAuthzCollections` field that names its

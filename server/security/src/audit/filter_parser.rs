@@ -6,7 +6,6 @@
 
 use quire_bson::{Bson, Document, Regex};
 
-/// Maximum nesting depth.
 const DEPTH_MAX: usize = 50;
 
 /// Parses a filter. The error names the expected token and quotes the text found instead.
@@ -78,7 +77,7 @@ impl<'a> AuditFilterParser<'a> {
 
     fn value(&mut self, depth: usize) -> Result<Bson, String> {
         let Some(inner) = depth.checked_sub(1) else {
-            return Err("filter is nested too deeply".into());
+            return Err("the audit filter is nested too deeply".into());
         };
         match self.peek_char() {
             Some('{') => self.document(inner).map(Bson::Document),

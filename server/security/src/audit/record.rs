@@ -7,7 +7,6 @@ use quire_bson::{Binary, BinarySubtype, DateTime, Document, doc};
 use quire_request::client::Client;
 use std::net::SocketAddr;
 
-/// Formats a user name for an audit record.
 pub(super) fn user_document(user: &UserName) -> Document {
     doc! { "user": &*user.user, "db": &*user.database }
 }

@@ -7,7 +7,6 @@ use quire_bson::{FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use sha2::Sha256;
 
-/// The only supported algorithm.
 const ALGORITHM: &str = "hmac-sha-256";
 
 /// The BSON binary subtype for sensitive data.
@@ -40,7 +39,6 @@ impl IdentifierHasher {
 
     /// Returns the Base64-encoded HMAC of an identifier.
     pub(super) fn hash_name(&self, name: &str) -> String {
-        // Cannot fail: HMAC accepts keys of any length.
         let Ok(mut mac) = Hmac::<Sha256>::new_from_slice(&self.key) else { return String::new() };
         mac.update(name.as_bytes());
         STANDARD.encode(mac.finalize().into_bytes())

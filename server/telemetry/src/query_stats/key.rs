@@ -10,7 +10,7 @@ use sha2::{Digest, Sha256};
 /// The client metadata fields included in the key.
 const CLIENT_FIELDS: [&str; 4] = ["application", "driver", "os", "platform"];
 
-/// Queries with a larger key are not recorded.
+/// Queries whose `$queryStats` key is larger than this are not recorded.
 const BYTES_MAX: usize = 16 << 10;
 
 #[derive(Debug)]

@@ -2,7 +2,7 @@
 
 use quire_bson::{Bson, DateTime, Decimal128, Document, doc};
 
-/// The metrics of one request of a query: the initial command or a `getMore`.
+/// The metrics of one request that belongs to a query: the initial command or a `getMore`.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct QueryRun {
     pub micros: u64,
@@ -68,7 +68,6 @@ impl QueryShapeMetrics {
         self.docs_examined.add(all.docs_examined);
     }
 
-    /// Returns the time of the latest execution.
     pub(super) fn seen(&self) -> i64 {
         self.last_seen
     }
@@ -97,7 +96,6 @@ impl QueryShapeMetrics {
 struct AggregatedMetric {
     sum: u64,
     max: u64,
-    /// `None` before the first value.
     min: Option<u64>,
     squares: u128,
 }

@@ -11,7 +11,7 @@ use std::sync::Arc;
 pub struct QueryRecord {
     stats: Arc<QueryStats>,
     key: Arc<QueryKey>,
-    /// `None` until a request has succeeded.
+    /// The metrics summed so far; `None` until the query's first request has succeeded.
     execution: Mutex<Option<QueryExecution>>,
 }
 

@@ -29,7 +29,8 @@ pub struct SessionTransaction {
     pub info: Arc<TransactionInfo>,
     /// The connection that sent the transaction's latest command.
     pub client: Arc<Client>,
-    /// Liveness token: the transaction's cursors hold weak references to it.
+    /// A token that is dropped with the transaction. The transaction's cursors hold weak references
+    /// to it, to detect that the transaction has ended.
     life: Arc<()>,
     stats: Arc<TransactionStats>,
 }
@@ -48,7 +49,8 @@ impl SessionTransaction {
         SessionTransaction { number, open, info, client, life, stats }
     }
 
-    /// Returns whether the transaction has expired or its epoch has ended.
+    /// Returns whether the transaction has expired, or can no longer commit because uncommitted
+    /// writes were lost, as in a leadership change.
     pub fn is_over(&self, now_millis: i64) -> bool {
         self.info.time_left(now_millis).is_zero() || !self.open.is_alive()
     }
@@ -79,7 +81,8 @@ impl Drop for ActiveTransaction {
 
 /// A running command in a transaction. Dropping it without calling `end` aborts the transaction.
 pub struct TransactionStatement<'a> {
-    // Dropped before `session`, so the next command in the session sees nothing of the transaction.
+    // Declared before `session` so that an aborted transaction is dropped before the session's next
+    // command can start.
     transaction: Box<SessionTransaction>,
     session: CheckedOutSession<'a>,
     began: Instant,
@@ -121,7 +124,7 @@ impl<'a> TransactionStatement<'a> {
         self.has_failed.store(true, Ordering::Relaxed);
     }
 
-    /// The command succeeded: the transaction stays open, unless a part of the command failed.
+    /// Ends a successful command. The transaction stays open unless a part of the command failed.
     pub fn end(self) {
         if !self.has_failed.load(Ordering::Relaxed) {
             let TransactionStatement { transaction, session, began, .. } = self;

@@ -14,7 +14,6 @@ use quire_replset::ReplicaSet;
 use quire_replset::write_concern::check_provenance;
 use quire_request::command::{CommandProperties, DataUse, ReadConcernLevel};
 
-/// A parsed read concern.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReadConcern {
     /// `None` selects the default level.
@@ -143,7 +142,8 @@ impl ReadConcern {
             )
     }
 
-    /// Validates the read concern of a transaction, which reads one snapshot at any level.
+    /// Validates the read concern of a transaction. A transaction reads from a single snapshot
+    /// whatever its read concern level.
     pub(super) fn of_transaction(self) -> Result<ReadConcern> {
         if matches!(self.level, Some(ReadConcernLevel::Available | ReadConcernLevel::Linearizable))
         {
@@ -160,7 +160,6 @@ impl ReadConcern {
         self.level == Some(ReadConcernLevel::Snapshot)
     }
 
-    /// Returns `atClusterTime`.
     pub(super) fn at(self) -> Option<Timestamp> {
         self.at
     }
@@ -204,7 +203,6 @@ fn time(name: &str, value: RawValue<'_>) -> Result<Timestamp> {
     }
 }
 
-/// Returns the error for a read concern field of the wrong type.
 fn wrong_type(name: &str, value: RawValue<'_>, expected: &str) -> CommandError {
     fields::wrong_type(&format!("readConcern.{name}"), value, expected)
 }

@@ -1,8 +1,8 @@
-//! Reading the state of one moment, as `readConcern: {level: "snapshot"}` asks for.
+//! Read concern `snapshot`: chooses the timestamp to read at, either the latest applied one or the
+//! client's `atClusterTime`.
 //!
-//! Owns which moment that is: the newest one here, or the one that the client names. What is applied
-//! is committed, so no moment is ever taken back. Of which moments the state is still there,
-//! [`quire_execution::SnapshotHistory`] decides.
+//! Only committed entries are applied, so a snapshot is never rolled back.
+//! [`quire_execution::SnapshotHistory`] decides which past timestamps remain readable.
 
 use crate::TransactionManager;
 use quire_bson::Timestamp;
@@ -19,7 +19,8 @@ pub(super) async fn choose(
     at: Option<Timestamp>,
 ) -> Result<Arc<ReadSnapshot>> {
     manager.groups.replicated().history.set_window(manager.parameters.snapshot_window_seconds());
-    // The client may later read the same timestamp from another member.
+    // Tell the other members to retain snapshots, since the client may later read the same
+    // timestamp from one of them.
     set.announce_snapshot_reads().await;
     if set.operation_time().time == 0 {
         return Err(CommandError::new(

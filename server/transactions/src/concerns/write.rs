@@ -1,8 +1,8 @@
 //! Write concern on a replica set member.
 //!
-//! Selects the effective write concern before a write, and waits for any replication that it
-//! requires beyond the commit. `wtimeout` starts at the first wait for a commit, so an uncommitted
-//! write reports the same timeout error.
+//! Selects the effective write concern before a write, and afterwards waits for any replication
+//! that it requires beyond the Raft commit. `wtimeout` also covers the wait for the commit, so a
+//! write that does not commit in time gets the same timeout error.
 
 use super::WriteActivity;
 use super::defaults::{self, Provenance};
@@ -14,8 +14,8 @@ use quire_replset::ReplicaSet;
 use quire_replset::write_concern::{WriteConcern, timed_out};
 use std::time::Duration;
 
-/// Minimum time that a write may wait before it can execute, for example while its collection is
-/// created.
+/// However short `wtimeout` is, a write may wait at least this long for a prerequisite, such as the
+/// creation of its collection.
 const START_WAIT_MIN: Duration = Duration::from_secs(1);
 
 /// The effective write concern and its provenance.
@@ -59,7 +59,8 @@ impl EffectiveWriteConcern {
             .with_prerequisite_timeout(START_WAIT_MIN)
     }
 
-    /// Returns whether a further wait or a timeout error is possible after the commit.
+    /// Returns whether the write concern needs checking after the Raft commit: it has a `wtimeout`,
+    /// or requires more than the commit guarantees.
     pub(super) fn needs_more_than_commit(&self, set: &ReplicaSet) -> bool {
         self.concern.timeout_millis > 0 || !set.is_satisfied_by_commit(&self.concern)
     }

@@ -7,7 +7,6 @@ use quire_execution::CommitGate;
 use quire_request::operations::Operation;
 use std::sync::atomic::Ordering;
 
-/// The pre-commit hook of one retryable write.
 pub struct RetryableWriteGate<'a> {
     manager: &'a TransactionManager,
     operation: &'a Operation,

@@ -14,7 +14,6 @@ use std::sync::Arc;
 const DATABASE: &str = "config";
 const COLLECTION: &str = "system.sessions";
 
-/// The TTL index that expires sessions.
 const INDEX: &str = "lsidTTLIndex";
 
 /// Sessions written per log entry.
@@ -24,7 +23,6 @@ pub fn namespace() -> Result<Namespace> {
     quire_request::namespaces::namespace(DATABASE, COLLECTION)
 }
 
-/// Writes session changes to the collection.
 pub(super) async fn write(upkeep: &SessionUpkeep<'_>, changes: &SessionChanges) -> Result<()> {
     for used in changes.used.chunks(BATCH) {
         let put = |collection: &Collection| puts(upkeep, collection, used);
@@ -99,8 +97,8 @@ fn deletes(
     Ok(changes)
 }
 
-/// Writes one batch. A concurrent write to a row is at least as recent, so row conflicts are
-/// ignored.
+/// Writes one batch of session changes. Write conflicts are ignored, because the conflicting write
+/// to a session is at least as recent.
 async fn write_batch(
     upkeep: &SessionUpkeep<'_>,
     plan: &(dyn Fn(&Collection) -> Result<Vec<RowChange>> + Sync),
@@ -188,7 +186,8 @@ fn plan_index<'a>(
     let index = catalog.next_ids().index;
     let Some(build) = upkeep.index_builds.register(id, vec![index], upkeep.watch.as_ref()) else {
         return Err(CommandError::internal(
-            "the new sessions TTL index is already claimed by another build",
+            "the new TTL index on the sessions collection is already being built by another \
+             operation",
         ));
     };
     Ok((vec![Effect::CreateIndex { collection: id, id: index, spec }], Some(build)))

@@ -8,7 +8,6 @@ use quire_documents::SessionKey;
 use quire_errors::{Code, CommandError, Result};
 use quire_request::lsid::full_lsid;
 
-/// A session and its last use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SessionEntry {
     pub key: SessionKey,
@@ -16,7 +15,6 @@ pub struct SessionEntry {
 }
 
 impl SessionEntry {
-    /// Returns the session's document, as stored in the collection and listed.
     pub fn document(&self) -> DocBuf {
         DocBuf::from(&doc! {
             "_id": full_lsid(&self.key),
@@ -29,7 +27,7 @@ impl SessionEntry {
 #[derive(Debug, PartialEq, Eq)]
 pub enum SessionListing {
     AllUsers,
-    /// The users with these digests.
+    /// List the sessions of the users whose names have these SHA-256 digests.
     Users(Vec<[u8; 32]>),
 }
 

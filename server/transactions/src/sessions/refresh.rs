@@ -20,7 +20,7 @@ use quire_request::operations::Operations;
 use std::collections::HashSet;
 use std::time::Instant;
 
-/// Stores and expires sessions. It borrows the parts of the server that this needs.
+/// The background job that persists and expires logical sessions.
 pub struct SessionUpkeep<'a> {
     pub sessions: &'a Sessions,
     pub cursors: &'a Cursors,
@@ -28,7 +28,7 @@ pub struct SessionUpkeep<'a> {
     pub groups: &'a GroupRouter,
     pub parameters: &'a Parameters,
     pub host: &'a dyn Host,
-    /// These three create `config.system.sessions` and its TTL index.
+    /// This field and the next two are needed to create `config.system.sessions` and its TTL index.
     pub identities: &'a dyn IdentitySource,
     pub index_builds: &'a IndexBuildRegistry,
     pub watch: Box<dyn Watch + 'a>,
@@ -49,7 +49,8 @@ impl SessionUpkeep<'_> {
         let outcome = self.store(&changes).await;
         match &outcome {
             Err(_) => self.sessions.put_back(changes, sessions_max),
-            // Evict stored sessions, so that clients that never end theirs cannot fill the cache.
+            // Evict the sessions already written to `config.system.sessions` from the cache, so
+            // that clients that never end their sessions cannot fill it.
             Ok(()) if self.sessions.count() > sessions_max / 2 => {
                 self.sessions.evict_stored(&self.sessions_with_cursors());
             }
@@ -124,7 +125,8 @@ impl SessionUpkeep<'_> {
         with_cursors
     }
 
-    /// Checks the collection for use on other members of the idle sessions that have cursors here.
+    /// For idle sessions that have cursors on this member, checks `config.system.sessions` for more
+    /// recent use on other members.
     fn check_remote_use(&self, idle: &[SessionKey]) {
         let with_cursors = self.sessions_with_cursors();
         for key in idle.iter().filter(|key| with_cursors.contains(key)) {

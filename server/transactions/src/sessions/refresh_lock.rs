@@ -3,7 +3,6 @@
 use quire_execution::wait::Signal;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// An async mutex without data, which can be held across awaits.
 #[derive(Default)]
 pub(super) struct RefreshLock {
     is_taken: AtomicBool,
@@ -11,7 +10,6 @@ pub(super) struct RefreshLock {
 }
 
 impl RefreshLock {
-    /// Waits for the lock, which is held until the guard is dropped.
     pub(super) async fn lock(&self) -> RefreshGuard<'_> {
         loop {
             let seen = self.released.generation();

@@ -16,7 +16,6 @@ pub struct SessionJobStats {
     pub cursors_closed: usize,
 }
 
-/// Session job statistics since startup.
 #[derive(Default)]
 pub struct SessionStats {
     /// The job that writes `config.system.sessions`.

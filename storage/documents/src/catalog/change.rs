@@ -1,7 +1,7 @@
-//! Applies effects to the catalog.
+//! Applies logged changes, such as creating a collection or index, to the catalog.
 //!
-//! Used both when applying the log and by the leader, to preview effects it has proposed.
-//! Deterministic: an invalid effect is rejected and changes nothing.
+//! Used both when applying the log and by the leader, to preview changes that it has proposed.
+//! Deterministic: an invalid change is rejected and has no effect.
 
 use super::{
     Catalog, Collection, DerivedCache, Index, IndexState, IndexStorage, IndexUses,
@@ -16,34 +16,33 @@ use quire_keys::{IndexKind, IndexSpec};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Why an effect is invalid for the catalog. The leader checks before proposing, so during apply
-/// this error means corruption.
+/// Why a logged change is invalid for the catalog. The leader validates changes before proposing
+/// them, so during apply this error means corruption.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CatalogError {
     #[error("collection not found")]
     NoCollection,
     #[error("index not found")]
     NoIndex,
-    #[error("name or id already in use")]
+    #[error("the collection or index name or id is already in use")]
     Taken,
     #[error("invalid index specification")]
     Spec,
-    #[error("the insertion-order index already exists or does not apply to this collection")]
+    #[error("the index that keeps documents in insertion order already exists or does not apply to \
+         this collection")]
     InsertionOrder,
     #[error("named snapshot not found")]
     NoSnapshot,
-    /// Only [`Catalog::check`] reports this.
+    /// The collection's metadata is too large. Only [`Catalog::check`] reports this error.
     #[error("a collection's options and index specifications must not exceed 16 MiB in total")]
     TooLarge,
 }
 
 impl Catalog {
-    /// Checks that `effects` can be applied to this catalog, without changing it.
+    /// Checks that the given log operations can be applied to this catalog, without changing it.
     pub fn check(&self, effects: &[Effect]) -> Result<(), CatalogError> {
         let mut copy = self.clone();
         effects.iter().try_for_each(|effect| match effect {
-            // Unwritten layers and document counts do not affect whether the snapshot can be
-            // created.
             Effect::CreateSnapshot { name, collections, free } => {
                 copy.create_snapshot(name, (collections, *free), &BTreeSet::new(), |_| {
                     CollectionCounts::default()
@@ -61,8 +60,8 @@ impl Catalog {
         })
     }
 
-    /// Bounds the cost of applying an entry: each change to a collection, even a new multikey flag,
-    /// rewrites its whole catalog record.
+    /// Rejects a collection whose options and index specifications are too large, because every
+    /// change to it, even a new multikey flag, rewrites its whole catalog record.
     fn check_record_size(&self, id: CollectionId) -> Result<(), CatalogError> {
         let collection = self.collection(id).ok_or(CatalogError::NoCollection)?;
         let specs = collection.indexes.iter().map(|index| index.spec.document.as_bytes().len());
@@ -70,7 +69,8 @@ impl Catalog {
         if bytes <= BYTES_MAX { Ok(()) } else { Err(CatalogError::TooLarge) }
     }
 
-    /// Applies an effect to the catalog. Effects on rows, sessions and named snapshots are ignored.
+    /// Applies one log operation to the catalog. Operations on rows, sessions and named snapshots
+    /// are ignored.
     pub fn change(&mut self, effect: &Effect) -> Result<(), CatalogError> {
         match effect {
             Effect::CreateCollection { id, .. } => {
@@ -126,8 +126,8 @@ impl Catalog {
             Effect::ModifyIndex { collection, index, spec } => {
                 let spec = IndexSpec::parse(spec.clone()).map_err(|_| CatalogError::Spec)?;
                 self.edit_index(*collection, *index, |i| {
-                    // The name and key pattern cannot change, since existing entries depend on
-                    // them.
+                    // An index's name and key pattern cannot change, since its existing entries
+                    // depend on them.
                     let same = spec.name == i.spec.name && spec.fields == i.spec.fields;
                     if !same {
                         return Err(CatalogError::Spec);
@@ -144,7 +144,8 @@ impl Catalog {
             | Effect::DeleteRow { .. }
             | Effect::PreImage { .. }
             | Effect::DropDatabase { .. }
-            // Named snapshot effects depend on stored data, so the state machine handles them.
+            // Operations on named snapshots depend on stored data, so the state machine applies
+            // them.
             | Effect::CreateSnapshot { .. }
             | Effect::ForkCollection(_)
             | Effect::DropSnapshot { .. }
@@ -159,7 +160,6 @@ impl Catalog {
 
     /// Marks the index fields in the bit mask `fields` as multikey.
     pub(crate) fn add_multikey(&mut self, collection: CollectionId, index: IndexId, fields: u32) {
-        // Ignore the error if the index no longer exists.
         let _ = self.edit_index(collection, index, |i| {
             i.multikey |= fields;
             Ok(())
@@ -209,8 +209,8 @@ impl Catalog {
         Ok(())
     }
 
-    /// Creates or advances the insertion-order index. Keeps the collection version, since existing
-    /// plans remain valid.
+    /// Creates or updates the hidden index that lists a collection's rows in insertion order. The
+    /// collection version is unchanged, since existing query plans remain valid.
     fn set_insertion_order(
         &mut self,
         id: CollectionId,

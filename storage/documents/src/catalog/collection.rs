@@ -12,14 +12,12 @@ use std::sync::Arc;
 /// How the rows of a collection are keyed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Layout {
-    /// By the encoded `_id`, so the rows themselves serve as the `_id` index. A separate index
-    /// records insertion order if it differs.
+    /// Rows are keyed by the encoded `_id`, so they also serve as the `_id` index. A separate index
+    /// records insertion order if it differs from `_id` order.
     ById,
-    /// By the revision that inserted the row, which gives insertion order. Used for capped
-    /// collections, time series, and collections with a collation, where different bytes can be
-    /// equal `_id`s.
+    /// Rows are keyed by their insertion timestamp. Used for capped collections, time series, and
+    /// collections with a collation, where `_id`s with different bytes can be equal.
     ByRevision,
-    /// A view, which has no rows.
     View,
 }
 
@@ -42,7 +40,6 @@ impl Layout {
     }
 }
 
-/// The size limits of a capped collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Capped {
     pub bytes_max: i64,
@@ -59,26 +56,29 @@ pub struct Collection {
     pub layout: Layout,
     /// Incremented on every change that can invalidate a query plan.
     pub version: u64,
-    /// The insertion-order index, created when a row is first inserted out of key order. Changing
-    /// it does not increment `version`.
+    /// State of the hidden index that provides natural order, created when a row is first inserted
+    /// out of key order. Changing it does not increment `version`.
     pub insertion_order: Option<InsertionOrderState>,
     /// The built-in index (on `_id`, or on the time field of a time series), then the others in
     /// creation order.
     pub indexes: Vec<Arc<Index>>,
-    /// The layer stacks. Empty unless the collection shares data with a named snapshot.
+    /// The copy-on-write layers that hold the rows and each index, newest first. Empty unless the
+    /// collection shares data with a named snapshot.
     pub(crate) layers: Layers,
-    /// A cache of values computed from this entry, cleared when `version` changes.
+    /// A cache of values computed from the collection's catalog entry, cleared whenever the entry's
+    /// version changes.
     pub derived: DerivedCache,
-    /// Member-local state for the collection, which survives version changes.
+    /// State that this member keeps for the collection and does not replicate. It survives changes
+    /// to the collection's catalog entry.
     pub local_state: DerivedCache,
 }
 
 impl Collection {
-    /// The option that stores pre-images in the log.
+    /// The name of the collection option that makes the log store pre-images.
     pub const IMAGES: &str = "changeStreamPreAndPostImages";
 
-    /// Increments the version and clears the derived cache. Call on every change that can affect a
-    /// plan.
+    /// Increments the catalog entry's version and clears the values cached from the entry. Must be
+    /// called on every change that can affect a query plan.
     pub(super) fn bump_version(&mut self) {
         self.version = self.version.saturating_add(1);
         self.derived = DerivedCache::default();
@@ -97,17 +97,14 @@ impl Collection {
         self.option("clusteredIndex").is_some()
     }
 
-    /// Returns the name of the clustered index, if any.
     pub fn clustered_name(&self) -> Option<&str> {
         self.option("clusteredIndex")?.as_document()?.get("name")?.as_str()
     }
 
-    /// Returns the time series options, if this is a time series collection.
     pub fn time_series(&self) -> Option<TimeSeries<'_>> {
         TimeSeries::of(self.options.as_raw())
     }
 
-    /// Returns all indexes except the built-in one.
     pub fn secondary_indexes(&self) -> &[Arc<Index>] {
         self.indexes.get(1..).unwrap_or_default()
     }
@@ -117,7 +114,6 @@ impl Collection {
         if self.time_series().is_some() { self.secondary_indexes() } else { &self.indexes }
     }
 
-    /// Returns the size limits, if this is a capped collection.
     pub fn capped(&self) -> Option<Capped> {
         self.option("capped").and_then(RawValue::as_bool).filter(|capped| *capped)?;
         let bytes_max = self.option("size").and_then(whole_number).unwrap_or(i64::MAX);

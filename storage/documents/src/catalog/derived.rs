@@ -1,13 +1,13 @@
-//! A cache slot attached to a collection's catalog entry.
+//! A cache attached to a collection's catalog entry.
 //!
-//! Storage keeps filters as documents and cannot parse them. Higher layers cache the parsed form
-//! here instead of reparsing it for every query and write. Lookup is lock-free, and the value is
-//! freed with the last catalog version that holds the entry.
+//! The storage crate keeps filters as documents and cannot parse them. Higher crates cache the
+//! parsed form here instead of reparsing it for every query and write. Lookup is lock-free, and the
+//! value is freed with the last catalog version that holds the entry.
 
 use std::any::Any;
 use std::sync::{Arc, OnceLock};
 
-/// A type-erased slot for one cached value. Not part of the replicated state.
+/// Holds one cached value of any type. Not part of the replicated state.
 #[derive(Clone, Debug, Default)]
 pub struct DerivedCache {
     value: OnceLock<Arc<dyn Any + Send + Sync>>,

@@ -1,7 +1,8 @@
-//! Catalog changes for named snapshots and copy-on-write forks of collections.
+//! Catalog changes for named snapshots and copy-on-write clones (forks) of collections.
 //!
-//! A snapshot freezes a collection's current layers ([`crate::layers`]) and later writes go to a
-//! new layer. The caller reports which layers are still unwritten, since those need no new layer.
+//! A collection's data is a stack of copy-on-write key ranges, called layers ([`crate::layers`]). A
+//! snapshot freezes the current layers, and later writes go to a new layer on top. If the top layer
+//! is still empty, it is reused instead.
 
 use super::change::has_upper_bound;
 use super::{
@@ -26,26 +27,26 @@ impl Collection {
         self.layers.get(&own).cloned().unwrap_or_else(|| vec![own])
     }
 
-    /// Returns all layers that hold the collection's data.
     pub(crate) fn all_layers(&self) -> impl Iterator<Item = KeyLayer> {
         self.own_layers().into_iter().flat_map(move |own| self.layers_of(own))
     }
 
-    /// Returns the top layer of each stack, which receives writes.
+    /// Returns the copy-on-write layers that receive writes: the top layer for the rows and for
+    /// each index.
     pub(crate) fn written_layers(&self) -> impl Iterator<Item = KeyLayer> {
         self.own_layers().into_iter().filter_map(move |own| self.layers_of(own).first().copied())
     }
 
-    /// Returns the height of the tallest layer stack, which is the number of layers a read may
-    /// search.
+    /// Returns the largest number of copy-on-write layers that a read of this collection may have
+    /// to search.
     pub fn depth(&self) -> usize {
         self.layers.values().map(Vec::len).max().unwrap_or(1)
     }
 }
 
 impl Catalog {
-    /// Creates a named snapshot of the given collections. Later writes go to new layers with ids
-    /// starting at `free`, except where the top layer is still unwritten.
+    /// Creates a named snapshot of the given collections. Later writes go to new copy-on-write
+    /// layers with ids starting at `free`, except where the top layer is still empty.
     pub(crate) fn create_snapshot(
         &mut self,
         name: &Arc<str>,
@@ -91,7 +92,8 @@ impl Catalog {
         self.snapshots.remove(name).map(|_| ()).ok_or(CatalogError::NoSnapshot)
     }
 
-    /// Creates a collection as a fork of one in a named snapshot, and returns its counts.
+    /// Creates a copy-on-write clone of a collection in a named snapshot, and returns its document
+    /// count and size.
     pub(crate) fn fork(
         &mut self,
         forked: &ForkedCollection,
@@ -133,7 +135,6 @@ impl Catalog {
 }
 
 impl Collection {
-    /// Stacks the layer `own` on top of the layers `below`.
     fn stack_on(&mut self, own: KeyLayer, below: Vec<KeyLayer>) {
         if !below.is_empty() {
             self.layers.insert(own, [vec![own], below].concat());
@@ -142,7 +143,6 @@ impl Collection {
 }
 
 impl NextIds {
-    /// Allocates an unused layer of the same kind as `own`.
     fn allocate_layer(&mut self, own: KeyLayer) -> Option<KeyLayer> {
         let next = match own {
             KeyLayer::Rows(_) => &mut self.collection.0,

@@ -5,32 +5,29 @@ use crate::{CollectionId, IndexId};
 use quire_keys::IndexSpec;
 use std::sync::Arc;
 
-/// The build state of an index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IndexState {
     /// Writes maintain the index, but existing rows may not be indexed yet.
     Building,
-    /// The build is complete and queries may use the index.
     Ready,
 }
 
 /// Where the entries of an index are stored.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum IndexStorage {
-    /// The rows serve as the index, because they are keyed by `_id`.
+    /// The index needs no entries of its own, because the documents are stored by `_id`.
     Rows,
-    /// In the index's own key range.
+    /// The index's entries are stored in a key range of their own.
     Entries,
-    /// Not stored: see [`quire_keys::IndexKind::Unknown`].
+    /// The index has no entries, because its type is not supported
+    /// ([`quire_keys::IndexKind::Unknown`]).
     NotStored,
 }
 
-/// An index of a collection.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Index {
     pub id: IndexId,
     pub collection: CollectionId,
-    /// Shared with the query planner.
     pub spec: Arc<IndexSpec>,
     pub state: IndexState,
     pub storage: IndexStorage,

@@ -20,7 +20,6 @@ struct Shared {
 }
 
 impl IndexUses {
-    /// Returns a counter for an index loaded at startup.
     pub(crate) fn for_loaded_index() -> IndexUses {
         let uses = IndexUses::default();
         uses.record_creation(0);

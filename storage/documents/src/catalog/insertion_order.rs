@@ -1,8 +1,9 @@
-//! The insertion-order index, which provides natural order for collections keyed by `_id`.
+//! A hidden index of rows in insertion order, which provides natural order for collections keyed by
+//! `_id`.
 //!
 //! While `_id` values are inserted in ascending order, key order is insertion order and no index
-//! exists. Before the first out-of-order insert, the leader proposes an effect that creates the
-//! index. From then on each new row gets an entry, made of its insertion timestamp and row key.
+//! exists. The leader logs the creation of the index just before the first out-of-order insert.
+//! From then on each new row gets an entry, made of its insertion timestamp and row key.
 //!
 //! Existing rows are indexed at once if they are few. Otherwise they sort first, in key order, and
 //! are backfilled from the end once most of the collection is indexed.
@@ -14,17 +15,18 @@ use quire_log::Timestamp;
 use std::ops::Bound;
 use std::sync::Arc;
 
-/// The state of a collection's insertion-order index.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InsertionOrderState {
-    /// All rows inserted after this timestamp are indexed.
+    /// Every document inserted after this timestamp has an entry in the hidden insertion-order
+    /// index.
     pub since: Timestamp,
-    /// The inclusive key range of older rows that are not indexed yet, or `None` if all are.
+    /// The inclusive key range of the documents that predate the hidden insertion-order index and
+    /// are not in it yet; `None` if there are none.
     pub unindexed: Option<(Vec<u8>, Vec<u8>)>,
 }
 
 impl InsertionOrderState {
-    /// Returns whether a row has an entry in the insertion-order index.
+    /// Returns whether a row has an entry in the hidden index that provides natural order.
     pub fn is_indexed(&self, inserted_at: Timestamp, row_key: &[u8]) -> bool {
         let is_between = |(first, last): &(Vec<u8>, Vec<u8>)| {
             (first.as_slice()..=last.as_slice()).contains(&row_key)
@@ -32,7 +34,8 @@ impl InsertionOrderState {
         inserted_at > self.since || !self.unindexed.as_ref().is_some_and(is_between)
     }
 
-    /// Returns the key range that contains the unindexed rows, along with newer ones.
+    /// Returns the key range of the documents not yet added to the hidden insertion-order index.
+    /// The range may also contain documents that were inserted later and are already indexed.
     pub fn unindexed_range(&self) -> Option<Range> {
         let (first, last) = self.unindexed.clone()?;
         Some(Range { lower: Bound::Included(first), upper: Bound::Included(last) })
@@ -40,8 +43,8 @@ impl InsertionOrderState {
 }
 
 impl Collection {
-    /// Returns the insertion-order index, if the collection has one. It reuses the id of the `_id`
-    /// index, which has no entries of its own in this layout.
+    /// Returns the hidden index that lists rows in insertion order, if the collection has one. It
+    /// reuses the id of the `_id` index, which needs no entries because rows are keyed by `_id`.
     pub fn insertion_order_index(&self) -> Option<Index> {
         self.insertion_order.as_ref()?;
         Some(Index {
@@ -55,8 +58,9 @@ impl Collection {
         })
     }
 
-    /// Returns the row reference stored in index entries. It includes the insertion timestamp for
-    /// rows newer than the insertion-order index, so that equal keys sort in insertion order.
+    /// Returns the row pointer stored in index entries. For rows inserted after the collection
+    /// began tracking insertion order, it includes the insertion timestamp, so that equal index
+    /// keys sort in insertion order.
     pub(crate) fn reference<'k>(
         &self,
         inserted_at: Timestamp,
@@ -67,7 +71,6 @@ impl Collection {
         RowReference { inserted_at: is_later.then_some(inserted_at), row_key }
     }
 
-    /// Returns the row's entry in the insertion-order index, if it has one.
     pub(crate) fn insertion_order_entry<'k>(
         &self,
         inserted_at: Timestamp,

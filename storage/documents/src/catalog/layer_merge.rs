@@ -1,4 +1,5 @@
-//! Finds and removes layer boundaries that no named snapshot or fork needs any more.
+//! Finds copy-on-write layers that can be merged because no named snapshot or cloned collection
+//! reads them separately.
 //!
 //! Creating a snapshot freezes a layer. Once that snapshot is replaced or dropped, every remaining
 //! reader sees the frozen layer together with the one above it, so the two can be merged. See
@@ -10,23 +11,28 @@ use crate::layers::KeyLayer;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-/// Two adjacent layers that are never read separately. Neither is written any more.
+/// A merge of two adjacent copy-on-write storage layers that no longer receive writes and are never
+/// read separately.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct LayerMerge {
     pub(crate) upper: KeyLayer,
     pub(crate) lower: KeyLayer,
-    /// No layer lies below `lower`, so deletion markers can be dropped.
+    /// Whether the lower of the two merged layers is the collection's oldest, in which case the
+    /// merge can drop tombstones.
     pub(crate) is_bottom: bool,
 }
 
 impl Catalog {
-    /// Returns the possible merges, those nearest the top of a stack first. They may overlap.
+    /// Returns the pairs of copy-on-write layers that can be merged, newest first. A layer may
+    /// appear in two pairs.
     pub(crate) fn layer_merges(&self) -> Vec<LayerMerge> {
         let saved = self.snapshots.values().flat_map(|state| &state.collections);
         let all = self.collections().chain(saved.map(|saved| &saved.collection));
         let written: BTreeSet<KeyLayer> =
             self.collections().flat_map(|collection| collection.written_layers()).collect();
-        // By lower layer: its position in a stack, and the merge if all stacks agree on it.
+        // For each copy-on-write layer, record its depth and whether it can be merged with the
+        // layer above it. A merge is allowed only if every collection that uses the layer has that
+        // same layer above it.
         let mut found: BTreeMap<KeyLayer, (usize, Option<LayerMerge>)> = BTreeMap::new();
         for stack in all.flat_map(|collection| collection.layers.values()) {
             let mut above = None;
@@ -45,7 +51,8 @@ impl Catalog {
         found.into_iter().filter_map(|(_, merge)| merge).collect()
     }
 
-    /// Returns a collection's layer depth, not counting layers that await a merge.
+    /// Returns how many copy-on-write layers deep a collection will be once all pending layer
+    /// merges finish.
     pub fn retained_depth(&self, collection: &Collection) -> usize {
         let merged: BTreeSet<KeyLayer> =
             self.layer_merges().iter().map(|merge| merge.upper).collect();
@@ -54,8 +61,8 @@ impl Catalog {
         collection.layers.values().map(retained).max().unwrap_or(1)
     }
 
-    /// Removes merged layers from all stacks. Returns the collections and named snapshots that
-    /// changed.
+    /// Removes merged copy-on-write layers from the catalog. Returns the collections and named
+    /// snapshots that changed.
     pub(crate) fn remove_layers(
         &mut self,
         merged: &BTreeSet<KeyLayer>,

@@ -1,5 +1,5 @@
-//! Named snapshots: immutable copies of the catalog entries of some collections, with their layers
-//! ([`crate::layers`]).
+//! Named snapshots: immutable copies of the catalog entries of some collections, which refer to
+//! their frozen copy-on-write data ([`crate::layers`]).
 //!
 //! A named snapshot belongs to no database. It is found only by name and does not appear in
 //! collection listings.
@@ -12,14 +12,14 @@ use std::sync::Arc;
 
 const FORMAT: u8 = 1;
 
-/// A collection or view in a named snapshot, with its counts at that time.
+/// A collection or view in a named snapshot, with its document count and size when the snapshot was
+/// taken.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SnapshotCollection {
     pub collection: Arc<Collection>,
     pub counts: CollectionCounts,
 }
 
-/// The collections captured by a named snapshot.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct NamedSnapshot {
     pub collections: Vec<SnapshotCollection>,

@@ -1,19 +1,23 @@
 //! The on-disk encoding of a collection's catalog entry.
 //!
+//! Format 2 adds the state of the hidden index that records insertion order. Format 3 adds the
+//! stacks of copy-on-write layers that named snapshots create. `len` is a varint, `text` and
+//! `bytes` are length-prefixed, and `doc` is BSON.
+//!
 //! | field | encoding |
 //! |---|---|
-//! | format | u8: 1; 2 with an insertion-order index; 3 with layer stacks |
+//! | format | u8: 1, 2 or 3 |
 //! | id, database, name, uuid | u32, `text`, `text`, 16 bytes |
 //! | layout, version | u8, u64 |
 //! | options | `doc` |
 //! | number of indexes | `len` |
 //! | each index: id, state, storage, multikey, specification | u32, u8, u8, u32, `doc` |
-//! | format 3: whether the next two rows are present | flag |
-//! | format 2: start of the insertion-order index, whether unindexed rows exist | u64, flag |
-//! | if they do: their first and last key | `bytes`, `bytes` |
+//! | format 3: whether the format 2 fields are present | flag |
+//! | format 2: when the insertion-order index began, whether it lacks older rows | u64, flag |
+//! | if it does: the first and last key of those rows | `bytes`, `bytes` |
 //! | format 3: number of stacks; each: is an index, id, layer ids | `len`; flag, u32, `len` and u32s |
 //!
-//! The record of the next free ids is a format byte and two u32.
+//! A separate record holds the next free collection and index ids: a format byte and two u32.
 
 use super::{
     Catalog, Collection, DerivedCache, Index, IndexState, IndexStorage, IndexUses,
@@ -126,7 +130,6 @@ impl NextIds {
 }
 
 impl Catalog {
-    /// Rebuilds a catalog from its stored records.
     pub(crate) fn from_records(
         ids: NextIds,
         collections: Vec<Collection>,
@@ -194,8 +197,8 @@ fn read_layers(input: &mut BinaryReader<'_>) -> Result<Layers, MalformedRecord> 
     Ok(layers)
 }
 
-/// Reads an index specification. The `_id` index is a special case, because it has options that its
-/// document omits.
+/// Reads a stored index specification. The `_id` index is a special case, because it has implicit
+/// options that the stored specification omits.
 fn read_spec(input: &mut BinaryReader<'_>) -> Result<IndexSpec, MalformedRecord> {
     let document = input.doc()?;
     let on_id = IndexSpec::on_id();

@@ -92,7 +92,6 @@ fn invalid_effects_leave_catalog_unchanged() {
     for (effect, why) in [
         (create(1, "a.c", Layout::ById), CatalogError::Taken),
         (create(2, "a.b", Layout::ById), CatalogError::Taken),
-        // The key range of the maximum id has no upper bound and could not be dropped.
         (create_index(1, u32::MAX, "j"), CatalogError::Taken),
         (create_index(9, 21, "j"), CatalogError::NoCollection),
         (create_index(1, 21, "i"), CatalogError::Taken),

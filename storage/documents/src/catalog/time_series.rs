@@ -5,16 +5,13 @@
 
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 
-/// The field names of a time series collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct TimeSeries<'a> {
-    /// The field that holds the measurement's date.
     pub time_field: &'a str,
     /// The optional field that identifies the series.
     pub meta_field: Option<&'a str>,
 }
 
-/// The name of the internal time index.
 const TIME_INDEX: &str = "_time_";
 const INTERNAL_MARKER: &str = "ofTimeSeries";
 
@@ -38,7 +35,6 @@ impl<'a> TimeSeries<'a> {
         spec.finish()
     }
 
-    /// Returns whether `spec` is the internal time index.
     pub fn is_internal_index(spec: RawDoc<'_>) -> bool {
         spec.get(INTERNAL_MARKER).is_some()
     }

@@ -1,15 +1,18 @@
 //! Byte-wise columnar delta encoding of equal-length entries.
 //!
-//! Most bytes of neighbouring measurements are constant or grow steadily. Each byte offset is a
-//! column, stored as bit-packed deltas from the previous entry, which usually take zero bits. The
-//! engine's compression removes the remaining repetition.
+//! Most bytes of neighbouring time series measurements are constant or grow steadily. Each byte
+//! offset is a column, stored as bit-packed deltas from the previous entry, which usually take zero
+//! bits. The storage engine's compression removes the remaining repetition.
 //!
-//! | encoding | content |
-//! |---|---|
-//! | `len`, then `len`, u8 each | the doubles stored as scaled integers: offset and decimal digits |
-//! | one entry | the first entry, verbatim |
-//! | u8 per column, if there are several entries | 0 if constant, otherwise the delta width in bits plus one |
-//! | u8, then packed bits | if not constant: the minimum delta, and each delta's excess over it, low bits first |
+//! The encoding consists of:
+//!
+//! - The number of doubles that are stored as scaled integers (varint), then the offset (varint)
+//!   and decimal places (u8) of each.
+//! - The first entry, verbatim.
+//! - If there are several entries, a u8 per column: 0 if the column is constant, otherwise its
+//!   delta width in bits plus one.
+//! - For a column that is not constant: the minimum delta (u8), then each delta's excess over that
+//!   minimum, packed low bits first.
 
 use super::scaled_doubles;
 use crate::codec::{BinaryReader, BinaryWriter, MalformedRecord};

@@ -1,12 +1,16 @@
-//! The encoding of a column block, using the primitives of [`crate::codec`].
+//! The encoding of a column block (a compressed run of key-value entries), using the primitives of
+//! [`crate::codec`].
+//!
+//! Entries with the same key length and value length form a group. `len` is a varint, and `bytes`
+//! is a length-prefixed byte string.
 //!
 //! | encoding | content |
 //! |---|---|
 //! | u8 | the marker 0x40 |
 //! | `bytes` | the first key, readable without decoding the block |
-//! | `len`, `len` | the number of entries and of shapes (distinct key and value lengths) |
-//! | `len` per entry | its shape, if there are several |
-//! | per shape | key length, value length, and the entries encoded by [`columns`] |
+//! | `len`, `len` | the number of entries and the number of groups |
+//! | `len` per entry | the entry's group, if there are several |
+//! | per group | key length, value length, and the entries encoded by [`columns`] |
 
 use super::{BLOCK_MARKER, KeyValue, columns, corrupt_block};
 use crate::codec::{BinaryReader, BinaryWriter, MalformedRecord};
@@ -19,14 +23,11 @@ use std::sync::Arc;
 const ENTRIES_MAX: usize = 1 << 16;
 const BYTES_MAX: usize = 4 << 20;
 
-/// The capacity of the decoded block cache.
 const RECENT_MAX: usize = 16;
 
-/// A decoded column block.
 pub(super) struct ColumnBlock {
-    /// The encoded block.
     stored: Vec<u8>,
-    /// Concatenated keys and values, grouped by shape.
+    /// The entries' keys and values, concatenated and grouped by key and value length.
     bytes: Vec<u8>,
     /// The offset, key length and value length of each entry, in key order.
     spans: Vec<(usize, usize, usize)>,

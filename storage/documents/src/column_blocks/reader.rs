@@ -7,11 +7,8 @@ use quire_engine::{Direction, Engine, EngineResult, EntryVisitor, KeyRange, Read
 use std::ops::{Bound, ControlFlow, RangeBounds};
 use std::sync::Arc;
 
-/// A source of physically stored keys.
 pub(crate) enum StoredKeys {
-    /// A fixed snapshot.
     Snapshot(Arc<dyn Read>),
-    /// The engine's latest state at each call.
     Live(Arc<dyn Engine>),
 }
 
@@ -40,7 +37,8 @@ impl StoredKeys {
     }
 }
 
-/// A reader that expands column blocks. A range that starts with an id must stay within that id.
+/// A reader that expands compressed column blocks into their entries. A scanned range must not span
+/// several collections or indexes.
 pub(crate) struct ColumnBlockReader {
     stored: StoredKeys,
     block_layers: Arc<BlockLayers>,
@@ -244,7 +242,7 @@ impl Read for ColumnBlockReader {
                 };
                 Some(layer)
             }
-            // A scan of a whole key space that contains blocks.
+            // An unbounded scan must expand column blocks if the key space contains any.
             Bound::Unbounded if self.block_layers.iter().any(|layer| layer.space() == space) => {
                 None
             }
@@ -259,7 +257,6 @@ impl Read for ColumnBlockReader {
     }
 }
 
-/// Visits the block entries that lie within `range`.
 fn visit_in_range<'p>(
     range: KeyRange<'_>,
     mut entries: impl Iterator<Item = KeyValue<'p>>,

@@ -18,7 +18,6 @@ type Entries = Vec<(Vec<u8>, Vec<u8>)>;
 const ROWS: Space = Space(KeySpace::Rows.number());
 const SERIES: u32 = 7;
 
-/// Enables column blocks for the rows of [`SERIES`] only.
 fn packed() -> BlockLayers {
     BlockLayers::from([KeyLayer::Rows(SERIES)])
 }
@@ -48,7 +47,8 @@ fn measurements(values: impl IntoIterator<Item = f64>) -> Entries {
     measured.collect()
 }
 
-/// A change to a run of consecutive keys. `DeleteAll` ends the batch, since ids are never reused.
+/// A test write to a run of consecutive keys. `DeleteAll` ends the batch, since a dropped
+/// collection's id is never reused.
 #[derive(Clone, Debug)]
 enum Change {
     Put(u16, u16, u8),
@@ -90,7 +90,6 @@ fn batch(changes: &[Change]) -> Batch {
     batch
 }
 
-/// Reads up to `wanted` entries of a range.
 fn read(reader: &dyn Read, range: KeyRange<'_>, direction: Direction, wanted: usize) -> Entries {
     let mut found = Vec::new();
     reader
@@ -132,7 +131,6 @@ proptest! {
         wanted in 1_usize..400,
     ) {
         let (plain, engine) = (MemoryEngine::new(4), Arc::new(MemoryEngine::new(4)));
-        // Surround the series with keys of other collections.
         let mut others = Batch::new();
         for id in [SERIES - 1, SERIES + 1] {
             (0..3).for_each(|n| others.put(ROWS, &key(id, n), &[1]));
@@ -186,7 +184,6 @@ fn sensor_data_compresses_tenfold() {
     let stored = read(&engine, KeyRange::ALL, Direction::Forward, usize::MAX);
     assert!(stored.iter().any(|(_, value)| is_block(value)));
     let packed: usize = stored.iter().map(|(key, value)| key.len() + value.len()).sum();
-    // The newest entries are not in a block yet.
     assert!(packed * 5 < plain, "{packed} of {plain} bytes");
     let closed: Vec<_> = stored.iter().filter(|(_, value)| is_block(value)).collect();
     let entries: usize =

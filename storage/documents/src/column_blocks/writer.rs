@@ -12,20 +12,22 @@ use std::ops::{Bound, ControlFlow};
 /// The minimum number of entries in a block.
 const BLOCK_ENTRIES_MIN: usize = 64;
 
-/// A block with fewer entries is merged into the next block created after it.
+/// A column block with fewer entries than this is merged into the next block created after it.
 const SMALL_BLOCK_ENTRIES: usize = 512;
 
 /// The maximum number of entries in a block. A point lookup decodes the whole block.
 const ENTRIES_MAX: usize = 1024;
 const BYTES_MAX: usize = 256 << 10;
 
-/// A block that receives a few out-of-order writes is split to this size, since more are likely and
-/// each rewrites its block.
+/// A column block that receives a few out-of-order writes is split into blocks of this many
+/// entries. More such writes are likely, and each one rewrites a whole block.
 const HOT_BLOCK_ENTRIES: usize = 128;
-/// A write counts as small if the block has more than this many entries per change.
+/// A write counts as small if the column block has more than this many entries per changed entry.
+/// Small writes cause the block to be split.
 const SMALL_WRITE_RATIO: usize = 16;
 
-/// Larger entries are stored singly: they compress little and make their block expensive to decode.
+/// Entries larger than this are stored outside column blocks: they compress little and would make a
+/// block expensive to decode.
 const ENTRY_BYTES_MAX: usize = 16 << 10;
 
 /// About one in this many new entries triggers a check for enough neighbours to form a block.
@@ -34,7 +36,6 @@ const PROBE_INTERVAL: u32 = 128;
 /// New values by key; `None` is a delete.
 type Changes<'b> = BTreeMap<&'b [u8], Option<&'b [u8]>>;
 
-/// Keys and values to write to the engine.
 type Written<'e> = Vec<(&'e [u8], Cow<'e, [u8]>)>;
 
 /// Rewrites a batch so that time series changes go into column blocks. `stored` is the engine's
@@ -66,8 +67,8 @@ pub(crate) fn compress_batch(
                 Some(layer) => _ = changes.entry(layer).or_default().insert(key, None),
                 None => out.delete(space, key),
             },
-            // A range delete drops a whole layer, and ids are never reused, so its pending changes
-            // can be discarded.
+            // A range delete drops a whole collection or index range, whose id is never reused, so
+            // pending changes to it can be discarded.
             BatchOperation::DeleteRange { from, to } => {
                 if let Some(layer) = layer_of(space, from) {
                     changes.remove(&layer);
@@ -82,19 +83,17 @@ pub(crate) fn compress_batch(
     Ok(out)
 }
 
-/// Writes the changes of one layer in key order.
 struct BlockWriter<'s> {
     layer: KeyLayer,
     stored: &'s dyn Read,
-    /// The last key already rewritten by this batch. Stored data up to it is stale.
+    /// The last key that this write batch has already rewritten. The stored data up to that key is
+    /// out of date.
     done: Option<Vec<u8>>,
     out: &'s mut Batch,
 }
 
-/// The first stored item at or after a given key.
 enum StoredNext {
     Nothing,
-    /// A single entry with this key.
     Single(Vec<u8>),
     /// The block that spans the given key, and the key it is stored under.
     Containing(Vec<u8>, ColumnBlock),
@@ -102,7 +101,8 @@ enum StoredNext {
     BlockStart(Vec<u8>),
 }
 
-/// The stored entries before a key that can join a new block, and the keys they are stored under.
+/// The stored entries that precede a key and can join a new column block, with the storage keys
+/// that hold them.
 #[derive(Default)]
 struct StoredBefore {
     entries: Vec<(Vec<u8>, Vec<u8>)>,
@@ -178,8 +178,8 @@ impl BlockWriter<'_> {
         self.put(&entries, &[key.to_vec()], most);
     }
 
-    /// Writes changes that fall between blocks. `single` is the stored entry at or after the last
-    /// change, if any.
+    /// Writes changes that fall between column blocks. `single` is the key of the uncompressed
+    /// entry stored at or after the last change, if any.
     fn add(&mut self, changes: &Changes<'_>, single: Option<Vec<u8>>) -> EngineResult<()> {
         let put = changes.iter().filter_map(|(key, value)| Some((*key, (*value)?)));
         let put: Vec<KeyValue<'_>> = put.collect();
@@ -207,8 +207,8 @@ impl BlockWriter<'_> {
         Ok(())
     }
 
-    /// Collects the single entries before `key`, and the entries of the block before them if it is
-    /// small.
+    /// Collects the uncompressed entries that precede `key`, plus the entries of the column block
+    /// before them if that block is small.
     fn before(&self, key: &[u8]) -> EngineResult<StoredBefore> {
         let all = self.layer.range();
         let done = self.done.as_deref().map(Bound::Excluded);

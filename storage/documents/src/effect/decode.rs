@@ -1,4 +1,5 @@
-//! Decoding of effects. Input may come from a peer, so it is fully validated.
+//! Decoding of the document and catalog changes in a log entry. Input may come from a peer, so it
+//! is fully validated.
 
 use super::encode::{VERSION, tag};
 use super::{
@@ -13,7 +14,6 @@ use quire_log::{Bytes, Timestamp};
 use std::sync::Arc;
 
 impl Effects {
-    /// Decodes the payload of a log entry.
     pub fn decode(bytes: &Bytes) -> Result<Effects, MalformedRecord> {
         let version = *bytes.first().ok_or(MalformedRecord::Truncated)?;
         if version != VERSION {
@@ -23,7 +23,8 @@ impl Effects {
         input.u8()?;
         let wall_millis = input.i64()?;
         let names = EntryNames::read(&mut input)?;
-        // The smallest effect takes three bytes: dropping a database with a one-letter name.
+        // The smallest encoded change takes three bytes: dropping a database with a one-letter
+        // name.
         let count = input.count(3)?;
         let effects = (0..count).map(|_| read(&mut input, bytes)).collect::<Result<Vec<_>, _>>()?;
         input.end()?;

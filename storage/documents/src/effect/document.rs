@@ -1,4 +1,4 @@
-//! Reference-counted documents, which let effects avoid copies.
+//! Reference-counted documents, so that logging and applying a write does not copy its document.
 
 use quire_bson::{DocBuf, RawDoc};
 use quire_log::Bytes;
@@ -7,9 +7,10 @@ use std::sync::Arc;
 /// A document that shares its buffer with another owner. Equality is bytewise.
 #[derive(Clone)]
 pub enum SharedDoc {
-    /// Shared with the leader's pending writes, for later writes to the same row.
+    /// A document shared with the leader's table of uncommitted writes, where later writes to the
+    /// same document read it.
     Planned(Arc<DocBuf>),
-    /// Shared with the log entry it was decoded from.
+    /// A document that shares the buffer of the log entry it was decoded from.
     Read(Bytes),
 }
 

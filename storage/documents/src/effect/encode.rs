@@ -1,20 +1,21 @@
-//! Writing effects.
+//! Encodes effects (row and catalog changes) as the payload of a log entry.
+//!
+//! The table uses the encodings of [`crate::codec`]: `len` for a length or count, `text` for a
+//! string and `doc` for a BSON document.
 //!
 //! | part | bytes |
 //! |---|---|
 //! | version | u8, always 8 |
 //! | wall clock | i64 |
-//! | number of collections' names | `len` |
-//! | each of them | id, UUID, database and collection as `text` |
-//! | number of indexes' specifications | `len` |
-//! | each of them | id, `doc` |
+//! | number of collection names | `len` |
+//! | each name | id, UUID, database and collection as `text` |
+//! | number of index specifications | `len` |
+//! | each specification | id, `doc` |
 //! | number of effects | `len` |
-//! | each effect | tag, then its fields in the order of [`Effect`] |
+//! | each effect | its type [`tag`], then its fields in the order of [`Effect`] |
 //! | checksum | the CRC-32C of everything before it |
 //!
-//! The checksum lets every member take the documents for what the leader looked through.
-//!
-//! The shapes are those of [`crate::codec`]. Tags are listed in [`tag`].
+//! The checksum lets followers skip validating documents that the leader has already validated.
 
 use super::{Effect, Effects, ForkedCollection, PriorRow, TransactionPart, UpdatedRow};
 use crate::codec::BinaryWriter;
@@ -28,7 +29,7 @@ use quire_log::{Bytes, Timestamp};
 /// ones in at least two bits.
 pub(super) const VERSION: u8 = 8;
 
-/// Effect tags. A number is never reused.
+/// The type tag of each kind of logged change. A number is never reused.
 pub(super) mod tag {
     pub(in crate::effect) const INSERT_ROW: u8 = 1;
     pub(in crate::effect) const REPLACE_ROW: u8 = 2;
@@ -42,7 +43,7 @@ pub(super) mod tag {
     pub(in crate::effect) const INDEX_READY: u8 = 10;
     pub(in crate::effect) const DROP_INDEX: u8 = 11;
     pub(in crate::effect) const MODIFY_INDEX: u8 = 12;
-    // 13 is unused.
+    // Tag 13 is unused.
     pub(in crate::effect) const NOOP: u8 = 14;
     pub(in crate::effect) const RECORD_STATEMENTS: u8 = 15;
     pub(in crate::effect) const REMOVE_SESSION: u8 = 16;
@@ -58,7 +59,6 @@ pub(super) mod tag {
 }
 
 impl Effects {
-    /// Encodes the effects as a log entry payload.
     pub fn encode(&self) -> Bytes {
         let bytes: usize = self.effects.iter().map(Effect::encoded_bytes).sum();
         let bytes = bytes.saturating_add(self.names.encoded_bytes());
@@ -73,14 +73,14 @@ impl Effects {
         out.finish_with_checksum().into()
     }
 
-    /// Returns the total size of the updated documents that the entry omits in favour of diffs.
+    /// Returns the total size of the updated documents for which the entry logs only a diff.
     pub fn omitted_bytes(&self) -> usize {
         self.effects.iter().map(Effect::omitted_bytes).fold(0, usize::saturating_add)
     }
 }
 
 impl Effect {
-    /// Returns the size of the updated document if the effect logs only a diff, and zero otherwise.
+    /// Returns the size of the updated document if only its diff is logged, and zero otherwise.
     pub fn omitted_bytes(&self) -> usize {
         match self {
             Effect::UpdateRow { row: UpdatedRow::Patched { bytes, .. }, .. } => *bytes,
@@ -293,7 +293,8 @@ fn write_part(out: &mut BinaryWriter, part: &TransactionPart) {
     out.revision(part.time_before);
 }
 
-/// Writes a flag for whether the full document is included, then the variant's fields.
+/// Encodes an updated document: a flag for whether it is logged in full, then either the document
+/// or the data needed to rebuild it from a diff.
 fn write_updated(out: &mut BinaryWriter, row: &UpdatedRow) {
     match row {
         UpdatedRow::Whole { doc, before } => {
@@ -310,7 +311,6 @@ fn write_updated(out: &mut BinaryWriter, row: &UpdatedRow) {
     }
 }
 
-/// Writes a revision, a document or diff, and the partial indexes that the document matches.
 fn write_document(
     out: &mut BinaryWriter,
     revision: Timestamp,

@@ -1,7 +1,7 @@
 //! The collection names and index specifications recorded in a log entry for oplog readers.
 //!
-//! Effects refer to ids, which a later reader could not resolve after a rename or drop. Applying
-//! ignores this section.
+//! Logged changes refer to collections and indexes by id, which a later reader could not resolve
+//! after a rename or drop. Applying an entry ignores the names.
 
 use super::MalformedRecord;
 use crate::codec::{BinaryReader, BinaryWriter};
@@ -12,11 +12,11 @@ use quire_bson::DocBuf;
 /// collection as a view too.
 const NO_UUID: [u8; 16] = [0; 16];
 
-/// A collection's identity at the time of the entry.
+/// A collection's id, UUID and name at the time a log entry was written.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CollectionName {
     pub id: CollectionId,
-    /// All zeros for a view or time series.
+    /// The collection's UUID; all zeros for a view or time series.
     pub uuid: [u8; 16],
     pub namespace: Namespace,
     /// The time field and the meta field of a time series.
@@ -29,7 +29,6 @@ impl CollectionName {
         Some(TimeSeries { time_field, meta_field: meta_field.as_deref() })
     }
 
-    /// Returns the UUID, or `None` for a view or time series.
     pub fn visible_uuid(&self) -> Option<&[u8; 16]> {
         Some(&self.uuid).filter(|uuid| **uuid != NO_UUID)
     }
@@ -38,7 +37,7 @@ impl CollectionName {
 /// The names of the collections and indexes that one log entry refers to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EntryNames {
-    /// The collections that existed before the entry.
+    /// The names of the collections that the log entry refers to, excluding those that it creates.
     pub collections: Vec<CollectionName>,
     /// The specifications of the indexes that the entry drops or completes.
     pub indexes: Vec<(IndexId, DocBuf)>,
@@ -49,7 +48,6 @@ const COLLECTION_BYTES_MIN: usize = 22;
 const INDEX_BYTES_MIN: usize = 9;
 
 impl EntryNames {
-    /// Looks up the names for `effects` in the catalog.
     pub fn of(effects: &[Effect], catalog: &Catalog) -> EntryNames {
         let mut names = EntryNames::default();
         for effect in effects {
@@ -82,8 +80,8 @@ impl EntryNames {
         }
     }
 
-    /// Adds the collections that `effects` create, since other entries of the same transaction may
-    /// refer to them.
+    /// Adds the names of the collections that the given changes create, since other log entries of
+    /// the same transaction may refer to them.
     pub fn add_created(&mut self, effects: &[Effect]) {
         for effect in effects {
             if let Effect::CreateCollection { id, uuid, namespace, .. } = effect
@@ -95,7 +93,7 @@ impl EntryNames {
         }
     }
 
-    /// Returns only the collection names that the given row effects refer to.
+    /// Returns only the collection names that the given document writes refer to.
     pub fn subset_for(&self, effects: &[Effect]) -> EntryNames {
         let mut names = EntryNames::default();
         for id in effects.iter().filter_map(Effect::collection) {

@@ -11,10 +11,11 @@ pub struct TransactionPart {
     pub txn_number: i64,
     /// The timestamp of the commit entry.
     pub commit: Timestamp,
-    /// The number of effects in earlier parts.
+    /// The number of changes in the transaction's earlier log entries.
     pub effects_before: u64,
-    /// The number of oplog operations in earlier parts.
+    /// The number of oplog operations in the transaction's earlier log entries.
     pub operations_before: u64,
-    /// The timestamp of the last operation in earlier parts; zero in the first part.
+    /// The timestamp of the last operation in the transaction's earlier log entries; zero in its
+    /// first entry.
     pub time_before: Timestamp,
 }

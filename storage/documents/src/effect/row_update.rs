@@ -13,39 +13,40 @@ use quire_log::Timestamp;
 pub struct DiffOnlyThreshold(pub usize);
 
 impl DiffOnlyThreshold {
-    /// The threshold with followers: one disk block. For a 4,200-byte document, each member then
-    /// writes 0.4 KiB instead of 4.5 (`tests/bench`).
+    /// On a replica set, updated documents of one disk block or more are logged only as a diff. For
+    /// a 4,200-byte document, each member then writes 0.4 KiB instead of 4.5 (`tests/bench`).
     pub const REPLICATED: DiffOnlyThreshold = DiffOnlyThreshold(4 << 10);
 
-    /// The threshold on a single node, which rebuilds documents only after a crash. Smaller
-    /// documents cost less than the entry itself.
+    /// On a single node, updated documents of 512 bytes or more are logged only as a diff. The
+    /// threshold is low because a document is rebuilt from its diff only after a crash. Omitting a
+    /// smaller document would save less than the size of the log entry itself.
     pub const SINGLE_NODE: DiffOnlyThreshold = DiffOnlyThreshold(512);
 }
 
-/// How the new document of an updated row is obtained.
+/// How a log entry provides an updated document: in full, or as a diff to apply to the old version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UpdatedRow {
     /// The entry contains the full document and the old row's metadata.
     Whole { doc: SharedDoc, before: PriorRow },
-    /// The document is rebuilt by applying the diff to the row at revision `seen`, giving `bytes`
-    /// bytes. `id` holds the `_id` for oplog readers. The optional document is not logged: it lets
-    /// the proposer skip the rebuild.
+    /// Only a diff is logged. Applying it to the document version written at timestamp `seen`
+    /// yields a document of `bytes` bytes. `id` holds the `_id` for oplog readers. `result` is the
+    /// updated document; it is not logged, and lets the member that proposed the write skip
+    /// rebuilding it.
     Patched { seen: Timestamp, bytes: usize, id: DocBuf, result: Option<(SharedDoc, PriorRow)> },
 }
 
 /// The diff that an update makes to a document.
 #[derive(Clone, Debug)]
 pub struct RowDifference {
-    /// The diff, in MongoDB's `$v: 2` oplog delta format.
     pub document: DocBuf,
     /// The document's `_id`, set if the log needs only the diff and not the full document.
     pub diff_only_id: Option<DocBuf>,
 }
 
 impl RowDifference {
-    /// Computes the diff. `whole` lists the paths that update operators replaced, if any. A large
-    /// document is omitted only if the diff reproduces it exactly, which duplicate field names can
-    /// prevent.
+    /// Computes the diff between two versions of a document. `whole` lists the paths that update
+    /// operators replaced, if any. A large document is omitted from the log only if the diff
+    /// reproduces it exactly, which duplicate field names can prevent.
     pub fn between(
         before: RawDoc<'_>,
         after: RawDoc<'_>,
@@ -89,7 +90,8 @@ mod tests {
         document.finish()
     }
 
-    /// Otherwise followers would diverge from the primary.
+    /// If a diff cannot reproduce the updated document exactly, the full document must be logged,
+    /// or followers would diverge from the primary.
     #[test]
     fn inexact_diff_keeps_full_document() {
         let plain = document(&[("a", 1)], &["0"]);

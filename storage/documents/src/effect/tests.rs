@@ -265,7 +265,7 @@ proptest! {
         let at = at.index(damaged.len());
         damaged[at] ^= 1 << bit;
         prop_assert!(Effects::decode(&Bytes::from(damaged.clone())).is_err());
-        // With a matching checksum, the damage reaches the decoder.
+        // Recompute the checksum, so that the corrupted bytes reach the decoder.
         let body = damaged.len() - 4;
         let damaged = sealed(&damaged[..body]);
         if let Ok(other) = Effects::decode(&damaged) && at < body {
@@ -282,7 +282,6 @@ proptest! {
     }
 }
 
-/// Appends the checksum.
 fn sealed(body: &[u8]) -> Bytes {
     [body, &crc32c::crc32c(body).to_le_bytes()].concat().into()
 }
@@ -297,7 +296,8 @@ fn unknown_version_is_reported() {
 #[test]
 fn oversized_count_is_rejected_before_allocating() {
     const MANY: &[u8] = &[0xFF, 0xFF, 0xFF, 0xFF, 0x0F];
-    // Version, wall clock, then a count of four billion collections, indexes or effects.
+    // Each payload has a version, a wall clock time, and then a count of four billion collections,
+    // indexes or changes.
     for before in [&[][..], &[0], &[0, 0]] {
         let bytes = [&[8][..], &[0; 8], before, MANY].concat();
         assert_eq!(Effects::decode(&sealed(&bytes)), Err(MalformedRecord::Truncated));

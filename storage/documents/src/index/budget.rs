@@ -1,44 +1,45 @@
-//! Bounds the memory and CPU time that one document's index entries can cost.
+//! Bounds the memory and CPU time that generating one document's index entries can cost.
 //!
-//! Cost is measured in bytes: those of the index entries, each of which repeats the row key, plus a
-//! charge for work that produces no bytes, such as scanning fields. One unit is at most a few dozen
-//! nanoseconds. Charges are deterministic, so the leader computes before proposing exactly what
-//! every member computes when applying.
+//! Cost is measured in bytes: the size of the index entries, each of which repeats the document's
+//! storage key, plus an allowance for work that produces no bytes, such as scanning fields. One
+//! unit takes at most a few dozen nanoseconds. Costs are deterministic, so the leader computes
+//! before proposing exactly what every member computes when applying.
 //!
-//! All indexes of a collection share one budget, in catalog order. A document gets entries in an
-//! index only if the budget lasts through that index; writes and index builds both check this. New
-//! indexes are appended and dropping one only frees budget, so a stored document's entries can
-//! always be regenerated and deleted at bounded cost. For the same reason, charges must never be
-//! raised for documents that are already stored.
+//! All indexes of a collection share one budget per document, spent in catalog order. Writes and
+//! index builds both fail if a document exceeds it. New indexes come last and dropping one only
+//! frees budget, so a stored document's entries can always be regenerated and deleted within the
+//! budget. To keep that true, the cost of an already stored document must never be raised.
 
 use super::{IndexKeys, KeyError, add_keys};
 use crate::{Index, IndexStorage};
 use quire_bson::{RawDoc, RawValue};
 use quire_collation::ValueOrder;
 
-/// The maximum cost of one document version across all indexes. An update can cost twice this,
-/// since it removes the old entries and adds new ones.
+/// The maximum cost, in bytes, of generating one document's entries in all its indexes. An update
+/// can cost twice this, since it removes the old entries and adds new ones.
 pub const KEY_COST_MAX: usize = 64 << 20;
 
-/// Per-entry overhead besides the key and row key: index id, insertion timestamp and the engine's
-/// record.
+/// Bytes that each index entry needs besides its key and document reference: index id, insertion
+/// timestamp and the storage engine's overhead.
 const ENTRY_COST: usize = 20;
 
-/// Entries of this length and above cost double if a document has several in one index: the engine also keeps
-/// long keys with a common prefix in its block index.
+/// An index entry of at least this length counts double against its document's limit if the
+/// document has several in one index, because the storage engine also stores long keys with a
+/// common prefix in its block index.
 const LONG_ENTRY_BYTES: usize = 4 << 10;
 
-/// Reading this many bytes of a stored document costs one unit.
+/// Reading this many bytes of a document counts as one byte against the limit on its index entries.
 const READ_BYTES_PER_UNIT: usize = 16;
 
-/// An interruptible generator polls for interruption after this much work.
+/// How much key generation work, in bytes of index entries, is done between checks for
+/// interruption.
 const POLL_EVERY: usize = 64 << 10;
 
-/// The cost spent so far on one document.
+/// Tracks the cost of generating one document's index keys.
 #[derive(Debug, Default)]
 pub(super) struct KeyBudget {
     spent: usize,
-    /// Charges below this total need no further check.
+    /// Until `spent` reaches this total, neither the limit nor interruption needs checking.
     checked_up_to: usize,
     may_continue: Option<fn() -> bool>,
     is_interrupted: bool,
@@ -49,7 +50,8 @@ impl KeyBudget {
         KEY_COST_MAX.saturating_sub(self.spent)
     }
 
-    /// Adds to the cost. After one failure, all later charges fail too.
+    /// Adds to the cost of generating a document's index keys, and fails if the limit is exceeded
+    /// or the operation was interrupted. After one failure, all later calls fail too.
     pub(super) fn charge(&mut self, cost: usize) -> Result<(), KeyError> {
         self.spent = self.spent.saturating_add(cost);
         if self.spent < self.checked_up_to { Ok(()) } else { self.check() }
@@ -68,8 +70,9 @@ impl KeyBudget {
         Ok(())
     }
 
-    /// Call before `values` are encoded. Fails early if they cannot fit, and charges for collating them:
-    /// a long string can have a short collation key.
+    /// Checks values before they are encoded as an index key. Fails early if they cannot fit the
+    /// document's limit. With a collation, also counts their full length against it, since a long
+    /// string can have a short collation key.
     pub(super) fn before_encoding<'v>(
         &mut self,
         order: &ValueOrder,
@@ -85,7 +88,8 @@ impl KeyBudget {
         if is_charged { self.charge(bytes) } else { Ok(()) }
     }
 
-    /// Like [`RawDoc::get`], but charges for each field scanned.
+    /// Looks up a field like [`RawDoc::get`], counting each field scanned against the document's
+    /// limit on indexing work.
     pub(super) fn field<'d>(
         &mut self,
         doc: RawDoc<'d>,
@@ -100,7 +104,8 @@ impl KeyBudget {
         Ok(found.map(|element| element.value()))
     }
 
-    /// Returns the array element at the position that `name` spells, charging for the scan.
+    /// Returns the array element whose position is the number `name`, counting the scan against the
+    /// document's limit on indexing work.
     pub(super) fn element<'d>(
         &mut self,
         array: RawDoc<'d>,
@@ -126,7 +131,8 @@ impl<'d> KeyGenerator<'d> {
         KeyGenerator { doc, row_key_bytes, budget: KeyBudget::default() }
     }
 
-    /// Calls `may_continue` regularly during long work. Once it has returned false, all further calls fail.
+    /// Makes key generation interruptible: it calls `may_continue` regularly, and fails permanently
+    /// once that returns false.
     #[must_use]
     pub fn interruptible(mut self, may_continue: fn() -> bool) -> KeyGenerator<'d> {
         self.budget.may_continue = Some(may_continue);
@@ -159,7 +165,8 @@ impl<'d> KeyGenerator<'d> {
         Ok(keys)
     }
 
-    /// Returns the cost of all calls so far, including failed ones.
+    /// Returns the total cost of the index keys generated so far for this document, including
+    /// failed attempts.
     pub fn cost(&self) -> usize {
         self.budget.spent.min(KEY_COST_MAX)
     }

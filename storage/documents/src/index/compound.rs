@@ -5,8 +5,8 @@ use super::{IndexKeys, KeyBudget, KeyError};
 use quire_bson::RawDoc;
 use quire_keys::{IndexField, IndexSpec, skip_value};
 
-/// Returns the keys of the fields for which `is_special` is false, and adds their array bits to
-/// `multikey`.
+/// Returns the keys of a compound index's ordinary fields (those for which `is_special` is false),
+/// and sets their bits in `multikey` if they contain arrays.
 pub(super) fn ordinary_field_keys(
     spec: &IndexSpec,
     is_special: impl Fn(usize) -> bool,
@@ -25,7 +25,6 @@ pub(super) fn ordinary_field_keys(
     Ok(keys)
 }
 
-/// Returns the multikey bit of field `n`.
 pub(super) fn bit(n: usize) -> u32 {
     u32::try_from(n).ok().and_then(|n| 1_u32.checked_shl(n)).unwrap_or(0)
 }

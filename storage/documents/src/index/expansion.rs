@@ -18,24 +18,25 @@ use quire_keys::{FieldOrder, IndexField, IndexSpec, MISSING_TYPE, encode_field, 
 #[derive(Clone, Copy)]
 enum Slot<'d, 'p> {
     Path(&'p str),
-    /// The path ended at an array whose elements are the values.
+    /// The index field's path ended at an array, so each element is indexed as a value.
     Elements,
     Value(RawValue<'d>),
     /// The field is missing, and is indexed as null.
     Missing,
 }
 
-/// The array that the field paths reached at one level.
+/// An array that one or more index field paths have reached during key generation.
 struct ReachedArray<'d, 'p> {
     array: RawDoc<'d>,
     name: &'p str,
     /// Bit mask of the fields whose paths pass through the array.
     fields: u32,
-    /// A positional path reached a nested array, which is indexed as one value.
+    /// Whether a path with a numeric position reached a nested array, which is indexed as a single
+    /// value.
     whole: bool,
 }
 
-/// A key to search for, and the output slot for the values that produce it.
+/// An index key to search for, and where to store the field values that produce it.
 struct TargetKey<'k> {
     key: &'k [u8],
     values: &'k mut Option<DocBuf>,
@@ -53,7 +54,6 @@ struct Expansion<'s, 'k> {
     target: Option<TargetKey<'k>>,
 }
 
-/// Adds the keys of `doc`, unsorted.
 pub(super) fn expand(
     spec: &IndexSpec,
     doc: RawDoc<'_>,
@@ -102,7 +102,8 @@ impl<'d, 's> Expansion<'s, '_> {
         self.object(doc, slots, &[], 0)
     }
 
-    /// Follows every unfinished path from `object` on. `missing` counts fields found missing above.
+    /// Follows every unfinished path into `object`. `missing` counts the fields found missing at
+    /// outer levels.
     fn object(
         &mut self,
         object: RawDoc<'d>,
@@ -178,7 +179,8 @@ impl<'d, 's> Expansion<'s, '_> {
             bit = bit.wrapping_shl(1);
         }
         if !each {
-            // Every path names a position, so all elements would give the same keys.
+            // Every indexed path names a specific array position, so iterating over the elements
+            // would only repeat the same keys.
             return self.element(RawValue::Null, slots, &positions, missing);
         }
         for element in reached.array {
@@ -200,8 +202,8 @@ impl<'d, 's> Expansion<'s, '_> {
         self.within(value, RawDoc::EMPTY, slots, positions, missing)
     }
 
-    /// Assigns `value` to the fields whose paths end at the array, and follows the other paths into
-    /// `inside`.
+    /// Generates the keys for one array element: uses `value` for the index fields whose paths end
+    /// at the array, and follows the other paths into the subdocument `inside`.
     fn within(
         &mut self,
         value: RawValue<'d>,

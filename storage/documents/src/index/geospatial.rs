@@ -14,17 +14,18 @@ use quire_geometry::{FlatPoint, GeometryBudget, Location, PlaneGrid};
 use quire_keys::{IndexField, IndexSpec, encode_field};
 use std::collections::BTreeSet;
 
-/// This many comparisons of a [`GeometryBudget`] cost one unit of a [`KeyBudget`].
+/// This many geometry comparisons count as one byte against the limit on a document's index
+/// entries.
 const COMPARISONS_PER_UNIT: usize = 4;
 
-/// Reading this many bytes of coordinates costs one unit.
+/// Reading this many bytes of coordinates counts as one byte against the limit on a document's
+/// index entries.
 const COORDINATE_BYTES_PER_UNIT: usize = 4;
 
 /// A function that adds the cells covering a geometry value.
 pub(super) type AddCells<'c> =
     dyn Fn(RawValue<'_>, &mut BTreeSet<i64>, &mut KeyBudget) -> Result<(), KeyError> + 'c;
 
-/// Adds the geospatial index keys of `doc`.
 pub(super) fn add(
     spec: &IndexSpec,
     cells_of: &AddCells<'_>,
@@ -44,7 +45,7 @@ pub(super) fn add(
             }
         };
         has_geometry |= field.is_geospatial() && !part.is_empty();
-        // Several cells make the field multikey, as an array would.
+        // A geometry covered by several cells makes the field multikey, as an array would.
         if part.multikey() != 0 {
             keys.multikey |= bit(n);
         }
@@ -53,7 +54,8 @@ pub(super) fn add(
     if !has_geometry {
         return Ok(());
     }
-    // The Cartesian product of the fields, counted like an odometer so that only one key is held.
+    // Iterate over the Cartesian product of the fields like an odometer, so that only one key is in
+    // memory.
     let mut choices: Vec<Vec<&[u8]>> = parts.iter().map(|part| part.iter().collect()).collect();
     let nulls: Vec<Vec<u8>> = spec.fields.iter().map(null_key).collect();
     for (values, null) in choices.iter_mut().zip(&nulls).filter(|(values, _)| values.is_empty()) {
@@ -97,7 +99,6 @@ fn null_key(field: &IndexField) -> Vec<u8> {
     key
 }
 
-/// Adds the cells of a geometry for a 2dsphere index.
 pub(super) fn add_sphere_cells(
     value: RawValue<'_>,
     cells: &mut BTreeSet<i64>,
@@ -106,7 +107,8 @@ pub(super) fn add_sphere_cells(
     if is_empty_geometry(value) {
         return Ok(());
     }
-    // One unit more than remains, so that exhausting it also exhausts `budget`.
+    // Allow slightly more geometry comparisons than the document's remaining indexing budget
+    // covers, so that running out of comparisons also exceeds that budget.
     let comparisons = (budget.remaining() + 1) * COMPARISONS_PER_UNIT;
     let geometry = GeometryBudget::new(comparisons);
     let found = Location::index_cells(value, &geometry);
@@ -200,7 +202,6 @@ mod tests {
     use super::*;
     use quire_bson::{DocBuf, Document, bson, doc};
 
-    /// Returns a document's key count and multikey mask.
     fn keys(pattern: Document, doc: &Document) -> Result<(usize, u32), KeyError> {
         let spec = doc! { "v": 2, "key": pattern, "name": "test" };
         let spec = IndexSpec::parse(DocBuf::from(&spec)).unwrap();
@@ -256,7 +257,7 @@ mod tests {
         assert_eq!(keys(pattern("p", "r"), &doc), Ok((alone, 1)));
         let both = doc! { "p": &line, "q": &line };
         assert_eq!(keys(pattern("p", "q"), &both), Ok((alone * alone, 3)));
-        // Parallel arrays, which other index types reject.
+        // A geospatial index accepts parallel arrays, which other index types reject.
         let compound = doc! { "p": "2dsphere", "a": 1, "b": -1 };
         let doc = doc! { "p": [0, 0], "a": [1, 2], "b": [3, 4, 5] };
         assert_eq!(keys(compound, &doc), Ok((6, 0b110)));

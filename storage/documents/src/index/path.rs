@@ -6,7 +6,6 @@ use quire_bson::{RawDoc, RawValue};
 /// The value at the end of a path, or the first array on it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PathEnd<'d, 'p> {
-    /// The field name, for error messages.
     pub(super) name: &'p str,
     pub(super) value: RawValue<'d>,
     /// The rest of the path after the array, or `None` at the end of the path.
@@ -39,7 +38,7 @@ pub(super) fn follow<'d, 'p>(
 #[derive(Clone, Copy)]
 pub(super) struct Positional<'d, 'p> {
     pub(super) found: Option<PathEnd<'d, 'p>>,
-    /// The element at the position is itself an array.
+    /// Whether the element at the position is itself an array.
     pub(super) nested: bool,
 }
 
@@ -60,7 +59,6 @@ pub(super) fn follow_position<'d, 'p>(
     Ok(Some(Positional { found, nested }))
 }
 
-/// Splits a path into its first component and the rest.
 pub(super) fn split(path: &str) -> (&str, Option<&str>) {
     match path.split_once('.') {
         Some((name, rest)) => (name, Some(rest)),

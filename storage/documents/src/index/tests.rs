@@ -22,7 +22,6 @@ fn keys(index: &Index, doc: &Document) -> Result<IndexKeys, KeyError> {
     keys_of(index, DocBuf::from(doc).as_raw())
 }
 
-/// Encodes the given values as a key of `index`.
 fn encoded(index: &Index, values: &[Bson]) -> Vec<u8> {
     let mut out = Vec::new();
     for (field, value) in index.spec.fields.iter().zip(values) {
@@ -119,7 +118,7 @@ fn paths_traverse_arrays_of_documents() {
                 vec![key(1), key(4), key(5)],
                 1,
             ),
-            // The array itself, together with a field of its elements.
+            // An index on both an array and a field of its elements.
             (
                 doc! {"a": 1, "a.b": 1},
                 doc! {"a": [{"b": 1}, 2]},
@@ -184,7 +183,7 @@ fn hashed_index_rejects_arrays() {
         (doc! {"a": "hashed"}, doc! {"a": [1]}, "a"),
         (doc! {"a.b": "hashed"}, doc! {"a": [{"b": 1}]}, "a"),
         (doc! {"a.b.c": "hashed"}, doc! {"a": {"b": [{"c": 1}]}}, "a.b"),
-        // Arrays are rejected in the non-hashed fields too.
+        // A compound hashed index rejects arrays in its non-hashed fields too.
         (doc! {"a": "hashed", "b": -1}, doc! {"a": 5, "b": [1]}, "b"),
         (doc! {"b.x": 1, "a": "hashed"}, doc! {"a": 5, "b": []}, "b"),
     ] {

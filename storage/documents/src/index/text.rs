@@ -9,7 +9,6 @@ use quire_bson::{RawDoc, RawValue};
 use quire_keys::{FieldOrder, IndexField, IndexSpec, encode_field};
 use quire_text::TextRules;
 
-/// Adds the text index keys of `doc`.
 pub(super) fn add(
     spec: &IndexSpec,
     rules: &TextRules,
@@ -22,7 +21,8 @@ pub(super) fn add(
     let before = encoded(spec.fields.iter().take(term_position), doc, budget)?;
     // Skip the term field and the score field.
     let after = encoded(spec.fields.iter().skip(term_position + 2), doc, budget)?;
-    // Tokenising is linear in the document, but each field is also compared with the weighted paths.
+    // Estimate the work of text indexing: tokenising is linear in the document's size, but each
+    // field is also compared with every weighted path.
     let passes = 1 + spec.document.as_bytes().len() / 4096;
     budget.charge(doc.as_bytes().len().saturating_mul(passes))?;
     for (term, score) in rules.scores(doc)? {

@@ -8,7 +8,6 @@ use super::{IndexKeys, KeyBudget, KeyError};
 use quire_bson::{RawDoc, RawValue};
 use quire_keys::{FieldOrder, IndexSpec, WildcardScope, encode_field};
 
-/// Adds the wildcard index keys of `doc`.
 pub(super) fn add(
     spec: &IndexSpec,
     scope: &WildcardScope,
@@ -28,8 +27,8 @@ pub(super) fn add(
         return Ok(());
     }
     if entries.is_empty() {
-        // Add a placeholder, so that a document with no wildcard field can still be found by the
-        // other fields.
+        // Add a placeholder entry, so that a document with no field matching the wildcard can still
+        // be found by the index's other fields.
         entries.push(budget, |out| encode_entry(out, "", RawValue::Null, FieldOrder::Ascending))?;
     }
     let others =
@@ -53,7 +52,6 @@ fn encode_entry(out: &mut Vec<u8>, path: &str, value: RawValue<'_>, order: Field
 struct FieldWalk<'s> {
     spec: &'s IndexSpec,
     scope: &'s WildcardScope,
-    /// The sort order of the values.
     order: FieldOrder,
     path: String,
     entries: IndexKeys,
@@ -116,7 +114,8 @@ impl<'s> FieldWalk<'s> {
         self.entries.push(self.budget, |out| encode_entry(out, path, value.value(), order))
     }
 
-    /// A lookup compares the path with every path of the projection.
+    /// Counts the work of checking one field path against the document's limit on indexing work.
+    /// The check compares the path with every path of the wildcard projection.
     fn charge_scope_lookup(&mut self) -> Result<(), KeyError> {
         self.budget.charge(1 + self.spec.document.as_bytes().len() / 64)
     }

@@ -1,4 +1,4 @@
-//! A merging scan over several layers.
+//! A scan that merges several copy-on-write layers of a collection or index.
 //!
 //! Engines scan by callback and have no iterator, so each layer is prefetched in batches. Batches
 //! start small and grow, since most scans end early.
@@ -14,20 +14,19 @@ use std::ops::{Bound, ControlFlow};
 const PREFETCH_INITIAL: usize = 8;
 const PREFETCH_MAX: usize = 1024;
 
-/// Soft limit on the bytes prefetched from one layer.
+/// Soft limit on the bytes prefetched from one copy-on-write layer.
 const PREFETCH_BYTES_MAX: usize = 1 << 20;
 
 /// The caller gets a chance to stop the scan each time this many tombstones have been skipped.
 const TOMBSTONES_PER_YIELD: u32 = 1024;
 
-/// A prefetching cursor over a key range of one layer.
+/// A prefetching cursor over a key range in one copy-on-write layer.
 pub(super) struct LayerCursor<'r> {
     reader: &'r dyn Read,
     space: Space,
-    /// The part of the range not yet read.
     remaining: (Bound<Vec<u8>>, Bound<Vec<u8>>),
     direction: Direction,
-    /// Prefetched keys (without their id) and values.
+    /// Prefetched entries: each key without its leading collection or index id, and its value.
     prefetched: VecDeque<(Vec<u8>, Vec<u8>)>,
     wanted: usize,
     is_exhausted: bool,
@@ -44,7 +43,6 @@ impl<'r> LayerCursor<'r> {
         LayerCursor { reader, space, remaining, direction, prefetched, wanted, is_exhausted: false }
     }
 
-    /// Refills the prefetch buffer if it is empty.
     fn prefetch(&mut self) -> EngineResult<()> {
         if !self.prefetched.is_empty() || self.is_exhausted {
             return Ok(());
@@ -78,8 +76,9 @@ impl<'r> LayerCursor<'r> {
     }
 }
 
-/// Merges the cursors (newest layer first) and visits each live entry under the logical id `own`.
-/// Calls `pass` periodically while skipping tombstones.
+/// Merges the cursors of several copy-on-write layers (newest first) and visits each entry that is
+/// not deleted, with its key prefixed by the id `own`. Calls `pass` periodically while skipping
+/// tombstones.
 pub(super) fn merge(
     mut cursors: Vec<LayerCursor<'_>>,
     own: [u8; 4],

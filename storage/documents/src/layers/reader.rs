@@ -1,4 +1,4 @@
-//! Reads through layer stacks: for each key, the newest layer wins.
+//! Reads through a stack of copy-on-write layers: for each key, the newest layer wins.
 
 use super::merge_scan::{LayerCursor, merge};
 use super::{KeyLayer, LayerMap, TOMBSTONE};
@@ -8,8 +8,8 @@ use quire_engine::{
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
-/// A reader that resolves keys through layer stacks. Ranges that do not start with an id pass
-/// through unchanged.
+/// A reader that looks keys up in a stack of copy-on-write layers. Ranges that do not start with a
+/// collection or index id are read directly.
 pub(crate) struct LayeredReader {
     below: Arc<dyn Read>,
     layers: Arc<LayerMap>,
@@ -73,8 +73,8 @@ impl Read for LayeredReader {
         self.scan_with_progress(space, range, direction, visit, &mut |_| ControlFlow::Continue(()))
     }
 
-    /// On live state the top layer is read in batches, which may see different states. Lower layers
-    /// are immutable.
+    /// Scans a range across all copy-on-write layers. Without a snapshot, the newest layer is read
+    /// in batches that may see concurrent writes; older layers are immutable.
     fn scan_with_progress(
         &self,
         space: Space,
@@ -103,8 +103,8 @@ impl Read for LayeredReader {
     }
 }
 
-/// Translates a range bound from a logical id to a layer. Returns `open` if the bound lies outside
-/// that id.
+/// Rewrites a range bound from a collection's or index's own id to the id of one of its
+/// copy-on-write layers. Returns `open` if the bound does not start with that own id.
 fn translate_bound(
     layer: KeyLayer,
     own: &[u8; 4],

@@ -8,7 +8,6 @@ use quire_engine::{
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
-/// The logical id of the collection under test.
 const OWN: KeyLayer = KeyLayer::Rows(3);
 const LAYERS: [KeyLayer; 3] = [KeyLayer::Rows(9), KeyLayer::Rows(7), OWN];
 
@@ -23,7 +22,7 @@ fn batch(changes: &[Change]) -> Batch {
     let mut batch = Batch::new();
     for (key, value) in changes {
         match value {
-            // Like any real row, the value is longer than the tombstone.
+            // Like any real row, the value must be longer than the marker stored for a deleted key.
             Some(value) => batch.put(OWN.space(), &OWN.key(&[*key]), &[*value, 1]),
             None => batch.delete(OWN.space(), &OWN.key(&[*key])),
         }
@@ -31,7 +30,6 @@ fn batch(changes: &[Change]) -> Batch {
     batch
 }
 
-/// Builds a layer map that gives the collection these layers.
 fn map(layers: &[KeyLayer]) -> Arc<LayerMap> {
     let used = layers.iter().copied().collect();
     Arc::new(LayerMap { layers: [(OWN, layers.to_vec())].into(), used })
@@ -41,7 +39,6 @@ fn write(engine: &MemoryEngine, batch: &Batch) {
     engine.write(batch, Durability::Unsynced).unwrap();
 }
 
-/// Reads up to `wanted` entries of a range.
 fn read(
     reader: &dyn Read,
     (from, to): (u8, u8),
@@ -137,7 +134,8 @@ fn only_unreferenced_layers_are_deleted() {
         let ranges = routed
             .iter()
             .filter(|(_, operation)| matches!(operation, BatchOperation::DeleteRange { .. }));
-        // Ten point deletes, and one range delete for the layer with twenty rows.
+        // The drop takes ten point deletes for the small copy-on-write layer, and one range delete
+        // for the one with twenty rows.
         assert_eq!((routed.len(), ranges.count()), if is_isolated { (11, 1) } else { (2, 2) });
         let copy = memory();
         write(&copy, &filled);

@@ -1,4 +1,5 @@
-//! Routes each write to the top layer of its collection or index.
+//! Redirects each write to the newest copy-on-write layer of its collection or index, so that data
+//! shared with named snapshots stays unchanged.
 
 use super::{KeyLayer, LayerMap, TOMBSTONE};
 use crate::engine_keys::key_range;
@@ -6,17 +7,20 @@ use quire_engine::{Batch, BatchOperation, Direction, EngineError, Read};
 use std::ops::{Bound, ControlFlow};
 use std::sync::Arc;
 
-/// Layers with at most this many keys are deleted key by key, to avoid a range tombstone.
+/// A dropped copy-on-write layer with at most this many keys is deleted key by key, to avoid a
+/// RocksDB range tombstone.
 const DELETED_SINGLY_MAX: usize = 16;
 
-/// Maps a batch's keys to their layers using the map `before`, and deletes the layers that `after`
-/// no longer references. `is_isolated` means that the batch writes no rows or index entries.
+/// Redirects a write batch's keys to copy-on-write layers, and deletes the layers that are no
+/// longer referenced. `before` and `after` are the layer maps before and after the batch.
+/// `is_isolated` means that the batch writes no documents or index entries.
 pub(crate) fn route_to_layers(
     batch: Batch,
     (before, after): (Option<&Arc<LayerMap>>, Option<&Arc<LayerMap>>),
     (stored, is_isolated): (&dyn Read, bool),
 ) -> Result<Batch, EngineError> {
-    // Most batches do not change the catalog, so both maps are the same object.
+    // Most batches do not change the catalog, so the layer maps before and after the batch are the
+    // same object.
     let changed = before.filter(|before| after.is_none_or(|after| !Arc::ptr_eq(before, after)));
     if changed.is_none() && before.is_some_and(|before| needs_no_mapping(&batch, before)) {
         return Ok(batch);
@@ -38,10 +42,10 @@ pub(crate) fn route_to_layers(
                 Some((key, [])) => routed.delete(space, &key),
                 None => routed.delete(space, key),
             },
-            // A range delete drops a whole collection or index. Layered data is instead deleted
-            // below, once unreferenced.
+            // A range delete drops a whole collection or index. Data in copy-on-write layers may be
+            // shared, so it is deleted further down, once nothing references it.
             BatchOperation::DeleteRange { from, to } => {
-                // The same entry may have captured the dropped range in a snapshot.
+                // Keep the dropped range if the same log entry also saved it in a named snapshot.
                 let is_in_snapshot = KeyLayer::of(space, from)
                     .zip(after)
                     .is_some_and(|((own, _), after)| after.used.contains(&own));
@@ -59,7 +63,8 @@ pub(crate) fn route_to_layers(
     Ok(routed)
 }
 
-/// Returns whether no key in the batch needs mapping to a layer.
+/// Returns true if no key in the batch belongs to a collection or index that has copy-on-write
+/// layers.
 fn needs_no_mapping(batch: &Batch, map: &LayerMap) -> bool {
     batch.iter().all(|(space, operation)| match operation {
         BatchOperation::Put { key, .. }
@@ -68,8 +73,8 @@ fn needs_no_mapping(batch: &Batch, map: &LayerMap) -> bool {
     })
 }
 
-/// Deletes a layer. Small layers, which are common in tests, are deleted key by key because range
-/// tombstones slow down reads.
+/// Deletes all keys of a copy-on-write layer. Small layers, which are common in tests, are deleted
+/// key by key because range tombstones slow down reads.
 fn drop_layer(
     layer: KeyLayer,
     stored: &dyn Read,

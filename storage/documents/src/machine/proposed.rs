@@ -1,17 +1,19 @@
-//! A cache of the effects that this member proposed, so that applying them needs no decoding.
+//! A cache of the decoded contents of log entries that this member proposed, so that applying them
+//! needs no decoding.
 //!
-//! An entry is recognised by the address of its payload. Rejected or lost proposals are evicted
-//! when a later entry is applied.
+//! An entry is recognised by the memory address of its payload. Rejected or lost proposals are
+//! evicted when a later entry is applied.
 
 use crate::effect::Effects;
 use parking_lot::Mutex;
 use quire_log::{Bytes, Entry, Timestamp};
 use std::collections::VecDeque;
 
-/// Cache capacity in bytes. Entries proposed beyond it are decoded when applied.
+/// Capacity in bytes of the cache of proposed log entries. Entries that do not fit are decoded when
+/// applied.
 const BYTES_MAX: usize = 32 << 20;
 
-/// Per-entry overhead besides the payload.
+/// Estimated memory per cached log entry, in addition to its payload.
 const ENTRY_BYTES: usize = 512;
 
 #[derive(Default)]
@@ -21,7 +23,6 @@ pub(super) struct ProposedEffects {
 
 #[derive(Default)]
 struct ProposalCache {
-    /// Cached entries in log order.
     entries: VecDeque<(Timestamp, Bytes, Effects)>,
     bytes: usize,
 }
@@ -34,7 +35,8 @@ impl ProposalCache {
     }
 }
 
-/// Returns an entry's memory cost, including the documents that its payload omits.
+/// Returns the memory used by a cached log entry, including full documents that the payload stores
+/// only as diffs.
 fn bytes_of(payload: &Bytes, effects: &Effects) -> usize {
     payload.len().saturating_add(effects.omitted_bytes()).saturating_add(ENTRY_BYTES)
 }
@@ -49,7 +51,8 @@ impl ProposedEffects {
         }
     }
 
-    /// Removes and returns an entry's effects, if this member proposed and cached it.
+    /// Removes and returns the decoded changes of a log entry, if this member proposed and cached
+    /// it.
     pub(super) fn take(&self, entry: &Entry) -> Option<Effects> {
         let mut cache = self.cache.lock();
         while cache.entries.front()?.0 < entry.timestamp {

@@ -20,13 +20,12 @@ const ENTRIES_SAMPLED: u64 = 64;
 /// The maximum number of key ranges whose size is measured.
 const RANGES_SIZED: usize = 16;
 
-/// The size of the revision that precedes the document in a row.
+/// The size of the last-write timestamp that is stored before each document.
 const REVISION_BYTES: u64 = 8;
 
 /// The estimated storage size of a collection, in bytes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StoredBytes {
-    /// The size of the documents.
     pub rows: u64,
     /// The size of each index, in catalog order. If rows are keyed by `_id`, their keys count as
     /// the `_id` index.
@@ -63,7 +62,8 @@ impl Documents {
             indexes.push(match index.storage {
                 IndexStorage::Rows => {
                     rows = rows.saturating_sub(keys);
-                    // The insertion-order index, if any, is stored under the same id.
+                    // The internal index that provides `$natural` order shares the `_id` index's
+                    // id, and counts towards its size.
                     let extra = collection.insertion_order.is_some();
                     let order = extra.then(|| entries(index));
                     keys.saturating_add(order.unwrap_or(0))
@@ -117,8 +117,8 @@ impl Documents {
         self.estimate_range(own, &Range::ALL)
     }
 
-    /// Returns the engine's size estimate for a key range. A shared layer counts fully for each
-    /// collection that uses it.
+    /// Returns the engine's size estimate for a key range. Data shared copy-on-write counts fully
+    /// for each collection that uses it.
     fn estimate_range(&self, own: KeyLayer, range: &Range) -> u64 {
         let layers = self.layer_stack(own).into_iter();
         let bytes = |layer: KeyLayer| {
@@ -146,7 +146,6 @@ impl Documents {
     }
 }
 
-/// Returns `stored * part / plain`.
 fn share(stored: u64, part: u64, plain: u64) -> u64 {
     let share = u128::from(stored).saturating_mul(u128::from(part)).checked_div(u128::from(plain));
     u64::try_from(share.unwrap_or(0)).unwrap_or(u64::MAX)

@@ -1,8 +1,9 @@
-//! One apply step: turns effects into a single engine batch.
+//! Converts the row and catalog changes (effects) of log entries into a single storage write batch,
+//! called a step.
 //!
-//! Also builds a transaction's private view of its own writes. Each effect sees the rows, counts
-//! and catalog left by earlier ones. An effect that does not match the state is a corruption error,
-//! and then nothing is written.
+//! Also builds a transaction's private view of its own writes. Each change sees the rows, counts
+//! and catalog left by earlier ones. A change that does not match the stored data is a corruption
+//! error, and then nothing is written.
 
 mod index_entries;
 mod named_snapshots;
@@ -30,9 +31,9 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 pub(super) struct Step<'a> {
-    /// The state before this step.
+    /// Reads the data as it was before this batch.
     below: &'a dyn Read,
-    /// The state before this step as physically stored, without resolving layers.
+    /// Reads the data before this batch as physically stored, without merging copy-on-write layers.
     stored: &'a dyn Read,
     batch: Batch,
     before: Arc<Catalog>,
@@ -40,32 +41,29 @@ pub(super) struct Step<'a> {
     /// Collections whose catalog record must be written or deleted.
     edited: BTreeSet<CollectionId>,
     counts_before: &'a BTreeMap<CollectionId, CollectionCounts>,
-    /// Changed counts; `None` for a dropped collection.
+    /// The new document counts of changed collections; `None` for a dropped collection.
     counts: BTreeMap<CollectionId, Option<CollectionCounts>>,
     rows: WrittenRows,
-    /// The session records written by this step.
+    /// The session records written by this batch.
     sessions: WrittenSessions,
-    /// The cache of session records, if available.
     recent_sessions: Option<&'a SessionHeaderCache>,
-    /// Names of the snapshots created, changed or dropped.
+    /// The named snapshots that this batch creates, changes or drops.
     snapshots: BTreeSet<Arc<str>>,
-    /// Whether the step holds a single entry, as named snapshot effects require.
+    /// Whether this batch holds a single log entry, which changes to named snapshots require.
     is_isolated: bool,
-    /// The entry being applied.
     origin: EntryOrigin,
     configuration: Option<Arc<[u8]>>,
-    /// Whether this step is the first to skip effects.
+    /// Whether this batch is the first to skip data changes, as an arbiter does; the store is then
+    /// marked as having no data.
     skips_effects: bool,
-    /// A scratch buffer for keys.
     key: Vec<u8>,
 }
 
-/// The result of an apply step.
 pub(super) struct StepOutcome {
     pub(super) batch: Batch,
     /// The new catalog, if it changed.
     pub(super) catalog: Option<Arc<Catalog>>,
-    /// Changed counts; `None` for a dropped collection.
+    /// The new document counts of changed collections; `None` for a dropped collection.
     pub(super) counts: BTreeMap<CollectionId, Option<CollectionCounts>>,
     pub(super) sessions: WrittenSessions,
     /// Whether users, roles or the catalog changed.
@@ -73,7 +71,8 @@ pub(super) struct StepOutcome {
 }
 
 impl<'a> Step<'a> {
-    /// Starts a step. `bytes` is the size of the entries, used to presize the batch.
+    /// Starts an empty write batch. `bytes` is the size of the log entries to apply, used to
+    /// reserve capacity.
     pub(super) fn new(
         below: &'a dyn Read,
         catalog: Arc<Catalog>,
@@ -102,12 +101,12 @@ impl<'a> Step<'a> {
         }
     }
 
-    /// Records that the store has skipped effects and so holds no valid data.
+    /// Records that log entries were skipped rather than applied, as on an arbiter, so the store
+    /// holds no valid data.
     pub(super) fn mark_effects_skipped(&mut self) {
         self.skips_effects = true;
     }
 
-    /// Sets the replica set configuration to persist.
     pub(super) fn set_configuration(&mut self, payload: Option<Arc<[u8]>>) {
         self.configuration = payload;
     }
@@ -152,8 +151,8 @@ impl<'a> Step<'a> {
             Effect::CreateSnapshot { .. }
             | Effect::ForkCollection(_)
             | Effect::DropSnapshot { .. } => self.apply_snapshot_effect(effect),
-            // These change no data here. Staging and committing transaction parts is handled per
-            // entry.
+            // These kinds of change write no data here. `apply_entry` handles the ones that store
+            // and commit a transaction that spans several log entries.
             Effect::StagePart(_)
             | Effect::PublishParts { .. }
             | Effect::PreImage { .. }
@@ -197,7 +196,7 @@ impl<'a> Step<'a> {
             }
         }
         for (id, counts) in &self.counts {
-            // Most updates do not change the document's size.
+            // Skip writing unchanged counts, since most updates do not change the document's size.
             if self.counts_before.get(id) == counts.as_ref() {
                 continue;
             }
@@ -281,8 +280,8 @@ impl<'a> Step<'a> {
         }
     }
 
-    /// Deletes the key range of one id. Only the maximum id, which is never assigned, has an
-    /// unbounded range.
+    /// Deletes all keys of one collection or index. The range is always bounded, because the
+    /// maximum id is never assigned.
     fn delete_range(&mut self, key_space: KeySpace, range: &Range) {
         if let (Bound::Included(from), Bound::Excluded(to)) = (&range.lower, &range.upper) {
             self.batch.delete_range(space(key_space), from, to);
@@ -302,15 +301,15 @@ impl<'a> Step<'a> {
             .ok_or_else(|| mismatch(format!("the counts of collection {id} would be negative")))
     }
 
-    /// Returns the collection that a row effect refers to, which must exist and not be a view.
+    /// Returns the collection that a row change refers to, which must exist and not be a view.
     fn collection_with_rows(&self, id: CollectionId) -> Result<Arc<Collection>, EngineError> {
         let found = self.catalog.collection(id).filter(|c| !c.is_view()).cloned();
         found.ok_or_else(|| mismatch(format!("collection {id} does not exist")))
     }
 }
 
-/// Returns the corruption error for an effect planned against a different state: this member has
-/// diverged, or the leader has a bug.
+/// Returns the corruption error for a logged change that does not match the stored data: this
+/// member has diverged, or the leader has a bug.
 fn mismatch(why: impl std::fmt::Display) -> EngineError {
     EngineError::Corruption(format!("an effect does not match the stored data: {why}"))
 }
@@ -319,16 +318,16 @@ fn catalog_mismatch(error: crate::CatalogError) -> EngineError {
     mismatch(format!("catalog change failed: {error}"))
 }
 
-/// Returns whether a dropped collection has no keys to delete. Tests drop thousands of empty
-/// collections, and range tombstones slow reads until compaction. Layers and the insertion-order
-/// index may hold keys even if there are no documents.
+/// Returns whether a dropped collection has no keys, so that a range tombstone, which slows reads
+/// until compaction, can be avoided. Copy-on-write layers and the internal `$natural` order index
+/// may hold keys even if there are no documents.
 fn has_no_keys(collection: &Collection, counts: Option<CollectionCounts>) -> bool {
     counts.is_some_and(|counts| counts.documents == 0)
         && collection.layers.is_empty()
         && collection.insertion_order.is_none()
 }
 
-/// Returns a row whose insertion timestamp is its revision.
+/// Returns a newly inserted row, whose insertion time equals its last-write timestamp.
 fn new_row(revision: Timestamp, doc: &SharedDoc) -> Row<'_> {
     Row { revision, inserted_at: revision, doc: doc.as_raw() }
 }

@@ -111,7 +111,6 @@ fn id_key(doc: &DocBuf) -> Vec<u8> {
     crate::id_row_key(doc.as_raw().get("_id").unwrap())
 }
 
-/// Returns a store with each effect applied as its own entry.
 fn applied(effects: Vec<Effect>) -> (Arc<MemoryEngine>, Documents) {
     let engine = memory();
     let documents = Documents::open(Arc::clone(&engine) as _).unwrap();
@@ -236,7 +235,8 @@ fn own_proposal_is_not_decoded_again() {
     assert_eq!(rows(&documents.view()), [doc! { "_id": -1 }, doc! { "_id": 2 }]);
 }
 
-/// The cached document differs from the diff's result, to reveal which of the two is used.
+/// The proposer's cached document deliberately differs from the diff's result, so the test can tell
+/// which of the two is stored.
 #[test]
 fn proposer_does_not_reapply_diff() {
     let (before, after) = (doc! { "_id": 1, "n": 1 }, doc! { "_id": 1, "n": 2 });
@@ -309,7 +309,7 @@ fn single_key_entries_record_value_types() {
         insert(2, doc! { "_id": 2_i64, "a": 20, "b": null }),
         insert(3, doc! { "_id": 3, "a": 30 }),
         replace(4, doc! { "_id": 1, "a": 10.0 }),
-        // Multikey entries record no types.
+        // Entries of a document with an indexed array store no BSON type information.
         replace(5, doc! { "_id": 3, "a": [30] }),
     ]);
     let view = documents.view();
@@ -395,7 +395,6 @@ fn counts_are_written_only_when_changed() {
         let meta = crate::engine_keys::space(KeySpace::Meta);
         batch.iter().filter(|(space, _)| *space == meta).count()
     };
-    // The applied position is always written.
     assert_eq!(metadata_writes(replace(2, doc! { "_id": 1, "a": 11 })), 1);
     assert_eq!(metadata_writes(replace(2, doc! { "_id": 1, "a": "longer" })), 2);
     assert_eq!(metadata_writes(insert(2, doc! { "_id": 2 })), 2);
@@ -473,7 +472,8 @@ fn partial_index_holds_only_listed_documents() {
         wanted(insert(2, doc! { "_id": 2, "a": 20, "p": 1 })),
         wanted(insert(3, doc! { "_id": 3, "a": 30, "p": 1 })),
         wanted(insert(4, doc! { "_id": 4, "a": 40, "p": 1 })),
-        // One row enters the index and one leaves it, both with unchanged keys; a third is deleted.
+        // One row enters the partial index and one leaves it, both with unchanged keys; a third is
+        // deleted.
         wanted(replace(5, doc! { "_id": 1, "a": 10, "p": 1 })),
         replace(6, doc! { "_id": 2, "a": 20 }),
         delete(3),
@@ -817,7 +817,6 @@ fn counts_use_prior_row_metadata() {
         with_prior_row(delete(2), &doc! { "_id": 2 }),
     ]);
     assert_eq!(rows(&documents.view()), [longer]);
-    // Validation recounts the rows and compares.
     assert_valid(&documents);
 }
 

@@ -1,7 +1,8 @@
-//! A transaction's private view: uncommitted effects overlaid on a snapshot.
+//! A transaction's private view of the data: its uncommitted document and catalog changes overlaid
+//! on a snapshot.
 //!
-//! It uses the same code as applying log entries, so the transaction reads exactly what others will
-//! read after the commit. Nothing is persisted.
+//! The changes are applied by the same code that applies log entries, so the transaction reads
+//! exactly what others will read after the commit. Nothing is persisted.
 
 use super::step::{Step, StepOutcome};
 use crate::catalog::Catalog;
@@ -12,12 +13,11 @@ use quire_log::{AppliedPosition, Timestamp};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-/// A snapshot with uncommitted effects applied in memory.
+/// A snapshot with a transaction's uncommitted changes applied in memory.
 #[derive(Clone)]
 pub struct UncommittedState {
     rows: Overlay,
     catalog: Arc<Catalog>,
-    /// The counts of the collections that were written to.
     counts: BTreeMap<CollectionId, CollectionCounts>,
     position: AppliedPosition,
 }
@@ -48,7 +48,7 @@ impl UncommittedState {
         &self.catalog
     }
 
-    /// Returns a snapshot of the current state, including the uncommitted effects.
+    /// Returns a read view of the transaction's current state, including its uncommitted changes.
     pub fn view(&self) -> ReadView {
         ReadView::new(self.rows.reader(), Arc::clone(&self.catalog))
     }
@@ -63,7 +63,8 @@ impl UncommittedState {
         self.rows.clear();
     }
 
-    /// Applies effects to the overlay. They must be valid for the state, as in a log entry.
+    /// Applies a transaction's document and catalog changes in memory. Like the changes in a log
+    /// entry, they must already have been validated against the current state.
     pub fn apply(&mut self, effects: &[Effect]) -> Result<(), EngineError> {
         for id in effects.iter().filter_map(Effect::collection) {
             if !self.counts.contains_key(&id) {
@@ -139,7 +140,6 @@ mod tests {
         documents.apply(&[entry]).unwrap();
     }
 
-    /// Returns the number of index entries and of documents.
     fn seen(view: &ReadView) -> (usize, u64) {
         let collection = view.catalog().collection(COLLECTION).unwrap();
         let (mut entries, index) = (0, collection.index_by_name("n_1").unwrap());

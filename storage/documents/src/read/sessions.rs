@@ -12,9 +12,10 @@ use std::ops::{Bound, ControlFlow};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionRecord {
     pub txn_number: i64,
-    /// Whether all parts were found, so that an unlisted statement is known not to have executed.
+    /// True if all stored parts of the session record were found, so that a statement missing from
+    /// it is known not to have executed.
     pub is_complete: bool,
-    /// Sorted by statement id.
+    /// The executed statements, sorted by statement id.
     statements: Vec<Statements>,
 }
 
@@ -28,7 +29,6 @@ impl SessionRecord {
 }
 
 impl ReadView {
-    /// Reads the header of a session's record.
     pub fn session_header(
         &self,
         session: &SessionKey,
@@ -38,7 +38,7 @@ impl ReadView {
         stored.map(|bytes| header(session, &bytes)).transpose()
     }
 
-    /// Reads the full record for a header.
+    /// Reads the rest of a session's record of executed statements, given the record's header.
     pub fn session_record(
         &self,
         session: &SessionKey,
@@ -85,7 +85,8 @@ impl ReadView {
     ) -> Result<Option<SessionKey>, EngineError> {
         let lower = match after {
             None => Bound::Unbounded,
-            // Start after the session's last possible part.
+            // Resume after the previously visited session, by starting past the highest storage key
+            // that its record can have.
             Some(session) => {
                 let part = Key::SessionPart { session: &session.to_bytes(), part: u32::MAX };
                 Bound::Excluded(part.encode())
@@ -113,8 +114,8 @@ impl ReadView {
                         }
                     }
                 }
-                // Stopping among a session's parts is safe, since the next call resumes after that
-                // session.
+                // It is safe to stop in the middle of a session's record, since its header has been
+                // visited and the next call resumes after that session.
                 if seen >= keys_max {
                     flow = ControlFlow::Break(());
                 }

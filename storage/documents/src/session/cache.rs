@@ -9,10 +9,9 @@ use hashbrown::HashMap;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 
-/// Cache capacity. A driver uses about one session per command in flight.
+/// Maximum number of cached session headers. A driver uses about one session per command in flight.
 const SESSIONS_MAX: usize = 4096;
 
-/// The session headers written by a batch; `None` marks a removed session.
 pub(crate) type WrittenSessions = BTreeMap<SessionKey, Option<SessionHeader>>;
 
 #[derive(Default)]
@@ -35,7 +34,7 @@ impl SessionHeaderCache {
                 continue;
             };
             if cached.len() >= SESSIONS_MAX && !cached.contains_key(&session) {
-                // Evict everything: active sessions are soon cached again.
+                // The cache is full, so evict everything. Active sessions are soon cached again.
                 cached.clear();
             }
             cached.insert(session, header);

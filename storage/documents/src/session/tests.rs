@@ -16,7 +16,6 @@ fn session(n: u8) -> SessionKey {
     SessionKey { id: [n; 16], user: [0xEE; 32] }
 }
 
-/// Builds an effect that records `count` statements from `first` on, all with the same result.
 fn recorded(
     txn_number: i64,
     revision: u64,
@@ -195,7 +194,6 @@ fn session_cache_matches_store() {
     check(None);
 }
 
-/// Returns the number of keys in the sessions key space.
 fn keys(documents: &Documents) -> usize {
     let mut count = 0;
     let all = crate::engine_keys::key_range(&quire_keys::Range::ALL);
@@ -218,7 +216,6 @@ fn session_scan_resumes_in_batches() {
         revision: Timestamp(1),
         statements: vec![Statements { first: id, count: 1, result: StatementResult::Updated }],
     };
-    // Session 3 has many parts, and session 0xFF has the highest id.
     let mut effects = vec![vec![of(1, 0), of(2, 0), of(0xFF, 0)]];
     effects.extend((0..20).map(|id| vec![of(3, id)]));
     let documents = applied(effects);

@@ -26,7 +26,6 @@ const CHECKSUM_BYTES: usize = 4;
 /// Maximum encoding overhead of a key-value pair.
 pub(super) const PAIR_OVERHEAD_BYTES: usize = 11;
 
-/// Why a snapshot chunk could not be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum ChunkDecodeError {
     #[error("checksum mismatch")]
@@ -60,7 +59,6 @@ impl Totals {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Content<'a> {
-    /// Concatenated key-value pairs.
     Pairs(&'a [u8]),
     End(Totals),
 }
@@ -72,17 +70,14 @@ pub(super) struct SnapshotChunk<'a> {
     pub(super) content: Content<'a>,
 }
 
-/// A key space, key and value.
 pub(super) type Pair<'a> = (KeySpace, &'a [u8], &'a [u8]);
 
-/// Appends a pair to a chunk body.
 pub(super) fn put_pair((space, key, value): Pair<'_>, body: &mut BinaryWriter) {
     body.u8(space.number());
     body.bytes(key);
     body.bytes(value);
 }
 
-/// Iterates over the pairs in a chunk body.
 pub(super) fn pairs(body: &[u8]) -> impl Iterator<Item = Result<Pair<'_>, MalformedRecord>> {
     let mut input = BinaryReader::new(body);
     let mut failed = false;

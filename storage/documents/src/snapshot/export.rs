@@ -20,10 +20,11 @@ use std::sync::Arc;
 impl Documents {
     pub(crate) fn start_export(&self) -> Result<SnapshotExporter, Fatal> {
         let reader = self.engine().snapshot();
-        // Check the marker in the snapshot itself, since an installation can start at any time.
+        // Check for an ongoing snapshot installation in the engine snapshot being exported, not in
+        // the live store, since an installation can start at any time.
         if read_mark(reader.as_ref()).map_err(fatal)? == Completeness::Partial {
             return Err(retryable_error(
-                "cannot export a snapshot while one is being installed".to_owned(),
+                "cannot export a Raft snapshot while this member is installing another snapshot".to_owned(),
             ));
         }
         let applied = read_applied(reader.as_ref()).map_err(fatal)?;
@@ -33,13 +34,13 @@ impl Documents {
 }
 
 impl Documents {
-    /// Starts an export for an arbiter: only the log position, the configuration and the no-data
-    /// marker.
+    /// Starts exporting a Raft snapshot for an arbiter. It holds only the log position, the
+    /// configuration, and a marker saying that it has no data.
     pub(crate) fn start_position_export(&self) -> Result<PositionExporter, Fatal> {
         let reader = self.engine().snapshot();
         if read_mark(reader.as_ref()).map_err(fatal)? == Completeness::Partial {
             return Err(retryable_error(
-                "cannot export a snapshot while one is being installed".to_owned(),
+                "cannot export a Raft snapshot while this member is installing another snapshot".to_owned(),
             ));
         }
         let applied = read_applied(reader.as_ref()).map_err(fatal)?;
@@ -58,7 +59,6 @@ impl Documents {
 /// Exports a snapshot without data, for an arbiter.
 pub(crate) struct PositionExporter {
     applied: AppliedPosition,
-    /// `None` once the data chunk has been sent.
     body: Option<Body>,
     number: u64,
     totals: Totals,
@@ -101,13 +101,11 @@ pub(crate) struct SnapshotExporter {
 /// The position at which the next chunk starts.
 #[derive(Clone, Default)]
 struct ExportCursor {
-    /// The index of the key space in [`KeySpace::ALL`].
     space: usize,
-    /// The last key exported from that key space.
+    /// The last key exported from the current key space (column family).
     after: Option<Vec<u8>>,
 }
 
-/// A chunk body under construction.
 #[derive(Default)]
 struct Body {
     out: BinaryWriter,

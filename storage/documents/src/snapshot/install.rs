@@ -47,7 +47,7 @@ impl SnapshotInstallState {
             return Err(reject(format!("expected chunk {expected}, got {found}")));
         }
         if self.applied.is_some_and(|applied| applied != chunk.applied) {
-            return Err(reject("it belongs to a different snapshot".to_owned()));
+            return Err(reject("the chunk belongs to a different snapshot".to_owned()));
         }
         let mut after = SnapshotInstallState {
             applied: Some(chunk.applied),
@@ -62,7 +62,8 @@ impl SnapshotInstallState {
             Content::End(totals) if totals == self.totals => after.complete = true,
             Content::End(totals) => {
                 return Err(reject(format!(
-                    "totals mismatch: sent {totals:?}, received {:?}",
+                    "snapshot totals mismatch: the sender reported {totals:?}, but this member \
+                     received {:?}",
                     self.totals
                 )));
             }
@@ -77,7 +78,7 @@ impl SnapshotInstallState {
             let number = key_space.number();
             let describe_key = || format!("{} {key:02x?}", key_space.name());
             if self.last.as_ref().is_some_and(|(space, last)| (*space, &**last) >= (number, key)) {
-                return Err(format!("key {} is out of order", describe_key()));
+                return Err(format!("snapshot key {} is out of order; keys must be strictly ascending", describe_key()));
             }
             if Key::decode(key_space, key).is_none() || !is_snapshot_key(key_space, key) {
                 return Err(format!("key {} is not allowed in a snapshot", describe_key()));
@@ -103,7 +104,8 @@ impl Documents {
         let begun =
             self.replace_state(StoreMetadata::while_installing(), &batch, Durability::Unsynced);
         begun.inspect_err(|_| self.reload_after_failure())?;
-        // The marker must be durable before any snapshot data is written.
+        // The marker that flags the store as incomplete must be durable before any snapshot data is
+        // written.
         self.engine().flush().map_err(fatal)?;
         *installation = Some(SnapshotInstallState::default());
         Ok(())
@@ -125,7 +127,8 @@ impl Documents {
             return Err(retryable_error("the snapshot is incomplete".to_owned()));
         };
         self.engine().flush().map_err(fatal)?;
-        // Load the metadata first, so that an unreadable snapshot never becomes the state.
+        // Load the received snapshot's metadata before marking it as installed, so that an
+        // unreadable snapshot is never used.
         let loaded = StoreMetadata::load_as(self.engine(), Completeness::Installed);
         let mut stored = loaded.map_err(|error| match error {
             OpenError::Engine(error) => fatal(error),
@@ -133,7 +136,8 @@ impl Documents {
         })?;
         stored.store_state.applied = applied;
         let mut batch = Batch::new();
-        // A store with nothing applied has no position key, so its copy must not have one either.
+        // A store that has applied no log entries has no key for its log position, so a store
+        // installed from its snapshot must not have one either.
         if applied != AppliedPosition::default() {
             put_applied(&mut batch, applied);
         }

@@ -49,7 +49,6 @@ fn insert(revision: u64, doc: &Document) -> Effect {
     Effect::InsertRow { collection: COLLECTION, revision: Timestamp(revision), doc, partial }
 }
 
-/// Builds a statement record for the highest possible session key.
 fn recorded(id: i32, result: StatementResult) -> Effect {
     let statements = vec![Statements { first: id, count: 1, result }];
     let session = SessionKey { id: [0xFF; 16], user: [0xFF; 32] };
@@ -145,7 +144,8 @@ fn snapshot_replaces_existing_state() {
     assert_eq!(target.durable().unwrap(), applied.index);
     assert_eq!(hash(&target), hash(&source));
 
-    // The receiver continues like the source, even after a crash.
+    // After a crash, the store that installed the snapshot applies later entries exactly as the
+    // source does.
     let target = open(&Arc::new(engine.after_crash(0)));
     assert_eq!(hash(&target), hash(&source));
     let next = effects(applied.index.0 + 1, vec![insert(9_000, &doc! { "_id": "next", "a": 1 })]);

@@ -10,16 +10,15 @@ pub(super) struct ExpectedEntry {
     pub(super) index: IndexId,
     pub(super) key: Vec<u8>,
     pub(super) types: Box<[u8]>,
-    /// False while the index is building, or if its partial filter cannot be evaluated.
+    /// False if the index entry may be absent, because the index is still being built or its
+    /// partial filter cannot be evaluated.
     pub(super) is_required: bool,
 }
 
 /// The index entries that a batch of rows should have.
 pub(super) struct ExpectedEntries {
     pub(super) entries: Vec<ExpectedEntry>,
-    /// The approximate memory use of `entries`.
     pub(super) bytes: usize,
-    /// The insertion-order index, if the collection has one.
     order: Option<Index>,
 }
 
@@ -38,8 +37,9 @@ impl ExpectedEntries {
         self.order.as_ref().is_some_and(|order| order.id == entry.index)
     }
 
-    /// Adds the row's insertion-order entry. Returns false if that index exists but does not cover
-    /// the row.
+    /// Adds the entry that a document should have in the hidden index that lists documents in
+    /// insertion (natural) order. Returns false if that index exists but does not cover the
+    /// document.
     pub(super) fn add_insertion_entry(
         &mut self,
         collection: &Collection,
@@ -55,7 +55,6 @@ impl ExpectedEntries {
     }
 }
 
-/// An owned copy of a scanned index entry.
 pub(super) struct ScannedEntry {
     pub(super) key: Vec<u8>,
     pub(super) fields: Vec<u8>,
@@ -68,8 +67,8 @@ impl From<IndexEntry<'_>> for ScannedEntry {
     }
 }
 
-/// Returns the entry key that a row should have for these fields, or `None` if it should have no
-/// entry.
+/// Returns the index entry key that a row should have for the given encoded field values, or `None`
+/// if the row should have no entry.
 pub(super) fn key_of(
     collection: &Collection,
     index: &Index,

@@ -95,7 +95,7 @@ pub(super) fn store_is_writable_after_crash(fixture: &mut impl EngineFixture) {
     assert_eq!(reached(&*engine), 2);
 }
 
-/// Raft snapshot installation relies on this.
+/// A whole key space can be deleted and refilled, which Raft snapshot installation relies on.
 pub(super) fn space_can_be_cleared_and_refilled(fixture: &mut impl EngineFixture) {
     let engine = fixture.open();
     let key = |n: u16| n.to_be_bytes();

@@ -35,7 +35,6 @@ impl EngineFixture for MemoryFixture {
     }
 }
 
-/// The fault-injecting engine, with no faults configured.
 pub(super) struct FaultyFixture {
     memory: MemoryFixture,
 }
@@ -92,7 +91,7 @@ pub(super) mod rocks {
             let mut options = RocksOptions::data("", SPACE_NAMES);
             (options.point_lookup_spaces, options.hot_key_spaces) =
                 (&["first", "second"], &["second", "third"]);
-            // Use tiny cache pages, which hold only a few short entries.
+            // Use tiny pages in the scan cache, so that each holds only a few short entries.
             Disk::with(RocksOptions { page_bytes: 64, ..options })
         }
 

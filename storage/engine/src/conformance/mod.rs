@@ -20,7 +20,6 @@ const UNKNOWN: Space = Space(3);
 
 /// A test fixture that opens, reopens and crashes one engine implementation.
 trait EngineFixture {
-    /// Opens a new, empty store.
     fn open(&mut self) -> Arc<dyn Engine>;
 
     /// Closes the store cleanly and reopens it.

@@ -9,7 +9,6 @@ pub(super) fn size_estimates_track_data(bed: &mut impl EngineFixture) {
     let first_half = KeyRange::between(&[0], &[100]);
     assert_eq!(engine.approximate_bytes(FIRST, KeyRange::ALL), 0);
     for key in 0..100_u8 {
-        // Incompressible values.
         let value: Vec<u8> =
             (0..1000_u32).map(|n| (n.wrapping_mul(2_654_435_761) >> (key % 17)) as u8).collect();
         put(&*engine, FIRST, &[key], &value, Durability::Unsynced);

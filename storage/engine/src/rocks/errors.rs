@@ -26,7 +26,8 @@ fn classify(kind: ErrorKind, text: String) -> EngineError {
     }
     if text.contains("Column families not opened") {
         return EngineError::Io(format!(
-            "the data files contain key spaces created by a newer version of Quire ({text})"
+            "the data files contain RocksDB column families created by a newer version of Quire \
+             ({text})"
         ));
     }
     EngineError::Io(text)

@@ -1,4 +1,4 @@
-//! What is done to the store as a whole: sizes, verification, statistics.
+//! Operations on the whole RocksDB store: sizes, checksum verification and statistics.
 
 use super::errors::to_engine_error;
 use super::{Store, families, tuning};

@@ -1,12 +1,12 @@
-//! The engine on RocksDB.
+//! The RocksDB storage engine. No other module uses RocksDB directly.
 //!
-//! Owns every mention of RocksDB in the project. A store is one RocksDB instance whose column
-//! families are our key spaces. RocksDB's write-ahead log is disabled, because the replicated log makes
-//! writes durable. An `Unsynced` write goes to the memtables only, a `Synced` write is followed by a
-//! flush, and a power cut leaves the state of the last flush.
+//! A store is one RocksDB instance with a column family for each key space. RocksDB's write-ahead
+//! log is disabled, because the replicated log makes writes durable. An `Unsynced` write goes to
+//! the memtables only, a `Synced` write is followed by a flush, and a power cut leaves the state of
+//! the last flush.
 //!
 //! Key spaces are consistent with each other after a crash only because a flush covers all of them
-//! (`atomic_flush`). Nothing here may flush a single space.
+//! (`atomic_flush`). Never flush a single key space.
 
 mod errors;
 mod instance;
@@ -134,8 +134,8 @@ impl Store {
         let translated = self.translate(batch)?;
         let touched = self.pages.begin_write(batch);
         let written = self.db.write_opt(translated, &self.unsynced_writes);
-        // End the write even if it failed: RocksDB accepts no writes after a partial batch, so the
-        // visible state is final.
+        // Tell the scan cache that the write has ended, even if it failed: RocksDB accepts no
+        // writes after a partial batch, so the visible state is final.
         self.pages.end_write(&touched, self.db.latest_sequence_number());
         written.map_err(to_engine_error)?;
         if durability == Durability::Synced {

@@ -25,11 +25,10 @@ pub(super) type SingleRangeScanner<'s> =
 
 /// How the shared iterator's scan of one range ended.
 enum RangeEnd {
-    /// The iterator moved past the end of the range.
     Passed,
     /// All ranges are exhausted, or the visitor stopped the scan.
     Last,
-    /// The scan gave up after this many entries; the rest of the range is unread.
+    /// The shared iterator gave up after this many entries, so the rest of the key range is unread.
     Within(usize),
 }
 
@@ -126,7 +125,6 @@ fn walk(
     Ok(RangeEnd::Within(SHORT_RANGE))
 }
 
-/// Seeks to the start of the range in scan direction.
 fn seek(
     entries: &mut DBRawIteratorWithThreadMode<'_, DB>,
     range: &KeyRange<'_>,

@@ -10,11 +10,10 @@ const MIN_MEMTABLE_BYTES: usize = 64 << 20;
 const MAX_MEMTABLE_BYTES: usize = 256 << 20;
 /// Memtables get one eighth of the memory setting; the rest is read cache.
 const MEMTABLE_DIVISOR: usize = 8;
-/// Size of a scan cache page, a few hundred documents: large enough to amortise the page lookup,
-/// small enough to rebuild cheaply after invalidation.
+/// The size of a page in the scan cache, which holds copies of recently scanned key ranges. A few
+/// hundred documents are enough to amortise the page lookup, and cheap to copy again after a write.
 const PAGE_BYTES: usize = 64 << 10;
 
-/// Options for opening a RocksDB store.
 #[derive(Clone)]
 pub struct RocksOptions {
     /// The store's directory. It is created if missing, but its parent must exist.
@@ -22,8 +21,8 @@ pub struct RocksOptions {
     /// Key space names, in [`crate::Space`] order. New versions may append names but never remove
     /// them.
     pub spaces: &'static [&'static str],
-    /// Those of them in which single keys are looked up all the time, most of which are not there or
-    /// rest on disk: their memory tables have a filter in front.
+    /// Key spaces with frequent point lookups, mostly of keys that are absent or only on disk.
+    /// Their memtables have a Bloom filter.
     pub point_lookup_spaces: &'static [&'static str],
     /// Key spaces in which a few keys are overwritten repeatedly. Their memtables use insert hints.
     pub hot_key_spaces: &'static [&'static str],
@@ -34,9 +33,9 @@ pub struct RocksOptions {
     /// Size of a scan cache page. Zero disables the scan cache.
     pub page_bytes: usize,
     pub open_files_max: i32,
-    /// Threads for flushes and compactions.
+    /// The number of threads for flushes and compactions.
     pub background_jobs: i32,
-    /// Keeps all files in memory instead of on disk.
+    /// If set, all files are kept in memory instead of on disk.
     pub memory_files: Option<MemoryFileSystem>,
 }
 
@@ -71,8 +70,8 @@ impl RocksOptions {
     }
 }
 
-/// Returns the number of background threads. At least two lets flushes and compactions run
-/// concurrently; the upper limit leaves cores for client requests.
+/// Returns the number of RocksDB background threads. The minimum of two lets flushes and
+/// compactions run concurrently, and the maximum leaves cores for client requests.
 fn background_jobs() -> i32 {
     let cores = std::thread::available_parallelism().map_or(1, usize::from);
     cores.div_ceil(2).clamp(2, 6) as i32

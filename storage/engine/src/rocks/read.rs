@@ -1,8 +1,7 @@
-//! Reading the live store and snapshots of it.
+//! Reads from the live RocksDB store and from its snapshots.
 //!
-//! Both go through the same three functions; they differ in the read options, and readers of snapshots may
-//! find what they look for in [`super::pages`]. Values are shown to the caller where they are kept, in a
-//! block, memory table or page.
+//! Both use the same functions with different read options; snapshot reads may also be served from
+//! the scan cache. Values are passed to the caller without copying.
 
 use super::errors::to_engine_error;
 use super::multi_range_scan::SingleRangeScanner;
@@ -19,7 +18,6 @@ const MULTI_GET_BATCH_SIZE: usize = 128;
 
 type RocksSnapshot<'a> = SnapshotWithThreadMode<'a, DB>;
 
-/// A RocksDB snapshot and the read options that refer to it.
 struct SnapshotHandle<'a> {
     snapshot: RocksSnapshot<'a>,
     reads: ReadOptions,
@@ -44,7 +42,7 @@ impl Snapshot {
         })
     }
 
-    /// Returns fresh read options for a scan, which stores its bounds in them.
+    /// Returns new RocksDB read options. Each scan needs its own, because they hold its key bounds.
     fn scan_options(&self) -> ReadOptions {
         let mut reads = ReadOptions::default();
         reads.set_snapshot(&self.borrow_dependent().snapshot);
@@ -188,7 +186,6 @@ impl Store {
     }
 }
 
-/// Returns the smallest key greater than `key`.
 pub(super) fn successor(key: &[u8]) -> Vec<u8> {
     [key, &[0]].concat()
 }

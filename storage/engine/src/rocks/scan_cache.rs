@@ -48,36 +48,35 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
-/// When the cache is full, one in this many admission attempts evicts a page.
+/// When the scan cache is full, only one in this many new pages is cached, by evicting another.
 const ADMISSION_INTERVAL: usize = 8;
 /// Maximum number of pages examined per eviction.
 const MAX_EVICTION_PROBES: usize = 16;
 
-/// The scan cache of a store.
 pub(super) struct ScanCache {
     /// Page size limit. Zero disables the cache.
     page_bytes: usize,
-    /// The areas of all key spaces, indexed by `space * AREAS + area`.
+    /// The cache shards of all key spaces, indexed by `space * AREAS + shard`.
     areas: Vec<PageArea>,
     budget: ScanCacheBudget,
     /// Eviction queue (second chance). May contain pages that were already invalidated.
     queue: Mutex<VecDeque<Weak<ScanPage>>>,
     attempts_while_full: AtomicUsize,
-    /// Write counter, used to assign write ids.
     writes: AtomicU64,
 }
 
-/// Tracks the scan cache areas affected by an in-progress write batch.
+/// The scan cache shards that an in-progress write batch affects.
 #[derive(Default)]
 pub(super) struct ScanCacheWrite {
     number: u64,
-    /// Affected areas that track the batch's individual changes; `others` holds the rest.
+    /// The affected scan cache shards that have cached pages, and so record each key that the batch
+    /// writes. `others` holds the affected shards that have no pages.
     tracked: AreaSet,
     others: AreaSet,
 }
 
 impl ScanCache {
-    /// Pages and the block cache `blocks` share `total` bytes.
+    /// Creates a scan cache that shares `total` bytes with the RocksDB block cache `blocks`.
     pub(super) fn new(
         page_bytes: usize,
         spaces: usize,
@@ -130,8 +129,8 @@ impl ScanCache {
         self.budget.resize_block_cache();
     }
 
-    /// Must be called after the batch succeeds or fails. `sequence` must be at least the batch's
-    /// sequence number.
+    /// Tells the scan cache that a write batch has succeeded or failed. `sequence` must be at least
+    /// the batch's RocksDB sequence number.
     pub(super) fn end_write(&self, write: &ScanCacheWrite, sequence: u64) {
         self.each(&write.others).for_each(|area| area.end_write(sequence));
         self.each(&write.tracked).for_each(|area| area.end_tracked_write(write.number, sequence));
@@ -142,7 +141,7 @@ impl ScanCache {
     }
 
     /// Prepares a cached scan at sequence number `snapshot`. Returns `None` if the range spans
-    /// several areas or the cache is disabled.
+    /// several collections or indexes, or the cache is disabled.
     pub(super) fn walk(
         &self,
         space: Space,
@@ -161,13 +160,14 @@ impl ScanCache {
         self.budget.used() + self.page_bytes <= self.budget.limit()
     }
 
-    /// Returns whether another page can be admitted, possibly evicting one to free capacity.
+    /// Returns whether another page may be added to the scan cache, possibly after evicting one.
     fn can_admit(&self) -> bool {
         if self.has_spare_capacity() {
             return true;
         }
         if self.budget.used() > self.budget.limit() {
-            // Over budget: return memory to the block cache.
+            // The scan cache is over its size limit, so evict a page to return memory to the block
+            // cache.
             self.evict_one();
             return false;
         }
@@ -195,7 +195,7 @@ impl ScanCache {
         false
     }
 
-    /// Admits a page of scanned entries ending at `to`, unless its range was modified since
+    /// Caches a page of scanned entries ending at `to`, unless its key range was modified since
     /// `snapshot`.
     fn admit(&self, area: &PageArea, mut draft: ScanPageBuilder, to: &[u8], snapshot: u64) {
         let charge = self.budget.charge(draft.shrink());
@@ -209,7 +209,8 @@ impl ScanCache {
 
     fn enqueue(&self, page: &Arc<ScanPage>) {
         let mut queue = self.queue.lock();
-        // Purge invalidated pages only when the queue is full, and grow it if few were purged.
+        // Remove invalidated pages from the eviction queue only when it is full, and enlarge the
+        // queue if few were removed.
         if queue.len() == queue.capacity() {
             queue.retain(|page| page.strong_count() > 0);
             let left = queue.len();

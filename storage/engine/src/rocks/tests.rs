@@ -1,4 +1,4 @@
-//! What is particular to RocksDB: durability, its files, its errors.
+//! Tests of RocksDB-specific behaviour: durability, files and errors.
 
 use super::*;
 use crate::Direction;
@@ -20,7 +20,6 @@ fn data(directory: &TempDir) -> RocksOptions {
     small(RocksOptions::data(directory.path().join("data"), SPACES))
 }
 
-/// Opens a store with enough memory to hold all test data.
 fn large_engine(directory: &TempDir) -> RocksEngine {
     let options = data(directory);
     let options = RocksOptions { memtable_bytes: 8 << 20, cache_bytes: 64 << 20, ..options };
@@ -40,7 +39,6 @@ fn failure(options: RocksOptions) -> EngineError {
     RocksEngine::open(options).map(|_| ()).unwrap_err()
 }
 
-/// Returns the paths of the store's SST files.
 fn tables(options: &RocksOptions) -> Vec<PathBuf> {
     let files = std::fs::read_dir(&options.path).unwrap().map(|file| file.unwrap().path());
     files.filter(|path| path.extension().is_some_and(|kind| kind == "sst")).collect()

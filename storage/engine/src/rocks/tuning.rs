@@ -10,8 +10,8 @@ use rocksdb::{
 
 /// 16 KiB blocks scan 16 % faster than 8 KiB blocks and barely slow point reads.
 const BLOCK_BYTES: usize = 16 << 10;
-/// A lookup scans linearly from the nearest restart point, and with 1 KB values each step is a CPU
-/// cache miss.
+/// Keys between restart points in a data block. It is small because a lookup scans linearly from a
+/// restart point, and with 1 KB values each step is a CPU cache miss.
 const RESTART_INTERVAL: i32 = 4;
 /// Enables prefix compression of index blocks. Without it, a key that fills a data block is
 /// repeated in full in the index, so keys with a long common prefix would use their uncompressed
@@ -23,7 +23,7 @@ const BLOOM_BITS_PER_KEY: f64 = 10.0;
 const MEMTABLE_BLOOM_RATIO: f64 = 0.02;
 /// Prepopulates the block cache on flush and compaction, so that reads need not reload and
 /// decompress that data, and evicts the blocks of deleted files immediately. The `rocksdb` crate
-/// exposes this option and the next three only as strings.
+/// accepts these options only as strings.
 const PREPOPULATE_BLOCK_CACHE: &str = "uncache_aggressiveness=300;\
     block_based_table_factory={prepopulate_block_cache=kFlushAndCompaction}";
 /// Delays bottommost compaction by ten minutes. Otherwise the first snapshot released after a bulk
@@ -39,7 +39,6 @@ const MEMTABLE_INSERT_HINTS: &str = "memtable_insert_with_hint_prefix_extractor=
 /// The first SST format whose block checksums include the block's offset, which detects misdirected
 /// writes.
 const TABLE_FORMAT: i32 = 6;
-/// Retention limits for RocksDB's info log files.
 const MAX_INFO_LOG_FILES: usize = 3;
 const MAX_INFO_LOG_BYTES: usize = 4 << 20;
 /// The manifest is read in full at startup, so it is rewritten when it reaches this size.
@@ -48,7 +47,6 @@ const MANIFEST_BYTES_MAX: usize = 16 << 20;
 /// small ones.
 const BYTES_PER_SYNC: u64 = 1 << 20;
 
-/// Returns the database-wide options.
 pub(super) fn database(options: &RocksOptions, cache: &Cache) -> Options {
     let mut database = base(options);
     database.create_if_missing(true);
@@ -105,7 +103,6 @@ fn arena_bytes(options: &RocksOptions) -> usize {
     (options.memtable_bytes / families / 16).clamp(4 << 10, 1 << 20)
 }
 
-/// Returns the column family options for one key space.
 pub(super) fn space(
     name: &str,
     options: &RocksOptions,

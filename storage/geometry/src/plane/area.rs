@@ -3,10 +3,8 @@
 use crate::{FlatPoint, GeometryError, Result};
 use quire_bson::{Number, RawDoc, RawValue};
 
-/// Upper bound on the relative rounding error of a floating-point sum.
 pub(super) const ROUNDING: f64 = 4.0 * f64::EPSILON;
 
-/// A planar query shape.
 #[derive(Clone, Debug, PartialEq)]
 pub enum FlatArea {
     Box(FlatBounds),
@@ -54,7 +52,7 @@ impl FlatBounds {
 impl FlatArea {
     /// Parses `$box`: two opposite corners.
     pub(crate) fn parse_box(value: RawValue<'_>) -> Result<FlatArea> {
-        // Additional elements are ignored.
+        // Elements of `$box` after the second corner are ignored.
         let mut corners =
             listed(value, "$box")?.iter().map(|corner| FlatPoint::exact(corner.value()));
         match (corners.next(), corners.next()) {
@@ -86,7 +84,6 @@ impl FlatArea {
         }
     }
 
-    /// Returns the bounding box.
     pub(crate) fn bounds(&self) -> FlatBounds {
         match self {
             FlatArea::Box(bounds) => *bounds,
@@ -124,8 +121,9 @@ fn listed<'a>(value: RawValue<'a>, name: &str) -> Result<RawDoc<'a>> {
     }
 }
 
-/// Along an axis MongoDB adds the radius to the smaller coordinate instead of computing the distance. The two
-/// round differently, which decides for points on the edge.
+/// Returns whether a point lies in a circle. For a point on one of the centre's axes, MongoDB adds
+/// the radius to the smaller coordinate instead of computing the distance. The rounding differs,
+/// which matters on the boundary.
 fn is_in_circle(center: FlatPoint, radius: f64, point: FlatPoint) -> bool {
     let reaches = |a: f64, b: f64| a.min(b) + radius >= a.max(b);
     match (center.x == point.x, center.y == point.y) {
@@ -193,7 +191,6 @@ mod tests {
                 &[(5.0, 0.0), (0.0, 0.0), (5.0, 5.0), (10.0, 5.0)],
                 &[(15.0, 15.0), (-1.0, 5.0)],
             ),
-            // A self-intersecting (bow-tie) polygon.
             (
                 &[(0.0, 0.0), (10.0, 10.0), (10.0, 0.0), (0.0, 10.0)],
                 &[(2.0, 2.0), (5.0, 5.0)],

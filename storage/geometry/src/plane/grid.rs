@@ -14,20 +14,19 @@ const RANGES_MAX: usize = 32;
 /// in the index.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct PlaneGrid {
-    /// Precision: the number of bits per coordinate.
     bits: u32,
     low: f64,
     high: f64,
 }
 
-/// The bounds are never NaN.
+/// `Eq` is valid because the grid's coordinate bounds are never NaN.
 impl Eq for PlaneGrid {}
 
 /// A planar query region in grid coordinates, for testing index cells.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct GridRegion {
     grid: PlaneGrid,
-    /// Inclusive range of leaf columns that the region touches; likewise `rows`.
+    /// Inclusive range of the finest grid columns that the region touches.
     columns: (u64, u64),
     rows: (u64, u64),
     circle: Option<FlatRing>,
@@ -74,7 +73,6 @@ impl PlaneGrid {
         is_between(point.x) && is_between(point.y)
     }
 
-    /// Returns the grid's minimum and maximum coordinate.
     pub fn coordinate_range(&self) -> (f64, f64) {
         (self.low, self.high)
     }
@@ -113,7 +111,8 @@ impl PlaneGrid {
         merge_ranges(found, 1)
     }
 
-    /// Converts a shape to a region for testing individual cells.
+    /// Converts a query shape to grid coordinates, so that individual `2d` index cells can be
+    /// tested against it.
     pub(crate) fn region(&self, area: &FlatArea) -> GridRegion {
         match area {
             FlatArea::Circle { center, radius } => self.ring(*center, 0.0, *radius),
@@ -162,7 +161,6 @@ impl PlaneGrid {
     /// Returns the leaf column or row of a coordinate, clamped to the grid.
     fn grid_index(&self, at: f64) -> u64 {
         let count = 1_u64 << self.bits;
-        // The float-to-integer cast saturates.
         let grid_index = ((at - self.low) / (self.high - self.low) * count as f64) as u64;
         grid_index.min(count - 1)
     }

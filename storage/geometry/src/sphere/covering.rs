@@ -65,8 +65,9 @@ impl SphereShape {
         (cap.height() <= 1.0).then(|| cap.expanded(Angle::from_radians(MARGIN)))
     }
 
-    /// Returns a circle that excludes the leaf cells of all points at least `radius` radians from
-    /// `center`, if that can be computed precisely.
+    /// Returns a circle slightly smaller than `radius` (in radians), so that it excludes the S2
+    /// leaf cell of every point at least that far from `center`. Returns `None` if it cannot be
+    /// computed precisely.
     pub(crate) fn narrowed_circle(center: SpherePoint, radius: f64) -> Option<Cap> {
         let is_exact = MARGIN < radius && radius <= std::f64::consts::FRAC_PI_2;
         is_exact.then(|| Cap::from_center_angle(center.at, Angle::from_radians(radius - MARGIN)))
@@ -119,7 +120,7 @@ impl SphereShape {
 }
 
 fn no_covering() -> GeometryError {
-    GeometryError::new("failed to compute a cell covering for the shape")
+    GeometryError::new("failed to compute the S2 cells that cover the geometry")
 }
 
 fn edges_of(line: &Polyline) -> ShapeIndex {
@@ -141,8 +142,8 @@ fn coarsened(mut cells: BTreeSet<CellId>) -> BTreeSet<CellId> {
     cells
 }
 
-/// Casting preserves order within a cube face, which contains all of a cell's ancestors and
-/// descendants.
+/// Converts an S2 cell id to a signed index key. The cast preserves order within a cube face, which
+/// contains all of a cell's ancestors and descendants.
 fn number(cell: CellId) -> i64 {
     cell.id().cast_signed()
 }

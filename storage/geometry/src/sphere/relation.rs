@@ -45,7 +45,8 @@ impl SpherePart {
         match (self, inner) {
             (SpherePart::Cap(cap), SpherePart::Point(point)) => cap.contains_point(&point.at),
             (SpherePart::Cap(cap), inner) => is_in_cap(*cap, inner),
-            // Test the interior first, as the common case; the boundary also counts as contained.
+            // Test the polygon's interior first, because that is the common case. A point on its
+            // boundary also counts as contained.
             (SpherePart::Polygon(polygon), SpherePart::Point(point)) => {
                 polygon.contains_point(&point.at) || self.meets(*point)
             }
@@ -81,7 +82,6 @@ impl SpherePart {
                         S2BooleanOperation::intersects(polygon, line, options)
                     })
             }
-            // Intersection with a circle is never evaluated.
             (SpherePart::Cap(_), _) | (_, SpherePart::Cap(_)) => false,
         }
     }
@@ -131,7 +131,8 @@ fn is_in_cap(cap: Cap, inner: &SpherePart) -> bool {
     nearest.is_some_and(|nearest| nearest >= beyond.angle_radius())
 }
 
-/// Fast rejection test using bounding rectangles.
+/// Returns false if the bounding rectangles of the polygon and the line are disjoint, as a fast
+/// rejection test.
 fn may_intersect(polygon: &Polygon, line: &Polyline) -> bool {
     polygon.rect_bound().intersects(line.rect_bound())
 }

@@ -13,7 +13,6 @@ pub struct WildcardScope {
 }
 
 impl WildcardScope {
-    /// Parses an index specification whose `$**` key field is `wildcard`.
     pub(crate) fn of_index(spec: RawDoc<'_>, wildcard: &str) -> WildcardScope {
         if let Some(root) = wildcard.strip_suffix(".$**") {
             return WildcardScope { included: vec![root.into()], excluded: Vec::new() };

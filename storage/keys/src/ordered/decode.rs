@@ -20,7 +20,8 @@ const UNREADABLE: u8 = 0x21;
 const ZERO_BITS: u64 = 0;
 const NAN_BITS: u64 = 0x7FF8_0000_0000_0000;
 
-/// Maximum length of an encoded integer after its class byte: nine groups and a two-byte remainder.
+/// Maximum length of an encoded integer after its type byte: nine bytes for the value as a double,
+/// and two for the remainder.
 const MAGNITUDE_BYTES_MAX: usize = 11;
 
 /// Returns the type tag that [`decode_value`] needs to recover `value` from its key.
@@ -98,7 +99,8 @@ fn integer(kind: u8, body: &mut [u8]) -> Option<i64> {
     i64::try_from(if is_negative { -magnitude } else { magnitude }).ok()
 }
 
-/// Returns whether the number is negative, and its magnitude as returned by [`number::decode`].
+/// Decodes a number from an index key into whether it is negative, its magnitude truncated to a
+/// double, and the integer remainder.
 fn signed(kind: u8, body: &mut [u8]) -> Option<(bool, f64, u16)> {
     let is_negative = kind == class::NEGATIVE;
     if is_negative {

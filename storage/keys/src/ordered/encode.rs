@@ -5,12 +5,10 @@ use quire_bson::compare::canonical_type_of_tag;
 use quire_bson::validate::DEPTH_MAX;
 use quire_bson::{RawDoc, RawValue};
 
-/// Appends the ascending encoding of `value`.
 pub fn encode_value(out: &mut Vec<u8>, value: RawValue<'_>) {
     encode_at(out, value, 0);
 }
 
-/// Appends the descending encoding of `value`.
 pub fn encode_value_descending(out: &mut Vec<u8>, value: RawValue<'_>) {
     encode_with(out, value, Order::Descending);
 }
@@ -127,7 +125,6 @@ fn write_binary(out: &mut Vec<u8>, subtype: u8, bytes: &[u8]) {
     out.extend_from_slice(bytes);
 }
 
-/// Returns the length as `u32`. BSON lengths are int32, so it always fits.
 fn length(bytes: &[u8]) -> u32 {
     u32::try_from(bytes.len()).unwrap_or(u32::MAX)
 }

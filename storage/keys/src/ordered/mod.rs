@@ -79,7 +79,6 @@ pub enum Order {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Bracket {
     pub first: u8,
-    /// Inclusive upper bound.
     pub last: u8,
 }
 
@@ -94,7 +93,7 @@ impl Bracket {
     }
 }
 
-/// Returns the first and last class byte of a canonical type.
+/// Returns the first and last leading byte that encoded keys of a canonical BSON type can have.
 fn classes(canonical: u8) -> (u8, u8) {
     let one = match canonical {
         0 => class::MIN_KEY,

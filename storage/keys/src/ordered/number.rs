@@ -27,7 +27,8 @@ pub(super) const WIDE_INTEGERS: std::ops::Range<f64> =
 
 /// The remainder of a magnitude after truncation to a double.
 struct Remainder {
-    /// Remainder of the integer part. Used only within [`WIDE_INTEGERS`].
+    /// The low part of an integer, which is lost when the integer is truncated to a double. Used
+    /// only for numbers that a double cannot hold exactly ([`WIDE_INTEGERS`]).
     integer: u16,
     digits: Option<Decimal>,
 }
@@ -66,7 +67,7 @@ fn rest_of(decimal: Decimal, double: f64) -> Remainder {
         return Remainder { integer: 0, digits: Some(decimal) };
     }
     let (whole, fraction) = decimal.integer_part().unwrap_or_default();
-    // The next double is at most 2^11 away.
+    // The remainder fits in 16 bits, because doubles below 2^64 are at most 2^11 apart.
     let missing = whole.saturating_sub(double as u128);
     let integer = u16::try_from(missing).unwrap_or(u16::MAX >> 1);
     Remainder { integer, digits: fraction.then_some(decimal) }
@@ -88,7 +89,6 @@ fn signed(out: &mut Vec<u8>, negative: bool, double: f64, rest: Option<Remainder
 }
 
 fn write_groups(out: &mut Vec<u8>, double: f64, rest_follows: bool) {
-    // Shift out the sign bit, which is clear.
     let mut bits = double.to_bits() << 1;
     let mut groups = [0; GROUPS as usize];
     let mut count = 0;
@@ -124,7 +124,6 @@ fn read_groups(bytes: &mut impl Iterator<Item = u8>) -> Option<(f64, bool)> {
     let mut bits = 0_u64;
     for left in (0..GROUPS).rev() {
         let group = bytes.next()?;
-        // The first group holds the most significant bits.
         bits |= u64::from(group >> 1) << (7 * left);
         if group & 1 == 0 {
             return Some((f64::from_bits(bits), false));
@@ -165,7 +164,7 @@ fn write_digit_pairs(out: &mut Vec<u8>, digits: u128) {
     let mut scale = 10u128.pow(32);
     let mut left = digits;
     while left != 0 {
-        // Two digits: at most 99.
+        // Two decimal digits are at most 99, so the sum fits in a byte.
         out.push((left / scale) as u8 + 1);
         left %= scale;
         scale /= 100;

@@ -92,7 +92,6 @@ fn equal_numbers_encode_identically() {
     }
 }
 
-/// Decodes `key` using the type tag of `value`.
 fn read_back(value: &Bson, key: &[u8]) -> Option<DocBuf> {
     let mut body = Vec::new();
     let decoded = decode_value(key, with_raw(value, value_type), &mut body)?;
@@ -138,7 +137,8 @@ fn common_values_round_trip() {
             assert_eq!(read_back(&value, &key), Some(DocBuf::of_value(&value)), "{value:?}");
         }
     }
-    // These share their key with other values, so they cannot be recovered.
+    // -0.0 and the decimal 1.00 have the same key as other values, so they cannot be recovered from
+    // it.
     for value in [Bson::Double(-0.0), decimal("1.00")] {
         assert_eq!(read_back(&value, &ascending(&value)), None, "{value:?}");
     }

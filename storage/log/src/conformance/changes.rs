@@ -50,7 +50,6 @@ pub(super) fn overlapping_append_replaces_tail(bed: &mut impl LogFixture) {
         assert_eq!(log.term(log.last_index().next()).unwrap(), None);
         let log = bed.reopen(log);
         assert_eq!(retained_entries(&*log), expected);
-        // Appends continue from the end of the new tail.
         log.append(&[entry(4 + count, 3)], None).unwrap();
         assert_eq!(retained_entries(&*log).last(), Some(&entry(4 + count, 3)));
     }
@@ -137,7 +136,7 @@ pub(super) fn compaction_past_end_is_rejected(bed: &mut impl LogFixture) {
 }
 
 pub(super) fn restart_after_snapshot_discards_entries(bed: &mut impl LogFixture) {
-    // Snapshot positions both past the end of the log and within it.
+    // Test snapshot positions both past the end of the log and within it.
     for (index, term) in [(100, 7), (6, 1), (5, 2), (4, 1)] {
         let log = bed.open();
         log.append(&entries(1..=6, 1), Some(hard_state(3, 2, 4))).unwrap();

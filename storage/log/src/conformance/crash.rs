@@ -19,9 +19,10 @@ pub(super) fn acknowledged_append_survives_crash(bed: &mut impl LogFixture) {
 
 #[derive(Clone, Debug)]
 enum Step {
-    /// The entry count, the number of tail entries to replace, and whether to write a hard state.
+    /// A test step that appends to the log. The fields are the number of entries, how many existing
+    /// entries they overwrite, and whether to write the Raft hard state.
     Append(u64, u64, bool),
-    /// Compacts up to this many entries before the end.
+    /// A test step that purges the log, except for the given number of entries at its end.
     Compact(u64),
     RestartAfter(u64),
     Reopen,
@@ -90,8 +91,9 @@ impl LogModel {
         self.hard_state.commit = index;
     }
 
-    /// Returns the valid results of `first_since(time)`: the index after the last older entry,
-    /// extended over following entries without a timestamp.
+    /// Returns the log indexes that `first_since(time)` may validly return: the index after the
+    /// last entry older than `time`, or any later index reached by skipping only entries without a
+    /// timestamp.
     fn valid_positions_of(&self, time: Timestamp) -> RangeInclusive<LogIndex> {
         let undated = |entry: &&Entry| entry.timestamp == Timestamp::ZERO;
         let older = |entry: &&Entry| !undated(entry) && entry.timestamp < time;
@@ -139,7 +141,8 @@ fn run(bed: &mut impl LogFixture, steps: &[Step]) {
             Step::Compact(back) => {
                 let through = LogIndex(model.last().0.saturating_sub(*back));
                 log.compact(through).unwrap();
-                // The log may purge less than requested, to avoid reading a segment.
+                // The log may purge fewer entries than requested, to avoid having to read a segment
+                // file.
                 let purged = LogIndex(log.first_index().0 - 1);
                 let before = model.compacted.0;
                 assert!((before..=through.max(before)).contains(&purged));
@@ -166,7 +169,8 @@ fn run(bed: &mut impl LogFixture, steps: &[Step]) {
         let model = possible.last().unwrap();
         let near = model.compacted.0.0.saturating_sub(1)..=model.last().0 + 1;
         for time in near.map(|index| Timestamp::new(index as u32, index as u32 % 4)) {
-            // Take the estimate first, before the exact search loads the segments.
+            // Get the lower-bound estimate first, because the exact search loads the segments and
+            // would make the estimate exact too.
             let about = log.first_since_lower_bound(time).unwrap();
             let exact = log.first_since(time).unwrap();
             let positions = model.valid_positions_of(time);

@@ -40,7 +40,8 @@ impl LogFixture for Segments {
     }
 }
 
-/// Volatile segments, which cannot survive a power failure, so a crash is simulated by reopening.
+/// Log segments held in volatile memory. They cannot survive a power failure, so a crash is
+/// simulated by reopening the log.
 pub(super) struct VolatileSegments {
     current: Arc<VolatileFiles>,
 }
@@ -116,13 +117,13 @@ impl LogFixture for SegmentsOnDisk {
 /// power failure.
 fn copy(from: &Path, to: &Path) {
     std::fs::create_dir(to).unwrap();
-    // Copy the acknowledged-position file first, since an older version of it is still valid.
+    // Copy the file that records the last acknowledged log position before the segments: it may lag
+    // behind the log, but must not be ahead of it.
     let sidecar = |path: &Path| path.with_extension("acknowledged");
     std::fs::copy(sidecar(from), sidecar(to)).unwrap();
     for file in std::fs::read_dir(from).unwrap() {
         let file = file.unwrap();
         let copied = std::fs::copy(file.path(), to.join(file.file_name()));
-        // A purged segment may be deleted during the copy.
         assert!(copied.is_ok() || !file.path().exists(), "{copied:?}");
     }
 }

@@ -11,9 +11,7 @@ pub(crate) use crash::LogModel;
 use crate::{Entry, EntryKind, HardState, LogIndex, LogStore, Term, Timestamp};
 use std::sync::Arc;
 
-/// Test fixture that opens, reopens and crashes a log store.
 trait LogFixture {
-    /// Opens a new, empty log.
     fn open(&mut self) -> Arc<dyn LogStore>;
 
     /// Closes the log cleanly and reopens it.
@@ -46,7 +44,6 @@ fn hard_state(term: u64, vote: u64, commit: u64) -> HardState {
     HardState { term: Term(term), vote, commit: LogIndex(commit) }
 }
 
-/// Returns all retained entries.
 fn retained_entries(log: &dyn LogStore) -> Vec<Entry> {
     log.read(log.first_index().0..=u64::MAX, usize::MAX).unwrap()
 }

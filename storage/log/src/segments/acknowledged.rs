@@ -16,7 +16,6 @@ pub(super) struct AckFile {
     file: Arc<dyn SegmentFile>,
 }
 
-/// The contents of the acknowledgement file.
 pub(super) enum AckFileContents {
     Nothing,
     Unreadable,
@@ -42,14 +41,15 @@ impl AckFile {
         }
     }
 
-    /// Returns whether the file holds a valid record with a node id, so that the log can be
-    /// discarded safely.
+    /// Returns whether the acknowledgement file holds a valid record with a node id. If so, a
+    /// corrupt log can be discarded safely, because the file shows how far the log reached.
     pub(super) fn has_complete_record(&self) -> Result<bool, LogError> {
         Ok(matches!(self.read()?, AckFileContents::All(all) if all.identity != 0))
     }
 
-    /// Records the log's end, or the end of the gap if there is one. Returns false on failure,
-    /// which is tolerable because the previous record remains a valid lower bound.
+    /// Records the last acknowledged log position, including any entries known to be lost. Returns
+    /// false on failure, which is tolerable because the previous record remains a valid lower
+    /// bound.
     pub(super) fn write(&self, log_end: &SegmentEnd, gap: Option<Gap>) -> bool {
         let last = gap.map_or(log_end.last, |gap| (gap.through, gap.term));
         let HardState { term, vote, .. } = log_end.mark.hard_state;
@@ -57,14 +57,14 @@ impl AckFile {
         self.file.write_at(0, &all.write()).is_ok()
     }
 
-    /// Makes the last record durable.
     pub(super) fn sync(&self) -> Result<(), LogError> {
         Ok(self.file.sync()?)
     }
 }
 
-/// Reconciles the recovered log with the acknowledgement record. Returns the log end with the
-/// recorded term, vote and node id restored, and the gap, if any.
+/// Compares the recovered log with the file that records its last acknowledged position. Returns
+/// the log end with the recorded term, vote and node id restored, and the range of lost entries, if
+/// any.
 pub(super) fn reconcile(
     recorded: &AckFileContents,
     mut found: SegmentEnd,
@@ -72,7 +72,8 @@ pub(super) fn reconcile(
     let has_identity = found.mark.identity != 0;
     let all = match recorded {
         AckFileContents::All(all) => *all,
-        // The log predates acknowledgement files.
+        // The log was written by a version that kept no acknowledgement file, so its absence is
+        // expected.
         AckFileContents::Nothing if !found.mark.has_ack_file => return Ok((found, None)),
         AckFileContents::Nothing | AckFileContents::Unreadable => {
             return Ok((found, has_identity.then_some(Gap::UNKNOWN)));
@@ -81,7 +82,8 @@ pub(super) fn reconcile(
     let AckRecord { identity, term, vote, last } = all;
     if has_identity && identity != 0 && identity != found.mark.identity {
         return Err(corruption(
-            "the log belongs to a different node than its acknowledgement file".to_owned(),
+            "the Raft log belongs to a different node than its acknowledgement file \
+             'log.acknowledged'".to_owned(),
         ));
     }
     if !has_identity {
@@ -96,9 +98,9 @@ pub(super) fn reconcile(
 }
 
 impl SegmentLog {
-    /// Opens the log of a replica set member. A corrupt log is quarantined and replaced by an empty
-    /// one with a gap, and the corruption message is returned. Fails if the acknowledgement file
-    /// cannot show how far the log went.
+    /// Opens the log of a replica set member. A corrupt log is moved aside and replaced by an empty
+    /// one that records which entries were lost, and the corruption message is returned. Fails if
+    /// the acknowledgement file cannot show how far the log reached.
     pub fn open_or_quarantine(
         files: &Arc<dyn SegmentFiles>,
         segment_bytes: u64,
@@ -114,8 +116,8 @@ impl SegmentLog {
         Ok((SegmentLog::open(Arc::clone(files), segment_bytes)?, Some(corruption)))
     }
 
-    /// Persists any term, vote or node id restored from the acknowledgement file, and enables
-    /// acknowledgement records.
+    /// Writes to the log any term, vote or node id that was restored from the file of acknowledged
+    /// positions, and starts recording positions in that file.
     pub(super) fn persist_reconciled_state(
         &self,
         mut reconciled: SegmentEnd,
@@ -144,8 +146,9 @@ impl SegmentLog {
             writer.last_recorded = log_end.last;
         }
         if !recorded.is_closed_by(log_end.last) {
-            // After a truncation, an older record would report the truncated entries as lost. A
-            // failed sync is tolerable: that false gap closes once a leader overwrites them.
+            // Sync the file that records the last acknowledged position after the log is truncated.
+            // An older record would report the truncated entries as lost. A failed sync is
+            // tolerable, because the false report ends once a leader overwrites those entries.
             let _ = self.ack_file.sync();
         }
     }

@@ -11,7 +11,6 @@ const CHUNK_BYTES: usize = 256 << 10;
 pub(super) struct ChunkReader<'a> {
     file: &'a dyn SegmentFile,
     length: u64,
-    /// File offset of the buffered bytes.
     start: u64,
     buffer: Vec<u8>,
 }
@@ -46,11 +45,13 @@ impl<'a> ChunkReader<'a> {
 pub(super) struct TrailingBytes {
     /// Offset just past the last non-zero byte, if any.
     pub(super) end: Option<usize>,
-    /// Numbers of the valid frame headers found there.
+    /// The sequence numbers of the valid append headers (frame headers) found after the end of the
+    /// log.
     pub(super) frames: Vec<u64>,
 }
 
-/// Maximum number of trailing frames reported; more would not change the diagnosis.
+/// Maximum number of frames reported after the end of the log; finding more would not change the
+/// diagnosis of corruption.
 const FRAMES_MAX: usize = 4;
 
 /// Scans a file from `offset` to its end for non-zero data.

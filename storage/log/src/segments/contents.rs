@@ -11,7 +11,6 @@ pub(super) struct EntryLocation {
     pub(super) offset: u32,
     pub(super) bytes: u32,
     pub(super) term: Term,
-    /// Zero if the entry has no timestamp.
     pub(super) time: Timestamp,
 }
 
@@ -25,10 +24,11 @@ pub(super) struct SegmentIndex {
 /// The result of a timestamp search in one segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum TimeBoundary {
-    /// The index after the last older entry; the segment also has an entry at or after the
-    /// timestamp.
+    /// The index after the last entry older than the searched timestamp. The segment also has an
+    /// entry at or after that timestamp, so the search is complete.
     At(u64),
-    /// The index after the last older entry; the search found no entry at or after the timestamp.
+    /// The index after the last entry older than the searched timestamp. This segment has no entry
+    /// at or after that timestamp.
     NotBefore(u64),
 }
 
@@ -43,7 +43,6 @@ impl EntryLocation {
 }
 
 impl SegmentIndex {
-    /// Returns the index of the first entry, if any.
     pub(super) fn first(&self) -> Option<u64> {
         (!self.at.is_empty()).then_some(self.first)
     }

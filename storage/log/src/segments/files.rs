@@ -47,12 +47,11 @@ pub trait SegmentFiles: Send + Sync {
         Ok(())
     }
 
-    /// Opens the small acknowledgement file, which is stored outside the segment directory so that
-    /// it survives that directory's loss. Initially zeros.
+    /// Opens the small file that records the last acknowledged log position. It is stored outside
+    /// the segment directory so that it survives that directory's loss, and initially holds zeros.
     fn ack_file(&self) -> io::Result<Arc<dyn SegmentFile>>;
 }
 
-/// A fixed-length file.
 pub trait SegmentFile: Send + Sync {
     fn bytes(&self) -> io::Result<u64>;
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<()>;
@@ -82,11 +81,12 @@ const QUARANTINE_DIRECTORY: &str = "damaged";
 /// Extension of the acknowledgement file, which is a sibling of the log directory.
 const ACK_FILE_EXTENSION: &str = "acknowledged";
 
-/// Size of the acknowledgement file: one sector, which is written atomically.
+/// Size of the file that records the last acknowledged log position: one sector, which is written
+/// atomically.
 const ACK_FILE_BYTES: u64 = 512;
 
-/// Offset at which the acknowledgement file stores its own creation time. A copied file has a new
-/// creation time but the old stored value, which reveals the copy.
+/// The offset at which the file of acknowledged log positions stores its own creation time. In a
+/// copy of the file, the stored time differs from the real one, which reveals the copy.
 const CREATION_TIME_OFFSET: u64 = 256;
 
 pub(super) fn file_name(number: u64) -> String {
@@ -94,7 +94,6 @@ pub(super) fn file_name(number: u64) -> String {
 }
 
 impl DiskFiles {
-    /// Opens the log directory, creating it if necessary.
     pub fn open(directory: &Path) -> Result<DiskFiles, LogError> {
         std::fs::create_dir_all(directory)?;
         if let Some(parent) = directory.parent().filter(|parent| parent.is_dir()) {

@@ -21,7 +21,6 @@ pub(super) const SECTOR: usize = 512;
 /// Frame alignment, which keeps each frame header within one sector.
 pub(super) const ALIGN: usize = 128;
 
-/// Size of a frame header.
 pub(super) const FRAME_HEADER_BYTES: usize = ALIGN;
 
 /// Size of the length prefix before each entry.
@@ -32,18 +31,18 @@ const SEGMENT_MAGIC: &[u8; 7] = b"QRSEGM\n";
 const FRAME_MAGIC: &[u8; 7] = b"QRFRAM\n";
 const ACK_RECORD_MAGIC: &[u8; 7] = b"QRNOTE\n";
 
-/// A log index and the term of its entry.
+/// A Raft log position: an index and the term of its entry.
 pub(super) type FramePosition = (LogIndex, Term);
 
-/// Log metadata repeated in every frame, so that recovery needs only the last frame.
+/// Log metadata repeated in the header of every append, so that recovery needs only the last one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct LogMetadata {
     pub(super) hard_state: HardState,
     pub(super) compacted: FramePosition,
     /// The node id, or zero if not yet assigned.
     pub(super) identity: u64,
-    /// Whether the log maintains an acknowledgement file. Stored last in each header, where older
-    /// logs have zeros.
+    /// Whether the log also records its last acknowledged position in a separate file. Stored last
+    /// in each header, where older logs have zeros.
     pub(super) has_ack_file: bool,
 }
 
@@ -62,13 +61,13 @@ pub(super) struct SegmentHeader {
     pub(super) number: u64,
     /// Number of the previous segment, or zero if earlier segments are obsolete.
     pub(super) previous: u64,
-    /// Index of the first entry in the previous segment, or a sentinel if it has none.
+    /// The log index of the first entry in the previous segment, or a sentinel value if that
+    /// segment has no entries.
     pub(super) previous_first: u64,
-    /// Number of the segment's first frame.
+    /// Sequence number of the segment's first frame (the data of one append).
     pub(super) frame: u64,
-    /// Length of the segment file.
     pub(super) bytes: u64,
-    /// Salt for masking the segment's frames.
+    /// Salt from which the XOR mask for the segment's data is derived.
     pub(super) salt: u64,
     /// The last log position before this segment.
     pub(super) last: FramePosition,
@@ -153,7 +152,6 @@ impl FrameHeader {
         Ok(Some(head))
     }
 
-    /// Returns the distance in bytes from this frame to the next.
     pub(super) fn stride(&self) -> usize {
         (FRAME_HEADER_BYTES + self.body_bytes as usize).next_multiple_of(ALIGN)
     }
@@ -220,7 +218,8 @@ pub(super) fn has_unwritten_sector(offset: usize, frame: &[u8]) -> bool {
     frame.get(shared..).unwrap_or_default().chunks(SECTOR).any(is_zero)
 }
 
-/// Avoids an early exit so that the loop is vectorised; recovery scans megabytes of zeros.
+/// Returns whether all bytes are zero. Has no early exit, so that the loop is vectorised; recovery
+/// scans megabytes of zeros.
 pub(super) fn is_zero(bytes: &[u8]) -> bool {
     bytes.iter().fold(0, |all, byte| all | byte) == 0
 }

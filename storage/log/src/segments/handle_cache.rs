@@ -21,7 +21,7 @@ pub(super) struct SegmentHandleCache {
 
 #[derive(Default)]
 struct CachedHandles {
-    /// In LRU order, most recently used last.
+    /// The open segment files by number, most recently used last.
     files: VecDeque<(u64, Arc<dyn SegmentFile>)>,
     /// Segments before this number are purged. Caching their handles would keep their disk space
     /// allocated.
@@ -59,7 +59,6 @@ impl SegmentHandleCache {
         })
     }
 
-    /// Adds a handle to the cache, evicting the least recently used one if full.
     pub(super) fn insert(&self, number: u64, file: Arc<dyn SegmentFile>) {
         let mut cached = self.cached.lock();
         if number < cached.oldest {
@@ -81,7 +80,6 @@ impl SegmentHandleCache {
 }
 
 impl CachedHandles {
-    /// Returns a cached handle and marks it as most recently used.
     fn touch(&mut self, number: u64) -> Option<Arc<dyn SegmentFile>> {
         let position = self.files.iter().position(|(own, _)| *own == number)?;
         let used = self.files.remove(position)?;

@@ -4,8 +4,8 @@
 //! survives a crash; a failed fsync marks pages clean, so the next fsync skips them; and a deleted
 //! file may reappear unless the directory was synced.
 //!
-//! The acknowledgement file is exempt, except that a power failure may revert it to an earlier
-//! write.
+//! The file that records the last acknowledged position suffers none of these faults, but a power
+//! failure may revert it to an earlier write.
 //!
 //! The outcome for a seed does not depend on the progress of background preallocation or deletion.
 
@@ -105,7 +105,6 @@ impl MemorySegments {
         *self.faults.lock() = vec![fault];
     }
 
-    /// Schedules an additional fault.
     pub fn add_fault(&self, fault: FileFault) {
         self.faults.lock().push(fault);
     }
@@ -180,7 +179,6 @@ impl MemorySegments {
         self.full.store(full, Ordering::Relaxed);
     }
 
-    /// Truncates a segment file.
     pub(crate) fn truncate(&self, number: u64, bytes: usize) {
         self.change_all(number, |content| content.truncate(bytes));
     }
@@ -316,7 +314,7 @@ fn one_in(random: &mut u64, among: u64) -> bool {
     next(random).is_multiple_of(among)
 }
 
-/// `SplitMix64`.
+/// Returns the next number of a `SplitMix64` generator.
 pub(crate) fn next(random: &mut u64) -> u64 {
     *random = random.wrapping_add(0x9e37_79b9_7f4a_7c15);
     let mut z = *random;

@@ -28,8 +28,9 @@ struct Shared {
 
 struct State {
     next: u64,
-    /// Preallocated files numbered at or below this were overtaken by an oversized segment and must
-    /// be discarded.
+    /// The number of the latest segment that was created for an append larger than the normal
+    /// segment size. Preallocated files with lower numbers would be out of order, and must be
+    /// discarded.
     passed_over: u64,
     ready: Option<Result<PreallocatedFile, io::Error>>,
     /// Files queued for deletion.
@@ -64,7 +65,8 @@ impl Preallocator {
         }
         let mut state = self.shared.state.lock();
         if matches!(state.ready, Some(Err(_))) {
-            // The error may be stale and space may be available now, so retry.
+            // The stored preallocation error may be out of date if space has since been freed, so
+            // try again.
             state.ready = None;
             self.shared.changed.notify_all();
         }
@@ -92,13 +94,11 @@ impl Preallocator {
         Ok((number, oversized))
     }
 
-    /// Deletes a file immediately.
     pub(super) fn remove_now(&self, number: u64) {
-        // On failure, the file is handled at the next startup.
+        // If the deletion fails, recovery deals with the file at the next startup.
         let _ = self.shared.files.remove(number);
     }
 
-    /// Queues files for background deletion.
     pub(super) fn discard(&self, obsolete: impl IntoIterator<Item = u64>) {
         self.shared.state.lock().obsolete.extend(obsolete);
         self.shared.changed.notify_all();
@@ -140,7 +140,7 @@ impl Shared {
     }
 
     fn remove(&self, number: u64) {
-        // On failure, the file is deleted at the next startup.
+        // If the deletion fails, the file is deleted at the next startup.
         let _ = self.files.remove(number);
     }
 

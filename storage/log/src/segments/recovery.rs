@@ -61,8 +61,8 @@ pub(super) fn open(files: &dyn SegmentFiles, segment_bytes: u64) -> Result<Recov
     Ok(RecoveredLog { older, newest, end, next_frame, next_number, spare, log_end })
 }
 
-/// Follows the header chain back from the newest segment and returns the segments with live
-/// entries, oldest first.
+/// Follows the links in the segment headers back from the newest segment, and returns the segments
+/// that hold entries still in the log, oldest first.
 fn chain(
     newest: &Segment,
     begun: &mut BTreeMap<u64, SegmentHeader>,
@@ -107,7 +107,7 @@ fn select_spare(
                 scan_trailing_bytes(&mut ChunkReader::new(file.as_ref(), bytes), 0)?;
             if frames.len() > 1 {
                 let name = file_name(number);
-                return Err(corruption(format!("{name} contains frames but no segment header")));
+                return Err(corruption(format!("log segment {name} contains data frames but no segment header")));
             }
             if end.is_none() && bytes == segment_bytes {
                 obsolete = spare.replace((number, file)).map(|(before, _)| before);
@@ -160,7 +160,7 @@ fn read_header(number: u64, file: &dyn SegmentFile) -> Result<Option<SegmentHead
     let head = SegmentHeader::read(&sector).map_err(|why| decode_error(&what(), why))?;
     match head {
         Some(head) if head.number != number => {
-            Err(corruption(format!("{} belongs to {}", what(), file_name(head.number))))
+            Err(corruption(format!("{} identifies the file as a different log segment, {}", what(), file_name(head.number))))
         }
         Some(head) if head.bytes != bytes => {
             let name = file_name(number);
@@ -170,9 +170,10 @@ fn read_header(number: u64, file: &dyn SegmentFile) -> Result<Option<SegmentHead
     }
 }
 
-/// Makes the recovered state of the newest segment durable and zeroes any torn write. The last
-/// frame (with the segment header, if it is the first) is rewritten: after a failed fsync it may
-/// exist only in clean page cache pages, and this member is about to report it as durable.
+/// Syncs the recovered end of the newest segment and zeroes any torn write.
+///
+/// The last append is written again first. After a failed fsync it may exist only in the page
+/// cache, marked clean, and this member is about to report it as durable.
 fn persist_recovered_tail(
     file: &dyn SegmentFile,
     head: &SegmentHeader,
@@ -217,5 +218,4 @@ fn clear(file: &dyn SegmentFile, from: usize, to: usize) -> io::Result<()> {
     Ok(())
 }
 
-/// Chunk size for rewriting and zeroing.
 const WRITE_CHUNK_BYTES: usize = 256 << 10;

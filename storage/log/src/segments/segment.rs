@@ -26,9 +26,9 @@ pub(super) struct SegmentEnd {
 /// The result of scanning a segment file.
 pub(super) struct SegmentScan {
     pub(super) contents: SegmentIndex,
-    /// Offset of the last frame, if any.
     pub(super) last_frame: Option<usize>,
-    /// Offset of the next frame; `frame` is its number.
+    /// `end` is the file offset at which the next frame (one append) will be written, and `frame`
+    /// is that frame's sequence number.
     pub(super) end: usize,
     pub(super) frame: u64,
     pub(super) log_end: SegmentEnd,
@@ -40,21 +40,23 @@ pub(super) struct SegmentScan {
 #[derive(Clone, Copy)]
 pub(super) struct Segment {
     pub(super) head: SegmentHeader,
-    /// The live entries are `first..end`. Entries from `end` on were overwritten by later segments.
+    /// The log indexes `first..end` are this segment's entries that are still in the log. Entries
+    /// from `end` on were overwritten by later segments.
     pub(super) first: u64,
     pub(super) end: u64,
-    /// The frame number following the segment's last frame.
+    /// The sequence number that follows that of the segment's last frame (one append).
     pub(super) end_frame: u64,
 }
 
 /// A sealed, read-only segment.
 pub(super) struct ClosedSegment {
     pub(super) segment: Segment,
-    /// The entry index, if cached. Shared with readers.
+    /// The file offsets of this segment's entries, if cached. Shared with readers.
     pub(super) contents: Option<Arc<SegmentIndex>>,
 }
 
-/// The active segment. Its entry index is not shared, so that it can grow in place.
+/// The segment that is being appended to. Its table of entry offsets is not shared with readers, so
+/// that it can grow in place.
 pub(super) struct ActiveSegment {
     pub(super) segment: Segment,
     pub(super) file: Arc<dyn SegmentFile>,
@@ -89,8 +91,8 @@ impl Segment {
         (before < self.first && before < self.end).then_some(self.head.last)
     }
 
-    /// Returns the size of the entries in `from..end`: exact if the index is loaded, otherwise a
-    /// proportional share of the file.
+    /// Returns the size of the log entries in `from..end`. It is exact if the segment's entry
+    /// offsets are loaded, and otherwise estimated as a proportional share of the file.
     pub(super) fn bytes_of(&self, contents: Option<&SegmentIndex>, from: u64, end: u64) -> u64 {
         let (from, end) = (from.max(self.first), end.min(self.end));
         if from >= end {
@@ -122,7 +124,8 @@ impl ActiveSegment {
         ActiveSegment { segment, file, contents: scan.contents }
     }
 
-    /// Records a written frame, which may contain no entries.
+    /// Records the entry locations of an append that was written to this segment. An append may
+    /// contain no entries.
     pub(super) fn record_frame(&mut self, first: u64, at: Vec<EntryLocation>, next_frame: u64) {
         self.segment.end_frame = next_frame;
         if !at.is_empty() {
@@ -225,7 +228,6 @@ pub(super) fn scan(
             .ok_or_else(|| corruption(format!("{} extends past the end of the file", what())))?;
         match read_body(&frame, (scan.end, head.salt), whole) {
             Ok(at) => scan.put(&frame, at),
-            // Torn write: the log ends here.
             Err(_) if until.is_none() && format::has_unwritten_sector(scan.end, whole) => break,
             Err(why) => return Err(decode_error(&what(), why)),
         }
@@ -270,7 +272,8 @@ fn missing(frame: u64, head: &SegmentHeader) -> LogError {
     corruption(format!("frame {frame} in {} is missing or truncated", file_name(head.number)))
 }
 
-/// Unmasks and verifies the frame at `offset`, and returns its entry locations.
+/// Verifies the frame (one append) at `offset` after undoing the masking of its bytes, and returns
+/// the locations of its entries.
 fn read_body(
     frame: &FrameHeader,
     (offset, salt): (usize, u64),

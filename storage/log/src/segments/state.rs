@@ -18,24 +18,24 @@ use std::sync::Arc;
 const MAX_CACHED_INDEXES: usize = 8;
 
 pub(super) struct SegmentsState {
-    /// Oldest first.
+    /// The closed segments, oldest first.
     closed: Vec<ClosedSegment>,
     newest: ActiveSegment,
-    /// Closed segments with a cached index, in eviction order.
+    /// The closed segments whose table of entry offsets is cached, in eviction order.
     known: VecDeque<u64>,
     pub(super) log_end: SegmentEnd,
     /// Acknowledged entries that are missing from the log.
     pub(super) gap: Option<Gap>,
 }
 
-/// The result of a query on the in-memory log state.
 pub(super) enum SegmentQueryResult<Found> {
     Found(Found),
-    /// The index of this closed segment must be loaded first.
+    /// The query needs the entry offsets of this closed segment, which the caller must load first.
     NeedsIndex(Segment),
 }
 
-/// Segment indexes loaded by one reader, which may need more at once than the shared cache holds.
+/// The entry offset tables of the segments that one reader has loaded. A reader may need more at
+/// once than the shared cache holds.
 #[derive(Default)]
 pub(super) struct LoadedIndexes(BTreeMap<u64, Arc<SegmentIndex>>);
 
@@ -55,7 +55,6 @@ pub(super) struct SegmentRead {
     pub(super) locations: Vec<(u64, EntryLocation)>,
 }
 
-/// A segment with its entry index and file handle, where available.
 struct SegmentView<'a> {
     segment: &'a Segment,
     contents: Option<&'a SegmentIndex>,
@@ -74,7 +73,8 @@ impl SegmentsState {
         SegmentsState { closed, newest, known: VecDeque::new(), log_end, gap }
     }
 
-    /// Updates the log's end position and clears the gap if that closes it.
+    /// Updates the log's end position, and clears the record of lost entries once the log has
+    /// regained them.
     pub(super) fn set_log_end(&mut self, log_end: SegmentEnd) {
         self.log_end = log_end;
         self.gap = self.gap.filter(|gap| !gap.is_closed_by(log_end.last));
@@ -89,7 +89,6 @@ impl SegmentsState {
         closed.chain(std::iter::once(&self.newest.segment))
     }
 
-    /// Returns the total size of the segment files.
     pub(super) fn file_bytes(&self) -> u64 {
         self.segments().map(|segment| segment.head.bytes).sum()
     }
@@ -112,9 +111,11 @@ impl SegmentsState {
         (number, file)
     }
 
-    /// Records a frame written to the active segment, which may contain no entries.
+    /// Records the entry locations of an append that was written to the active segment. An append
+    /// may contain no entries.
     pub(super) fn record_frame(&mut self, first: u64, at: Vec<EntryLocation>, next_frame: u64) {
-        // Trim overwritten entries from closed segments, whose ends are non-decreasing.
+        // Remove the entries that this append overwrites from the closed segments. Segments are
+        // ordered by their end index, so stop at the first unaffected one.
         for closed in self.closed.iter_mut().rev() {
             if closed.segment.end <= first {
                 break;
@@ -150,7 +151,8 @@ impl SegmentsState {
     /// Removes closed segments without live entries and returns their numbers.
     pub(super) fn drop_purged(&mut self) -> Vec<u64> {
         let first = self.first().0;
-        // Remove only a prefix, because each segment header refers to its predecessor.
+        // Remove segments only from the start of the log, because each segment header refers to its
+        // predecessor.
         let is_obsolete = |segment: &Segment| segment.end <= first.max(segment.first);
         let obsolete = self.closed.iter().take_while(|closed| is_obsolete(&closed.segment)).count();
         let dropped = self.closed.drain(..obsolete);
@@ -219,8 +221,8 @@ impl SegmentsState {
         }
     }
 
-    /// Returns the last position up to `through` whose term is known without I/O, from a cached
-    /// index or a segment header.
+    /// Returns the last log position up to `through` whose term is known without I/O, from a
+    /// segment's cached entry offsets or its header.
     pub(super) fn known_up_to(&self, through: LogIndex) -> FramePosition {
         if let Ok(SegmentQueryResult::Found(Some(term))) =
             self.term_of(through, &LoadedIndexes::default())

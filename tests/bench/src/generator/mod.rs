@@ -35,7 +35,6 @@ pub(crate) struct LoadPlan {
     pub(crate) target: BenchTarget,
     pub(crate) workload: &'static BenchWorkload,
     pub(crate) connections: u16,
-    /// The index of the window within the run.
     pub(crate) window: u32,
     pub(crate) warm_up: Duration,
     pub(crate) measured: Duration,
@@ -60,7 +59,6 @@ struct Span {
     until: Instant,
 }
 
-/// The result of one measurement window.
 pub(crate) struct LoadResult<S> {
     pub(crate) latencies: Histogram,
     pub(crate) took: Duration,
@@ -86,8 +84,8 @@ pub(crate) fn drive<S>(
             threads.push(scope.spawn(move || run_thread(plan, share, is_ready, &started)));
         }
         drop(is_ready);
-        // A failed thread drops its sender. The other threads then exit, because they never get the
-        // start signal.
+        // If a load thread fails to connect, it never reports ready. The other threads then exit,
+        // because they get no start signal.
         let all_ready = ready.iter().take(threads.len()).count() == threads.len();
         let from = Instant::now() + plan.warm_up;
         let span = Span { from, until: from + plan.measured };
@@ -122,7 +120,6 @@ fn sleep_until(when: Instant) {
     std::thread::sleep(when.saturating_duration_since(Instant::now()));
 }
 
-/// The results of one generator thread.
 struct ThreadResult {
     latencies: Histogram,
     /// When the last counted request was answered.
@@ -155,7 +152,6 @@ fn run_thread(
     let opened = async { tokio::time::timeout(TIMEOUT, connections).await };
     let opened = runtime.block_on(local.run_until(opened));
     let connections = opened.map_err(|_| TestFailure::new("timed out while connecting"))??;
-    // The receiver is gone if another thread has failed.
     let _ = is_ready.send(());
     drop(is_ready);
     let span = started.recv().map_err(|_| TestFailure::new("another connection failed"))?;
@@ -178,7 +174,8 @@ fn run_thread(
     let outcome = runtime.block_on(local.run_until(outcome));
     let open = outcome
         .map_err(|_| TestFailure::new("timed out waiting for replies from the server"))??;
-    // Nothing more is sent: this blocks until the sender is dropped.
+    // Keep the connections open until the main thread has taken its final measurement and dropped
+    // the sender.
     let _ = started.recv();
     drop(open);
     let recorded =
@@ -186,7 +183,6 @@ fn run_thread(
     Ok(recorded)
 }
 
-/// A connection in the target's protocol.
 enum Link {
     OpMsg(op_msg::OpMsgLink),
     Driver(driver::DriverLink),
@@ -231,7 +227,8 @@ impl Connection {
         // When the first request of the current transaction was sent.
         let mut begun = None;
         loop {
-            // Check before generating the request, so that no generated `_id` is skipped.
+            // Check the deadline before generating the next request, so that no `_id` is generated
+            // without being inserted.
             if begun.is_none() && Instant::now() >= span.until {
                 return Ok(self);
             }

@@ -89,16 +89,15 @@ fn listening_streams(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
     ])
 }
 
-/// The background clients that run alongside the writers.
 #[derive(Clone, Copy)]
 enum BackgroundClients {
     Absent,
     Streams,
-    /// The baseline: clients that run `find` at the rate at which streams receive events.
+    /// The baseline for change streams: clients that run `find` as often as a stream receives
+    /// events.
     Finds,
 }
 
-/// The replies that the background clients received.
 struct ReceivedReplies {
     replies: u64,
     /// The delivery latency of each event on each stream.
@@ -125,9 +124,9 @@ impl ReceivedReplies {
     }
 }
 
-/// The results measured with one kind of background client.
 struct BackgroundRun {
-    /// The throughput of the concurrent workload, summed over all windows.
+    /// The throughput of the workload that runs alongside the background clients, summed over all
+    /// measurement intervals.
     per_second: f64,
     received: ReceivedReplies,
     /// The latencies of the inserts into the watched collection.
@@ -176,7 +175,8 @@ fn run_with_background(
         let over = is_over.clone();
         let background =
             scope.spawn(move || run_background_clients(address, audience, &is_ready, &over));
-        // Exclude connection setup from the measurement. A failed thread drops its sender.
+        // Wait until the background clients have connected, so that connection setup is not
+        // measured.
         let are_ready = ready.recv().is_ok();
         let writing = scope.spawn(|| write(address, &is_over));
         let worked = if are_ready {
@@ -207,7 +207,6 @@ fn write(address: SocketAddr, is_over: &AtomicBool) -> TestResult<(Histogram, Du
     Ok((written, begun.elapsed()))
 }
 
-/// Runs the background clients on this thread until stopped.
 fn run_background_clients(
     address: SocketAddr,
     audience: BackgroundClients,
@@ -223,7 +222,6 @@ fn run_background_clients(
         for number in 0..count {
             clients.push(BackgroundClient::open(address, audience, number).await?);
         }
-        // The receiver may already be gone.
         let _ = is_ready.send(());
         let run =
             |client: BackgroundClient| spawn_local(client.run(is_over.clone(), received.clone()));
@@ -237,12 +235,12 @@ fn run_background_clients(
     Ok(received.replace(ReceivedReplies::new()))
 }
 
-/// A background client, which repeats one request.
 struct BackgroundClient {
     stream: TcpStream,
     frames: FrameBuffer,
     request: Vec<u8>,
-    /// The pause before the first request, which staggers the clients, and before each later one.
+    /// The client's pause before its first request, which staggers the clients, and its pause
+    /// before each later request.
     pauses: (Duration, Duration),
 }
 
@@ -316,7 +314,6 @@ fn message_of(mut command: Document) -> Vec<u8> {
     out
 }
 
-/// Builds the `getMore` request for an opened change stream.
 fn get_more_request(opened: &ClientReply) -> TestResult<Vec<u8>> {
     let cursor = opened.body().get("cursor").and_then(RawValue::as_document);
     let id = cursor.and_then(|cursor| as_exact_i64(cursor.get("id")?));

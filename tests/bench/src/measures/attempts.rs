@@ -63,7 +63,6 @@ fn with_connection_churn<T>(address: SocketAddr, work: impl FnOnce() -> T) -> T 
         scope.spawn(|| {
             let mut next = Instant::now();
             while !is_over.load(Ordering::Relaxed) {
-                // A refused connection counts too.
                 drop(TcpStream::connect(address));
                 next += ATTEMPT_INTERVAL;
                 std::thread::sleep(next.saturating_duration_since(Instant::now()));

@@ -12,13 +12,13 @@ use crate::workloads;
 use quire_tests::{TestFailure, TestResult};
 use std::time::Duration;
 
-/// The size ratio between the large and the small server.
 const SIZE_RATIO: u64 = 10;
 
-/// The data is loaded twice, because the scan uses its own collection.
+/// The growth benchmark loads two datasets, because the scan workload uses its own collection.
 const DATASETS: [Dataset; 2] = [Dataset::SmallNumbered, Dataset::Business];
 
-/// Entries of (workload, connections, minimum relative speed).
+/// The test cases. Each gives a workload, a connection count, and the minimum speed on the large
+/// dataset relative to the small one.
 const CASES: [(&str, u16, f64); 4] = [
     ("find-by-id", 8, 0.75),
     ("update-inc", 8, 0.75),
@@ -41,7 +41,8 @@ fn size_growth(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
     for (name, connections, minimum) in CASES {
         let mut ratios = Vec::new();
         for round in 0..options.rounds {
-            // Wait for compactions: the larger server has more to do after updates.
+            // Wait for compactions, since the server with the larger dataset has more of them to do
+            // after updates.
             settle(&both)?;
             let before = small.documents_per_second(options, name, connections, round)?;
             settle(&both)?;
@@ -55,9 +56,7 @@ fn size_growth(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
     Ok(values)
 }
 
-/// A running server with its data loaded.
 struct LoadedServer {
-    /// The process is stopped when this is dropped.
     quired: Quired,
     target: BenchTarget,
     records: u64,
@@ -75,7 +74,6 @@ impl LoadedServer {
         settle(&[quired.process_id()])?;
         let target = quired.target(records);
         let server = LoadedServer { quired, target, records };
-        // Warm the cache.
         for (name, connections, _) in CASES {
             server.documents_per_second(options, name, connections, options.rounds)?;
         }
@@ -102,7 +100,8 @@ impl LoadedServer {
             cpus: None,
         };
         let driven = generator::drive(&plan, || Ok(()))?;
-        // Use the median latency: too few long scans finish in a window for a count to be accurate.
+        // Derive throughput from the median latency, because too few long scans finish during one
+        // measurement to count them accurately.
         let each = driven.latencies.quantile(0.5).as_secs_f64();
         let documents = workload.documents_per_operation(self.records);
         Ok(f64::from(connections) * documents as f64 / each)

@@ -17,11 +17,10 @@ use std::time::Duration;
 
 const IDLE: u32 = 10_000;
 
-/// The dataset size for the throughput measurements.
 const RECORDS: u64 = 10_000;
 const CONNECTIONS: u16 = 8;
 
-/// How long an idle connection needs to release its buffers.
+/// How long to wait for the server to release the buffers of idle connections.
 const SETTLE_TIME: Duration = Duration::from_secs(3);
 
 pub(super) static IDLE_CONNECTIONS: Measure = Measure {
@@ -37,7 +36,7 @@ fn idle_connections(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
     BenchClient::connect(quired.address)?.load(Dataset::Numbered, RECORDS)?;
     settle(&[quired.process_id()])?;
     let target = quired.target(RECORDS);
-    // Warm up, so that the first measured window is not penalised.
+    // Warm up first, so that a cold server does not slow the first measurement.
     per_second(options, &target, "find-by-id", 1)?;
     let mut without = per_second(options, &target, "find-by-id", 2)?;
     std::thread::sleep(SETTLE_TIME);
@@ -71,7 +70,7 @@ fn open(quired: &Quired) -> TestResult<Vec<BenchClient>> {
     (0..IDLE).map(one).collect()
 }
 
-/// Runs a workload for one window and returns its operations per second.
+/// Runs a workload for one measurement interval and returns its operations per second.
 pub(super) fn per_second(
     options: &BenchOptions,
     target: &BenchTarget,

@@ -19,13 +19,12 @@ const IDLE: u32 = 10_000;
 /// The collection that all streams watch. The load writes to another one.
 pub(super) const WATCHED: &str = "watched";
 
-/// How long a waiting connection needs to release its buffers.
+/// How long to wait for the server to release the buffers of connections with a waiting `getMore`.
 const SETTLE_TIME: Duration = Duration::from_secs(3);
 
 /// The interval over which idle CPU time is measured. The kernel counts it in units of 10 ms.
 const IDLE_INTERVAL: Duration = Duration::from_secs(3);
 
-/// A nominal dataset size; the workload only inserts.
 const RECORDS: u64 = 1000;
 
 pub(super) static IDLE_STREAMS: Measure = Measure {
@@ -38,7 +37,7 @@ pub(super) static IDLE_STREAMS: Measure = Measure {
 fn idle_streams(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
     allow_descriptors(u64::from(IDLE) + 1000)?;
     let (quired, target) = start(options, "idle-streams")?;
-    // Warm up, so that the first measured window is not penalised.
+    // Warm up first, so that a cold server does not slow the first measurement.
     per_second(options, &target, "insert", 0)?;
     let (mut with, mut without) = (ServerWork::default(), ServerWork::default());
     let (mut bytes, mut at_rest) = (0, Duration::ZERO);
@@ -76,7 +75,7 @@ fn idle_streams(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
     ])
 }
 
-/// The throughput and CPU time of a server, summed over equally long windows.
+/// The throughput and CPU time of a server, summed over measurement intervals of equal length.
 #[derive(Default)]
 struct ServerWork {
     per_second: f64,

@@ -13,10 +13,9 @@ use std::time::Duration;
 
 const MIB: f64 = (1 << 20) as f64;
 
-/// The cache size of the node under load.
 const SETTING_GIB: f64 = 0.25;
 
-/// More documents than fit in the cache.
+/// The number of documents loaded, chosen so that the data exceeds the cache size.
 const RECORDS: u64 = 400_000;
 const CONNECTIONS: u16 = 64;
 

@@ -34,7 +34,6 @@ pub(crate) static ALL: &[&Measure] = &[
     &time_series::DISK_PER_MEASUREMENT,
 ];
 
-/// Looks up a measurement by name.
 pub(crate) fn by_name(name: &str) -> Option<&'static Measure> {
     ALL.iter().copied().find(|measure| measure.name == name)
 }

@@ -21,10 +21,8 @@ const ON_DISK: [&str; 2] = ["--setParameter", "enableTestCommands=1"];
 const COLLECTIONS: u64 = 100;
 const FIELDS: [&str; 3] = ["user", "created", "city"];
 
-/// Number of documents per insert while loading.
 const BATCH_DOCUMENTS: u64 = 2000;
 
-/// Number of repetitions of save, restore and fork.
 const TIMES: usize = 21;
 
 const SHOP: &str = "shop";

@@ -11,7 +11,6 @@ use std::time::{Duration, Instant};
 
 const STARTS: usize = 5;
 
-/// The size ratio between the large and the small store.
 const SIZE_RATIO: u64 = 10;
 
 pub(super) static START_TIME: Measure = Measure {

@@ -19,7 +19,6 @@ const MANY: usize = 50;
 /// How long a new server needs to become idle.
 const SETTLE_TIME: Duration = Duration::from_secs(2);
 
-/// Timeout for electing a primary.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(super) static TEST_SERVERS: Measure = Measure {
@@ -51,7 +50,6 @@ fn test_servers(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
     ])
 }
 
-/// Starts several servers concurrently.
 fn start_many(
     launch: &ServerLaunch,
     options: &BenchOptions,

@@ -10,10 +10,9 @@ use crate::servers::quired::{Quired, ServerLaunch};
 use quire_bson::{Binary, BinarySubtype, Document, doc};
 use quire_tests::TestResult;
 
-/// Slightly below the server's limit on open transactions.
+/// The number of transactions to keep open, slightly below the server's limit.
 const OPEN: u32 = 9_900;
 
-/// A nominal dataset size; the workload only inserts.
 const RECORDS: u64 = 1000;
 
 const COLLECTION: &str = "kept";
@@ -32,7 +31,7 @@ fn idle_transactions(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
     let target = quired.target(RECORDS);
     let mut client = BenchClient::connect(quired.address)?;
     client.command(DATABASE, doc! { "create": COLLECTION })?;
-    // Warm up, so that the first measured window is not penalised.
+    // Warm up first, so that a cold server does not slow the first measurement.
     per_second(options, &target, "insert", 0)?;
     let (mut with, mut without, mut bytes) = (0.0, 0.0, 0);
     for round in 0..options.rounds {
@@ -60,7 +59,6 @@ fn idle_transactions(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
     ])
 }
 
-/// Builds an insert that starts a transaction.
 fn begin(session: u32, txn_number: i64) -> Document {
     let insert = doc! { "insert": COLLECTION, "documents": [{ "text": "x".repeat(100) }] };
     let mut command = in_transaction(insert, session, txn_number);

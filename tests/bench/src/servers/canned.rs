@@ -1,8 +1,8 @@
-//! The network baseline: a server that parses requests like the real one and always sends the same
+//! The network baseline for benchmarks: a server that parses each request and always sends the same
 //! reply.
 //!
-//! It runs as a child process of the benchmark binary. It uses the real server's framing, decoding,
-//! validation and runtime, so the ratio shows the cost of everything else.
+//! It runs as a child process of the benchmark. It uses the real server's framing, decoding,
+//! validation and runtime, so comparing the two shows the cost of executing commands.
 
 use crate::op_msg;
 use crate::stream::{Store, Stream};
@@ -18,7 +18,8 @@ use std::sync::Arc;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 
-/// The canned server's process, which exits when this is dropped or the benchmark dies.
+/// The process of the fixed-reply baseline server, which exits when this value is dropped or the
+/// benchmark dies.
 pub(crate) struct CannedServer {
     child: Child,
     /// The child exits when this pipe closes.
@@ -52,12 +53,11 @@ impl CannedServer {
 impl Drop for CannedServer {
     fn drop(&mut self) {
         drop(self.stdin.take());
-        // The exit status is irrelevant.
         let _ = self.child.wait();
     }
 }
 
-/// Runs the canned server until standard input closes.
+/// Runs the fixed-reply baseline server until standard input closes.
 pub(crate) fn serve(workload: &BenchWorkload) -> TestResult<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     let listener = runtime.block_on(TcpListener::bind("127.0.0.1:0"))?;
@@ -68,7 +68,7 @@ pub(crate) fn serve(workload: &BenchWorkload) -> TestResult<()> {
     runtime.spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
             let reply = reply.clone();
-            // The load generator reports broken connections.
+            // Ignore connection errors here; the load generator reports them.
             tokio::spawn(async move { answer(stream, &reply).await.ok() });
         }
     });

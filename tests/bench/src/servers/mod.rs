@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const IDLE_CPU_MAX: Duration = Duration::from_millis(10);
 
-/// Maximum time to wait for background work before a window starts anyway.
+/// Maximum time to wait for background work to finish before a measurement starts anyway.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Waits until the processes are idle, for example until compactions have finished.
@@ -31,7 +31,6 @@ pub(crate) fn settle(processes: &[u32]) -> TestResult<()> {
     Ok(())
 }
 
-/// Kills a process whose data is no longer needed.
 fn kill_child(child: &mut Child) {
     let _ = child.kill();
     let _ = child.wait();

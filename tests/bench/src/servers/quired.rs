@@ -53,7 +53,6 @@ pub(crate) struct Quired {
     launch: ServerLaunch,
     child: Child,
     pub(crate) address: SocketAddr,
-    /// Removed after the process has exited.
     directory: ScratchDirectory,
 }
 
@@ -87,7 +86,6 @@ impl Quired {
         data_of(&self.directory)
     }
 
-    /// Shuts the server down cleanly.
     pub(crate) fn stop(&mut self) -> TestResult<()> {
         let process = Pid::from_child(&self.child);
         kill_process(process, Signal::TERM).map_err(std::io::Error::from)?;
@@ -95,7 +93,6 @@ impl Quired {
         Ok(())
     }
 
-    /// Kills the server, simulating a crash.
     pub(crate) fn kill(&mut self) {
         kill_child(&mut self.child);
     }

@@ -8,7 +8,6 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-/// Timeout for forming the replica set.
 const STARTUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A long election timeout, so that a busy machine does not trigger elections.
@@ -36,7 +35,6 @@ impl Members {
         self.members.iter().map(Quired::process_id).collect()
     }
 
-    /// Returns the primary's address.
     pub(crate) fn primary(&self) -> TestResult<SocketAddr> {
         for member in &self.members {
             let hello = admin_command(member, doc! { "hello": 1 })?;

@@ -49,7 +49,6 @@ pub(crate) static ALL: &[&BenchWorkload] = &[
     &sort::WITH_INDEX,
 ];
 
-/// Looks up a workload by name.
 pub(crate) fn by_name(name: &str) -> Option<&'static BenchWorkload> {
     ALL.iter().copied().find(|workload| workload.name == name)
 }

@@ -58,13 +58,12 @@ pub(super) static IN_TRANSACTION: BenchWorkload = BenchWorkload {
     counted: CountingUnit::Transaction,
     durable_bytes: 2 * DOCUMENT_BYTES,
     baselines: &[BenchBaseline::Own(&INCREMENT)],
-    // With no overhead, two updates would reach half the single-update rate. The goal allows 1.5
-    // times that cost.
+    // A transaction of two updates would ideally reach half the throughput of single updates. The
+    // goal allows 50 % overhead, giving one third.
     goals: &[throughput(1, "update-inc", 0.33)],
     ..BenchWorkload::DEFAULT
 };
 
-/// Returns a random `_id` from this connection's partition.
 fn own(stream: &Stream, random: &mut Random) -> i64 {
     let any = stream.store.uniform(random);
     let own = any - any % PARTITIONS + i64::from(stream.connection) % PARTITIONS;

@@ -97,7 +97,8 @@ pub(super) static F: BenchWorkload = mix(
     DOCUMENT_BYTES / 3,
 );
 
-/// Generates actions on Zipfian keys: `reads` percent finds, and `otherwise` for the rest.
+/// Generates requests on Zipfian-distributed keys: `reads` percent are finds, and the function
+/// `otherwise` generates the rest.
 fn popular(
     stream: Stream,
     reads: usize,

@@ -1,6 +1,6 @@
-//! The chaos test: client workloads run while a nemesis injects faults.
+//! The chaos test: client workloads run while faults are injected.
 //!
-//! A run starts the replica set and the workers, injects and heals faults, stops the workers, heals
+//! A run starts the replica set and the clients, injects and heals faults, stops the clients, heals
 //! everything, and then checks the results.
 
 mod report;
@@ -22,7 +22,6 @@ use std::io::Write;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-/// The configuration of a chaos run.
 #[derive(Clone, Debug)]
 pub struct Chaos {
     pub quired: PathBuf,
@@ -30,8 +29,8 @@ pub struct Chaos {
     pub directory: PathBuf,
     pub time: Duration,
     pub seed: u64,
-    /// Whether members truncate their logs aggressively, which forces snapshot transfers and change
-    /// stream catch-up.
+    /// Whether members truncate their logs aggressively, which forces snapshot transfers and makes
+    /// change streams resume from lost history.
     pub truncates_log: bool,
     /// Members use a key file, clients authenticate, and all connections use TLS.
     pub secured: bool,
@@ -97,7 +96,8 @@ impl Chaos {
         let begun = Instant::now();
         let mut deck = FaultSchedule::new(random.branch());
         let mut drawn = Vec::new();
-        // Short runs hold each fault briefly so that every kind fits; long runs hold them longer.
+        // A short run keeps each fault active only briefly, so that every kind of fault fits into
+        // it; a long run keeps faults active longer.
         let hold_max = (self.time / 30).clamp(Duration::from_secs(2), Duration::from_secs(8));
         tokio::time::sleep(Duration::from_secs(1)).await;
         while begun.elapsed() < self.time || !report.every_kind_was_seen() {
@@ -124,7 +124,8 @@ impl Chaos {
             if matches!(kind, FaultKind::LoseDisk | FaultKind::Reconfigure)
                 && let Err(failure) = cluster.wait_until_healthy().await
             {
-                // Another disk may be lost only after all members have caught up.
+                // The replica set survives the loss of another member's disk only after all members
+                // have caught up.
                 let what = format!("a removed or wiped member did not rejoin: {failure}");
                 report.findings.push(what);
             }
@@ -133,7 +134,7 @@ impl Chaos {
             }
             tokio::time::sleep(random.between(Duration::from_millis(200), hold_max / 2)).await;
             if !report.findings.is_empty() {
-                // Stop at the first finding: further faults would only obscure it.
+                // Stop at the first detected problem: further faults would only obscure it.
                 return Ok(());
             }
         }
@@ -155,9 +156,13 @@ impl Chaos {
     }
 }
 
-/// Returns whether `second` can be injected while `first` is active. A paused node cannot shut
-/// down, more pauses only stall the run, the set survives only one lost disk, and reconfiguration
-/// needs a working set.
+/// Returns whether the fault `second` can be injected while `first` is active. These faults are
+/// never injected second:
+///
+/// - A shutdown, because the node may be paused.
+/// - A pause, because it would only stall the run.
+/// - A disk loss, because the replica set survives only one.
+/// - A reconfiguration, because it needs a working replica set.
 fn can_overlap(first: FaultKind, second: FaultKind) -> bool {
     let can_be_second = !matches!(
         second,
@@ -185,9 +190,7 @@ fn artifacts_message(scratch: &Scratch) -> String {
     format!("data and logs are in {}", scratch.path().display())
 }
 
-/// Prints a progress line.
 fn log_progress(line: &str) {
-    // Standard error may be closed.
     let _ = writeln!(std::io::stderr().lock(), "{line}");
 }
 

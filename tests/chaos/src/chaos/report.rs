@@ -17,11 +17,11 @@ pub struct ChaosReport {
     pub findings: Vec<String>,
     pub(super) injected: BTreeMap<FaultKind, u32>,
     pub(super) counts: OutcomeCounts,
-    /// Number of history events per workload.
+    /// Number of operations recorded in each workload's history.
     pub(super) events: BTreeMap<&'static str, usize>,
     pub(super) hash: String,
     pub(super) longest_outage: Duration,
-    /// The time from each healing to the first acknowledged write.
+    /// For each healed fault, the time until the next acknowledged write.
     pub(super) recoveries: Vec<Duration>,
     /// The directory of the data and logs, if they were kept for inspection.
     pub(super) kept_at: Option<PathBuf>,
@@ -52,7 +52,8 @@ impl ChaosReport {
         KINDS.iter().filter(|kind| seen(kind) < times).copied().collect()
     }
 
-    /// Returns why the run's coverage was insufficient, if it was.
+    /// Returns a description of what the run exercised too little, if any fault or operation
+    /// occurred too few times.
     pub fn shortfall(&self, times_each: u32, operations: u64) -> Option<String> {
         let missing = self.not_seen(times_each);
         if !missing.is_empty() {

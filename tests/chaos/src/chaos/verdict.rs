@@ -165,7 +165,6 @@ async fn first_batch(member: &ClusterMember, command: Document) -> TestResult<Ve
     Ok(batch.iter().filter_map(|listed| listed.as_document().cloned()).collect())
 }
 
-/// Reads all documents of a collection from this member.
 async fn documents(member: &ClusterMember, collection: &str) -> TestResult<Vec<Document>> {
     let here =
         SelectionCriteria::ReadPreference(ReadPreference::SecondaryPreferred { options: None });

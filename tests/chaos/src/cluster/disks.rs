@@ -9,7 +9,6 @@ use mongodb::bson::{Document, doc};
 use quire_tests::{TestFailure, TestResult};
 use std::time::{Duration, Instant};
 
-/// A disk fault to inject on a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum NodeDiskFault {
     /// The log's disk is full, so no write can be acknowledged.

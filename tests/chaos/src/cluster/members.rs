@@ -7,7 +7,6 @@ use mongodb::bson::{Document, doc};
 use quire_tests::{TestFailure, TestResult};
 use std::time::{Duration, Instant};
 
-/// The priority of a preferred member.
 const PREFERRED_PRIORITY: i32 = 3;
 
 impl Cluster {
@@ -30,8 +29,8 @@ impl Cluster {
         self.reconfigure(&members).await
     }
 
-    /// Restores the initial configuration. After this, an earlier unanswered reconfiguration can no
-    /// longer take effect.
+    /// Restores the initial replica set configuration. Once this returns, an earlier
+    /// reconfiguration whose outcome was unknown can no longer take effect.
     pub(super) async fn restore_members(&mut self) -> TestResult<()> {
         let deadline = Instant::now() + HEALTH_TIMEOUT;
         while self.is_reconfigured {

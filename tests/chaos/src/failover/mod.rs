@@ -18,7 +18,6 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 use writer::FailoverWriter;
 
-/// The configuration of a failover run.
 #[derive(Clone, Debug)]
 pub struct Failover {
     pub quired: PathBuf,
@@ -80,7 +79,7 @@ fn log_round(what: &str, round: u32, outage: Duration) {
 }
 
 fn log_line(line: &str) {
-    // Standard error may be closed.
+    // Ignore write errors, since standard error may be closed.
     let _ = writeln!(std::io::stderr().lock(), "{line}");
 }
 

@@ -25,7 +25,6 @@ impl OutageSamples {
     }
 }
 
-/// The results of a failover run.
 #[derive(Debug)]
 pub struct FailoverStats {
     /// The time from the kill until a write started after it is acknowledged.

@@ -13,8 +13,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 
-/// How long writes must continue after a gap before the outage counts as over, since another gap
-/// might follow.
+/// How long writes must keep succeeding after an interruption before the outage counts as over,
+/// since another interruption might follow.
 const SETTLED: Duration = Duration::from_millis(700);
 
 #[derive(Clone, Copy)]
@@ -101,8 +101,8 @@ async fn wait(event: Instant, timeout: Duration) -> TestResult<()> {
     Ok(())
 }
 
-/// Returns the longest gap that ends after `event`, or `None` until writes have continued for long
-/// enough.
+/// Returns the longest interval between acknowledged writes that ends after `event`, or `None`
+/// until writes have kept succeeding for `SETTLED`.
 fn gap(writes: &[Acknowledged], event: Instant) -> Option<Duration> {
     let last_before = writes.partition_point(|write| write.ended < event);
     let around = writes.get(last_before.saturating_sub(1)..)?;

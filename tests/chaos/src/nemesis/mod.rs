@@ -76,7 +76,6 @@ pub(crate) enum FaultTarget {
 
 use FaultTarget::{Primary, Secondary};
 
-/// Every fault, with its kind.
 const FAULTS: &[(FaultKind, ChaosFault)] = &[
     (FaultKind::Kill, ChaosFault::Kill(Primary)),
     (FaultKind::Kill, ChaosFault::Kill(Secondary)),

@@ -8,10 +8,9 @@ use tokio::sync::watch;
 
 pub(crate) const NODES: usize = 3;
 
-/// The nodes, plus all clients as a single party.
+/// The number of network endpoints: each node, plus one for all clients together.
 const PARTIES: usize = NODES + 1;
 
-/// An endpoint of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Party {
     Node(usize),
@@ -27,7 +26,6 @@ impl Party {
     }
 }
 
-/// The state of one directed link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct ProxyLink {
     pub(crate) open: bool,
@@ -41,7 +39,6 @@ impl ProxyLink {
 
 type Table = [[ProxyLink; PARTIES]; PARTIES];
 
-/// The states of all directed links.
 #[derive(Clone)]
 pub(crate) struct ProxyLinks {
     table: Arc<watch::Sender<Table>>,
@@ -87,7 +84,7 @@ impl DirectedLink {
         self.link().delay
     }
 
-    /// Waits until the link is open. Never returns once the run has ended.
+    /// Waits until traffic may flow on this link. Never returns once the test run has ended.
     pub(crate) async fn until_open(&self) {
         let (from, to) = (self.from, self.to);
         let mut table = self.table.clone();

@@ -127,7 +127,6 @@ mod tests {
     #[tokio::test]
     async fn connection_failure_is_reported_unless_cut() {
         let links = ProxyLinks::healthy();
-        // Nothing listens on the node's port.
         let ports = [quire_tests::free_port(), quire_tests::free_port()];
         serve(1, ports[0], ports[1], links.clone(), NodeProcesses::default()).await.unwrap();
         let mut stream = TcpStream::connect(("127.0.0.1", ports[1])).await.unwrap();

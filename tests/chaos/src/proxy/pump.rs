@@ -13,7 +13,8 @@ use tokio::time::Instant;
 
 const CHUNK_BYTES: usize = 16 << 10;
 
-/// Roughly what kernel socket buffers hold before a sender blocks.
+/// The number of chunks that the proxy buffers: roughly what kernel socket buffers hold before a
+/// sender blocks.
 const CHUNKS_IN_FLIGHT: usize = 64;
 
 /// Forwards until both directions have ended or one fails.
@@ -33,7 +34,8 @@ pub(super) async fn both_ways(
 
 /// Closes a connection with a TCP reset, like a host whose server process has died.
 pub(super) fn reset(stream: TcpStream) {
-    // If this fails, the connection closes normally, which is nearly equivalent.
+    // If setting `SO_LINGER` fails, the connection closes normally instead of being reset, which is
+    // nearly equivalent.
     let _ = rustix::net::sockopt::set_socket_linger(&stream, Some(Duration::ZERO));
 }
 

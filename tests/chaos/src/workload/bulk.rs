@@ -1,7 +1,7 @@
 //! Workload: an ordered `bulkWrite` with every kind of statement.
 //!
-//! Each statement leaves a distinct trace. An acknowledged bulk must have left all traces, and one
-//! with an unknown outcome a prefix of them.
+//! Each statement makes a distinct change. After an acknowledged `bulkWrite` all changes must be
+//! present; after one with an unknown outcome, a prefix of them.
 
 use super::{ClientWriteStatus, DATABASE, FinalState, Worker, Workload};
 use mongodb::Namespace;
@@ -115,7 +115,7 @@ fn statements(bulk: i64, namespace: Namespace) -> Vec<WriteModel> {
     ]
 }
 
-/// Returns which statements have taken effect.
+/// Returns, for each statement of the `bulkWrite`, whether it has taken effect.
 fn traces(documents: &[&Document]) -> [bool; 8] {
     let role = |role: &str| documents.iter().find(|found| found.get_str("role").ok() == Some(role));
     let has = |name, field: &str| role(name).is_some_and(|found| found.contains_key(field));
@@ -136,7 +136,8 @@ fn traces(documents: &[&Document]) -> [bool; 8] {
 mod tests {
     use super::*;
 
-    /// Returns the documents after the first `statements` statements.
+    /// Returns the documents that should exist after the first `statements` statements of the
+    /// `bulkWrite` have been executed.
     fn after(statements: usize) -> Vec<Document> {
         let document = |role: &str, fields: &[(&str, usize)]| {
             let mut document = doc! { "bulk": 1_i64, "role": role };

@@ -15,11 +15,13 @@ pub(crate) struct Names;
 const NAMESPACE_NOT_FOUND: i32 = 26;
 const NAMESPACE_EXISTS: i32 = 48;
 
-/// The mark of the collection under each of the two names, or `None` if it does not exist.
+/// For each of the two collection names, the number that identifies the collection now under that
+/// name, or `None` if there is none.
 type Pair = [Option<i64>; 2];
 
-/// A catalog operation on the name with index `at`. `made` is whether it succeeded, or `None` if
-/// unknown. It fails if its source does not exist or its target does.
+/// A catalog operation on one of two collection names, selected by `at`. `made` says whether it
+/// succeeded, and is `None` if that is unknown. It fails if its source does not exist or its target
+/// does.
 #[derive(Clone, Debug)]
 pub(crate) enum NameChange {
     Create {
@@ -41,7 +43,7 @@ pub(crate) enum NameChange {
         at: usize,
         made: Option<bool>,
     },
-    /// The final state.
+    /// The collections found under the two names at the end of the run.
     Found(Pair),
 }
 
@@ -125,7 +127,8 @@ impl NameChange {
         }
     }
 
-    /// Returns the operation's name for the counts, the database to send it to, and the command.
+    /// Returns the name under which the catalog operation is counted in statistics, the database to
+    /// send it to, and its command.
     fn command(&self, pair: u64) -> (&'static str, &'static str, Document) {
         let validator = |mark: i64| doc! { "mark": { "$ne": mark } };
         match *self {
@@ -238,7 +241,7 @@ async fn make(
     }
 }
 
-/// Returns the identifying mark in a collection's validator.
+/// Returns the number that identifies a collection, which the workload stores in its validator.
 fn mark_of(listed: &Document) -> Option<i64> {
     let validator = listed.get_document("options").ok()?.get_document("validator").ok()?;
     validator.get_document("mark").ok()?.get_i64("$ne").ok()
@@ -315,7 +318,7 @@ mod tests {
                 [Some(6), None],
             ),
             ("still there", vec![create(0, 5, true), drop(true)], [Some(5), None]),
-            ("not found", vec![create(0, 5, true), drop(false)], [Some(5), None]),
+            ("the part was not found", vec![create(0, 5, true), drop(false)], [Some(5), None]),
         ] {
             assert_eq!(findings(&history, present), 1, "{case}");
         }

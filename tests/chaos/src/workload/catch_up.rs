@@ -13,10 +13,10 @@ use std::time::{Duration, Instant};
 
 pub(crate) struct CopiesWorkload;
 
-/// The `_id` of the final document. It is the largest, so catch-up reports it last.
+/// The `_id` of the document written last, which signals the end of the run. It is the largest, so
+/// a change stream that is catching up reports it last.
 const LAST: i64 = i64::MAX;
 
-/// The change stream batch size.
 const BATCH: i32 = 40;
 
 /// Timeout for truncating a member's log.
@@ -25,9 +25,9 @@ const TRUNCATION_TIMEOUT: Duration = Duration::from_secs(2);
 #[derive(Clone, Debug)]
 pub(crate) enum CopyStep {
     Wrote(i64, ClientWriteStatus),
-    /// An event that is inconsistent with the earlier ones.
+    /// A change event that is inconsistent with the earlier events.
     Contradicted(String),
-    /// The final contents of a copy.
+    /// The final contents of a reader's copy of the collection, built from change events.
     Copied(BTreeMap<i64, i64>),
 }
 
@@ -37,8 +37,8 @@ impl Workload for CopiesWorkload {
         &["insert", "increment", "delete", "forget", "remaining", "replace", "update"];
     type Event = CopyStep;
 
-    /// Worker 0 writes through the replica set. The others each read from one member at a time, in
-    /// any state.
+    /// Worker 0 writes to the replica set's primary. Each other worker reads a change stream from
+    /// one member at a time, whatever that member's state.
     async fn work(worker: &mut Worker) -> Vec<CopyStep> {
         match worker.number {
             0 => write(worker).await,
@@ -52,7 +52,8 @@ impl Workload for CopiesWorkload {
         let (mut unsure, mut findings) = (BTreeSet::new(), Vec::new());
         for step in history {
             match step {
-                // A write with an unknown outcome may have been applied after the final document.
+                // A write with an unknown outcome may take effect after the readers have stopped,
+                // so its document is not compared.
                 CopyStep::Wrote(id, ClientWriteStatus::Unknown) => _ = unsure.insert(*id),
                 CopyStep::Wrote(..) | CopyStep::Copied(_) => {}
                 CopyStep::Contradicted(what) => findings.push(what.clone()),
@@ -67,7 +68,6 @@ impl Workload for CopiesWorkload {
     }
 }
 
-/// Returns a document's `_id` and counter.
 fn entry_of(document: &Document) -> Option<(i64, i64)> {
     Some((document.get_i64("_id").ok()?, document.get_i64("n").ok()?))
 }
@@ -181,7 +181,8 @@ struct CollectionCopy {
     documents: BTreeMap<i64, i64>,
     /// The resume token, or `None` before the first event.
     position: Option<Document>,
-    /// The first inconsistent event. Later ones would only be its consequences.
+    /// The first inconsistent change event. Later ones are not recorded, since they would only
+    /// follow from it.
     contradiction: Option<String>,
 }
 
@@ -238,8 +239,8 @@ impl CollectionCopy {
                 self.apply_remaining(&part("remaining"));
                 ("remaining", true)
             }
-            // A catch-up event with the current document, which may have changed any number of
-            // times.
+            // A stream with `catchUp` reports a document that changed during the truncated part of
+            // the log as one `replace` event with its current contents.
             "replace" => {
                 let now = number(&part("fullDocument"));
                 let known = self.documents.insert(id, now);
@@ -255,7 +256,8 @@ impl CollectionCopy {
                 ("update", self.documents.insert(id, now) == Some(now - 1))
             }
             "delete" => {
-                // The document may be absent if it was deleted before catch-up reported it.
+                // The document may be missing from the copy if it was deleted before a catching-up
+                // stream reported it.
                 self.documents.remove(&id);
                 ("delete", true)
             }
@@ -271,7 +273,8 @@ impl CollectionCopy {
         kind
     }
 
-    /// Applies a `remaining` event: within its `_id` range, only the listed documents still exist.
+    /// Applies a `remaining` event from a `catchUp` change stream: within the event's `_id` range,
+    /// only the listed documents still exist.
     fn apply_remaining(&mut self, remaining: &Document) {
         // `MinKey` and `MaxKey` stand for the ends of the collection.
         let after = remaining.get_i64("after").unwrap_or(i64::MIN);

@@ -23,7 +23,6 @@ const WAIT: Duration = Duration::from_millis(200);
 /// Timeout for making the final write and for receiving its event, after all faults are healed.
 pub(super) const FINAL_WRITE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The scope of a change stream.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum WatchedScope {
     Collection(&'static str),
@@ -65,7 +64,7 @@ impl FollowedStream {
         let mut deadline = None;
         loop {
             let last = last.get().copied();
-            // Finish on the primary, since secondaries may lag.
+            // Once the final write has been made, read from the primary, since secondaries may lag.
             let preference = match last {
                 Some(_) => ReadPreference::Primary,
                 None => ReadPreference::Nearest { options: None },

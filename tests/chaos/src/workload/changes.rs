@@ -105,10 +105,9 @@ async fn insert_several(worker: &mut Worker) -> (Vec<i64>, ClientWriteStatus) {
     (ids, outcome.status_of_many())
 }
 
-/// Returns the `_id` of an event's document.
 fn id_in(event: &ChangeStreamEvent<Document>) -> i64 {
     let id = event.document_key.as_ref().and_then(|key| key.get_i64("_id").ok());
-    // The default, zero, is not the id of any document.
+    // A change event without a document `_id` yields zero, which is not the `_id` of any document.
     id.unwrap_or_default()
 }
 

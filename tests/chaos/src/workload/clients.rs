@@ -9,13 +9,12 @@ use mongodb::options::{Acknowledgment, ClientOptions, WriteConcern};
 use quire_tests::{TestFailure, TestResult};
 use std::time::Duration;
 
-/// How a workload's workers connect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ClientRouting {
-    /// To the replica set's current primary, as applications do.
+    /// Workers connect to the replica set's current primary, as applications do.
     Set,
-    /// Two of three workers connect directly to single nodes, primary or not, so that they can
-    /// reach a stale primary.
+    /// Two out of every three workers connect directly to a single node, whether or not it is
+    /// primary, so that they can reach a stale primary.
     SetOrOneNode,
 }
 

@@ -25,7 +25,6 @@ impl FinalState {
 
 #[cfg(test)]
 impl FinalState {
-    /// Creates a state with one collection.
     pub(crate) fn with(collection: &str, documents: Vec<Document>) -> FinalState {
         let found = FinalCollection { documents, ..FinalCollection::default() };
         FinalState { collections: [(collection.to_owned(), found)].into() }

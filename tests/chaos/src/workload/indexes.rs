@@ -11,14 +11,13 @@ pub(crate) struct Indexes;
 
 const INDEX_NOT_FOUND: i32 = 27;
 
-/// The name prefix of this workload's indexes.
 const PREFIX: &str = "extra-";
 
 #[derive(Clone, Debug)]
 pub(crate) struct Built {
     name: String,
     built: ClientWriteStatus,
-    /// `None` if no drop was attempted.
+    /// The outcome of the attempt to drop the index; `None` if there was no attempt.
     dropped: Option<ClientWriteStatus>,
 }
 
@@ -68,7 +67,8 @@ impl Workload for Indexes {
                 (ClientWriteStatus::Acknowledged, Some(ClientWriteStatus::Acknowledged)) => {
                     Some(false)
                 }
-                // A build with an unknown outcome may start after the drop.
+                // The index may or may not exist, because an index build with an unknown outcome
+                // may start after the index is dropped.
                 (ClientWriteStatus::Unknown, _) | (_, Some(ClientWriteStatus::Unknown)) => None,
             };
             if should_exist.is_some_and(|should| should != is_present) {

@@ -1,6 +1,6 @@
 //! Workload: job queues from which workers take the first job using `findAndModify` with a sort.
 //!
-//! No job may be taken twice, skipped or lost. Each queue is used for a few seconds.
+//! No job may be taken twice, skipped or lost. Workers move to a new queue every few seconds.
 
 use super::{ClientWriteStatus, FinalState, Span, Worker, Workload, WorkloadOutcome};
 use mongodb::bson::{Document, doc};
@@ -9,7 +9,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) struct Jobs;
 
-/// One operation on one queue.
 #[derive(Clone, Debug)]
 pub(crate) struct JobEvent {
     queue: i64,
@@ -23,7 +22,8 @@ enum Step {
         job: i64,
         status: ClientWriteStatus,
     },
-    /// The job that was taken, if any. The outer `None` means that the outcome is unknown.
+    /// An attempt to take a job from the queue: `Some(Some(job))` if it got one, `Some(None)` if
+    /// the queue was empty, and `None` if the outcome is unknown.
     Take(Option<Option<i64>>),
 }
 
@@ -168,7 +168,8 @@ impl Queue {
         findings
     }
 
-    /// Checks that untaken jobs still exist, allowing one loss per take with an unknown outcome.
+    /// Checks that jobs that no worker took still exist. One job may be missing for each attempt to
+    /// take a job whose outcome is unknown.
     fn check_lost(&self, taken: &BTreeMap<i64, Span>, findings: &mut Vec<String>) {
         let gone: Vec<i64> = self
             .put
@@ -187,7 +188,8 @@ impl Queue {
         }
     }
 
-    /// Checks that no take skipped an earlier job that was available for its whole duration.
+    /// Checks that no attempt to take a job skipped an earlier job that was available throughout
+    /// the attempt.
     fn check_skipped(&self, taken: &BTreeMap<i64, Span>, findings: &mut Vec<String>) {
         for (took, take) in &self.takes {
             let before = took.unwrap_or(i64::MAX);
@@ -232,11 +234,11 @@ mod tests {
         let history = [put(1, 1), put(2, 2), put(3, 3), took(4, 1), took(5, 2)];
         assert_eq!(findings(&history, &[3]), [""; 0]);
         assert_eq!(findings(&[put(1, 1), took(2, 1), nothing], &[]), [""; 0]);
-        // After a take with an unknown outcome, the job may or may not exist.
+        // After an attempt to take a job with an unknown outcome, the job may or may not exist.
         let lost = event(4, Step::Take(None));
         assert_eq!(findings(&[put(1, 1), lost.clone()], &[]), [""; 0]);
         assert_eq!(findings(&[put(1, 1), lost], &[1]), [""; 0]);
-        // Concurrent takes may be ordered either way.
+        // Concurrent attempts to take a job may be ordered either way.
         let mut second = took(4, 1);
         second.span.called = 35;
         assert_eq!(findings(&[put(1, 1), put(2, 2), took(3, 2), second], &[]), [""; 0]);

@@ -8,7 +8,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub(crate) struct LedgerWorkload;
 
-/// One insert and its outcome.
 #[derive(Clone, Debug)]
 pub(crate) struct InsertedDocument {
     id: String,

@@ -20,13 +20,11 @@ use tokio::task::JoinSet;
 
 pub(crate) struct ListsWorkload;
 
-/// Number of concurrent clients.
 const CLIENTS: u32 = 4;
 
 #[derive(Clone, Debug)]
 pub(crate) enum ListEvent {
     Done(ObservedTransaction),
-    /// All events that one change stream reported.
     Stream(ObservedStream),
 }
 
@@ -88,11 +86,11 @@ fn values_in(list: &Document) -> Vec<i64> {
 fn value_in(event: &ChangeStreamEvent<Document>) -> i64 {
     let updated = event.update_description.as_ref().map(|description| &description.updated_fields);
     let fields = updated.or(event.full_document.as_ref());
-    // The default, zero, is never appended.
     fields.and_then(|fields| fields.get_i64("last").ok()).unwrap_or_default()
 }
 
-/// Runs all clients until the run stops, then makes the final write.
+/// Runs the list-append clients until the test stops, then makes one final append for the change
+/// streams to catch up to.
 async fn use_lists(worker: &mut Worker, last: &LastValue) -> Vec<ListEvent> {
     let mut clients = JoinSet::new();
     for number in 0..CLIENTS {
@@ -128,7 +126,7 @@ impl ListClient {
         history
     }
 
-    /// Appends until one append is acknowledged.
+    /// Retries an append until one is acknowledged.
     async fn write_last(&mut self, last: &LastValue) -> Vec<ListEvent> {
         let (mut history, latest) = (Vec::new(), Instant::now() + FINAL_WRITE_TIMEOUT);
         while last.get().is_none() {
@@ -145,7 +143,8 @@ impl ListClient {
         history
     }
 
-    /// Executes a plan. Returns `None` if it produced no recorded action.
+    /// Executes a random list operation or transaction. Returns `None` if it neither read nor sent
+    /// a write.
     async fn execute(&mut self, plan: &ListPlan) -> Option<ObservedTransaction> {
         let client = self.worker.client();
         let starting = async move { client.start_session().await };
@@ -176,8 +175,6 @@ mod tests {
     use mongodb::bson::doc;
     use quire_check::ListAction;
 
-    /// Checks a history of two appends to one list, given the list's final contents and a stream's
-    /// events.
     fn findings(present: &[i64], reported: &[i64]) -> Vec<String> {
         let appended = |value: i64| {
             ListEvent::Done(ObservedTransaction {

@@ -1,8 +1,9 @@
 //! Workload: concurrent `insertMany`, `updateMany` and `deleteMany` on the same documents.
 //!
-//! Each round inserts a group. It then concurrently updates all of it, has two updates compete to
-//! claim one part, and deletes the rest. These statements are not atomic: without a reply they may
-//! have reached only some documents, but an acknowledged one reached each exactly once.
+//! Each round inserts a group of documents. Then, concurrently, one update changes all of them, two
+//! updates compete to set an owner on the first part, and a delete removes the rest. These
+//! statements are not atomic: without a reply they may have reached only some documents, but an
+//! acknowledged one reached each exactly once.
 
 use super::{ClientWriteStatus, FinalState, Worker, Workload};
 use mongodb::bson::{Document, doc};
@@ -11,17 +12,17 @@ use std::collections::BTreeMap;
 
 pub(crate) struct Sweeps;
 
-/// Number of documents per round.
 const SIZE: u64 = 8;
 
-/// Documents from this position on are deleted; earlier ones are claimed.
+/// Within each inserted group, documents from this position on are deleted, and earlier ones are
+/// given an owner.
 const CUT: u64 = 5;
 
 #[derive(Clone, Debug)]
 pub(crate) struct SweepRound {
     round: i64,
     inserted: ClientWriteStatus,
-    /// The token and result of each claiming update.
+    /// The owner value and result of each of the updates that compete to set the documents' owner.
     claims: Vec<(i64, Changed)>,
     push: (i64, Changed),
     deleted: Changed,
@@ -177,8 +178,8 @@ impl SweepRound {
         }
     }
 
-    /// Checks that each claim owns as many documents as it reported, and that none is left
-    /// unclaimed.
+    /// Checks that each of the competing updates set the owner on as many documents as it reported,
+    /// and that no document is left without an owner.
     fn check_claims(&self, documents: &[&Document], finding: &mut dyn FnMut(String)) {
         let claimed = documents.iter().filter(|document| position_of(document) < position(CUT));
         let owners: Vec<Option<i64>> =

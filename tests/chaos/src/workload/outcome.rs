@@ -14,7 +14,6 @@ pub(crate) enum WorkloadOutcome<T> {
     Unknown(String),
 }
 
-/// What the client knows about a write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum ClientWriteStatus {
     Acknowledged,
@@ -27,32 +26,35 @@ pub(crate) enum ClientWriteStatus {
 /// The error codes of a node that is not primary.
 const NOT_PRIMARY: &[i32] = &[10107, 13435, 13436];
 
-/// Returned to the loser when two upserts insert the same document.
+/// The duplicate key error code, which the loser gets when two upserts insert the same document.
 const DUPLICATE_KEY: i32 = 11000;
 
-/// The prefix that marks an error which no fault explains.
+/// The prefix that marks an error that no injected fault can explain.
 const UNEXPECTED: &str = "unexpected: ";
 
-/// Codes that faults explain in any workload: not primary, stepping down, shutting down, interrupted, timed
-/// out, write or read concern not satisfied, and a cursor that was lost with its member.
+/// Error codes that injected faults can cause in any workload: not primary, stepping down, shutting
+/// down, interrupted, timed out, write or read concern not satisfied, and a cursor lost with its
+/// member.
 const EXPECTED: &[i32] =
     &[10107, 13435, 13436, 189, 91, 11600, 11602, 50, 262, 64, 100, 134, 11601, 43];
 
 /// Codes that are expected only in the named workloads.
 const EXPECTED_IN: &[(i32, &[&str])] = &[
-    // Concurrent upserts, and inserts that compete for a unique value.
+    // Duplicate key errors are expected from concurrent upserts, and from inserts that compete for
+    // a unique value.
     (
         DUPLICATE_KEY,
         &["tallies", "registers", "unique values", "transfers", "lists", "sessions", "copies"],
     ),
-    // SnapshotTooOld: the second read went to a member that restarted after the first.
+    // `SnapshotTooOld` is expected if a snapshot session's second read goes to a member that
+    // restarted after the first read.
     (239, &["snapshots"]),
-    // RetryChangeStream and ChangeStreamHistoryLost: the member's state was replaced by a snapshot.
+    // `RetryChangeStream` and `ChangeStreamHistoryLost` are expected when a member's data is
+    // replaced by a Raft snapshot.
     (234, &["changes", "copies"]),
     (286, &["changes", "copies"]),
 ];
 
-/// WriteConflict and NoSuchTransaction.
 const ABORTS_TRANSACTION: &[i32] = &[112, 251];
 
 /// Whether a fault or a concurrent transaction explains this error of a transaction.
@@ -102,7 +104,6 @@ impl<T> WorkloadOutcome<T> {
     }
 }
 
-/// Returns whether the server rejected the operation with this code.
 pub(crate) fn rejected_with(error: &Error, code: i32) -> bool {
     match error.kind.as_ref() {
         ErrorKind::Command(rejection) => rejection.code == code,
@@ -161,7 +162,8 @@ fn error_label(workload: &str, error: &Error) -> String {
     }
 }
 
-/// Labels the first of several write errors, or else the error's source.
+/// Returns a label for the first of several write errors or, if there are none, for the underlying
+/// cause of the error.
 fn coded_first<'e>(
     workload: &str,
     what: &str,
@@ -189,14 +191,12 @@ fn coded(workload: &str, what: &str, code: i32, message: &str) -> String {
     }
 }
 
-/// Counts of operation outcomes.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct OutcomeCounts {
     /// Successes by workload and operation.
     pub(crate) ok: BTreeMap<(&'static str, &'static str), u64>,
     pub(crate) failed: u64,
     pub(crate) unknown: u64,
-    /// Errors by label.
     pub(crate) status: BTreeMap<String, u64>,
 }
 

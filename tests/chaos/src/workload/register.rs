@@ -15,10 +15,8 @@ use quire_check::{
 };
 use std::collections::BTreeMap;
 
-/// Number of registers in use at a time.
 const ACTIVE_REGISTERS: usize = 3;
 
-/// One operation on one register.
 #[derive(Clone, Debug)]
 pub(crate) struct RegisterEvent {
     register: String,
@@ -81,7 +79,6 @@ impl Workload for UniqueValues {
     }
 }
 
-/// Operates on registers until the run stops.
 async fn use_registers(worker: &mut Worker, location: RegisterLocation) -> Vec<RegisterEvent> {
     let mut history = Vec::new();
     // The register and value that this worker saw last, used as the expected value of a

@@ -10,17 +10,16 @@ use std::pin::Pin;
 use std::time::{Duration, Instant};
 use tokio::task::JoinHandle;
 
-/// How long to retry a workload's setup.
 const SETUP_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// A chaos workload: a pattern of operations with its own consistency checker.
 pub(crate) trait Workload: 'static {
     const NAME: &'static str;
 
-    /// The operations that must succeed for a run to have sufficient coverage.
+    /// The operations that must succeed during a run for it to count as having exercised this
+    /// workload.
     const OPERATIONS: &'static [&'static str];
 
-    /// One history entry: an operation and its outcome.
     type Event: Send + Sync + 'static;
 
     /// Creates the workload's initial data. Must be idempotent, since it is retried after a
@@ -49,12 +48,10 @@ pub(crate) struct WorkloadSpec {
     start: fn(Vec<Worker>) -> JoinHandle<TestResult<WorkloadResult>>,
 }
 
-/// The combined result of a workload's workers.
 pub(crate) struct WorkloadResult {
     pub(crate) workload: &'static str,
     pub(crate) counts: OutcomeCounts,
     pub(crate) events: usize,
-    /// Checks the recorded history against the final state.
     pub(crate) checker: Checker,
 }
 
@@ -88,7 +85,6 @@ impl WorkloadSpec {
         Ok(())
     }
 
-    /// Starts the workers.
     pub(crate) fn start(
         &self,
         clients: &Clients,

@@ -12,13 +12,14 @@ use std::collections::BTreeSet;
 
 pub(crate) struct Scans;
 
-/// Number of documents that exist throughout the run.
+/// Number of documents that exist throughout the run, and that every scan must therefore return.
 const PERMANENT: i64 = 120;
 
-/// The `_id` distance between permanent documents, which leaves space for transient ones.
+/// The `_id` distance between the documents that exist throughout the run, which leaves space for
+/// short-lived ones between them.
 const GAP: i64 = 1 << 40;
 
-/// A transient document is deleted after this many further inserts.
+/// A short-lived document is deleted after this many further inserts.
 const TRANSIENT_LIFETIME: usize = 15;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,7 +32,6 @@ enum Order {
 #[derive(Clone, Debug)]
 pub(crate) struct Scanned {
     order: Order,
-    /// The `_id`s in the order returned.
     ids: Vec<i64>,
 }
 
@@ -41,7 +41,7 @@ impl Workload for Scans {
         &["insert", "delete", "scan naturally", "scan by _id", "scan by an index"];
     type Event = Scanned;
 
-    /// Inserts the permanent documents, in a different order than by `_id`.
+    /// Inserts the documents that exist throughout the run, in a different order than by `_id`.
     async fn prepare(database: Database) -> mongodb::error::Result<()> {
         let collection = database.collection::<Document>(Self::NAME);
         let options = IndexOptions::builder().name("place".to_owned()).build();
@@ -68,7 +68,8 @@ impl Workload for Scans {
     }
 }
 
-/// Returns the indexed value for an `_id`, which sorts in a different order.
+/// Returns the value of the indexed field for an `_id`, chosen so that index order differs from
+/// `_id` order.
 fn index_value(id: i64) -> i64 {
     id % GAP + (id / GAP * 49 % PERMANENT) * GAP
 }
@@ -95,7 +96,7 @@ impl Scanned {
     }
 }
 
-/// Inserts transient documents between the permanent ones and deletes them again.
+/// Keeps inserting short-lived documents between the permanent ones, and deleting them again.
 async fn churn(worker: &mut Worker) {
     let mut present = std::collections::VecDeque::new();
     while !worker.shared.stopping() {

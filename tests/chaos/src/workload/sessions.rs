@@ -11,10 +11,8 @@ use std::collections::BTreeMap;
 
 pub(crate) struct SessionsWorkload;
 
-/// Number of operations per session.
 const STEPS: usize = 25;
 
-/// One operation of the client that owns `document`.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct SessionStep {
     document: i64,
@@ -104,7 +102,7 @@ impl Workload for SessionsWorkload {
     }
 }
 
-/// Passes a session's cluster time and operation time to the next one, preserving causal
+/// Passes a session's cluster time and operation time to the next session, which preserves causal
 /// consistency.
 pub(super) fn inherit_times(before: &ClientSession, session: &mut ClientSession) {
     before.cluster_time().into_iter().for_each(|time| session.advance_cluster_time(time));

@@ -1,7 +1,8 @@
 //! Workload: snapshot reads over several documents and batches, on any member.
 //!
-//! One writer advances the documents' generation in `_id` order, so in any snapshot the earlier
-//! documents lead by at most one. Two reads in one snapshot session must agree.
+//! One writer increments a `generation` field in each document in `_id` order, so in any snapshot
+//! the earlier documents are ahead of the later ones by at most one. Two reads in one snapshot
+//! session must agree.
 
 use super::{DATABASE, FinalState, Worker, Workload};
 use mongodb::bson::{Document, doc};
@@ -10,13 +11,13 @@ use mongodb::{ClientSession, Database};
 
 pub(crate) struct Snapshots;
 
-/// Number of documents; more than one batch.
+/// Number of documents that each snapshot read returns, chosen to need more than one cursor batch.
 const SIZE: i32 = 7;
 const BATCH: u32 = 3;
 
 #[derive(Clone, Debug)]
 pub(crate) enum SnapshotEvent {
-    /// This generation was written to all documents.
+    /// The writer set the `generation` field of every document to this value.
     Completed(i64),
     /// The results of two reads in one snapshot session.
     Read([Vec<i64>; 2]),

@@ -1,7 +1,7 @@
-//! Workload: counters with a list of tokens. Each acknowledged update must be applied exactly once
-//! and in order.
+//! Workload: counters that also keep a list of their updates' unique ids (tokens). Each
+//! acknowledged update must be applied exactly once and in order.
 //!
-//! One update increments `n` and pushes a token, so a partial or repeated update is visible.
+//! One update increments `n` and pushes its token, so a partial or repeated update is visible.
 
 use super::{ClientWriteStatus, FinalState, Worker, Workload};
 use mongodb::bson::{Bson, Document, doc};
@@ -12,7 +12,8 @@ pub(crate) struct TallyWorkload;
 /// Updates per worker before moving to the next document, to keep the arrays short.
 const STEPS_PER_DOCUMENT: usize = 100;
 
-/// One update by one worker. Tokens increase, so they give the order of a worker's updates.
+/// One counter update by one worker. Its unique id (`token`) increases over time, which gives the
+/// order of a worker's updates.
 #[derive(Clone, Debug)]
 pub(crate) struct TallyStep {
     document: String,
@@ -32,7 +33,6 @@ impl Workload for TallyWorkload {
             if worker.shared.stopping() {
                 break;
             }
-            // All workers use the same documents at about the same time.
             let document = format!("tally-{}", step / STEPS_PER_DOCUMENT);
             let token = worker.shared.new_value();
             let collection = worker.collection(Self::NAME);

@@ -1,6 +1,6 @@
 //! Workload: bank transfers in transactions, with read transactions that sum all accounts.
 //!
-//! The sum must always be zero. Each transfer pushes a token to both accounts, which reveals
+//! The sum must always be zero. Each transfer appends its unique id to both accounts, which reveals
 //! partial, duplicate and overwritten transfers.
 
 use super::transaction::{commit, unless_transient};
@@ -12,7 +12,6 @@ use std::collections::BTreeMap;
 
 pub(crate) struct Transfers;
 
-/// Number of accounts in use at a time.
 const ACCOUNTS: usize = 4;
 
 #[derive(Clone, Debug)]
@@ -110,7 +109,7 @@ async fn transfer(worker: &mut Worker) -> TransferEvent {
     if status == Some(ClientWriteStatus::Acknowledged) {
         worker.saw("transfer");
     }
-    // After a timeout, the commit may have been sent.
+    // After a timeout the transfer's outcome is unknown, because the commit may have been sent.
     TransferEvent::Moved { accounts, token, status: status.unwrap_or(ClientWriteStatus::Unknown) }
 }
 

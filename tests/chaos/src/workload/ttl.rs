@@ -12,7 +12,8 @@ use std::time::{Duration, SystemTime};
 
 pub(crate) struct Expiring;
 
-/// Longer than any run.
+/// How far ahead the expiry date of a document that must not expire is set; longer than any test
+/// run.
 const FAR: Duration = Duration::from_secs(7 * 86_400);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,7 +37,8 @@ pub(crate) struct Lease {
 enum Renewed {
     Never,
     Yes,
-    /// The document had already been deleted.
+    /// The TTL monitor had already deleted the document when the worker tried to extend its expiry
+    /// date.
     TooLate,
     Uncertain,
 }
@@ -56,7 +58,8 @@ impl Workload for Expiring {
         let mut history: Vec<Lease> = Vec::new();
         while !worker.shared.stopping() {
             history.push(insert(worker).await);
-            // Renew a recent document, which the TTL monitor may be about to delete.
+            // Extend the expiry date of a recent document, which the TTL monitor may be about to
+            // delete.
             let back = worker.random.below(8) + 1;
             if let Some(index) = history.len().checked_sub(back)
                 && history[index].until == Until::Past

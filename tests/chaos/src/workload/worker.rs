@@ -11,14 +11,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
-/// The database that all workers use.
 pub(crate) const DATABASE: &str = "chaos";
 
 /// Timeout after which an operation's outcome is recorded as unknown.
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// How long a set of shared documents is used. Short histories, with few unknown outcomes, are
-/// cheap to check.
+/// How long workers use one set of shared documents before moving to the next. This keeps each
+/// document's history short and cheap to check.
 const PERIOD_NANOS: u64 = 4_000_000_000;
 
 /// The state shared by all workers of a run.
@@ -27,7 +26,7 @@ pub(crate) struct SharedRunState {
     begun: Instant,
     stopping: Arc<AtomicBool>,
     next_value: Arc<AtomicI64>,
-    /// When the last write was acknowledged, in nanoseconds since the start.
+    /// When the most recent write was acknowledged, in nanoseconds since the start of the test run.
     last_acknowledged: Arc<AtomicU64>,
     /// The longest time without an acknowledged write, in nanoseconds.
     longest_outage: Arc<AtomicU64>,
@@ -47,7 +46,8 @@ impl SharedRunState {
         }
     }
 
-    /// A member is about to lose its data, users included, so logins to it may fail.
+    /// Records that a member is about to lose its data, including its users, so logins to it may
+    /// fail.
     pub(crate) fn begin_resync(&self) {
         self.resynced.store(u64::MAX, Ordering::Relaxed);
     }
@@ -69,7 +69,8 @@ impl SharedRunState {
         u64::try_from(self.begun.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 
-    /// Returns the current period, which selects the shared documents in use.
+    /// Returns the number of the current time interval. Workers move to a new set of shared
+    /// documents in each interval.
     pub(super) fn period(&self) -> u64 {
         self.now() / PERIOD_NANOS
     }
@@ -101,10 +102,8 @@ pub(crate) struct Span {
     pub(crate) returned: u64,
 }
 
-/// One client of a workload.
 pub(crate) struct Worker {
     pub(crate) workload: &'static str,
-    /// The worker's index within its workload.
     pub(crate) number: u32,
     pub(crate) shared: SharedRunState,
     pub(crate) random: Random,
@@ -126,7 +125,8 @@ impl Worker {
         self.database().collection(name)
     }
 
-    /// Returns a second worker for concurrent operations. The caller must merge its counts back.
+    /// Returns a second worker for concurrent operations. The caller must merge the second worker's
+    /// operation counts back into this one.
     pub(super) fn helper(&mut self) -> Worker {
         Worker {
             shared: self.shared.clone(),
@@ -182,7 +182,8 @@ impl Worker {
         (Span { called, returned: self.shared.now() }, outcome)
     }
 
-    /// Counts an observation that the coverage check requires.
+    /// Counts one occurrence of a named event. A test run fails to exercise the workload unless
+    /// each required event occurs.
     pub(super) fn saw(&mut self, what: &'static str) {
         self.counts.saw(self.workload, what);
     }

@@ -80,7 +80,6 @@ pub struct Anomaly {
     pub transactions: Vec<usize>,
 }
 
-/// Maximum number of transactions to print for one anomaly.
 const TRANSACTIONS_SHOWN: usize = 20;
 const VALUES_SHOWN: usize = 8;
 

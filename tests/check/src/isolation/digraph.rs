@@ -7,10 +7,9 @@ pub(super) struct Digraph<L> {
     edges: Vec<Vec<(L, usize)>>,
 }
 
-/// An edge as (from, label, to).
 pub(super) type LabelledEdge<L> = (usize, L, usize);
 
-/// Number of nodes of a cycle from which to search for a shorter one.
+/// After finding a cycle, search for a shorter one starting from at most this many of its nodes.
 const TRIES: usize = 50;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -43,7 +42,6 @@ impl<L: Copy> Digraph<L> {
         shortest
     }
 
-    /// Returns the nodes of the first cycle that a depth-first search finds.
     fn any_cycle(&self, is_allowed: &impl Fn(L) -> bool) -> Option<Vec<usize>> {
         let mut visits = vec![Visit::No; self.edges.len()];
         for start in 0..self.edges.len() {
@@ -51,7 +49,6 @@ impl<L: Copy> Digraph<L> {
                 continue;
             }
             visits[start] = Visit::Open;
-            // Each node on the path, with the number of its edges already followed.
             let mut path = vec![(start, 0_usize)];
             while let Some((node, followed)) = path.last_mut() {
                 let Some((label, next)) = self.edges[*node].get(*followed) else {
@@ -87,7 +84,6 @@ impl<L: Copy> Digraph<L> {
         length_max: usize,
         is_allowed: &impl Fn(L) -> bool,
     ) -> Option<Vec<LabelledEdge<L>>> {
-        // The edge by which each node was first reached.
         let mut reached: HashMap<usize, (usize, L)> = HashMap::new();
         let mut open = VecDeque::from([(start, 0)]);
         while let Some((node, length)) = open.pop_front() {

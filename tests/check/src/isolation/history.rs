@@ -21,15 +21,15 @@ pub struct ObservedTransaction {
 /// see everything acknowledged before it began.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Recency {
-    /// Must see every write that was acknowledged before it began.
+    /// The transaction must see every write that was acknowledged before it began.
     Newest,
-    /// Must see everything previously read or written in this causally consistent session.
+    /// The transaction must see everything previously read or written in its causally consistent
+    /// session.
     Session(u32),
-    /// May see any past state.
+    /// The transaction may see any past state.
     Any,
 }
 
-/// The outcome of a transaction, as known to its client.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CommitOutcome {
     Committed,
@@ -47,7 +47,6 @@ pub enum ListAction {
 }
 
 impl ObservedTransaction {
-    /// Returns the appended keys and values, in order.
     pub(super) fn appended(&self) -> impl Iterator<Item = (i64, i64)> {
         self.actions.iter().filter_map(|action| match action {
             ListAction::Append { key, value } => Some((*key, *value)),

@@ -28,8 +28,8 @@ pub(super) enum Reason {
 }
 
 impl Reason {
-    /// Returns the search priority. Cycles of low-level edges are reported first, because they are
-    /// the easiest to understand.
+    /// Returns the rank of a dependency edge kind. Cycles made of lower-ranked edges are reported
+    /// first, because they are the easiest to understand.
     fn level(self) -> usize {
         match self {
             Reason::Own | Reason::Overwrote(_) => 0,
@@ -114,15 +114,17 @@ impl<'h> EventOrderGraph<'h> {
             if let Some(latest) = latest.get(&session) {
                 self.add_seen(*latest, Reason::Session, *transaction);
             }
-            // A session does not depend on a transaction that was not acknowledged.
+            // A transaction that was not acknowledged does not constrain the later transactions of
+            // its session.
             if self.history[*transaction].outcome == CommitOutcome::Committed {
                 latest.insert(session, *transaction);
             }
         }
     }
 
-    /// Adds real-time edges to writers and to readers that must see the newest state. Edges from
-    /// the latest acknowledged transactions suffice, by transitivity.
+    /// Adds real-time ordering edges: a transaction that writes, or must read the newest state,
+    /// follows every transaction acknowledged before it began. Edges from the latest such
+    /// transactions suffice, by transitivity.
     fn add_clock(&mut self, versions: &Versions<'_>) {
         let history = self.history;
         let has_to_see = |transaction: &ObservedTransaction| {
@@ -130,7 +132,8 @@ impl<'h> EventOrderGraph<'h> {
         };
         let mut events: Vec<(u64, bool, usize)> = Vec::new();
         for (index, transaction) in history.iter().enumerate() {
-            // On a tie, starts sort before ends, so the transactions count as concurrent.
+            // If one transaction starts at the same time as another ends, the start sorts first, so
+            // that the two count as concurrent.
             events.extend(has_to_see(transaction).then_some((transaction.begun, false, index)));
             let is_acknowledged = transaction.outcome == CommitOutcome::Committed;
             events.extend(is_acknowledged.then_some((transaction.ended, true, index)));
@@ -160,7 +163,7 @@ impl<'h> EventOrderGraph<'h> {
         }
     }
 
-    /// Returns a cycle of transactions, preferring the lowest edge levels.
+    /// Returns a dependency cycle between transactions, preferring the simplest kinds of edges.
     pub(super) fn cycle(&self) -> Option<Vec<LabelledEdge<Reason>>> {
         let cycle =
             (0..LEVELS).find_map(|level| self.graph.cycle(|reason| reason.level() <= level))?;

@@ -17,18 +17,16 @@ pub(super) struct SeenVersion {
     pub(super) length: usize,
 }
 
-/// One transaction's view of one list.
 #[derive(Default)]
 struct KnownList<'h> {
-    /// The values that the transaction has appended so far.
     own: Vec<i64>,
-    /// The snapshot that it read, without its own appends.
+    /// The list contents that the transaction read, without its own appends.
     below: Option<&'h [i64]>,
 }
 
 impl<'h> KnownList<'h> {
-    /// Records a read. Returns the snapshot part on the first read, and an error if reads are
-    /// inconsistent.
+    /// Records one read of a list. For the transaction's first read, returns the list without the
+    /// transaction's own appends. Returns an anomaly if the read is inconsistent with earlier ones.
     fn see(&mut self, found: &'h [i64]) -> Result<Option<&'h [i64]>, AnomalyKind> {
         let below = found.strip_suffix(self.own.as_slice()).ok_or(AnomalyKind::UnseenOwnWrite)?;
         match self.below.replace(below) {

@@ -13,7 +13,6 @@ use std::collections::BTreeMap;
 /// acknowledged write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ObservedStream {
-    /// The stream's name, used only in reports.
     pub name: &'static str,
     pub reported: Vec<i64>,
 }
@@ -56,8 +55,8 @@ fn anomaly(what: String, writer: Option<usize>) -> Anomaly {
     Anomaly { kind: AnomalyKind::WrongStream, what, transactions: writer.into_iter().collect() }
 }
 
-/// Checks that the stream continues with all of a transaction's values, and returns their number.
-/// The map tracks how much of each list has been reported.
+/// Checks that the change stream's next events are all the values that one transaction appended,
+/// and returns their number. `progress` tracks how much of each list has been reported.
 fn check_transaction(
     left: &[i64],
     transaction: &ObservedTransaction,

@@ -14,7 +14,6 @@ fn see(key: i64, found: &[i64]) -> ListAction {
     ListAction::Read { key, found: found.to_vec() }
 }
 
-/// Returns a committed transaction that is concurrent with all others built this way.
 fn transaction(actions: &[ListAction]) -> ObservedTransaction {
     ObservedTransaction {
         client: 0,

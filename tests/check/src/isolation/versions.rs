@@ -7,7 +7,6 @@ use super::anomaly::{Anomaly, AnomalyKind};
 use super::history::{CommitOutcome, ListAction, ObservedTransaction};
 use std::collections::{BTreeMap, HashMap};
 
-/// A value appended to a list by a transaction.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct AppendedValue {
     pub(super) writer: usize,

@@ -6,12 +6,10 @@ use std::collections::BTreeMap;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ObservedOperation<A> {
-    /// The issuing client. Used only in reports.
     pub client: u32,
     pub called: u64,
     /// Response time, or `None` if the outcome is unknown.
     pub returned: Option<u64>,
-    /// The request and its observed result.
     pub action: A,
 }
 

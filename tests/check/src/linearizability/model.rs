@@ -17,14 +17,11 @@ pub trait Model {
     fn is_read_only(&self, action: &Self::Action) -> bool;
 }
 
-/// A single-value register, initially empty.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Register;
 
-/// An operation on a [`Register`], with its observed result.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RegisterAction {
-    /// A read and the value that it returned.
     Read(Option<i64>),
     Write(i64),
     /// Compare-and-swap: writes `to` if the value is `from`.
@@ -34,7 +31,6 @@ pub enum RegisterAction {
         /// Whether the swap succeeded; `None` if unknown.
         swapped: Option<bool>,
     },
-    /// Writes a value if the register is empty.
     Insert {
         value: i64,
         /// Whether the insert succeeded; `None` if unknown.
@@ -46,7 +42,6 @@ pub enum RegisterAction {
         /// The previous value; the outer `None` means unknown.
         found: Option<Option<i64>>,
     },
-    /// Clears the register.
     Remove {
         /// Whether a value was removed; `None` if unknown.
         removed: Option<bool>,

@@ -12,7 +12,8 @@ use std::collections::HashSet;
 /// Limits for the search, which takes exponential time in the worst case.
 #[derive(Clone, Copy, Debug)]
 pub struct SearchLimits {
-    /// Maximum number of distinct configurations to visit.
+    /// Maximum number of distinct search states (set of linearized operations plus model state) to
+    /// visit.
     pub configurations: usize,
 }
 
@@ -33,13 +34,11 @@ pub enum SearchVerdict {
 /// Evidence of a linearizability violation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Witness {
-    /// The longest valid partial linearization, as indexes into the history.
     pub explained: Vec<usize>,
     /// The operation that could not be linearized next.
     pub stuck: usize,
 }
 
-/// Checks whether a single-key history is linearizable.
 pub fn check<M: Model>(
     model: &M,
     history: &[ObservedOperation<M::Action>],
@@ -53,7 +52,6 @@ const END: usize = 0;
 
 #[derive(Clone, Copy, Debug)]
 enum Event {
-    /// The sentinel before the first and after the last event.
     End,
     Call(usize),
     Return(usize),
@@ -68,9 +66,9 @@ struct Node {
 /// A linearized operation on the backtracking stack.
 struct SearchFrame<S> {
     call: usize,
-    /// The model state before the operation.
     before: S,
-    /// Whether backtracking can skip the alternatives to this choice.
+    /// True if this operation was the only choice worth trying, so backtracking skips its
+    /// alternatives.
     forced: bool,
 }
 
@@ -78,7 +76,6 @@ struct Search<'h, M: Model> {
     model: &'h M,
     history: &'h [ObservedOperation<M::Action>],
     nodes: Vec<Node>,
-    /// The response node of each operation.
     returns: Vec<Option<usize>>,
     taken: Vec<SearchFrame<M::State>>,
     linearized: LinearizedSet,
@@ -186,7 +183,8 @@ impl<'h, M: Model> Search<'h, M> {
         self.taken.push(SearchFrame { call, before, forced });
     }
 
-    /// Undoes choices up to the last unforced one and returns the next node to try.
+    /// Backtracks to the last choice that has untried alternatives, and returns the next node to
+    /// try.
     fn backtrack(&mut self) -> Option<usize> {
         loop {
             let SearchFrame { call, before, forced } = self.taken.pop()?;
@@ -232,7 +230,6 @@ impl<'h, M: Model> Search<'h, M> {
     }
 
     fn violation(self) -> SearchVerdict {
-        // Backtracking always starts at a response, so a witness exists.
         self.longest.map_or(SearchVerdict::Undecided, SearchVerdict::Violation)
     }
 }

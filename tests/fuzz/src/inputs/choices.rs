@@ -24,7 +24,6 @@ impl<'a> Choices<'a> {
         byte
     }
 
-    /// Returns a number in `0..bound`.
     pub fn below(&mut self, bound: usize) -> usize {
         let wide = if bound > 256 { usize::from(self.byte()) << 8 } else { 0 };
         (wide + usize::from(self.byte())) % bound.max(1)
@@ -35,6 +34,8 @@ impl<'a> Choices<'a> {
         self.below(times) + 1 == times
     }
 
+    /// Returns one element of `list`.
+    ///
     /// # Panics
     ///
     /// Panics if `list` is empty.

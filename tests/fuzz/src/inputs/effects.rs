@@ -1,4 +1,5 @@
-//! Generator of log effects. Uses few collections, rows and indexes, so that effects collide.
+//! Generates the row and catalog changes of log entries for fuzzing. Uses few collections, rows and
+//! indexes, so that changes collide.
 
 use super::{Choices, stored, text};
 use crate::state::COLLECTION;
@@ -89,8 +90,8 @@ fn catalog_effect(choices: &mut Choices<'_>, collection: CollectionId) -> Effect
 fn session_effect(choices: &mut Choices<'_>, revision: Timestamp) -> Effect {
     let session = SessionKey { id: [choices.byte() % 2; 16], user: [0; 32] };
     if choices.one_in(4) {
-        // Reuse an earlier choice instead of consuming a byte, so that corpus inputs keep their
-        // meaning.
+        // Choose the kind of change from the timestamp that was already generated instead of
+        // consuming another input byte, so that existing corpus inputs keep their meaning.
         return match revision.increment() % 4 {
             0 => Effect::StagePart(part(session, revision)),
             1 => Effect::PublishParts { parts: 1 + u32::from(session.id[0]) },
@@ -119,7 +120,6 @@ fn session_effect(choices: &mut Choices<'_>, revision: Timestamp) -> Effect {
     }
 }
 
-/// Builds the first or a later part of a split transaction.
 fn part(session: SessionKey, commit: Timestamp) -> TransactionPart {
     let before = u64::from(session.id[0]);
     TransactionPart {

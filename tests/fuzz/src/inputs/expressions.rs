@@ -91,7 +91,6 @@ fn call(choices: &mut Choices<'_>, depth: usize) -> Document {
         Some((_, names)) => {
             let mut arguments = Document::new();
             for name in *names {
-                // Occasionally omit an argument.
                 if !choices.one_in(8) {
                     arguments.insert(*name, argument(name, choices, depth));
                 }
@@ -106,7 +105,6 @@ fn call(choices: &mut Choices<'_>, depth: usize) -> Document {
     doc! { operator: operands }
 }
 
-/// Generates a value for a named argument.
 fn argument(name: &str, choices: &mut Choices<'_>, depth: usize) -> Bson {
     if choices.one_in(16) {
         return scalar(choices);

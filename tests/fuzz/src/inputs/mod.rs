@@ -1,4 +1,4 @@
-//! Structure-aware generators that build requests, peer messages and effects from fuzzer bytes.
+//! Structure-aware generators that build requests, peer messages and log entries from fuzzer bytes.
 //!
 //! Each byte is one choice, so mutating a byte changes one thing. Exhausted input selects the first
 //! alternative, which is always small. Operators come from the server's own tables, so new ones are

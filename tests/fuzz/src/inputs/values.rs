@@ -172,7 +172,7 @@ pub fn scalar(choices: &mut Choices<'_>) -> Bson {
     }
 }
 
-/// Field names and regex patterns are NUL-terminated in BSON.
+/// Generates a string without NUL bytes, as BSON requires for field names and regex patterns.
 fn without_nul(choices: &mut Choices<'_>) -> String {
     text(choices).replace('\0', "")
 }
@@ -197,7 +197,6 @@ pub fn document(choices: &mut Choices<'_>, depth: usize) -> Document {
     fields.into_iter().collect()
 }
 
-/// Generates a document with the given `_id`.
 pub fn stored(choices: &mut Choices<'_>, id: i32) -> Document {
     let mut stored = doc! { "_id": id };
     stored.extend(document(choices, 3).into_iter().filter(|(name, _)| name != "_id"));

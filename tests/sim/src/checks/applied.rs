@@ -16,7 +16,8 @@ pub struct StateMachineSafety {
 }
 
 impl StateMachineSafety {
-    /// Starts the forced history from the survivor's applied entries and its log tail.
+    /// Resets the expected log after a forced reconfiguration, to the surviving member's applied
+    /// entries plus its unapplied ones.
     pub fn forced(&mut self, applied: LogIndex, tail: impl Iterator<Item = (LogIndex, u64)>) {
         let mut kept: BTreeMap<LogIndex, u64> = BTreeMap::new();
         for known in [&self.entries, &self.forced] {
@@ -28,8 +29,8 @@ impl StateMachineSafety {
 
     pub fn entry(&mut self, node: u64, index: LogIndex, digest: u64, forced: bool) -> RuleVerdict {
         if self.forced.get(&index) == Some(&digest) {
-            // The survivor's log also holds entries of earlier terms that the other members may
-            // never have received.
+            // Accept entries from the log of the member on which a reconfiguration was forced, even
+            // entries of earlier terms that other members never received.
             return Ok(());
         }
         let entries = if forced { &mut self.forced } else { &mut self.entries };
@@ -41,7 +42,7 @@ impl StateMachineSafety {
 
     pub fn state(&mut self, node: u64, documents: &Documents) -> RuleVerdict {
         let AppliedPosition { index, term, .. } = documents.applied();
-        // A read error says nothing about the state.
+        // Skip the comparison if an injected read error prevents hashing the data.
         let Ok(hash) = documents.state_hash() else { return Ok(()) };
         let known = *self.states.entry((index, term)).or_insert(hash);
         if known == hash {

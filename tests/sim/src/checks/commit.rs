@@ -9,16 +9,19 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Default)]
 pub struct CommitRule {
-    /// The last committed entry: `[0]` in the original history, `[1]` under a forced configuration.
+    /// The index and term of the last committed entry: element 0 before any forced reconfiguration,
+    /// and element 1 after it.
     last: [(LogIndex, Term); 2],
     known: BTreeMap<u64, LogIndex>,
     leaders: BTreeSet<Term>,
-    /// Whether a forced configuration has split the history.
+    /// Whether a forced reconfiguration has happened, so that members may follow two different
+    /// logs.
     diverged: bool,
 }
 
 impl CommitRule {
-    /// Starts the forced history at the survivor's commit index.
+    /// Records a forced reconfiguration, after which commits are checked from the surviving
+    /// member's commit index.
     pub fn forced(&mut self, commit: LogIndex, term: Term) {
         self.last[1] = (commit, term);
         self.diverged = true;
@@ -51,7 +54,8 @@ impl CommitRule {
                  {last}"
             ));
         };
-        // A voter that has switched to the forced history may have acknowledged this entry earlier.
+        // After a forced reconfiguration, a voter may have discarded an entry that it acknowledged
+        // earlier. Its acknowledgement still counts towards the majority.
         let holds = |voter: &u64| match self.diverged && !forced {
             true => durable.ever_held(*voter, commit, term),
             false => durable.acknowledged(*voter, commit, term),

@@ -6,7 +6,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Default)]
 struct SyncedState {
-    /// Entries up to this index are covered by the state, even if the log no longer has them.
+    /// Entries up to this index are already in the state machine, so they count as durable even if
+    /// the log no longer has them.
     base: LogIndex,
     entries: BTreeMap<LogIndex, Term>,
     term: Term,

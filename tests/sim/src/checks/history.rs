@@ -27,16 +27,17 @@ pub enum ClientOperationKind {
     Read,
 }
 
-/// The lists that a transaction read, by key.
+/// The contents of the test's append-only lists as a transaction read them, by key.
 pub type SeenLists = Vec<(i32, Vec<i64>)>;
 
 struct Append {
     key: i32,
     begun: u64,
     acknowledged: Option<u64>,
-    /// Whether it was acknowledged under a forced configuration.
+    /// Whether the append was acknowledged after a forced reconfiguration.
     forced: bool,
-    /// The lists read by its transaction, if it was part of one.
+    /// The contents of the test's append-only lists as this append's transaction read them, if the
+    /// append was part of a transaction.
     seen: SeenLists,
 }
 
@@ -63,7 +64,6 @@ impl ClientHistory {
         self.clock
     }
 
-    /// Records the start of an operation and returns its logical time.
     pub fn begun(&mut self, kind: ClientOperationKind, id: OperationId, key: i32) -> u64 {
         let begun = self.now();
         if kind == ClientOperationKind::Append {
@@ -109,7 +109,7 @@ impl ClientHistory {
         self.reads.len()
     }
 
-    /// Checks the history against the final lists.
+    /// Checks the clients' history of appends and reads against the final contents of each list.
     pub fn check(&self, lists: &BTreeMap<i32, Vec<i64>>) -> RuleVerdict {
         let appends = self.appends.iter().map(|(id, append)| self.observed_append(*id, append));
         let reads = self.reads.iter().filter(|read| self.is_checkable(read.forced));
@@ -122,8 +122,8 @@ impl ClientHistory {
         }
     }
 
-    /// Returns whether a read can be checked against the final lists. After a forced
-    /// reconfiguration, only reads under the new configuration can.
+    /// Returns whether a read can be checked against the final data. If a reconfiguration was
+    /// forced, only the reads made after it can be checked.
     fn is_checkable(&self, forced: bool) -> bool {
         forced || self.kept.is_none()
     }

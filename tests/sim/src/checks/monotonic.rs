@@ -12,7 +12,8 @@ pub struct Monotonic {
 }
 
 impl Monotonic {
-    /// Records a term that the member has sent to a peer and must therefore retain.
+    /// Records a term that the member has sent to a peer. The member's term must never fall below
+    /// it afterwards.
     pub fn promised(&mut self, node: u64, term: Term) {
         let known = self.terms.entry(node).or_default();
         *known = term.max(*known);
@@ -31,7 +32,8 @@ impl Monotonic {
         if term < known {
             return Err(format!("the term of {node} regressed to {term} from {known}"));
         }
-        // A term that was never sent to a peer may be lost.
+        // Do not record the current term here: a term that was never sent to a peer may be lost in
+        // a crash.
         Ok(())
     }
 

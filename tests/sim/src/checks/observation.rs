@@ -7,15 +7,15 @@ use quire_log::{Entry, EntryKind, LogIndex, Term};
 /// The result of an invariant check; the error describes the violation.
 pub type RuleVerdict = Result<(), String>;
 
-/// A member's state after one step.
+/// A member's Raft state after it has processed its pending input.
 pub struct MemberObservation<'a> {
     pub node: u64,
     pub role: Role,
     pub term: Term,
-    /// The term in which it was leader at the start or end of the step.
+    /// The term in which the member was leader, just before or after processing its input.
     pub led: Option<Term>,
     pub commit: LogIndex,
-    /// The membership before and after the step.
+    /// The replica set membership before and after the member processed its input.
     pub memberships: [&'a Membership; 2],
 }
 

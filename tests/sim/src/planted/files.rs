@@ -5,7 +5,8 @@ use quire_log::{FileInterceptor, InterceptedFiles, MemorySegments, SegmentFile};
 use std::io;
 use std::sync::Arc;
 
-/// Log files that hold back the last write until the next operation while reporting it as synced.
+/// Simulated log files that report the last write as synced, but do not perform it until the next
+/// operation.
 #[derive(Default)]
 pub struct UnsyncedFiles {
     held: Mutex<Option<DeferredWrite>>,

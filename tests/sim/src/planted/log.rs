@@ -5,7 +5,6 @@ use quire_log::{Entry, Gap, HardState, LogError, LogIndex, LogStats, LogStore, T
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-/// A log wrapper with one planted bug.
 pub(super) struct BadLog {
     pub(super) inner: Arc<dyn LogStore>,
     pub(super) rule: Planted,

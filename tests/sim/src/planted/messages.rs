@@ -89,7 +89,8 @@ impl StaleLogVotes {
 struct DoubleVotes(BTreeSet<(u64, u64, Term)>);
 
 impl DoubleVotes {
-    /// Records a vote request that only an earlier vote could cause to be rejected.
+    /// Records a vote request that the member can only reject because it has already voted in that
+    /// term.
     fn requested(&mut self, message: &Message, term: Term, log: &dyn LogStore) {
         let Message::Consensus(message) = message else { return };
         let last = log.last_index();
@@ -126,13 +127,14 @@ impl OldTerms {
         }
     }
 
-    /// Raises an append's commit index beyond what the leader would send.
+    /// Raises an append message's commit index above the one that a correct leader would send.
     fn rewrite(&self, message: &mut Message, voters: usize, last: LogIndex) {
         let Message::Consensus(message) = message else { return };
         if message.kind != ConsensusKind::Append {
             return;
         }
-        // Send the entries of earlier terms alone first, so that they are counted.
+        // Send the entries of earlier terms without any entry of the current term, so that they are
+        // committed by counting replicas alone.
         if message.entries.first().is_some_and(|first| first.term < message.term) {
             message.entries.retain(|entry| entry.term < message.term);
         }

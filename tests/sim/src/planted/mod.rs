@@ -1,7 +1,7 @@
-//! Deliberately planted bugs, which verify that the invariant checks detect them.
+//! Deliberately planted bugs, which verify that the simulator's invariant checks detect them.
 //!
-//! The server has no switches for these. Wrappers around a member or the write-ordering core
-//! emulate each bug.
+//! The server has no switches for these bugs. Each is emulated by a wrapper around a Raft member or
+//! the concurrency control code.
 
 mod files;
 mod log;
@@ -16,7 +16,8 @@ use quire_log::{LogStore, StateMachine};
 use state::BadState;
 use std::sync::Arc;
 
-/// A bug planted in all members, or in one where that makes it easier to detect.
+/// A deliberate bug that the simulator must detect. It is planted in all members, or in only one if
+/// that makes it easier to detect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Planted {
     /// A member votes more than once in a term.
@@ -35,7 +36,7 @@ pub enum Planted {
     CountOldTerms,
     /// Two entries of one batch are applied in the wrong order.
     ApplyOutOfOrder,
-    /// The effects of some entries are skipped.
+    /// The changes in some log entries are not applied.
     SkipEntry,
     /// A redelivered entry is applied again.
     ApplyTwice,
@@ -53,13 +54,14 @@ pub enum Planted {
     ForgetTooEarly,
     /// A retried statement is executed again.
     RepeatStatements,
-    /// Evaluation ignores pending writes.
+    /// A statement is evaluated without seeing writes that are proposed but not yet applied.
     PlanWithoutPending,
-    /// Evaluation still sees pending writes that were lost.
+    /// A statement still sees proposed writes that were lost and will never commit.
     KeepLost,
-    /// The sequencer does not check whether a row changed since evaluation.
+    /// An update is logged without checking whether another write changed the document after it was
+    /// read.
     WriteOverOthers,
-    /// A batch over two collections is split into two entries.
+    /// An atomic write to two collections is split into two log entries.
     SplitBatch,
     /// A transaction is split into two independent entries.
     SplitTransaction,

@@ -11,7 +11,6 @@ use quire_log::{
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// A state machine wrapper with one planted bug.
 pub(super) struct BadState {
     inner: Arc<dyn StateMachine>,
     rule: Planted,
@@ -40,7 +39,8 @@ impl BadState {
         }
     }
 
-    /// Applies `change` to the effects of each entry whose index is a multiple of `every`.
+    /// Calls `change` to modify the row and catalog changes in each log entry whose index is a
+    /// multiple of `every`.
     fn change_some(entries: &mut [Entry], every: u64, change: impl Fn(&mut Effects)) {
         for entry in entries.iter_mut().filter(|entry| entry.kind == EntryKind::Effects) {
             if entry.index.0.is_multiple_of(every)

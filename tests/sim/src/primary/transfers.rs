@@ -1,8 +1,8 @@
-//! Simulated transactions. Each appends to a list, writes a note and transfers money between two
-//! accounts. It reads the list and its siblings at the start, and the siblings again before
-//! committing.
+//! Simulated transactions. Each appends to a list document, inserts a marker document and transfers
+//! money between two accounts. It also reads related lists at the start and again before
+//! committing, to check repeatable reads.
 //!
-//! Isolation and locking come from the server's concurrency control core. As in the server, a
+//! Isolation and locking come from the server's concurrency control code. As in the server, a
 //! transaction aborts on any failure, on timeout, and when proposed writes are lost.
 
 use super::{Delay, Primary, edited, left_out_from, millis};
@@ -24,7 +24,6 @@ const LIFETIME_SECONDS: u32 = 2;
 
 const ACCOUNTS: u32 = 4;
 
-/// The state of an open transaction between client steps.
 pub(super) struct OpenTransfer {
     id: OperationId,
     key: i32,
@@ -36,11 +35,10 @@ pub(super) struct OpenTransfer {
     seen: SeenLists,
 }
 
-/// The result of one transaction step.
 pub enum TransferStep {
-    /// The transaction has more steps.
     More,
-    /// The commit was proposed. Includes the lists that the transaction read.
+    /// The transaction's commit was proposed. Includes the list documents that it read, for the
+    /// history check.
     Committing(Ticket, SeenLists),
     /// The transaction has already committed.
     Done,
@@ -51,7 +49,7 @@ pub enum TransferStep {
 }
 
 impl Primary {
-    /// Starts or advances the transaction of an operation.
+    /// Starts a client operation's transaction, or executes its next step.
     pub fn advance(
         &mut self,
         member: &mut Member,
@@ -70,7 +68,8 @@ impl Primary {
         step.unwrap_or_else(TransferStep::Aborted)
     }
 
-    /// Aborts transactions that timed out or belong to an earlier epoch, releasing their row locks.
+    /// Aborts transactions that timed out or started before proposed writes were lost, releasing
+    /// their locks.
     pub(super) fn abort_expired(&mut self, seconds: u32) {
         let epoch = self.control.progress().epoch;
         let is_over = |open: &OpenTransfer| {
@@ -146,7 +145,8 @@ impl Primary {
         }
     }
 
-    /// Records the lists as the transaction sees them. Read errors are ignored.
+    /// Records the contents of the given list documents as the transaction sees them, for the
+    /// isolation check. Read errors are ignored.
     fn record_reads(&self, open: &mut OpenTransfer, keys: impl Iterator<Item = i32>) {
         let view = match self.planted {
             Some(Planted::SeeNewest) => Ok(self.documents.view()),

@@ -11,17 +11,16 @@ use ring::signature::{
 };
 use serde_json::Value;
 
-/// Keys beyond this limit are ignored. Providers usually publish two or three.
+/// Maximum number of keys read from an identity provider's key set; further keys are ignored.
+/// Providers usually publish two or three.
 const KEYS_MAX: usize = 100;
 
 /// The prefix byte of an uncompressed elliptic curve point.
 const UNCOMPRESSED: u8 = 4;
 
-/// A JWT signature algorithm.
 #[derive(Clone, Copy)]
 pub(super) enum TokenAlgorithm {
     Rsa(&'static RsaParameters),
-    /// ECDSA, with the name of the curve.
     Curve(&'static str, &'static EcdsaVerificationAlgorithm),
 }
 
@@ -51,7 +50,6 @@ enum PublicKey {
 /// An identity provider's JSON Web Key Set.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct TokenKeys {
-    /// The keys, each with its optional id.
     keys: Vec<(Option<String>, PublicKey)>,
 }
 
@@ -77,7 +75,6 @@ impl TokenKeys {
         keys.filter(move |(own, _)| id.is_none() || own.as_deref() == id).map(|(_, key)| key)
     }
 
-    /// Returns whether a key matches `id`. `None` matches any key.
     pub fn has(&self, id: Option<&str>) -> bool {
         self.named(id).next().is_some()
     }

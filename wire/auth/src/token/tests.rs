@@ -2,7 +2,6 @@
 
 use super::{TokenClaims, TokenError, TokenKeys, TokenOrigin, TokenRules};
 
-/// The modulus of the test RSA key.
 const MODULUS: &str = concat!(
     "tF8rBjEMT9mRuY0glIwWl8DvxEebirKWc7SbSY7V40PAERMJ4YKLNjPlBJMR2DWpPfw39k9KOrqgKRCvOjeHh8",
     "WRuXeczxvUnvX6cYn4Bj54SnvIk1W2A1YVJV85FGtOdasIql3sZTjfYbTCayUJTuPQ3TyTea7RCCOJkqg5yaso",
@@ -13,8 +12,8 @@ const MODULUS: &str = concat!(
 const X: &str = "OQj9xGPKSD3d_54oOLo927sWrLfnH_fTOp9TqhFQvDE";
 const Y: &str = "Rm9E6-gJDeBRS9fnGTa70EEOFl-6bwQvwsMtHkZz7Dw";
 
-/// Header `{"alg":"RS256","kid":"r"}`, issuer `https://id.example`, audiences `db` and `web`,
-/// subject `ada`.
+/// A test JWT with header `{"alg":"RS256","kid":"r"}`, issuer `https://id.example`, audiences `db`
+/// and `web`, and subject `ada`.
 const RS256_TOKEN: &str = concat!(
     "eyJhbGciOiJSUzI1NiIsImtpZCI6InIifQ.eyJpc3MiOiJodHRwczovL2lkLmV4YW1wbGUiLCJhdWQiOlsiZGI",
     "iLCJ3ZWIiXSwic3ViIjoiYWRhIiwiZ3JvdXBzIjpbImRldiIsIm9wcyJdLCJleHAiOjIwMDAwMDAwMDAsIm5iZ",
@@ -47,7 +46,6 @@ const PS256_TOKEN: &str = concat!(
 const RULES: TokenRules<'_> =
     TokenRules { issuer: "https://id.example", audience: "db", now: 1_500_000_000 };
 
-/// Returns the test key set, which includes an unsupported symmetric key.
 fn key_set(id_of_rsa: &str) -> TokenKeys {
     let text = format!(
         r#"{{"keys":[

@@ -22,7 +22,6 @@ fn with_scope(code: &str, scope: Document) -> Bson {
     Bson::JavaScriptCodeWithScope(bson::JavaScriptCodeWithScope { code: code.into(), scope })
 }
 
-/// Returns groups of equal values, in ascending order.
 fn ordered_groups() -> Vec<Vec<Bson>> {
     let id = |n| Bson::ObjectId(ObjectId::from_bytes([n; 12]));
     let ts = |time, increment| Bson::Timestamp(Timestamp { time, increment });

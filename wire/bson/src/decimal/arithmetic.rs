@@ -52,15 +52,14 @@ impl Add for Decimal {
     }
 }
 
-/// Sign, coefficient, exponent.
 type Parts = (bool, u128, i32);
 
 /// Adds two finite numbers. The first must have the larger exponent.
 fn add_finite((high_sign, high, exponent): Parts, (low_sign, low, low_exponent): Parts) -> Decimal {
     let shift = exponent.saturating_sub(low_exponent).unsigned_abs();
     if high == 0 {
-        // The sum has the sign of `low`, except that a zero sum is negative only if both operands
-        // are.
+        // The sum has the sign of the operand with the smaller exponent, except that a zero sum is
+        // negative only if both operands are.
         let negative = low_sign && (low != 0 || high_sign);
         return fit(negative, low.into(), low_exponent.into());
     }
@@ -77,7 +76,8 @@ fn add_finite((high_sign, high, exponent): Parts, (low_sign, low, low_exponent):
             i64::from(exponent) - i64::from(spare_digits),
         );
     }
-    // `low` is so small that it only affects rounding, so replace it with a sticky digit.
+    // The smaller addend is so small that it only affects rounding, so replace it with a 1 in the
+    // lowest digit (a sticky digit).
     let spare_digits = WIDE_DIGITS_MAX - 1 - digits;
     let scaled = Wide::from(high).scaled_up(spare_digits);
     let sum = signed_sum(high_sign, scaled, low_sign, 1.into());

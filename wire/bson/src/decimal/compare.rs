@@ -88,7 +88,6 @@ impl Decimal {
         }
         let digits = digit_count(coefficient);
         let filled = coefficient * pow10(DIGITS_MAX - digits);
-        // The digit count is at most 34, so the cast is lossless.
         Some((exponent + digits as i32 - 1, filled))
     }
 }

@@ -28,7 +28,8 @@ impl Decimal {
         let wide = Decimal::from_f64_34_digits(x);
         let Some((first, _)) = wide.scientific().filter(|_| !wide.is_zero()) else { return wide };
         let rounded = wide.round(DOUBLE_DIGITS - 1 - first, Rounding::HalfEven);
-        // A carry into a new leading digit leaves one digit too many.
+        // Rounding up may add a leading digit (9.99… to 10.0…), which leaves 16 significant digits;
+        // round again.
         match rounded.scientific() {
             Some((carried, _)) if carried != first => {
                 rounded.round(DOUBLE_DIGITS - 1 - carried, Rounding::HalfEven)
@@ -51,13 +52,13 @@ impl Decimal {
         if x.trunc() == x && x.abs() < INTEGERS_END {
             return Decimal::finite(x < 0.0, x.abs() as u128, 0);
         }
-        // Formatting with a precision rounds the exact value.
+        // Rust's formatting rounds the double's exact value correctly, so convert through text with
+        // 34 digits.
         let text = format!("{x:.33e}");
         let exact: Decimal = text.parse().unwrap_or(Decimal::NAN);
         exact.without_trailing_zeros()
     }
 
-    /// Strips trailing zeros from the fractional part.
     fn without_trailing_zeros(self) -> Decimal {
         let DecimalKind::Finite { mut coefficient, mut exponent } = self.kind else { return self };
         while exponent < 0 && coefficient != 0 && coefficient % 10 == 0 {
@@ -138,7 +139,8 @@ impl Decimal {
 
 /// Converts to a double via text, because the standard library's parser rounds correctly.
 fn parse_scientific(coefficient: u128, exponent: i32) -> f64 {
-    // Fits the 39 digits of a `u128`, `e`, and a signed exponent of up to ten digits.
+    // The buffer is large enough for the 39 digits of a `u128`, the letter `e`, and a signed
+    // exponent of up to ten digits.
     let mut text = [0u8; 64];
     let mut rest = text.as_mut_slice();
     let written = write!(rest, "{coefficient}e{exponent}");

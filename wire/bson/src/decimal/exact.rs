@@ -41,7 +41,6 @@ pub(super) fn compare_to_f64(coefficient: u128, exponent: i32, double: f64) -> O
 pub(super) fn decompose(double: f64) -> (u64, i32) {
     let bits = double.to_bits();
     let fraction = bits & ((1 << 52) - 1);
-    // The 11-bit exponent always fits an `i32`.
     match ((bits >> 52) & 0x7FF) as i32 {
         0 => (fraction, -1074),
         biased => (fraction | (1 << 52), biased - 1075),
@@ -59,7 +58,7 @@ impl Limbs {
     fn multiply(&mut self, factor: u64) {
         let mut carry = 0u128;
         for limb in &mut self.limbs {
-            // At most (2^64-1)^2 + 2^64-1, which fits.
+            // The product plus carry is at most (2^64-1)^2 + 2^64-1, which fits in a `u128`.
             let product = u128::from(*limb) * u128::from(factor) + carry;
             *limb = product as u64;
             carry = product >> 64;

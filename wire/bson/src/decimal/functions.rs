@@ -15,13 +15,14 @@ type Binary = FBig<HalfEven, 2>;
 const PRECISION: usize = 113;
 /// Precision for multi-step computations, so that only the last step rounds.
 const WORKING_PRECISION: usize = PRECISION + 67;
-/// Digits of the intermediate text. More than 34, so that only the final conversion rounds.
+/// Number of digits in the text through which a binary result is converted to Decimal128. More than
+/// 34, so that only the final conversion rounds.
 const TEXT_DIGITS: usize = 60;
 /// Beyond this magnitude `exp` overflows or underflows Decimal128.
 const EXPONENTIAL_END: f64 = 15_000.0;
 /// Beyond this magnitude `tanh` is ±1 to all 34 digits.
 const TANGENT_END: f64 = 100.0;
-/// A result whose base-10 logarithm exceeds this magnitude overflows or underflows.
+/// A result whose base-10 logarithm exceeds this magnitude overflows or underflows Decimal128.
 const LOG10_LIMIT: f64 = 6_250.0;
 
 impl Decimal {
@@ -39,7 +40,6 @@ impl Decimal {
     /// Returns the nearest binary float with `precision` bits, or `None` for NaN and infinity.
     fn to_binary(self, precision: usize) -> Option<Binary> {
         let DecimalKind::Finite { coefficient, exponent } = self.kind else { return None };
-        // 34 digits always fit an `i128`.
         let magnitude = coefficient as i128;
         let significand = if self.negative { -magnitude } else { magnitude };
         let exact = FBig::<HalfEven, 10>::from_parts(significand.into(), exponent as isize);
@@ -73,7 +73,7 @@ impl Decimal {
         }
     }
 
-    /// Like [`Decimal::apply`], for odd functions, which preserve a signed zero.
+    /// Applies an odd function such as sine, preserving the sign of a zero input.
     fn apply_odd(
         self,
         function: impl FnOnce(&Context<HalfEven>, &Repr<2>) -> FpResult<Binary>,
@@ -106,7 +106,8 @@ impl Decimal {
         let DecimalKind::Finite { coefficient: digits, exponent: from } = root.kind else {
             return root;
         };
-        // With so few digits the square is computed exactly, so it shows whether the root is exact.
+        // A root of at most 17 digits can be squared without rounding, which shows whether the root
+        // is exact.
         let exact = 2 * digit_count(digits) <= DIGITS_MAX + 1 && root * root == self;
         let wanted = if exact { preferred } else { EXPONENT_MIN };
         // Pad with trailing zeros towards the preferred exponent, up to 34 digits.
@@ -115,7 +116,6 @@ impl Decimal {
         root.quantize(exponent, Rounding::HalfEven).unwrap_or(root)
     }
 
-    /// Returns `e` raised to this value.
     #[must_use]
     pub fn exp(self) -> Decimal {
         match self.to_f64() {
@@ -226,7 +226,8 @@ impl Decimal {
 
     #[must_use]
     pub fn atan(self) -> Decimal {
-        // The largest finite value has the same arctangent as infinity.
+        // Replace infinity with the largest finite value, whose arctangent is the same to 34
+        // digits.
         let x = if self.is_infinite() { Decimal::LARGEST.with_sign(self.negative) } else { self };
         x.apply_odd(|context, x| context.atan(x, None))
     }

@@ -62,7 +62,6 @@ impl Decimal {
         Decimal { negative, kind: DecimalKind::Infinity }
     }
 
-    /// Decodes a BSON decimal128.
     pub fn from_bytes(bytes: [u8; 16]) -> Decimal {
         let bits = u128::from_le_bytes(bytes);
         let negative = bits >> 127 == 1;
@@ -71,17 +70,16 @@ impl Decimal {
             0x1E => return Decimal::infinity(negative),
             _ => {}
         }
-        // The long form shifts the exponent by two bits; its coefficients are all out of range.
+        // In Decimal128's alternative encoding (top bits `11`), the exponent is two bits lower and
+        // the coefficient is always out of range.
         let long = (bits >> 125) & 0b11 == 0b11;
         let biased = if long { bits >> 111 } else { bits >> 113 } & 0x3FFF;
         let coefficient = if long { 0 } else { bits & ((1 << 113) - 1) };
         let coefficient = if coefficient < COEFFICIENT_END { coefficient } else { 0 };
-        // The 14-bit exponent always fits an `i32`.
         let exponent = biased as i32 + EXPONENT_MIN;
         Decimal::finite(negative, coefficient, exponent)
     }
 
-    /// Encodes the value as a BSON decimal128.
     pub fn to_bytes(self) -> [u8; 16] {
         let sign = u128::from(self.negative) << 127;
         let bits = match self.kind {

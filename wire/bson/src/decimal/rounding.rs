@@ -6,21 +6,19 @@ use super::{
     pow10,
 };
 
-/// A rounding mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rounding {
     HalfEven,
     TowardZero,
-    /// Toward negative infinity.
+    /// Rounds toward negative infinity.
     Floor,
-    /// Toward positive infinity.
+    /// Rounds toward positive infinity.
     Ceiling,
 }
 
-/// The most digits that one division can drop.
+/// The largest number of decimal digits that one division can remove during rounding.
 const DROP_MAX: u32 = 37;
 
-/// Drops the last `count` digits.
 fn drop_digits(coefficient: Wide, count: u32, negative: bool, rounding: Rounding) -> Wide {
     let (mut kept, mut part, mut scale) = (coefficient, 0u128, 1u128);
     let mut sticky = false;
@@ -64,7 +62,6 @@ pub(super) fn fit(negative: bool, coefficient: Wide, exponent: i64) -> Decimal {
     let mut exponent = exponent.saturating_add(count);
     let mut kept = kept.narrow().unwrap_or(COEFFICIENT_END);
     if kept == COEFFICIENT_END {
-        // Rounding up carried through all digits.
         kept /= 10;
         exponent += 1;
     }
@@ -78,7 +75,6 @@ pub(super) fn fit(negative: bool, coefficient: Wide, exponent: i64) -> Decimal {
         kept *= pow10(above as u32);
         exponent = i64::from(EXPONENT_MAX);
     }
-    // The exponent was clamped above, so it fits an `i32`.
     Decimal::finite(negative, kept, exponent as i32)
 }
 

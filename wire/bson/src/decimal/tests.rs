@@ -194,7 +194,6 @@ fn any_decimal() -> impl Strategy<Value = Decimal> {
     })
 }
 
-/// Sign, exact coefficient and exponent.
 type Exact = (bool, BigUint, i64);
 
 fn parts(value: Decimal) -> Option<Exact> {
@@ -251,7 +250,6 @@ fn exact_sum(a: &Exact, b: &Exact) -> Exact {
     }
 }
 
-/// Asserts equal sign, coefficient and exponent.
 fn assert_identical(ours: Decimal, expected: Decimal) -> Result<(), TestCaseError> {
     prop_assert_eq!(ours.to_string(), expected.to_string());
     Ok(())

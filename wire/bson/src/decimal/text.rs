@@ -5,7 +5,6 @@ use super::{Decimal, DecimalKind};
 use std::fmt;
 use std::str::FromStr;
 
-/// The text is not a decimal number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("Failed to parse string to decimal")]
 pub struct ParseDecimalError;
@@ -102,7 +101,6 @@ impl fmt::Display for Decimal {
             f.write_str("-")?;
         }
         let digits = coefficient.to_string();
-        // The length is at most 34, so the cast is lossless.
         let count = digits.len() as i32;
         let adjusted = exponent + count - 1;
         if exponent > 0 || adjusted < -6 {

@@ -6,7 +6,6 @@
 use super::{digit_count, pow10};
 use std::cmp::Ordering;
 
-/// The maximum number of decimal digits in a `Wide`.
 pub(super) const WIDE_DIGITS_MAX: u32 = 76;
 /// The largest power of ten to scale by in one step.
 const STEP_MAX: u32 = 38;
@@ -43,7 +42,6 @@ impl Wide {
         self.high == 0 && self.low == 0
     }
 
-    /// Returns the value if it fits a `u128`.
     pub(super) fn narrow(self) -> Option<u128> {
         (self.high == 0).then_some(self.low)
     }

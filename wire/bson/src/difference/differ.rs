@@ -8,7 +8,6 @@ use super::ReplacedPaths;
 use crate::{DocBuf, DocBuilder, RawDoc, RawElement, RawValue};
 use std::collections::BTreeSet;
 
-/// Initial buffer capacity, enough for most diffs.
 const INITIAL_CAPACITY: usize = 96;
 
 /// Limit on changed elements per array and nested diffs per document, which bounds memory use.
@@ -56,25 +55,23 @@ impl<'w> DiffMode<'w> {
     }
 }
 
-/// The diff of a document.
 #[derive(Default)]
 struct DocumentDiff<'a> {
     deleted: Vec<RawElement<'a>>,
     updated: Vec<RawElement<'a>>,
     inserted: Vec<RawElement<'a>>,
     within: Vec<(RawElement<'a>, NestedDiff<'a>)>,
-    /// Whether any field kept its position.
+    /// Whether any field of the old document is still in the same position in the new document.
     keeps_some: bool,
 }
 
-/// The diff of an array.
 #[derive(Default)]
 struct ArrayDiff<'a> {
     /// The new length, if the array was truncated.
     length: Option<usize>,
     /// Changed elements, in ascending index order.
     changed: Vec<(usize, RawElement<'a>, Option<NestedDiff<'a>>)>,
-    /// Whether part of the old array remains, or either version is empty.
+    /// True if part of the old array remains in the new one, or if either array is empty.
     keeps_some: bool,
 }
 
@@ -110,7 +107,8 @@ impl<'a> DocumentDiff<'a> {
         }
         found.inserted.extend(news);
         if !found.deleted.is_empty() && !found.inserted.is_empty() {
-            // Inserting a field implicitly removes it from its old position.
+            // In a diff, inserting a field implicitly removes it from its old position, so it need
+            // not also be listed as deleted.
             let names: BTreeSet<&[u8]> = found.inserted.iter().map(|new| new.key_bytes()).collect();
             found.deleted.retain(|old| !names.contains(old.key_bytes()));
         }
@@ -148,7 +146,7 @@ impl<'a> DocumentDiff<'a> {
 }
 
 impl<'a> ArrayDiff<'a> {
-    /// Returns `None` if too many elements changed.
+    /// Computes the diff of two arrays. Returns `None` if too many elements changed.
     fn between(before: RawDoc<'a>, after: RawDoc<'a>, mode: DiffMode<'_>) -> Option<ArrayDiff<'a>> {
         let keeps_some = before.is_empty() || after.is_empty();
         let mut found = ArrayDiff { keeps_some, ..ArrayDiff::default() };
@@ -191,7 +189,8 @@ impl<'a> ArrayDiff<'a> {
 }
 
 impl<'a> NestedDiff<'a> {
-    /// Returns `None` if the value must be recorded in full.
+    /// Computes the nested diff of a changed subdocument or array. Returns `None` if the new value
+    /// must be recorded in full.
     fn between(
         old: RawElement<'a>,
         new: RawElement<'a>,

@@ -6,8 +6,8 @@
 use crate::{DocBuf, DocBuilder, Elements, RawDoc, RawElement, RawValue, as_exact_i64};
 use std::collections::BTreeMap;
 
-/// Maximum array length (an element takes about ten bytes of a document). Also limits the total
-/// null padding across all arrays, which a tiny diff could otherwise make huge.
+/// Maximum array length that a diff may produce, assuming about ten bytes per element. Also limits
+/// the total null padding across all arrays, which a tiny diff could otherwise make huge.
 const ITEMS_MAX: usize = 1_500_000;
 
 /// A diff has an unknown or malformed section.
@@ -71,7 +71,6 @@ fn apply_to_document(
     Ok(())
 }
 
-/// The parsed sections of a document diff.
 struct Sections<'a> {
     /// The change for each field name, and whether the field was found in the document.
     changes: BTreeMap<&'a [u8], (Change<'a>, bool)>,
@@ -232,9 +231,10 @@ fn parse_array_diff(
 
 /// A run of consecutive unchanged elements, copied in bulk.
 struct Run<'a> {
-    /// The document's bytes from the start of the run.
+    /// The remaining bytes of the document, starting at the first unchanged element that has not
+    /// been copied yet.
     bytes: &'a [u8],
-    /// The document's bytes from the most recently read element.
+    /// The remaining bytes of the document, starting at the most recently read element.
     last: &'a [u8],
     elements: Elements<'a>,
 }
@@ -250,14 +250,14 @@ impl<'a> Run<'a> {
         self.elements.next()
     }
 
-    /// Copies the run up to the most recently read element, and starts a new run after that
-    /// element.
+    /// Copies the pending unchanged elements, up to but excluding the most recently read element,
+    /// which is skipped.
     fn end_before_last(&mut self, after: &mut DocBuilder) {
         self.copy_until(self.last, after);
         self.bytes = self.elements.rest();
     }
 
-    /// Copies the run, including the most recently read element.
+    /// Copies the pending unchanged elements, including the most recently read one.
     fn end(&self, after: &mut DocBuilder) {
         self.copy_until(self.elements.rest(), after);
     }

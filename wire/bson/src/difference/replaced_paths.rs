@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
-/// Limit on the total number of path components, which bounds memory use. Further paths get nested
-/// diffs.
+/// Limit on the total number of path components recorded, which bounds memory use. Values at paths
+/// beyond the limit are diffed field by field instead of recorded whole.
 const NAMES_MAX: usize = 30_000;
 
 /// A trie of the paths whose values update operators replaced. Diffs record these values in full,
@@ -16,7 +16,7 @@ pub struct ReplacedPaths {
     names: usize,
 }
 
-/// The subtree of a field that is on no path.
+/// The empty subtree, returned for a field under which nothing was replaced.
 static EMPTY: ReplacedPaths = ReplacedPaths { below: BTreeMap::new(), names: 0 };
 
 impl ReplacedPaths {

@@ -31,7 +31,7 @@ impl Pair {
 
 /// An arithmetic operation, implemented for integers, doubles and decimals.
 struct Operation {
-    /// Uses `i128`, so two int64 operands cannot overflow.
+    /// The operation on integers. It uses `i128`, so two int64 operands cannot overflow.
     integers: fn(i128, i128) -> i128,
     doubles: fn(f64, f64) -> f64,
     decimals: fn(Decimal, Decimal) -> Decimal,

@@ -5,7 +5,6 @@ use crate::{MsgRequest, QueryRequest};
 use quire_bson::{DocBuf, doc};
 use quire_errors::Code;
 
-/// `{ping: 1, $db: "admin"}`
 const PING: &str = "1e000000 10 70696e6700 01000000 02 24646200 06000000 61646d696e00 00";
 
 pub(crate) fn hex(text: &str) -> Vec<u8> {

@@ -7,7 +7,6 @@ use crate::{DecodeLimits, decode};
 use proptest::prelude::*;
 use quire_bson::{DocBuf, Document, DocumentLimits, RawDoc, doc, validate};
 
-/// A field of a legacy message.
 enum Part {
     Int(i32),
     Long(i64),

@@ -6,7 +6,6 @@ use crate::header::MESSAGE_BYTES_MAX;
 use crate::{ClientReply, DecodeLimits};
 use quire_bson::doc;
 
-/// `{ok: 1.0}`
 const OK: &str = "11000000 01 6f6b00 000000000000f03f 00";
 
 fn ok(doc: &mut DocBuilder) {

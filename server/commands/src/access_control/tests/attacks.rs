@@ -31,7 +31,8 @@ fn unauthenticated_client_runs_only_public_commands() {
         for name in [command.name].iter().chain(command.aliases) {
             let refused = unauthenticated.rejected("admin", doc! { *name: 1 });
             assert_eq!(refused.0, UNAUTHORIZED, "{name}");
-            // A different capitalisation must not bypass the check.
+            // Changing the capitalisation of the command name must not bypass the authentication
+            // check.
             let shouted = unauthenticated.rejected("admin", doc! { name.to_uppercase(): 1 });
             assert!([UNAUTHORIZED, 59].contains(&shouted.0), "{name}: {shouted:?}");
         }
@@ -103,7 +104,6 @@ fn handshake_does_not_reveal_users() {
     assert_eq!(salt_of("nobody").len(), salt_of("root").len());
 }
 
-/// Connects as a user with full access to `db.mine` and `db.v`, and none to `db.secret`.
 fn restricted_user(root: &Rig) -> Rig {
     let own = doc! { "db": "db", "collection": "mine" };
     let view = doc! { "db": "db", "collection": "v" };
@@ -214,7 +214,6 @@ fn other_users_sessions_and_operations_are_protected() {
     }
     let own = doc! { "aggregate": 1, "cursor": {}, "pipeline": [{ "$listLocalSessions": {} }] };
     assert_eq!(first_batch(&b.ok("admin", own)), []);
-    // A user without roles is authenticated but has no privileges.
     root.ok("admin", doc! { "createUser": "none", "pwd": "p", "roles": [] });
     let none = root.connect_as("none", "p");
     assert_eq!(code(&none, doc! { "find": "c" }), UNAUTHORIZED);

@@ -14,15 +14,14 @@ const PROVIDER: &str = r#"[{
     "requestScopes": ["groups"], "authorizationClaim": "groups"
 }]"#;
 
-/// The test clock's start time, in seconds.
 const NOW: i64 = 1_767_225_600;
 
 fn server_trusting(provider: &TestProvider) -> Rig {
     server_with_provider_config(PROVIDER, provider)
 }
 
-/// Starts a server with access control that trusts this identity provider. Its group `dev` may
-/// write to `db`.
+/// Starts a server with access control that trusts the given identity provider. Users in the
+/// provider's group `dev` may write to the database `db`.
 fn server_with_provider_config(described: &str, provider: &TestProvider) -> Rig {
     let rig = Rig::secured_with(&[
         ("authenticationMechanisms", "SCRAM-SHA-256,MONGODB-OIDC"),
@@ -138,7 +137,6 @@ fn invalid_tokens_are_rejected() {
     assert_eq!(without_oidc.rejected("$external", start(doc! {"jwt": token})).0, 334);
 }
 
-/// Returns the ids of the trusted signing keys.
 fn key_ids(root: &Rig) -> Vec<String> {
     let listed = root.ok("admin", doc! {"oidcListKeys": 1});
     let of_provider = listed.get_document("keySets").unwrap().get_document(ISSUER).unwrap();

@@ -14,7 +14,6 @@ use quire_errors::{CommandError, Result};
 use quire_query::Constants;
 use std::sync::Arc;
 
-/// The collection options that a `collMod` request changes.
 #[derive(Debug, Default)]
 pub struct CollectionChange {
     view_on: Option<String>,
@@ -27,12 +26,11 @@ pub struct CollectionChange {
     /// `expireAfterSeconds` of a clustered or time series collection; `Some(None)` means `"off"`.
     expire_after: Option<Option<i64>>,
     records_images: Option<bool>,
-    /// The new bucket span of a time series.
     bucket_span: Option<time_series::RequestedBucketSpan>,
 }
 
 impl CollectionChange {
-    /// The fields of the command that [`CollectionChange::read`] reads.
+    /// The `collMod` fields that [`CollectionChange::read`] parses.
     pub const OPTIONS: [&str; 10] = [
         "validator",
         "validationLevel",
@@ -192,7 +190,6 @@ impl CollectionChange {
         Ok(effects)
     }
 
-    /// Returns the collection's options with the changes applied.
     fn merged(&self, before: RawDoc<'_>) -> Result<DocBuf> {
         let mut b = DocBuilder::new();
         for element in before {

@@ -20,7 +20,6 @@ enum IndexSelector {
     Key(DocBuf),
 }
 
-/// The index that a `collMod` request names, and the options to change.
 #[derive(Clone, Debug)]
 pub struct IndexChange {
     selector: IndexSelector,
@@ -74,12 +73,12 @@ impl IndexChange {
         })
     }
 
-    /// Returns whether the index is being converted to a unique index.
     pub fn converts(&self) -> bool {
         self.unique
     }
 
-    /// Returns whether conversion to unique is the only change.
+    /// Returns whether the request only converts the index to unique and changes no other index
+    /// option.
     pub fn only_converts(&self) -> bool {
         let others = [self.hidden, self.prepare_unique];
         self.unique && self.expire_after.is_none() && others.iter().all(Option::is_none)
@@ -119,7 +118,8 @@ impl IndexChange {
         }
     }
 
-    /// Plans the index change and appends the old and new values to the reply.
+    /// Returns the catalog change that modifies the index, if any, and appends the old and new
+    /// option values to the reply.
     pub fn plan(&self, collection: &Collection, reply: &mut DocBuilder) -> Result<Option<Effect>> {
         let index = self.find(collection)?;
         self.check(collection, &index)?;
@@ -158,15 +158,16 @@ impl IndexChange {
         Ok(Some(Effect::ModifyIndex { collection, index, spec: edited }))
     }
 
-    /// Returns the options that change and their previous values, as MongoDB logs them: a flag that already has the
-    /// requested value is omitted. `None` if nothing is left.
+    /// Returns the changed index options and their previous values as MongoDB logs them, omitting
+    /// flags that already have the requested value. Returns `None` if no option remains.
     pub fn describe(&self, collection: &Collection) -> Result<Option<(DocBuf, DocBuf)>> {
         let index = self.find(collection)?;
         let spec = &index.spec;
         let (mut changed, mut before) = (DocBuilder::new(), DocBuilder::new());
         changed.append_str("name", &spec.name);
         if let Some(seconds) = self.expire_after {
-            // mongorestore accepts no other type of number.
+            // `mongorestore` requires `expireAfterSeconds` in a `collMod` oplog entry to be an
+            // int64.
             changed.append_i64("expireAfterSeconds", i64::from(seconds));
             if let Some(old) = spec.expire_after_seconds {
                 before.append_i64("expireAfterSeconds", old);
@@ -231,7 +232,6 @@ impl IndexChange {
     }
 }
 
-/// Returns an index specification with one option set, or removed if `value` is `None`.
 fn with(spec: &DocBuf, name: &str, value: Option<RawValue<'_>>) -> DocBuf {
     let mut b = DocBuilder::new();
     let mut value = value;
@@ -248,8 +248,8 @@ fn with(spec: &DocBuf, name: &str, value: Option<RawValue<'_>>) -> DocBuf {
     b.finish()
 }
 
-/// Fails if the index contains duplicate keys. `prepareUnique` prevents writers from adding new
-/// ones meanwhile.
+/// Fails if an index that is being converted to unique contains duplicate keys. `prepareUnique`
+/// prevents writers from adding new duplicates during the check.
 pub async fn check_unique(
     context: &Context<'_>,
     collection: &Arc<Collection>,

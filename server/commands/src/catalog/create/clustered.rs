@@ -8,7 +8,8 @@ use quire_bson::{DocBuf, DocBuilder, FieldReader, RawDoc, RawValue};
 use quire_errors::{Code, CommandError, Result};
 use quire_request::arguments::number;
 
-/// Parses the option into its normalised form and rejects incompatible options.
+/// Parses `clusteredIndex` into its normalised form, and rejects it for capped collections and
+/// views.
 pub(super) fn read(
     arguments: &mut FieldReader<'_>,
     cap: &CappedOptions,

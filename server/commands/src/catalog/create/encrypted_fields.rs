@@ -5,10 +5,9 @@ use super::options::{CappedOptions, unsupported};
 use quire_bson::{FieldReader, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 
-/// The BSON binary subtype for UUIDs.
 const UUID: u8 = 4;
 
-/// Validates the option and returns whether it is present.
+/// Validates `encryptedFields` and returns whether the option is present.
 pub(super) fn read(arguments: &mut FieldReader<'_>) -> Result<bool> {
     let Some(option) = arguments.optional_doc("encryptedFields")? else { return Ok(false) };
     let mut option = FieldReader::arguments("create.encryptedFields", option)?;

@@ -49,7 +49,6 @@ pub(super) fn check(
     }
     let constants = Arc::new(Constants::default());
     let fits = match index_spec::parse(spec, order, &constants) {
-        // An unsupported index type cannot be an `_id` index either.
         Err(error) if error.code() == Code::CommandNotSupported => false,
         parsed => parsed?.order == *order && is_on_id(spec),
     };

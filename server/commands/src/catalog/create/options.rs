@@ -19,15 +19,13 @@ use std::sync::Arc;
 /// Maximum size of a capped collection: 1 PiB.
 const CAPPED_BYTES_MAX: i64 = 1 << 50;
 
-/// The parsed options of `create`.
 #[derive(Debug)]
 pub struct CreateOptions {
-    /// The normalised options, as `listCollections` returns them.
+    /// The normalised collection options, as `listCollections` returns them.
     pub normalised: DocBuf,
     pub view: Option<ViewDefinition>,
     capped: bool,
     pub is_series: bool,
-    /// The default collation.
     pub order: ValueOrder,
 }
 
@@ -114,8 +112,9 @@ impl CreateOptions {
     }
 
     pub fn layout(&self) -> Layout {
-        // The `_id` bytes cannot be the row key if a collation makes different bytes equal, or in a
-        // time series, where `_id` need not be unique.
+        // A collection cannot use the bytes of `_id` as its storage key if a collation makes
+        // different byte strings compare equal, or if it is a time series, where `_id` need not be
+        // unique.
         let is_by_revision = self.capped || self.is_series || self.order.collation().is_some();
         match (&self.view, is_by_revision) {
             (Some(_), _) => Layout::View,
@@ -129,7 +128,8 @@ pub(super) fn invalid(message: impl Into<String>) -> CommandError {
     CommandError::invalid_options(message)
 }
 
-/// Parses a collection's default collation. Unlike a query's, it must not be empty.
+/// Parses a collection's default collation. An empty collation document is an error here, although
+/// a query accepts one.
 fn read_collation(spec: Option<RawDoc<'_>>) -> Result<ValueOrder> {
     let collation = spec.map(quire_query::collation).transpose()?;
     Ok(ValueOrder::new(collation.flatten()))
@@ -168,7 +168,6 @@ pub fn append_images(b: &mut DocBuilder) {
     b.append_with(Collection::IMAGES, |b| _ = b.append_bool("enabled", true));
 }
 
-/// The requested capped collection options.
 pub(super) struct CappedOptions {
     pub capped: bool,
     pub size: Option<i64>,
@@ -188,7 +187,6 @@ impl CappedOptions {
         Ok(CappedOptions { capped, size, max })
     }
 
-    /// Appends the options of a capped collection.
     fn append(&self, b: &mut DocBuilder) -> Result<()> {
         match (self.capped, self.size) {
             (true, Some(size)) => {
@@ -209,7 +207,6 @@ impl CappedOptions {
     }
 }
 
-/// Validates the size of a capped collection.
 pub fn capped_size(size: i64) -> Result<i64> {
     if !(1..=CAPPED_BYTES_MAX).contains(&size) {
         return Err(CommandError::bad_value(format!(
@@ -279,7 +276,7 @@ pub fn check_series_expiry(seconds: i64, now_millis: i64) -> Result<()> {
     )))
 }
 
-/// Parses a number of seconds, or `"off"` as `None`.
+/// Parses `expireAfterSeconds`: a number of seconds, or `"off"`, which yields `None`.
 pub fn expiry(
     value: RawValue<'_>,
     wrong_type: impl FnOnce() -> CommandError,
@@ -305,7 +302,8 @@ fn read_storage(arguments: &mut FieldReader<'_>, b: &mut DocBuilder) -> Result<(
         arguments.finish()?;
     }
     for (name, settings) in [("storageEngine", own), ("indexOptionDefaults", of_indexes)] {
-        // Omit empty settings, so that a repeated `create` without them still matches.
+        // Omit empty storage engine settings, so that a repeated `create` without them still
+        // matches the stored options.
         if let Some(settings) = settings.filter(|settings| !settings.is_empty()) {
             b.append_doc(name, settings);
         }
@@ -313,7 +311,6 @@ fn read_storage(arguments: &mut FieldReader<'_>, b: &mut DocBuilder) -> Result<(
     Ok(())
 }
 
-/// The allowed values of `validationLevel`.
 pub const LEVELS: &[&str] = &["off", "strict", "moderate"];
 
 /// Returns the allowed values of `validationAction` in the emulated version.
@@ -324,7 +321,8 @@ pub fn actions(vocabulary: Vocabulary) -> &'static [&'static str] {
     }
 }
 
-/// Validates and appends the validator, level and action. Returns whether any of them was given.
+/// Validates and appends `validator`, `validationLevel` and `validationAction`. Returns whether any
+/// of them was given.
 fn read_validation(
     namespace: &Namespace,
     arguments: &mut FieldReader<'_>,
@@ -386,7 +384,6 @@ pub fn check_validator(
         .map_err(|error| error.context("Parsing of collection validator failed"))
 }
 
-/// Checks that a value is one of `allowed`.
 pub fn enumeration<'v>(field: &str, value: &'v str, allowed: &[&str]) -> Result<&'v str> {
     if allowed.contains(&value) {
         return Ok(value);

@@ -1,4 +1,5 @@
-//! Indexes on `system.buckets.…`: `mongorestore` creates them for the index builds in mongod's oplog.
+//! Translates index specifications on `system.buckets.*`, which `mongorestore` sends when it
+//! replays index builds from mongod's oplog.
 
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_documents::TimeSeries;

@@ -7,14 +7,12 @@ use quire_query::Constants;
 use quire_query::filter::Filter;
 use std::sync::Arc;
 
-/// Larger partial filters are compared without normalisation, because catalog changes block other
-/// writers.
+/// Partial filters above this size are compared without being normalised first, because the
+/// comparison runs during a catalog change, which blocks other writers.
 const NORMALISED_FILTER_BYTES_MAX: usize = 16 << 10;
 
-/// Why an index cannot be created.
 #[derive(Debug)]
 pub enum Conflict {
-    /// An identical index already exists.
     Same(Arc<Index>),
     Rejected(CommandError),
 }
@@ -22,9 +20,9 @@ pub enum Conflict {
 /// How a requested index relates to an existing one, ignoring names.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Relation {
-    /// The indexes can coexist.
     Different,
-    /// The indexes contain the same entries but differ in another option.
+    /// The two indexes contain the same entries but differ in an option such as `hidden` or
+    /// `expireAfterSeconds`.
     Equivalent,
     Identical,
 }
@@ -96,8 +94,8 @@ fn describe_both(wanted: &IndexSpec, existing: &IndexSpec) -> String {
     )
 }
 
-/// Compares key pattern, collation, uniqueness, sparseness and partial filter, which determine the
-/// entries of an index.
+/// Classifies two indexes as different, equivalent or identical. They have the same entries if key
+/// pattern, collation, uniqueness, sparseness and partial filter all match.
 fn relation(a: &IndexSpec, b: &IndexSpec) -> Relation {
     if are_text_indexes(a, b) {
         return text_index_relation(a, b);

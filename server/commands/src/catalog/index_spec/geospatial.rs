@@ -9,8 +9,8 @@ use quire_request::arguments::{integer, number};
 const SPHERE: &str = "2dsphere";
 const PLANE: &str = "2d";
 
-/// The default `2dsphereIndexVersion`. An index reports the requested version but always behaves as
-/// this one.
+/// The default `2dsphereIndexVersion`. An index reports the version it was created with, but always
+/// behaves as version 3.
 const VERSION: i32 = 3;
 
 /// The finest S2 cell level.
@@ -20,7 +20,6 @@ fn has(key: RawDoc<'_>, kind: &str) -> bool {
     key.iter().any(|field| field.value().as_str() == Some(kind))
 }
 
-/// Returns the geospatial options that [`append`] normalises.
 pub fn own_options(key: RawDoc<'_>) -> &'static [&'static str] {
     match (has(key, SPHERE), has(key, PLANE)) {
         (true, _) => &["2dsphereIndexVersion"],
@@ -29,7 +28,6 @@ pub fn own_options(key: RawDoc<'_>) -> &'static [&'static str] {
     }
 }
 
-/// Validates and appends the geospatial options.
 pub fn append(spec: RawDoc<'_>, key: RawDoc<'_>, b: &mut DocBuilder) -> Result<()> {
     if has(key, SPHERE) {
         let version = spec.get("2dsphereIndexVersion").map_or(Some(i64::from(VERSION)), integer);
@@ -93,7 +91,7 @@ fn append_2d_options(spec: RawDoc<'_>, key: RawDoc<'_>, b: &mut DocBuilder) -> R
     Ok(())
 }
 
-/// Rejects a collation on a `2d` index, whose other fields always use binary order.
+/// Rejects a collation on a `2d` index, whose non-geospatial fields always use binary string order.
 pub fn check_collation(key: RawDoc<'_>, has_collation: bool) -> Result<()> {
     match has_collation && has(key, PLANE) {
         true => Err(cannot_create(

@@ -6,7 +6,6 @@ use quire_documents::FIELDS_MAX;
 use quire_errors::{CommandError, Result};
 use quire_request::arguments::number;
 
-/// Maximum size of a key pattern, in bytes.
 const BYTES_MAX: usize = 2048;
 
 /// Rejects key patterns that MongoDB rejects, and those that no query could use.
@@ -114,7 +113,6 @@ fn check_path(field: RawElement<'_>) -> Result<()> {
     Ok(())
 }
 
-/// Returns whether the key pattern is `{_id: 1}` or `{_id: -1}`.
 fn is_id_pattern(key: RawDoc<'_>) -> bool {
     let mut fields = key.iter();
     matches!(
@@ -124,7 +122,6 @@ fn is_id_pattern(key: RawDoc<'_>) -> bool {
     )
 }
 
-/// Returns whether the key pattern is `{_id: 1}`.
 pub fn is_on_id(key: RawDoc<'_>) -> bool {
     is_id_pattern(key) && key.get("_id").and_then(number) == Some(1.0)
 }

@@ -8,12 +8,9 @@ use quire_query::{Constants, ValueOrder};
 use quire_request::arguments::{integer, number};
 use std::sync::Arc;
 
-/// The required type of an option's value.
 #[derive(Clone, Copy)]
 enum Kind {
-    /// A boolean or a number.
     Flag,
-    /// A boolean only.
     StrictFlag,
     Number,
     Text,
@@ -51,7 +48,6 @@ const OPTIONS: &[(&str, Kind, bool)] = &[
     ("wildcardProjection", Kind::Object, true),
 ];
 
-/// Options allowed on the `_id` index.
 const ID_INDEX_OPTIONS: [&str; 5] = ["key", "name", "ns", "v", "collation"];
 
 fn find(name: &str) -> Option<&'static (&'static str, Kind, bool)> {
@@ -239,8 +235,8 @@ pub fn version(spec: RawDoc<'_>) -> Result<i32> {
     }
 }
 
-/// Appends the stored options in the client's order, skipping those in `own`, which the index type
-/// normalises itself.
+/// Appends the index options to store, in the client's order. Skips the options listed in `own`,
+/// which are specific to the index type and normalised separately.
 pub fn append(spec: RawDoc<'_>, own: &[&str], b: &mut DocBuilder) {
     for element in spec.iter().filter(|element| !own.contains(&element.key())) {
         match (element.key(), find(element.key())) {
@@ -248,7 +244,7 @@ pub fn append(spec: RawDoc<'_>, own: &[&str], b: &mut DocBuilder) {
                 let seconds = expire_after(element.value()).unwrap_or(i32::MAX);
                 b.append_i32("expireAfterSeconds", seconds);
             }
-            // MongoDB stores these only if they are set.
+            // MongoDB stores `unique`, `hidden` and `prepareUnique` only if they are true.
             ("unique" | "hidden" | "prepareUnique", _) if !is_true(element.value()) => {}
             (name, Some((_, Kind::Flag, true))) => {
                 b.append_bool(name, is_true(element.value()));

@@ -10,7 +10,6 @@ use quire_query::Constants;
 use quire_query::filter::{Filter, is_operator_document};
 use std::sync::Arc;
 
-/// Maximum nesting depth of `$and` and `$or`.
 const DEPTH_MAX: usize = 5;
 
 pub fn check(filter: RawDoc<'_>, constants: &Arc<Constants>) -> Result<()> {

@@ -15,13 +15,13 @@ use quire_query::TextLanguage;
 use quire_request::arguments::{integer, number};
 use std::collections::BTreeMap;
 
-/// The key pattern field for the terms. `_ftsx` holds their scores.
+/// In a stored text index key pattern, `_fts` stands for the search terms and `_ftsx` for their
+/// scores.
 const TERMS_FIELD: &str = "_fts";
 const SCORE_FIELD: &str = "_ftsx";
 const TEXT: &str = "text";
-/// The wildcard path that indexes every string field.
 const ALL_FIELDS: &str = "$**";
-/// The text index version in effect, regardless of the requested one.
+/// The text index version that Quire implements, whichever version the client requests.
 const VERSION: i32 = 3;
 /// Exclusive upper bound of a field's weight.
 const WEIGHT_END: f64 = 100_000.0;
@@ -84,11 +84,9 @@ pub fn append(spec: RawDoc<'_>, b: &mut DocBuilder) -> Result<()> {
     Ok(())
 }
 
-/// The text index options that [`append`] normalises.
 pub const OWN_OPTIONS: &[&str] =
     &["weights", "default_language", "language_override", "textIndexVersion"];
 
-/// Returns the weight of each indexed text field.
 fn weights(spec: RawDoc<'_>) -> Result<BTreeMap<String, i32>> {
     let key = spec.get("key").and_then(RawValue::as_document).unwrap_or(RawDoc::EMPTY);
     let fields = key.iter().filter(|field| field.value().as_str() == Some(TEXT));

@@ -27,7 +27,8 @@ pub(super) fn check(series: TimeSeries<'_>, spec: &IndexSpec) -> Result<()> {
     if spec.expire_after_seconds.is_none() {
         return Ok(());
     }
-    // Unfiltered expiry is configured by the collection's `expireAfterSeconds` option instead.
+    // To expire all measurements by age, use the collection's `expireAfterSeconds` option rather
+    // than a TTL index.
     let filter = spec.partial_filter.as_ref().map(|filter| filter.as_raw());
     if !filter.is_some_and(|filter| uses_only_meta_field(series, filter)) {
         return reject(
@@ -46,7 +47,7 @@ fn reject(why: &str) -> Result<()> {
     Err(CommandError::invalid_options(why))
 }
 
-/// Returns whether a key pattern field can be indexed on buckets.
+/// Returns whether a field of an index key pattern is allowed on a time series collection.
 fn is_indexable(series: TimeSeries<'_>, field: RawElement<'_>) -> bool {
     let path = field.key();
     is_meta(series, path)

@@ -12,8 +12,8 @@ use std::sync::Arc;
 
 const ALL_FIELDS: &str = "$**";
 
-/// Limits the total bytes of path prefixes that nested projection fields repeat, since every member
-/// holds each full path in memory.
+/// Limits the memory that a `wildcardProjection` takes when its nested fields are expanded to full
+/// dotted paths, which repeat their prefixes.
 const REPEATED_BYTES_MAX: usize = 1 << 20;
 
 /// Returns the wildcard field of a key pattern, unless it belongs to another index type such as
@@ -103,7 +103,6 @@ fn has_flags_only(projection: RawDoc<'_>) -> bool {
     })
 }
 
-/// Returns the non-wildcard fields of a key pattern.
 fn regular_fields(key: RawDoc<'_>) -> Vec<&str> {
     key.iter().map(|field| field.key()).filter(|name| !quire_keys::is_wildcard(name)).collect()
 }
@@ -120,7 +119,8 @@ fn check_root(wildcard: &str, regular_fields: &[&str]) -> Result<()> {
     }
 }
 
-/// Rejects a projection under which the wildcard covers a regular key field.
+/// Rejects a `wildcardProjection` that lets the wildcard cover a field that is also a regular field
+/// of the compound index.
 fn check_no_overlap(projection: RawDoc<'_>, regular_fields: &[&str]) -> Result<()> {
     let (included, excluded) = split_projection(projection)?;
     if let Some(name) = regular_fields.iter().find(|name| is_in(name, &included)) {
@@ -133,11 +133,13 @@ fn check_no_overlap(projection: RawDoc<'_>, regular_fields: &[&str]) -> Result<(
     }
     let left = regular_fields.iter().filter(|name| included.is_empty() && !is_in(name, &excluded));
     let Some(name) = left.min_by(|a, b| a.split('.').cmp(b.split('.'))) else { return Ok(()) };
-    // MongoDB merges the two sorted lists; its error code depends on which list ends first.
+    // MongoDB compares the sorted key fields with the sorted excluded paths, and its error code
+    // depends on which list ends first.
     let has_more = excluded.iter().any(|path| path.split('.').gt(name.split('.')));
     Err(CommandError::location(
         if has_more { 7_246_209 } else { 7_246_210 },
-        format!("The wildcardProjection must exclude the regular index field '{name}'"),
+        format!("The wildcardProjection must exclude the regular index field '{name}' (a non-wildcard \
+             field of the compound index)"),
     ))
 }
 
@@ -160,7 +162,8 @@ fn split_projection(projection: RawDoc<'_>) -> Result<(Vec<&str>, Vec<&str>)> {
     }
     match (&*included, &*excluded) {
         ([], _) | (_, []) => Ok((included, excluded)),
-        // `_id` does not determine whether the projection is an inclusion or an exclusion.
+        // The `_id` field does not count when deciding whether a `wildcardProjection` includes or
+        // excludes fields.
         (_, ["_id"]) => Ok((included, Vec::new())),
         (["_id"], _) => Ok((Vec::new(), excluded)),
         _ => Err(CommandError::location(

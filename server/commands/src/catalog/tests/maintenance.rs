@@ -10,7 +10,8 @@ fn seconds(rig: &Rig, offset: i64) -> DateTime {
     DateTime::from_millis(rig.server.now_millis() + offset * 1000)
 }
 
-/// The daemon's runtime moves tasks between threads.
+/// Maintenance futures must be `Send`, because the server's async runtime moves tasks between
+/// threads.
 #[test]
 fn maintenance_futures_are_send() {
     fn sent<T: Send>(_: T) {}

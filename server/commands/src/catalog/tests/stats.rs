@@ -143,7 +143,8 @@ fn coll_stats_stage_reports_latencies() {
     assert_eq!(counts.map(Result::unwrap).sum::<i64>(), 2);
     let scans = doc! {"collectionScans": {"total": 1_i64, "nonTailable": 1_i64}};
     assert_eq!(shown.get_document("queryExecStats").unwrap(), &scans);
-    // The Prometheus exporter sent these unknown fields for years.
+    // `latencyStats` must tolerate unknown fields, because the Prometheus MongoDB exporter sent
+    // some for years.
     let shown = stats("v", doc! {"latencyStats": {"key": "histograms", "value": true}});
     let latencies = shown.get_document("latencyStats").unwrap();
     assert_eq!(ops(latencies, "reads"), 1);
@@ -231,7 +232,8 @@ fn background_validate_requires_replica_set() {
     let client = rig.connect_at(SocketAddr::from(([127, 0, 0, 1], 27017)));
     assert!(client.ok("admin", doc! {"hello": 1}).contains_key("setName"));
     assert!(client.ok("db", background()).get_bool("valid").unwrap());
-    // Standalone-only options are still accepted.
+    // `validate` still accepts options that MongoDB allows only on a standalone server, such as
+    // `repair`.
     client.ok("db", doc! {"validate": "c", "repair": true});
     assert_eq!(
         rig.rejected("db", background()).0,

@@ -180,13 +180,11 @@ fn coll_mod_changes_granularity_and_expiry() {
 /// A generated write to a time series. `of` is the value of the meta field.
 #[derive(Clone, Debug)]
 enum Change {
-    /// Inserts `count` measurements, one per second starting at `from`.
     Insert {
         of: i32,
         from: i64,
         count: i32,
     },
-    /// Changes the meta value from `of` to `to`.
     UpdateMeta {
         of: i32,
         to: i32,

@@ -12,8 +12,8 @@ use quire_request::arguments::is_true;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SetMembership {
     Standalone,
-    /// A single-node replica set that is advertised to this client. Both standalone and replica set
-    /// options are accepted.
+    /// The server is a single node that presents itself to this client as a replica set. It accepts
+    /// both the standalone and the replica set options of `validate`.
     Advertised,
     Member,
 }

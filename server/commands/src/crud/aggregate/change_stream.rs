@@ -57,7 +57,8 @@ pub fn prepare(
     Ok(PlannedAggregate { namespace: shown, prepared, sink: None, constants })
 }
 
-/// Returns the stream's scope and its cursor namespace.
+/// Returns what a change stream watches (a collection, a database or the deployment) and the
+/// namespace of its cursor.
 fn scope(
     context: &Context<'_>,
     target: RawValue<'_>,
@@ -92,17 +93,18 @@ fn scope(
     Ok((scope, shown))
 }
 
-/// Rejects options that `catchUp` cannot support, since it returns the current documents of one
-/// collection rather than their individual changes.
+/// Rejects change stream options that are incompatible with `catchUp`. This Quire extension lets a
+/// stream resume after its history was truncated: it returns the current version of each changed
+/// document instead of the individual changes.
 fn check_catch_up(scope: &StreamScope, options: &StreamOptions, pipeline: &Pipeline) -> Result<()> {
     let refused = if options.catch_up.is_none() {
         return Ok(());
     } else if !matches!(scope, StreamScope::Collection(_)) {
         "may only be opened on a collection"
     } else if options.pre_image == PreImage::Required {
-        "cannot require pre-images"
+        "cannot require pre-images (fullDocumentBeforeChange: 'required')"
     } else if pipeline.splits_events() {
-        "cannot split large events"
+        "cannot split large events with $changeStreamSplitLargeEvent"
     } else {
         return Ok(());
     };

@@ -1,8 +1,8 @@
 //! Forwards `$out` and `$merge` pipelines from a secondary to the primary.
 //!
-//! A MongoDB secondary reads locally and sends only the writes to the primary; here the primary
-//! does both, as the client's user. The result is the same, because every member reads only
-//! committed data.
+//! A MongoDB secondary reads locally and sends only the writes to the primary. In Quire the primary
+//! does both the reads and the writes, on behalf of the client's user. The result is the same,
+//! because every member reads only committed data.
 
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, Timestamp};
 use quire_context::Context;
@@ -33,7 +33,8 @@ pub(super) async fn forward_to_primary(context: &Context<'_>) -> Result<Reply> {
     let host = local_status.primary_host().ok_or_else(not_primary)?.to_string();
     context.operation.survive_step_down();
     let answered = context.server.host().send_command(host.clone(), command(context));
-    // A paused or partitioned primary neither replies nor closes the connection.
+    // Also stop waiting if the primary changes, because a paused or partitioned primary neither
+    // replies nor closes the connection.
     let answer = match race(answered, set.await_primary_change(&local_status)).await {
         Either::First(answer) => answer.map_err(|why| {
             CommandError::new(Code::HostUnreachable, format!("Error connecting to {host} :: {why}"))
@@ -62,14 +63,14 @@ fn step_down_error(host: &str) -> CommandError {
 const REWRITTEN_FIELDS: &[&str] =
     &[IMPERSONATION_ARGUMENT, "$clusterTime", "$readPreference", "lsid", "maxTimeMS"];
 
-/// Builds the forwarded command with the remaining `maxTimeMS`. A recipient that is not primary
-/// rejects it.
+/// Builds the command to forward to the primary, with the remaining `maxTimeMS`. The recipient
+/// rejects the command if it is no longer primary.
 fn command(context: &Context<'_>) -> DocBuf {
     let mut command = DocBuilder::new();
     append_except(&mut command, context.body(), REWRITTEN_FIELDS);
     if let Some(lsid) = &context.generic.lsid {
-        // This `lsid` includes the session's user, which differs from the forwarding member's
-        // identity.
+        // Send the `lsid` with the session's user included, because the forwarding member
+        // authenticates as a different identity.
         command.append_doc("lsid", lsid.as_raw());
     }
     append_impersonation(&mut command, context.client);
@@ -77,7 +78,7 @@ fn command(context: &Context<'_>) -> DocBuf {
         preference.append_str("mode", "primary");
     });
     if let Some(left) = context.operation.time_left() {
-        // Zero would mean no limit.
+        // Send at least 1 ms, because `maxTimeMS: 0` means no limit.
         let millis = i64::try_from(left.as_millis()).unwrap_or(i64::MAX).max(1);
         command.append_i64("maxTimeMS", millis);
     }
@@ -90,8 +91,8 @@ fn append_except(builder: &mut DocBuilder, doc: RawDoc<'_>, left_out: &[&str]) {
     }
 }
 
-/// Waits until this member has applied the primary's writes, so that the client can read them here
-/// next.
+/// Waits until this member has applied the forwarded command's writes, so that the client's next
+/// read on this member sees them.
 async fn catch_up(context: &Context<'_>, set: &ReplicaSet, answer: RawDoc<'_>) {
     let Some(RawValue::Timestamp { time, increment }) = answer.get("operationTime") else {
         return;

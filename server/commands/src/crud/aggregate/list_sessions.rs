@@ -11,8 +11,8 @@ use quire_transactions::sessions::{SessionListing, collection_namespace};
 
 const STAGE: &str = "$listSessions";
 
-/// Opens the sessions collection, and returns the pipeline with a filter in place of the stage. Returns `None` if the
-/// pipeline does not start with the stage.
+/// Opens the sessions collection for `$listSessions`, and returns the pipeline with that stage
+/// replaced by a filter. Returns `None` if the pipeline starts with another stage.
 pub fn open(
     context: &Context<'_>,
     namespace: &Namespace,

@@ -28,16 +28,13 @@ use std::sync::Arc;
 const BATCH_DOCUMENTS_MAX: usize = 1000;
 const BATCH_BYTES_MAX: usize = 4 << 20;
 
-/// The context for parsing and filling a sink.
 pub(super) struct SinkContext<'a> {
     pub(super) context: &'a Context<'a>,
     pub(super) constants: &'a Arc<Constants>,
     pub(super) bypass_validation: bool,
 }
 
-/// The destination of a pipeline's output.
 pub(super) trait Sink: Send + Sync {
-    /// Writes all output documents.
     fn fill<'a>(
         &'a self,
         sink_context: &'a SinkContext<'a>,
@@ -45,7 +42,6 @@ pub(super) trait Sink: Send + Sync {
     ) -> BoxedFuture<'a, Result<()>>;
 }
 
-/// Parses the options of a sink stage.
 type Parse = fn(&SinkContext<'_>, RawValue<'_>) -> Result<Box<dyn Sink>>;
 
 const SINKS: &[(&str, Parse)] = &[("$merge", merge::parse), ("$out", out::parse)];
@@ -59,12 +55,12 @@ pub(super) fn parse(sink_context: &SinkContext<'_>, endpoint: &Endpoint) -> Resu
         return Err(CommandError::location(40324, message));
     }
     let Some((_, parse)) = SINKS.iter().find(|(known, _)| *known == name) else {
-        return Err(CommandError::internal(format!("no sink is registered for stage {name}")));
+        return Err(CommandError::internal(format!("no output writer is registered for the aggregation stage {name}")));
     };
     parse(sink_context, endpoint.options())
 }
 
-/// Runs a pipeline to completion and writes its output to the sink.
+/// Runs a pipeline to completion and writes its output to the `$out` or `$merge` target.
 pub(super) async fn fill(
     sink_context: &SinkContext<'_>,
     sink: &dyn Sink,
@@ -103,7 +99,7 @@ impl<'a> PipelineDocuments<'a> {
         PipelineDocuments::of(context, prepared.query)
     }
 
-    /// Returns the next batch, which is empty at the end.
+    /// Returns the next batch of pipeline output, or an empty batch when the output is exhausted.
     pub(crate) async fn next_batch(&mut self) -> Result<Vec<DocBuf>> {
         let watch: &dyn Watch = self.context.operation.as_ref();
         let mut batch = Vec::new();
@@ -130,7 +126,8 @@ impl<'a> PipelineDocuments<'a> {
     }
 }
 
-/// Resolves a sink's target namespace. The database defaults to the command's.
+/// Resolves the target namespace of `$out` or `$merge`. The database defaults to the one the
+/// command runs on.
 fn target(
     stage: &str,
     context: &Context<'_>,
@@ -139,7 +136,8 @@ fn target(
     let database = database.unwrap_or(context.database());
     Namespace::new(database, collection).map_err(|error| {
         let code = match error {
-            // For `$out`, this failure belongs to the final rename of its temporary collection.
+            // MongoDB's `$out` detects an overlong name only when it renames its temporary
+            // collection, so it returns the rename's error code.
             NamespaceError::TooLong(_) if stage == "$out" => Code::IllegalOperation,
             _ => Code::InvalidNamespace,
         };
@@ -150,7 +148,8 @@ fn target(
     })
 }
 
-/// Rejects system collections and internal databases, using the stage's own error codes.
+/// Rejects a system collection or internal database as the target of `$out` or `$merge`, using that
+/// stage's error codes.
 fn reject_special_namespace(
     stage: &str,
     namespace: &Namespace,

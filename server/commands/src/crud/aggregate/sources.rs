@@ -21,7 +21,6 @@ use quire_security::access::own_digest;
 use quire_transactions::sessions::{SessionEntry, SessionListing};
 use std::sync::Arc;
 
-/// The context for evaluating a source stage.
 struct SourceContext<'a> {
     context: &'a Context<'a>,
     source: &'a Endpoint,
@@ -36,16 +35,14 @@ impl<'a> SourceContext<'a> {
     }
 }
 
-/// The kind of namespace that a source runs on.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum SourceScope {
-    /// A collection, on which it requires this privilege.
+    /// The stage runs on a collection and requires this privilege on it.
     Collection(PrivilegeAction),
-    /// A database: `{aggregate: 1}`.
+    /// The stage runs on a database: `{aggregate: 1}`.
     Database,
 }
 
-/// Produces the documents of a source.
 type Documents = fn(&SourceContext<'_>) -> Result<Vec<DocBuf>>;
 
 const SOURCES: &[(&str, SourceScope, Documents)] = &[
@@ -60,16 +57,16 @@ const SOURCES: &[(&str, SourceScope, Documents)] = &[
     ("$queryStats", SourceScope::Database, query_statistics),
 ];
 
-/// Sources that report unreplicated state of this member, and so require read concern `local`.
+/// Stages that report this member's unreplicated state, and so require read concern `local`.
 const LOCAL_ONLY: [&str; 4] =
     ["$currentOp", "$listLocalSessions", "$planCacheStats", "$queryStats"];
 
-/// Returns whether the first stage is in `SOURCES`.
 pub fn starts_with_source(stages: RawDoc<'_>) -> bool {
     name_of(stages.nth(0)).is_some_and(|first| SOURCES.iter().any(|(name, ..)| *name == first))
 }
 
-/// Plans a pipeline that starts with a source stage, on a collection or view.
+/// Plans a pipeline on a collection or view whose first stage generates its own documents, such as
+/// `$collStats`.
 pub fn prepare_on(
     context: &Context<'_>,
     catalog: &Catalog,
@@ -90,8 +87,8 @@ pub fn prepare_on(
     prepare(context, Some(&described), pipeline, constants)
 }
 
-/// Plans a pipeline that starts with a source stage. `resolved` is `None` for a database-level
-/// pipeline.
+/// Plans a pipeline whose first stage generates its own documents, such as `$currentOp`. `resolved`
+/// is `None` for a database-level pipeline.
 pub fn prepare(
     context: &Context<'_>,
     resolved: Option<&DescribedNamespace>,
@@ -112,8 +109,8 @@ pub fn prepare(
     if name == "$planCacheStats"
         && source_context.collection().is_some_and(|it| it.time_series().is_some())
     {
-        // On a time series, MongoDB prepends a bucket unpacking stage, so this one is no longer
-        // first.
+        // On a time series, MongoDB prepends a bucket unpacking stage, so `$planCacheStats` is no
+        // longer first and fails.
         let text = "$planCacheStats is only valid as the first stage in a pipeline";
         return Err(CommandError::location(40602, text));
     }
@@ -129,14 +126,15 @@ fn needs_collection(pipeline: &Pipeline) -> CommandError {
     ))
 }
 
-/// Rejects a source stage that cannot start a view's pipeline.
+/// Rejects a first stage that is not allowed in a view's pipeline, such as `$changeStream` or
+/// `$currentOp`.
 pub fn check_in_view(server: &Server, source: &Endpoint) -> Result<()> {
     if source.name() == STAGE {
         return Err(change_stream_in_view_error(server));
     }
     let known = SOURCES.iter().find(|(name, ..)| *name == source.name());
-    // `$listSessions` is not in the table: it runs only on the sessions collection, which cannot
-    // back a view.
+    // `$listSessions` is also rejected in a view, because it runs only on the sessions collection,
+    // on which no view can be defined.
     let scope = known.map_or(SourceScope::Database, |(_, scope, _)| *scope);
     check_target(source.name(), scope, true)
 }
@@ -161,7 +159,8 @@ fn name_of(stage: Option<RawElement<'_>>) -> Option<&str> {
     Some(stage?.value().as_document()?.nth(0)?.key())
 }
 
-/// Rejects a read concern that the pipeline's source or sink does not support.
+/// Rejects a read concern that the pipeline's first stage, or its final `$out` or `$merge`, does
+/// not support.
 pub fn check_read_level(stages: RawDoc<'_>, level: ReadConcernLevel) -> Result<()> {
     let reject = |why: String| Err(CommandError::invalid_options(why));
     if let Some(sink) = name_of(stages.iter().last()).filter(|_| ends_in_sink(stages))
@@ -175,7 +174,8 @@ pub fn check_read_level(stages: RawDoc<'_>, level: ReadConcernLevel) -> Result<(
     let first = name_of(stages.nth(0));
     let source = first.filter(|first| SOURCES.iter().any(|(name, ..)| name == first));
     match source {
-        // Collection statistics have no history, so they cannot be read at a snapshot.
+        // Stages that report statistics can only read current values, so they cannot run with read
+        // concern `snapshot`.
         Some(name)
             if LOCAL_ONLY.contains(&name) && level != ReadConcernLevel::Local
                 || level == ReadConcernLevel::Snapshot
@@ -189,8 +189,8 @@ pub fn check_read_level(stages: RawDoc<'_>, level: ReadConcernLevel) -> Result<(
     }
 }
 
-/// Rejects explain, and stages that are not allowed in a transaction: sinks, `$unionWith`, and
-/// sources other than `$documents`.
+/// Rejects what an aggregation may not use in a transaction: explain, `$out`, `$merge`,
+/// `$unionWith`, `$changeStream`, and document-generating stages other than `$documents`.
 pub fn check_in_transaction(stages: RawDoc<'_>, is_explained: bool) -> Result<()> {
     let is_rejected = |name: &&str| {
         *name == STAGE || *name != "$documents" && SOURCES.iter().any(|(known, ..)| known == name)
@@ -235,7 +235,6 @@ fn change_stream_in_view_error(server: &Server) -> CommandError {
     }
 }
 
-/// Returns the error for `$changeStream` on a standalone.
 pub fn standalone_change_stream_error() -> CommandError {
     CommandError::location(40573, format!("The {STAGE} stage is only supported on replica sets"))
 }
@@ -287,7 +286,7 @@ fn query_settings(source_context: &SourceContext<'_>) -> Result<Vec<DocBuf>> {
     let with_shapes = match arguments.take("showDebugQueryShape") {
         None => false,
         Some(RawValue::Boolean(shown)) => shown,
-        // Null is a type error here, not an omitted option.
+        // A null `showDebugQueryShape` is a type error, not an omitted option.
         Some(other) => return Err(arguments.wrong_type("showDebugQueryShape", other, "bool")),
     };
     arguments.finish()?;

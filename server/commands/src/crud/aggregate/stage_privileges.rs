@@ -41,7 +41,8 @@ const PURE: &[&str] = &[
     "$unwind",
 ];
 
-/// Sources of collection metadata, with the action that they require instead of `find`.
+/// Stages that return collection metadata, each with the privilege action that it requires instead
+/// of `find`.
 const COLLECTION_SOURCES: &[(&str, PrivilegeAction)] = &[
     ("$collStats", PrivilegeAction::CollStats),
     ("$indexStats", PrivilegeAction::IndexStats),
@@ -49,14 +50,15 @@ const COLLECTION_SOURCES: &[(&str, PrivilegeAction)] = &[
     ("$planCacheStats", PrivilegeAction::PlanCacheRead),
 ];
 
-/// Sources of per-user server state, with the action required to see other users' entries.
+/// Stages that list per-user server state, each with the privilege action required to see other
+/// users' entries.
 const PER_USER_SOURCES: &[(&str, PrivilegeAction)] = &[
     ("$currentOp", PrivilegeAction::Inprog),
     ("$listLocalSessions", PrivilegeAction::ListSessions),
     ("$listSessions", PrivilegeAction::ListSessions),
 ];
 
-/// Administrative sources, with the action that they always require.
+/// Administrative stages, each with the privilege action that it always requires.
 const ADMIN_SOURCES: &[(&str, PrivilegeAction)] = &[
     ("$listClusterCatalog", PrivilegeAction::ListDatabases),
     ("$listSampledQueries", PrivilegeAction::ListSampledQueries),
@@ -65,7 +67,8 @@ const ADMIN_SOURCES: &[(&str, PrivilegeAction)] = &[
     ("$shardedDataDistribution", PrivilegeAction::ShardedDataDistribution),
 ];
 
-/// First stages that read the collection's documents through their own access path.
+/// Search stages, which come first in a pipeline and read the collection's documents through a
+/// specialised index.
 const SEARCH_STAGES: &[&str] = &["$geoNear", "$search", "$searchMeta", "$vectorSearch"];
 
 /// Adds the privileges required by a pipeline on `source`.
@@ -235,8 +238,8 @@ fn add_sink_privileges(
     }
 }
 
-/// Rejects duplicate options, since the stage might use a different occurrence than the one
-/// authorised.
+/// Rejects duplicate fields in a stage's options, since execution might use a different occurrence
+/// than the one that was checked for privileges.
 fn reject_duplicate_options(options: RawValue<'_>) -> Result<()> {
     let fields = options.as_document().unwrap_or(RawDoc::EMPTY);
     let mut seen = HashSet::new();

@@ -12,7 +12,6 @@ use quire_documents::Namespace;
 use quire_errors::{CommandError, Result};
 use quire_transactions::transactions;
 
-/// A parsed `bulkWrite` command.
 pub struct BulkWriteRequest<'a> {
     pub operations: Vec<BulkOperation<'a>>,
     pub targets: Vec<Namespace>,
@@ -24,7 +23,6 @@ pub struct BulkWriteRequest<'a> {
     pub detail: ResultDetail,
 }
 
-/// One element of `ops`.
 pub struct BulkOperation<'a> {
     /// The index of the operation's namespace in `nsInfo`.
     pub target: usize,
@@ -84,7 +82,6 @@ impl<'a> BulkWriteRequest<'a> {
     }
 }
 
-/// Returns the `ns` of an `nsInfo` entry.
 fn name(entry: RawDoc<'_>) -> Result<&str> {
     let mut arguments = FieldReader::arguments("bulkWrite.nsInfo", entry)?;
     let name = arguments.optional_str("ns")?;
@@ -95,7 +92,8 @@ fn name(entry: RawDoc<'_>) -> Result<&str> {
 
 fn namespace(name: &str) -> Result<Namespace> {
     Namespace::parse(name).map_err(|_| {
-        // If the collection part is empty, report only the database name.
+        // If the namespace has an empty collection name, the error message shows only the database
+        // name.
         let shown = name.split_once('.').filter(|(_, collection)| collection.is_empty());
         let shown = shown.map_or(name, |(database, _)| database);
         let message = format!("Invalid namespace specified for bulkWrite: '{shown}'");
@@ -103,13 +101,13 @@ fn namespace(name: &str) -> Result<Namespace> {
     })
 }
 
-/// Returns the error for an out-of-range `nsInfo` index.
 fn no_namespace(operation: RawDoc<'_>) -> CommandError {
     let shown = shell_text(operation);
     CommandError::bad_value(format!("BulkWrite ops entry {shown} has an invalid nsInfo index."))
 }
 
-/// Parses an operation's fields after the first, which gives its kind and namespace index.
+/// A parser for the remaining fields of a `bulkWrite` operation. The first field, which gives the
+/// operation type and namespace index, is already parsed.
 type Read = for<'a, 'd> fn(&'d mut FieldReader<'a>, RawDoc<'a>) -> Result<Action<'a>>;
 
 /// Operation parsers, keyed by the name of the first field.
@@ -132,7 +130,8 @@ impl<'a> BulkOperation<'a> {
         Ok(BulkOperation { target, action })
     }
 
-    /// Returns whether the operation can run before the preceding writes are applied.
+    /// Returns whether the operation can start while the command's earlier writes are still being
+    /// replicated and applied. Inserts and writes by `_id` can.
     pub fn can_run_before_apply(&self) -> bool {
         match &self.action {
             Action::Insert(_) => true,

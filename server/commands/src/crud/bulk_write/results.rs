@@ -5,10 +5,10 @@ use quire_bson::{DocBuf, DocBuilder, RawDoc};
 use quire_errors::{Code, CommandError};
 use quire_execution::writes::Updated;
 
-/// Maximum total size of the results. Operations beyond it are not executed.
+/// Maximum total size of a `bulkWrite`'s results. Once it is reached, the remaining operations are
+/// not executed.
 const RESULT_BYTES_MAX: usize = 100 << 20;
 
-/// Which operations get a result document.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ResultDetail {
     Every,
@@ -26,7 +26,6 @@ impl ResultDetail {
     }
 }
 
-/// Totals over all operations.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct BulkCounts {
     errors: u64,
@@ -56,7 +55,6 @@ fn shown(n: u64) -> i32 {
     i32::try_from(n).unwrap_or(i32::MAX)
 }
 
-/// The results of the operations executed so far.
 pub struct Results {
     detail: ResultDetail,
     documents: Vec<DocBuf>,
@@ -144,7 +142,6 @@ impl Results {
         self.documents.push(result);
     }
 
-    /// Returns the results in operation order, and the totals.
     pub fn finish(self) -> (Vec<DocBuf>, BulkCounts) {
         (self.documents, self.counts)
     }

@@ -2,7 +2,6 @@ use quire_bson::{Bson, Document, doc};
 use quire_rig::{Rig, first_batch, lsid, request};
 use std::sync::atomic::Ordering;
 
-/// Builds a `bulkWrite` command on `db.c` and `other.d`.
 fn bulk(operations: Vec<Document>) -> Document {
     let namespaces = vec![doc! {"ns": "db.c"}, doc! {"ns": "other.d"}];
     doc! {"bulkWrite": 1, "ops": operations, "nsInfo": namespaces}
@@ -482,7 +481,8 @@ fn retry_returns_original_results() {
     let again = rig.connect().ok("admin", retryable(&command, 1));
     assert_eq!(counts(&again), counts(&first));
     assert_eq!(first_batch(&again), first_batch(&first));
-    // The last operation was a no-op, so it was not recorded and ran again.
+    // The last operation changed nothing, so the session did not record it as executed, and the
+    // retry ran it again.
     let retried: Vec<Bson> = (0..7).map(Bson::Int32).collect();
     assert_eq!(again.get_array("retriedStmtIds").unwrap(), &retried);
     assert_eq!((rig.stored("db", "c"), rig.stored("other", "d")), stored);

@@ -7,7 +7,6 @@ fn base() -> Document {
     doc! {"locale": "en", "strength": 2}
 }
 
-/// Inserts documents whose `a` values include pairs that differ only in case.
 fn filled(rig: &Rig) {
     let words = ["b", "A", "B", "a", "c10", "C9"];
     let documents: Vec<Document> = words

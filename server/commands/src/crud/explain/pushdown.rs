@@ -1,5 +1,5 @@
-//! Reports find-like pipelines in `explain` as a single plan tree, with `SORT`, `SKIP`, `LIMIT` and
-//! projection nodes above the scan.
+//! Makes `explain` report a pipeline that a `find` could express as a single plan tree, with
+//! `SORT`, `SKIP`, `LIMIT` and projection nodes above the scan.
 
 use crate::crud::find::{self, FindRequest};
 use crate::crud::preparation::ExplainData;
@@ -8,7 +8,8 @@ use quire_execution::{BY_ID, PlanNode};
 use quire_query::pipeline::StageSpec;
 use quire_request::arguments::is_true;
 
-/// The memory at which a sort or group spills to disk, and the hard limit for other stages.
+/// The memory limit reported by `explain`: sorts and groups spill to disk above it, and other
+/// stages fail.
 pub(super) const MEMORY_LIMIT: i32 = 104_857_600;
 
 /// Moves the pipeline's stages into the plan tree, if all of them can be moved.
@@ -34,9 +35,10 @@ pub fn push_down_pipeline(plan: &mut ExplainData) {
                 find::add_projection_node(tree, operand.as_document().unwrap_or(RawDoc::EMPTY))
             }
             ("$skip", _) => amount("SKIP", "skipAmount", tree, operand),
-            // The preceding sort has absorbed the limit.
+            // A `$limit` after a `$sort` needs no plan node, because the `SORT` node already
+            // includes the limit.
             (_, "$sort") => tree,
-            // A lookup by `_id` returns at most one document.
+            // A lookup by `_id` returns at most one document, so its plan needs no `LIMIT` node.
             _ if tree.stage == BY_ID => tree,
             _ => amount("LIMIT", "limitAmount", tree, operand),
         });
@@ -46,8 +48,8 @@ pub fn push_down_pipeline(plan: &mut ExplainData) {
     }
 }
 
-/// Returns whether a `find` could express these stages: only sort, skip, limit and one inclusion
-/// projection, with no sort after it.
+/// Returns whether a `find` could express the pipeline stages: only `$sort`, `$skip`, `$limit` and
+/// at most one inclusion `$project`, with no `$sort` after the `$project`.
 fn is_find_like(stages: &[StageSpec]) -> bool {
     let mut is_projected = false;
     stages.iter().all(|stage| match stage.name() {
@@ -58,7 +60,6 @@ fn is_find_like(stages: &[StageSpec]) -> bool {
     })
 }
 
-/// Returns whether a `$project` is an inclusion projection.
 fn is_inclusion(project: &StageSpec) -> bool {
     let shown = project.explained();
     let operand = shown.as_raw().nth(0).and_then(|operand| operand.value().as_document());
@@ -67,7 +68,6 @@ fn is_inclusion(project: &StageSpec) -> bool {
     decisive.is_some_and(|field| includes_field(field.value()))
 }
 
-/// Returns whether a projection value includes its field.
 fn includes_field(projection: RawValue<'_>) -> bool {
     match projection {
         RawValue::Document(below) => below

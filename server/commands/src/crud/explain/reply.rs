@@ -20,14 +20,14 @@ const MEMORY_LIMITS: [&str; 7] = [
     "internalDocumentSourceSetWindowFieldsMaxMemoryBytes",
 ];
 
-/// Execution statistics of a query.
 pub struct ExplainRunStats {
     pub returned: u64,
     /// The number of documents that an update would modify.
     pub modified: u64,
     pub upserts: bool,
     pub used_disk: bool,
-    /// Documents that the scan matched, before later stages, skip and limit.
+    /// The number of documents that the scan matched, before skip, limit and later stages were
+    /// applied.
     pub found: u64,
     pub keys: u64,
     pub docs: u64,
@@ -46,7 +46,8 @@ pub fn append(
         reply.append_str("queryShapeHash", shape.hash());
     }
     let stages = query.prepared.plan.stages();
-    // Documents that do not come from a query plan are reported as a stage of their own.
+    // A pipeline that reads from a source such as `$documents` instead of a query plan is always
+    // reported as a list of stages.
     let is_given = query.prepared.plan.is_from_source();
     if query.is_pipeline && (is_given || !stages.is_empty()) {
         reply.append_array("stages", |list| {
@@ -122,7 +123,6 @@ fn copy(builder: &mut DocBuilder, doc: &DocBuf) {
     }
 }
 
-/// Appends the execution statistics common to all pipeline stages.
 fn append_stage_stats(stage: &mut DocBuilder, stats: Option<(u64, i64)>) {
     if let Some((returned, millis)) = stats {
         append_count(stage, "nReturned", returned);
@@ -194,7 +194,7 @@ fn append_plans(
         });
         if let Some(others) = others {
             stats.append_array("allPlansExecution", |list| {
-                // The list is empty if there was only one candidate plan.
+                // `allPlansExecution` is empty if there was only one candidate plan.
                 let chosen = (!others.is_empty()).then_some((&tree, run_stats, returned));
                 let others = others
                     .iter()

@@ -13,7 +13,6 @@ fn winner(rig: &Rig, command: Document) -> Document {
     planner.get_document("winningPlan").unwrap().clone()
 }
 
-/// Returns the plan's stage names, starting at the root.
 fn stages(plan: &Document) -> Vec<String> {
     let mut names = vec![plan.get_str("stage").unwrap().to_owned()];
     if let Ok(input) = plan.get_document("inputStage") {
@@ -113,7 +112,8 @@ fn execution_stats_count_examined_keys_and_documents() {
     assert_eq!(stage.get_str("stage").unwrap(), "COLLSCAN");
     assert_eq!(stage.get_i32("docsExamined").unwrap(), 6);
     assert_eq!(reply.get_document("command").unwrap().get_str("$db").unwrap(), "db");
-    // Rows are clustered by `_id`, so each one counts as both a key and a document.
+    // Documents are stored in `_id` order, so a scan by `_id` counts each one as both a key
+    // examined and a document examined.
     let command = doc! {"find": "c", "filter": {"_id": {"$gt": 2}}};
     assert_eq!(
         examined_counts(&rig, &command),
@@ -362,7 +362,6 @@ fn invalid_explain_requests_are_rejected() {
     }
 }
 
-/// Returns the name of the index that the plan scans.
 fn index_used(plan: &Document) -> String {
     match plan.get_document("inputStage") {
         Ok(input) => index_used(input),
@@ -411,7 +410,7 @@ fn index_scan_skips_keys_outside_bounds() {
         let counted = stats.get_document("executionStages").unwrap().get_i32("nCounted");
         let found = counted.unwrap_or(stats.get_i32("nReturned").unwrap());
         assert_eq!(found, 6, "{command}");
-        // The scan steps over a few keys before it seeks to the next bound.
+        // The index scan examines a few non-matching keys before it seeks to the next index bound.
         let keys = stats.get_i32("totalKeysExamined").unwrap();
         assert!((6..200).contains(&keys), "{command}: {keys}");
     }
@@ -487,12 +486,14 @@ fn covered_query_reads_only_index() {
     let sum = doc! {"$group": {"_id": "$a", "sum": {"$sum": "$b.c"}}};
     for (command, keys, expected) in [
         (find(a(), doc! {"a": 1, "_id": 0}), 4, &covered[..]),
-        // Every index entry contains the row key, which is the `_id`.
+        // A projection of `_id` is covered, because every index entry contains the document's
+        // `_id`.
         (find(a(), doc! {"_id": 1}), 4, &covered),
         (find(a(), doc! {"a": 1, "b.c": 1, "_id": 0}), 4, &["PROJECTION_DEFAULT", "IXSCAN"]),
         (find(doc! {"a": 1, "b.c": {"$mod": [2, 0]}}, doc! {"_id": 1}), 4, &covered),
         (pipeline(vec![doc! {"$match": {"a": 1}}, sum.clone()]), 4, &covered),
-        // The order of summation is not observable, so an index scan is allowed.
+        // The result of the sum does not depend on document order, so the planner may use an index
+        // scan.
         (pipeline(vec![sum.clone()]), 12, &covered),
         (pipeline(vec![doc! {"$match": {"b.c": {"$gt": 3}}}, sum]), 12, &covered),
     ] {

@@ -15,21 +15,21 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
-/// A trial ends after this many results, the default size of a first batch.
+/// The trial run of a rejected plan ends after this many results, which is the default size of a
+/// first batch.
 const FOUND_MAX: u64 = 101;
 
-/// A trial also ends at the first yield after examining this many keys and documents.
+/// The trial run of a rejected plan ends at its first yield after examining this many keys and
+/// documents.
 const EXAMINED_MAX: u64 = 10_000;
 
-/// A rejected plan with the statistics of its trial run.
 pub struct TriedPlan {
     pub tree: PlanNode,
     pub run_stats: ExplainRunStats,
 }
 
-/// The rejected plans of a query, ready for trial runs.
 pub struct Trials {
-    /// `None` if the collection does not exist or no plan was rejected.
+    /// The queried collection; `None` if it does not exist or no plan was rejected.
     collection: Option<Arc<Collection>>,
     filter: Arc<Filter>,
     rejected: Vec<RejectedPlan>,

@@ -21,7 +21,6 @@ use std::sync::Arc;
 pub struct TriedUpdate {
     update: Update,
     filter: Arc<Filter>,
-    /// The update inserts a document if none matches.
     pub upserts: bool,
 }
 
@@ -106,7 +105,8 @@ pub fn plan_write<'a>(
     Ok(ExplainedQuery { update, written: Some(resolved), result, ..query })
 }
 
-/// Removes the top `LIMIT` node, since a single-document write stops by itself.
+/// Removes the top `LIMIT` node from an explained plan. A single-document write already stops after
+/// its first match.
 fn without_limit(mut tree: PlanNode) -> PlanNode {
     match tree.inputs.pop() {
         Some(input) if tree.stage == "LIMIT" => input,
@@ -135,7 +135,8 @@ fn search(command: RawDoc<'_>, name: &str) -> Result<DocBuf> {
     let same = ["sort", "hint", "collation"].map(|name| (name, name));
     for (from, to) in [(filter, "filter")].into_iter().chain(same) {
         match statement.get(from) {
-            // Writes accept null for these options, but `find` does not.
+            // Omit a null `query`, `sort` or `collation`: write commands accept null there, but
+            // `find` does not.
             Some(RawValue::Null) if matches!(from, "query" | "sort" | "collation") => (),
             Some(value) => {
                 find.append(to, value);

@@ -1,7 +1,7 @@
 //! Fast path for `find` by `_id`, the most common read.
 //!
-//! It needs no read view, plan or cursor: one pass over the request, one point lookup, and the row
-//! is copied into the reply.
+//! It skips query planning and cursor creation: it parses the request in one pass, does one point
+//! lookup and copies the document into the reply.
 
 use quire_bson::{RawDoc, RawValue};
 use quire_context::Context;
@@ -53,7 +53,6 @@ pub fn answer(context: &Context<'_>) -> Option<Result<Reply>> {
     Some(context.operation.check().map(|()| reply))
 }
 
-/// Records the same metrics as the general read path.
 fn record_metrics(context: &Context<'_>, found: bool) {
     let (metrics, returned) = (&context.operation.stats, u64::from(found));
     context.operation.examined(returned, returned);
@@ -62,7 +61,8 @@ fn record_metrics(context: &Context<'_>, found: bool) {
     metrics.note_plan(EXPRESS);
 }
 
-/// Returns the requested `_id`, or `None` if the command needs the general path.
+/// Returns the `_id` that a `find` looks up, or `None` if the command has another filter or options
+/// that need the query planner.
 fn wanted_id(body: RawDoc<'_>) -> Option<RawValue<'_>> {
     let mut id = None;
     for element in body.iter().skip(1) {

@@ -1,4 +1,5 @@
-//! `find` on the oplog, a virtual collection that behaves like a capped one.
+//! `find` on the oplog, which is generated on demand from the Raft log and behaves like a capped
+//! collection.
 
 use super::super::preparation::{PreparedQuery, hint};
 use super::{FindRequest, append_skip_and_limit, check_natural, projection};
@@ -12,7 +13,6 @@ use quire_query::pipeline::Pipeline;
 use quire_query::sort::SortPattern;
 use std::sync::Arc;
 
-/// The field by which oplog entries are ordered.
 const ORDERED_BY: &str = "ts";
 
 pub fn prepare(

@@ -200,7 +200,8 @@ proptest! {
         for (n, body) in bodies.into_iter().enumerate() {
             let mut document = doc! {"_id": i32::try_from(n).unwrap()};
             document.extend(body);
-            // Documents with parallel arrays in a compound index are rejected.
+            // The indexes exist before the inserts, so a document with parallel arrays in a
+            // compound index is rejected and left out of the expected results.
             if !indexes.is_empty() && stored.is_empty() {
                 rig.ok("db", doc! {"createIndexes": "c", "indexes": indexes.clone()});
             }

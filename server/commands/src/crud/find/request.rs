@@ -6,7 +6,6 @@ use quire_errors::{CommandError, Result};
 use quire_query::ValueOrder;
 use quire_request::arguments::{number, read_arguments};
 
-/// A parsed `find` command.
 #[derive(Clone, Debug)]
 pub struct FindRequest<'a> {
     pub filter: RawDoc<'a>,
@@ -27,10 +26,8 @@ pub struct FindRequest<'a> {
     pub no_cursor_timeout: bool,
     /// `readOnce`, a caching hint that has no effect in Quire.
     pub read_once: bool,
-    /// `allowDiskUse`, if specified.
     pub allow_disk_use: Option<bool>,
     pub variables: Option<RawDoc<'a>>,
-    /// The requested collation.
     pub collation: Option<ValueOrder>,
 }
 
@@ -70,7 +67,6 @@ impl<'a> FindRequest<'a> {
         Ok(request)
     }
 
-    /// Rejects conflicting options.
     fn check(&self) -> Result<()> {
         if let (Some(min), Some(max)) = (self.min, self.max)
             && !min.iter().map(|field| field.key()).eq(max.iter().map(|field| field.key()))
@@ -114,8 +110,8 @@ fn has_wrong_natural(sort: RawDoc<'_>) -> bool {
     })
 }
 
-/// Parses an optional document. Unlike in other commands null is rejected, since an accidentally
-/// null filter would match everything.
+/// Parses an optional document argument of `find`. Other commands accept null, but `find` rejects
+/// it, since an accidentally null filter would match everything.
 fn document<'a>(arguments: &mut FieldReader<'a>, name: &str) -> Result<Option<RawDoc<'a>>> {
     match arguments.take(name) {
         None => Ok(None),
@@ -124,7 +120,6 @@ fn document<'a>(arguments: &mut FieldReader<'a>, name: &str) -> Result<Option<Ra
     }
 }
 
-/// Treats an empty document as absent.
 fn present(doc: Option<RawDoc<'_>>) -> Option<RawDoc<'_>> {
     doc.filter(|doc| !doc.is_empty())
 }

@@ -1,7 +1,6 @@
 use quire_bson::{Document, doc};
 use quire_rig::Rig;
 
-/// Returns a test server with these documents in `db.c`.
 fn with(documents: Vec<Document>) -> Rig {
     let rig = Rig::new();
     rig.ok("db", doc! {"insert": "c", "documents": documents});
@@ -12,7 +11,6 @@ fn numbered(count: i32) -> Rig {
     with((1..=count).map(|n| doc! {"_id": n, "a": n % 3}).collect())
 }
 
-/// Returns the first batch and the cursor id.
 fn found(rig: &Rig, command: Document) -> (Vec<Document>, i64) {
     let reply = rig.ok("db", command);
     let cursor = reply.get_document("cursor").unwrap();

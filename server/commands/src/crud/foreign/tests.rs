@@ -70,7 +70,6 @@ fn covered_lookup_fetches_no_documents() {
         (found[0].get_array("all").unwrap().len(), examined(&rig) - before - 300)
     };
     assert_eq!(names_of("$found.name"), (10, 0));
-    // Using the whole document requires a fetch.
     let (all, read) = names_of("$found");
     assert!(all == 10 && (9..=9 * 3).contains(&read), "{read}");
 }
@@ -232,7 +231,8 @@ fn optimised_pipeline_reads_less_with_same_results() {
         let given = first_batch(&rig.ok("db", aggregate("orders", stages.clone())));
         let looked = examined(&rig) - before;
         assert!(!given.is_empty() && looked <= most, "{stages:?} examined {looked} documents");
-        // A `$limit` after each stage prevents the optimiser from reordering them.
+        // Compare with the same pipeline unoptimised: a `$limit` after each stage prevents the
+        // optimiser from reordering the stages.
         let walled = stages.into_iter().flat_map(|stage| [stage, doc! {"$limit": 1_000_000}]);
         let plain = aggregate("orders", walled.collect());
         assert_eq!(first_batch(&rig.ok("db", plain)), given);

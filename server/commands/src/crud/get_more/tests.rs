@@ -7,7 +7,6 @@ fn numbered(count: i32) -> Rig {
     Rig::new().with_documents((1..=count).map(|n| doc! {"_id": n}))
 }
 
-/// Returns the `_id`s in a reply's batch, and the cursor id.
 fn batch(reply: &Document) -> (Vec<i32>, i64) {
     let cursor = reply.get_document("cursor").unwrap();
     let list = cursor.get_array("nextBatch").or_else(|_| cursor.get_array("firstBatch")).unwrap();
@@ -99,7 +98,7 @@ fn index_drop_kills_cursor() {
     assert_eq!(refused, (175, "index 'a_1' dropped".to_owned()));
 }
 
-/// Returns a test server with a capped collection that holds two of at most five documents.
+/// Returns a test server with a capped collection that holds two documents and has a limit of five.
 fn capped() -> Rig {
     let rig = Rig::new();
     rig.ok("db", doc! {"create": "c", "capped": true, "size": 100_000, "max": 5});
@@ -154,7 +153,8 @@ fn insert_wakes_await_data_cursor() {
     let other = rig.connect();
     let reply = std::thread::scope(|scope| {
         scope.spawn(|| {
-            // The insert may happen just before or during the wait; both must work.
+            // The insert may happen just before or while `getMore` waits; `getMore` must return the
+            // document either way.
             while other.server.operations().count() == 0 {
                 std::thread::yield_now();
             }

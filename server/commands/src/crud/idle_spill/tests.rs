@@ -6,7 +6,6 @@ use quire_query::{DiskUse, Workspace};
 use quire_rig::{Rig, first_batch};
 use std::sync::Arc;
 
-/// An in-memory spill store.
 #[derive(Debug)]
 struct Disk;
 

@@ -9,7 +9,6 @@ use quire_request::arguments::read_arguments;
 /// How results are combined with an existing output collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OutputAction {
-    /// Replace the whole collection.
     Replace,
     Merge,
     Reduce,
@@ -120,7 +119,8 @@ fn target<'a>(arguments: &mut FieldReader<'a>) -> Result<MapReduceTarget<'a>> {
     };
     for option in out.iter().filter(|option| ![field, "db"].contains(&option.key())) {
         match (option.key(), option.value()) {
-            // These concern sharding and locking, and have no effect in Quire.
+            // `sharded` and `nonAtomic` concern MongoDB's sharding and locking, and have no effect
+            // in Quire.
             ("sharded" | "nonAtomic", RawValue::Boolean(true)) => {}
             (name @ ("sharded" | "nonAtomic"), _) => {
                 return reject(format!("{name} field value must be true"));

@@ -16,14 +16,13 @@ const SHAPES_MAX: usize = 200;
 /// Maximum size of a representative query plus its settings.
 const BYTES_MAX: usize = 64 << 10;
 
-// Both are stored as binary data, because they can contain `$`-prefixed field names.
+// The example query that defines a query shape, and its settings, are stored as binary data,
+// because they can contain `$`-prefixed field names.
 const QUERY: &str = "query";
 const SETTINGS: &str = "settings";
 
-/// The stored settings of one query shape.
 #[derive(Clone, Debug)]
 pub struct StoredQuerySettings {
-    /// The representative query.
     pub query: DocBuf,
     pub settings: QuerySettings,
 }
@@ -46,7 +45,8 @@ impl StoredQuerySettings {
         output.append_doc("representativeQuery", self.query.as_raw());
     }
 
-    /// Returns the shape of the representative query, using its own `$db`.
+    /// Returns the query shape of the stored example query, in the database named by that query's
+    /// `$db` field.
     fn shape(&self) -> Option<QueryShape> {
         let query = self.query.as_raw();
         QueryShape::of(query, query.get("$db")?.as_str()?)
@@ -57,12 +57,10 @@ fn setting(hash: &str) -> SharedSetting<'_> {
     SharedSetting { collection: COLLECTION, id: hash }
 }
 
-/// Returns the settings for a query shape hash.
 pub fn find(server: &Server, hash: &str) -> Result<Option<StoredQuerySettings>> {
     Ok(setting(hash).read_with(server.groups(), StoredQuerySettings::read)?.flatten())
 }
 
-/// Returns the settings of all query shapes, with their hashes.
 pub fn all(server: &Server) -> Result<Vec<(String, StoredQuerySettings)>> {
     let mut all = Vec::new();
     for_each_setting(server.groups(), COLLECTION, |setting| {
@@ -72,7 +70,6 @@ pub fn all(server: &Server) -> Result<Vec<(String, StoredQuerySettings)>> {
     Ok(all)
 }
 
-/// Returns the output of `$querySettings`.
 pub fn documents(server: &Server, with_shapes: bool) -> Result<Vec<DocBuf>> {
     let output = |(hash, stored): (String, StoredQuerySettings)| {
         let mut output = DocBuilder::new();
@@ -107,12 +104,12 @@ pub async fn save(context: &Context<'_>, hash: &str, stored: &StoredQuerySetting
     context.store_setting(&setting(hash), document.finish().as_raw()).await
 }
 
-/// Removes the settings for a query shape.
 pub async fn remove(context: &Context<'_>, hash: &str) -> Result<()> {
     context.remove_setting(&setting(hash)).await
 }
 
-/// Applies the settings for a query's shape. `reject` fails the query, but not its `explain`.
+/// Applies the query settings stored for the query's shape. The `reject` setting fails the query,
+/// but not its `explain`.
 pub fn apply(context: &Context<'_>, command: RawDoc<'_>, is_explained: bool) -> Result<()> {
     let server = context.server;
     // Fast path: this runs for every query, and settings are rarely used.

@@ -16,30 +16,33 @@ use quire_query::update::Update;
 use quire_request::namespaces::namespace;
 use std::ops::{Bound, ControlFlow};
 
-/// How long after its last write a record expires. An oplog must be replayed within this time after the restore.
+/// How long a bucket record is retained after its last write. The oplog must be replayed within
+/// this time after the restore.
 const RETENTION_SECONDS: i32 = 48 * 3600;
 
 const LIMITS: DocumentLimits = DocumentLimits { bytes_max: USER_BYTES_MAX, depth_max: DEPTH_MAX };
 
-/// The state of a restored bucket.
 pub(super) struct BucketRecord {
-    /// The version whose measurements are stored.
+    /// The version of the restored bucket whose measurements are currently in the time series
+    /// collection.
     pub(super) applied: DocBuf,
-    /// A later version that cannot be unpacked.
+    /// A later version of the restored bucket, produced by oplog replay, that cannot be unpacked
+    /// into measurements yet.
     pub(super) pending: Option<DocBuf>,
 }
 
-/// The records of one time series.
+/// Access to the restored-bucket records of one time series.
 pub(super) struct BucketRecords<'a, 'c> {
     context: &'a Context<'c>,
     series: [u8; 16],
     namespace: Namespace,
-    /// The writer of the buckets, whose privilege covers their records.
+    /// The write context for the `system.buckets` collection. Its privilege also authorises writes
+    /// to the saved copies of restored buckets.
     authorized: WriteContext<'a>,
 }
 
 impl<'a, 'c> BucketRecords<'a, 'c> {
-    /// Creates the collection and its TTL index if necessary.
+    /// Opens the records collection, creating it and its TTL index if necessary.
     pub(super) async fn open(
         context: &'a Context<'c>,
         authorized: WriteContext<'a>,
@@ -74,7 +77,6 @@ impl<'a, 'c> BucketRecords<'a, 'c> {
         }
     }
 
-    /// Starts a document that contains only the record's `_id`.
     fn key(&self, bucket_id: RawValue<'_>) -> DocBuilder {
         let mut b = DocBuilder::new();
         b.append_with("_id", |id| {
@@ -84,8 +86,8 @@ impl<'a, 'c> BucketRecords<'a, 'c> {
         b
     }
 
-    /// Builds a record. Buckets are stored as binary, because their field names and nesting need
-    /// not be valid in a document.
+    /// Builds the document that saves a restored bucket. The bucket is stored as binary data,
+    /// because its field names and nesting need not be valid in a document.
     fn document(
         &self,
         bucket_id: RawValue<'_>,
@@ -101,7 +103,7 @@ impl<'a, 'c> BucketRecords<'a, 'c> {
         b.finish()
     }
 
-    /// Records new buckets. After a retry some records exist already.
+    /// Inserts a record for each new bucket. On a retry, some of the records may already exist.
     pub(super) async fn insert_all(&self, buckets: &[RawDoc<'_>]) -> Result<()> {
         let documents: Vec<DocBuf> = buckets
             .iter()
@@ -142,8 +144,8 @@ impl<'a, 'c> BucketRecords<'a, 'c> {
         }))
     }
 
-    /// Fails if the time series has measurements but no bucket records, since an unknown bucket
-    /// might then refer to those measurements.
+    /// Fails if the time series has measurements but no saved buckets. An oplog entry for an
+    /// unknown bucket cannot then be skipped safely, since it might refer to those measurements.
     pub(super) fn check_tracked(&self, series: &Collection) -> Result<()> {
         let view = self.context.server.groups().replicated().documents.view();
         let first_row =

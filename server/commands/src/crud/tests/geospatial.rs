@@ -71,7 +71,8 @@ fn geo_index_answers_area_queries() {
     }
 }
 
-/// The cell covering is larger than the circle, but each index entry holds its point's coordinates.
+/// The index cells that cover a query circle extend beyond it. Points outside the circle need no
+/// fetch, because each index entry holds its point's coordinates.
 #[test]
 fn points_outside_circle_are_not_fetched() {
     let grid = || (0..1600).map(|n| bson!([f64::from(n % 40) / 7.0, f64::from(n / 40) / 7.0]));

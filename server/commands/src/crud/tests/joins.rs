@@ -3,7 +3,6 @@
 use quire_bson::{Document, doc};
 use quire_rig::{Rig, first_batch};
 
-/// The local keys and the foreign `_id`s are in the same order, unless a view transforms them.
 #[test]
 fn lookup_by_ascending_id_respects_views() {
     let rig = Rig::new();

@@ -61,7 +61,6 @@ fn chosen_plan_is_near_optimal() {
             finds.push(doc! {"find": "c", "filter": filter, "sort": sort, "limit": limit});
         }
     }
-    // A covering index avoids fetches.
     for filter in [doc! {"state": "done"}, doc! {"state": "open", "score": {"$gt": 99}}] {
         finds.push(doc! {"find": "c", "filter": filter, "projection": {"score": 1, "_id": 0}});
     }
@@ -73,7 +72,7 @@ fn chosen_plan_is_near_optimal() {
     }
 }
 
-/// The document's keys fall in several ranges of one index scan.
+/// A document whose array values fall in several ranges of one index scan is fetched only once.
 #[test]
 fn multikey_match_is_fetched_once() {
     let rig = Rig::new().with_documents((0..40).map(|n| doc! {"_id": n, "a": [n, n + 1, n + 2]}));
@@ -131,7 +130,8 @@ fn selective_filters_use_index_intersection() {
 #[test]
 fn errors_in_plan_trials_are_ignored() {
     let rig = rig();
-    // Some early `done` documents have day 1, which divides by zero, but the query excludes them.
+    // The `$expr` divides by zero on documents with `day: 1`. The filter on `day` excludes them,
+    // but a candidate plan's trial run may reach them.
     let quotient = doc! {"$divide": [60, {"$subtract": ["$day", 1]}]};
     let filter = doc! {"$expr": {"$gt": [quotient, 0]}, "state": "done", "day": {"$gte": 20}};
     let found = rig.ok("db", doc! {"find": "c", "filter": filter, "limit": 10});

@@ -9,7 +9,6 @@ fn update(rig: &Rig, statement: Document) -> Document {
     rig.run("db", doc! {"update": "c", "updates": [statement]})
 }
 
-/// Returns the `n` field of every stored document.
 fn numbers(rig: &Rig) -> Vec<i32> {
     rig.stored("db", "c").iter().map(|doc| doc.get_i32("n").unwrap()).collect()
 }
@@ -200,7 +199,7 @@ fn unique_violation_is_write_error() {
     );
     assert_eq!(code, 11000);
     assert_eq!(message, "E11000 duplicate key error collection: db.c index: u_1 dup key: { u: 1 }");
-    // A row's own value does not count as a duplicate.
+    // Setting a unique field to the value that the document already has is not a duplicate key.
     update(&rig, doc! {"q": {"_id": 2}, "u": {"$set": {"u": 2, "x": 1}}});
     assert_eq!(rig.stored("db", "c")[1], doc! {"_id": 2, "u": 2, "x": 1});
 }

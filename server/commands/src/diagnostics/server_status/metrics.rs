@@ -29,7 +29,6 @@ pub(super) fn operations(b: &mut DocBuilder, context: &Context<'_>) {
 /// The section for operations applied by a secondary, which Quire does not count.
 pub(super) const REPLICATED: &str = "opcountersRepl";
 
-/// Appends all-zero counters, which are accurate for a server with no other members.
 pub(super) fn replicated_operations(b: &mut DocBuilder, _: &Context<'_>) {
     for name in ["insert", "query", "update", "delete", "getmore", "command"] {
         b.append_i64(name, 0);

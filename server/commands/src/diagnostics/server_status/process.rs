@@ -13,12 +13,12 @@ pub(super) fn asserts(b: &mut DocBuilder, context: &Context<'_>) {
     let counters = context.server.counters();
     let count = |counter: &AtomicU64| saturating_i64(counter.load(Ordering::Relaxed));
     b.append_i64("regular", saturating_i64(context.server.host().defects()));
-    // Always zero in MongoDB too, where warnings are only logged.
+    // `asserts.warning` is always zero, as in MongoDB, where warnings are only logged.
     b.append_i32("warning", 0);
     b.append_i64("msg", count(&counters.asserts_internal));
     b.append_i64("user", count(&counters.asserts_user));
     b.append_i64("tripwire", count(&counters.asserts_tripwire));
-    // The counters are 64-bit and never roll over.
+    // `asserts.rollovers` is always zero, because the assert counters are 64-bit.
     b.append_i32("rollovers", 0);
 }
 
@@ -36,7 +36,6 @@ pub(super) fn catalog(b: &mut DocBuilder, context: &Context<'_>) {
     b.append_i32("internalViews", count(|c| is_internal(c) && c.layout == Layout::View));
 }
 
-/// Returns whether a collection is a system collection or in an internal database.
 fn is_internal(collection: &Collection) -> bool {
     let namespace = &collection.namespace;
     namespace.collection().starts_with("system.")
@@ -57,7 +56,6 @@ pub(super) fn connections(b: &mut DocBuilder, context: &Context<'_>) {
     context.server.ingress().append_to_connections(b);
 }
 
-/// Appends the admission control queues.
 pub(super) fn queues(b: &mut DocBuilder, context: &Context<'_>) {
     context.server.ingress().append_queues(b, context.server.parameters());
 }
@@ -101,8 +99,8 @@ pub(super) fn global_lock(b: &mut DocBuilder, context: &Context<'_>) {
         }
     }
     let count = |n: u64| i32::try_from(n).unwrap_or(i32::MAX);
-    // Queued writers are waiting for the log; queued readers are long-running requests waiting for
-    // a thread.
+    // In `currentQueue`, writers are writes waiting to enter the replicated log, and readers are
+    // long-running requests waiting for a thread.
     let queued_writes = count(context.server.groups().replicated().replica().stats().queued);
     let queued_reads = count(context.server.counters().queued.load(Ordering::Relaxed));
     b.append_i64("totalTime", i64::try_from(uptime).unwrap_or(i64::MAX));
@@ -137,7 +135,8 @@ pub(super) fn sessions(b: &mut DocBuilder, context: &Context<'_>) {
     b.append_i32("sessionCatalogSize", count(context.server.transactions().checkouts().count()));
 }
 
-/// Appends the request memory budget, with usage and rejected allocations per consumer.
+/// Appends the server's memory budget for requests, with the bytes in use and the number of
+/// rejected allocations for each kind of consumer.
 pub(super) fn request_memory(b: &mut DocBuilder, context: &Context<'_>) {
     let budget = &context.server.workspace().memory;
     b.append_i64("bytesMax", saturating_i64(budget.bytes_max() as u64));
@@ -185,7 +184,8 @@ pub(super) fn storage_engine(b: &mut DocBuilder, context: &Context<'_>) {
     b.append_str("name", name);
     b.append_bool("supportsCommittedReads", true);
     b.append_bool("supportsPendingDrops", false);
-    // A standalone has no cluster time to identify a snapshot.
+    // A standalone does not support snapshot read concern, because it has no cluster time to
+    // identify a snapshot.
     b.append_bool("supportsSnapshotReadConcern", context.server.replica_set().is_some());
     b.append_bool("readOnly", context.server.facts().read_only);
     b.append_bool("persistent", !matches!(name, "inMemory" | "ephemeralForTest"));

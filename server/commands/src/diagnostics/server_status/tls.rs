@@ -7,7 +7,6 @@ use quire_context::Context;
 pub(super) const SECURITY: &str = "security";
 pub(super) const VERSIONS: &str = "transportSecurity";
 
-/// Appends details of the server's certificate.
 pub(super) fn security(b: &mut DocBuilder, context: &Context<'_>) {
     let Some(tls) = context.server.host().tls() else { return };
     let status = tls.status();

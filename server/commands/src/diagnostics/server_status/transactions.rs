@@ -28,7 +28,8 @@ pub(super) fn transactions(b: &mut DocBuilder, context: &Context<'_>) {
     ] {
         b.append_i64(name, saturating_i64(n));
     }
-    // Only cross-shard transactions are prepared.
+    // The counters of prepared transactions are always zero, because only cross-shard transactions
+    // are prepared.
     for name in [
         "totalPrepared",
         "totalPreparedThenCommitted",

@@ -30,7 +30,8 @@ fn hello_advertises_only_reachable_addresses() {
     for (advertised, reached, host) in cases {
         let rig = Rig::single_node(advertised);
         let hello = rig.connect_at(address(reached)).ok("admin", doc! {"hello": 1});
-        // Unix socket clients see a standalone, since they may know the socket by another path.
+        // To a client on a Unix socket the server appears as a standalone, since it cannot
+        // advertise a socket path that is sure to be valid for the client.
         assert_is_standalone(&rig.ok("admin", doc! {"hello": 1}));
         let Some(host) = host else {
             assert_is_standalone(&hello);
@@ -42,7 +43,8 @@ fn hello_advertises_only_reachable_addresses() {
         }
         assert_eq!(hello.get_str("setName").ok(), Some("rs"), "{hello}");
         assert_eq!(hello.get_bool("isWritablePrimary").ok(), Some(true), "{hello}");
-        // With these fields, a driver would consider the primary of a fresh data directory stale.
+        // `setVersion` and `electionId` are omitted, because they would make a driver consider the
+        // primary stale after a restart with an empty data directory.
         assert!(!hello.contains_key("setVersion") && !hello.contains_key("electionId"), "{hello}");
         let status = rig.connect_at(address(reached)).ok("admin", doc! {"serverStatus": 1});
         assert_eq!(status.get_document("repl").unwrap().get_str("me").ok(), Some(host));

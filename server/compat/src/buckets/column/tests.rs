@@ -2,16 +2,15 @@ use super::super::unpack::UnpackBudget;
 use super::decompress;
 use quire_bson::{Bson, DateTime, Document, ObjectId, bson, doc};
 
-/// The missing-value marker for 20-bit slots.
+/// The Simple-8b marker for a missing 20-bit value.
 const MISSING: u64 = 0xF_FFFF;
 
-/// Builds a Simple-8b word with three 20-bit slots.
+/// Builds a Simple-8b word that packs three 20-bit values.
 fn word(numbers: [u64; 3]) -> Vec<u8> {
     let [first, second, third] = numbers;
     (12 | first << 4 | second << 24 | third << 44).to_le_bytes().to_vec()
 }
 
-/// Encodes a literal column value.
 fn value(value: impl Into<Bson>) -> Vec<u8> {
     let holder = quire_bson::DocBuf::of_value(&value.into());
     let bytes = holder.as_bytes();
@@ -53,14 +52,15 @@ fn decodes_run_length_and_extended_selectors() {
     let all = read(&[value(true), repeated.clone()]);
     assert_eq!(all.len(), 121);
     assert!(all.values().all(|value| *value == Bson::Boolean(true)));
-    // Seven slots, each with a 4-bit trailing-zero count: 3 shifted by 4 is 48, a delta of +24.
+    // A word of seven values, each with a 4-bit trailing-zero count: 3 shifted left by 4 is 48, the
+    // zigzag encoding of +24.
     let shifted = (7_u64 | 3 << 4 | 0x34 << 8).to_le_bytes().to_vec();
     let all = read(&[value(0_i64), vec![0x80], shifted]);
     assert_eq!((all.len(), all.get("1")), (8, Some(&Bson::Int64(24))));
     // A small input must not expand to too many measurements.
     let endless = [value(true), repeated.repeat(600), vec![0]].concat();
     assert!(decompress(&endless, &mut UnpackBudget::default()).is_err());
-    // Columns of empty values also count against the limit.
+    // Columns of empty values also count against the unpacking memory limit.
     let mut allowance = UnpackBudget::default();
     let nothing = [value(Bson::Null), repeated.repeat(500), vec![0]].concat();
     assert!((0..1000).any(|_| decompress(&nothing, &mut allowance).is_err()));
@@ -99,7 +99,7 @@ fn malformed_column_is_rejected() {
         for change in [1, 0x80, 0xFF] {
             let mut damaged = whole.clone();
             damaged[offset] ^= change;
-            // Any result is acceptable except a panic.
+            // Decoding a corrupted column may succeed or fail, but must not panic.
             let _ = decompress(&damaged, &mut UnpackBudget::default());
         }
     }

@@ -66,8 +66,9 @@ impl Drop for LinkNonceGuard {
 }
 
 impl LinksShared {
-    /// Answers a verification probe: whether this process opened the link, and whether the node is
-    /// in its configuration.
+    /// Answers another member's verification request. The reply says whether this process opened
+    /// the connection identified by the request's nonce, and whether the node named in the request
+    /// is in this member's replica set configuration.
     pub(super) fn attest(&self, opening: &Opening) -> PeerAttestation {
         PeerAttestation {
             opened_link: self.openings.contains(&opening.nonce),
@@ -75,9 +76,10 @@ impl LinksShared {
         }
     }
 
-    /// Verifies the identity of a link's opener, and returns `None` for an impostor. No callback is
-    /// needed if key file or X.509 authentication is enforced, or if this member has no
-    /// configuration yet. `caller` is the link's source address.
+    /// Verifies that an incoming peer connection comes from the member it claims, by calling that
+    /// member back. Returns `None` for an impostor. No callback is needed if key file or X.509
+    /// authentication is enforced, or if this member has no configuration yet. `caller` is the
+    /// connection's source address.
     pub(super) async fn verify_opener(
         &self,
         opening: &Opening,
@@ -112,14 +114,15 @@ impl LinksShared {
                 id = 7_100_068,
                 remote,
                 host = opening.host,
-                "Rejected a link: the member it claims to be from did not confirm it, or does not \
-                 answer at its configured address"
+                "Rejected a replication connection: the member it claims to be from did not \
+                 confirm it, or does not answer at its configured address"
             );
         }
     }
 
-    /// Connects to the opener's announced address if it matches the source address. Members may
-    /// connect through NAT, so a different address is allowed if another member confirms the node.
+    /// Connects back to the address that a connecting peer announced, if it matches the
+    /// connection's source address. To allow for NAT, a mismatch is accepted if another member
+    /// confirms that the peer is in the replica set.
     async fn call_back(
         &self,
         opening: &Opening,
@@ -136,8 +139,8 @@ impl LinksShared {
         dial::encrypt(tls, name.host(), reached?, &self.timing).await
     }
 
-    /// Returns whether a known peer has the node in its configuration. The node may have joined
-    /// while this member was down.
+    /// Returns whether another member confirms that the connecting node is in the replica set
+    /// configuration. The node may have joined while this member was down.
     async fn is_confirmed_by_peer(&self, opening: &Opening) -> bool {
         let confirmation = async {
             for peer in self.registry.all() {

@@ -12,10 +12,8 @@ use tokio::net::{TcpStream, lookup_host};
 use tokio::task::JoinHandle;
 use tokio::time::timeout;
 
-/// A connection to another member.
 pub(super) type MemberStream = MaybeTlsStream<TcpStream>;
 
-/// The reason a link could not be established.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum DialError {
     /// The host is up, but nothing listens on the port.
@@ -45,7 +43,6 @@ impl fmt::Display for DialError {
 }
 
 impl DialError {
-    /// Returns the error for a connection that a fail point blocks.
     pub(super) fn cut() -> DialError {
         DialError::Broken("cut off by a fail point".to_owned())
     }
@@ -119,7 +116,7 @@ pub(super) async fn connect_back(
     let mut resolved = name.addresses(timing.connect_max).await?;
     resolved.retain(|address| caller.is_some_and(|caller| is_same_host(address.ip(), caller)));
     if resolved.is_empty() {
-        let text = "the peer's source address does not match the host it claims";
+        let text = "the peer's source IP address does not match the host name it claims in its handshake";
         return Err(DialError::Unverified(text.to_owned()));
     }
     connect_any(resolved, timing).await
@@ -146,7 +143,6 @@ async fn connect_any(resolved: Vec<SocketAddr>, timing: &Timing) -> Result<TcpSt
     }))
 }
 
-/// Connects to an already resolved address.
 pub(super) async fn connect_address(
     address: SocketAddr,
     time_limit: Duration,
@@ -175,7 +171,8 @@ pub(super) async fn encrypt(
     let Some(tls) = tls else { return Ok(MaybeTlsStream::Plain(stream)) };
     match timeout(timing.answer_max, tls.connect(host, stream)).await {
         Ok(Ok(stream)) => Ok(stream),
-        // Certificate and protocol version errors, which a terminating peer cannot cause.
+        // These error kinds mean a bad certificate or TLS version. A peer that is merely shutting
+        // down cannot cause them.
         Ok(Err(error))
             if matches!(error.kind(), io::ErrorKind::InvalidData | io::ErrorKind::InvalidInput) =>
         {
@@ -190,7 +187,8 @@ pub(super) async fn encrypt(
 /// host.
 fn set_socket_options(stream: &TcpStream, timing: &Timing) {
     let _ = stream.set_nodelay(true);
-    // This timeout covers unacknowledged data, and links send keepalives continuously.
+    // `TCP_USER_TIMEOUT` applies only to unacknowledged data. That is enough to detect a dead host,
+    // because peer connections send keepalives continuously.
     let millis = u32::try_from(timing.silence_max.as_millis()).unwrap_or(u32::MAX);
     let _ = rustix::net::sockopt::set_tcp_user_timeout(stream, millis);
 }

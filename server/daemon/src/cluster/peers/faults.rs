@@ -8,10 +8,8 @@ use quire_failpoints::{FailPoints, PeerFault, PeerMessage, TrafficDirection};
 use std::sync::Arc;
 use std::time::Duration;
 
-/// The fault injector for peer links.
 pub(super) struct Faults(Option<Arc<FailPoints>>);
 
-/// What to do with an outgoing batch of messages.
 pub(super) enum SendAction {
     Now,
     After(Duration),

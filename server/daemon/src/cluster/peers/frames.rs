@@ -11,7 +11,6 @@ const READ_BYTES_MIN: usize = 16 << 10;
 /// Maximum buffer size retained between frames.
 const KEPT_BYTES_MAX: usize = 1 << 20;
 
-/// The error for a frame that exceeds the maximum message size.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct TooLong(pub(super) usize);
 
@@ -69,7 +68,6 @@ impl Frames {
         if self.bytes.is_empty() && self.bytes.capacity() > KEPT_BYTES_MAX {
             self.bytes = Vec::new();
         }
-        // Double the buffer as a long frame arrives.
         if self.bytes.capacity().saturating_sub(self.bytes.len()) < READ_BYTES_MIN {
             self.bytes.reserve_exact(self.bytes.len().max(READ_BYTES_MIN));
         }

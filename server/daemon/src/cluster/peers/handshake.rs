@@ -1,4 +1,5 @@
-//! The authentication handshake between replica set members, for both the opener and the acceptor.
+//! The authentication handshake between replica set members, for both the connecting side (opener)
+//! and the listening side (acceptor).
 //!
 //! The opener proves knowledge of the key first, so an unauthenticated client learns nothing that
 //! depends on the key.
@@ -23,7 +24,8 @@ const MESSAGE_BYTES_MAX: usize = 4096;
 /// Why the acceptor did not complete a handshake.
 #[derive(Debug)]
 pub(super) enum AcceptHandshakeError {
-    /// The opener was rejected. The string is a short reason, used to rate-limit log messages.
+    /// The connecting peer was rejected. The string is a short reason, used to rate-limit log
+    /// messages.
     Rejected(&'static str, CommandError),
     Lost(io::Error),
 }
@@ -34,17 +36,15 @@ impl From<io::Error> for AcceptHandshakeError {
     }
 }
 
-/// The opener's parameters for one handshake.
 pub(super) struct HandshakeParams {
     pub(super) purpose: Purpose,
-    /// The node id that the acceptor must have. `None` accepts any node.
+    /// The Raft node id that the remote member must have. `None` accepts any node.
     pub(super) expected: Option<u64>,
     pub(super) nonce: proof::Nonce,
     pub(super) about: Option<u64>,
 }
 
 impl HandshakeParams {
-    /// Creates the parameters with a fresh random nonce.
     pub(super) fn new(
         purpose: Purpose,
         expected: Option<u64>,
@@ -55,7 +55,8 @@ impl HandshakeParams {
     }
 }
 
-/// Runs the opener's side of the handshake and returns the acceptor's hello.
+/// Runs the connecting side of the handshake, and returns the identity and status that the remote
+/// member reports.
 pub(super) async fn initiate<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     (identity, host): (&Identity, String),
@@ -96,7 +97,6 @@ fn invalid_reply(error: CommandError) -> DialError {
     DialError::Broken(format!("invalid handshake reply: {}", error.message()))
 }
 
-/// The opener's connection: sends handshake commands and reads their replies.
 struct OpenerConnection<'a, S> {
     stream: &'a mut S,
     frames: FrameBuffer,
@@ -146,8 +146,8 @@ impl<S: AsyncRead + AsyncWrite + Unpin> OpenerConnection<'_, S> {
     }
 }
 
-/// Runs the acceptor's side of the handshake, starting from the opener's first command. Sends the
-/// error reply if the opener is rejected.
+/// Runs the listening side of the handshake, starting from the connecting peer's first command.
+/// Sends an error reply if the peer is rejected.
 pub(super) async fn respond<S: AsyncRead + AsyncWrite + Unpin>(
     stream: &mut S,
     frames: &mut FrameBuffer,
@@ -251,7 +251,7 @@ fn admit(
     status: Result<PeerStatus, CommandError>,
 ) -> Result<(Opening, PeerStatus, proof::Nonce), HandshakeRejection> {
     if first.message_bytes() > MESSAGE_BYTES_MAX {
-        let text = "handshake message exceeds the size limit";
+        let text = "the replica set member handshake message exceeds the size limit";
         return Err(("malformed", CommandError::new(Code::ProtocolError, text)));
     }
     let opening = Opening::parse(first.body()).map_err(|error| ("malformed", error))?;
@@ -266,7 +266,7 @@ fn admit(
         return Err(("another set", error));
     }
     if is_link && opening.node == identity.node {
-        let text = "a member cannot link to itself: both sides have the same node id; do not run a \
+        let text = "a member cannot connect to itself: both sides have the same node id; do not run a \
              member on a copy of another member's data directory";
         return Err(("own id", CommandError::bad_value(text)));
     }

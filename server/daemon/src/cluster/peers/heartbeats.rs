@@ -57,8 +57,8 @@ impl HeartbeatThread {
 impl Drop for HeartbeatThread {
     fn drop(&mut self) {
         if let Some(runtime) = self.runtime.take() {
-            // The tasks ended with their links, and the dropping thread may not be allowed to
-            // block.
+            // Do not wait for the runtime to stop: its tasks ended with their connections, and the
+            // dropping thread may not be allowed to block.
             runtime.shutdown_background();
         }
     }
@@ -85,7 +85,8 @@ pub(super) async fn run(shared: Arc<LinksShared>, peer: Arc<Peer>) {
         if let Ok((stream, opened)) = open(&shared, &peer, &mut name).await {
             let since = Instant::now();
             peer.has_heartbeat_link.store(true, Ordering::Relaxed);
-            // Ignore the error: the main link reports it if the peer is down.
+            // Ignore errors on the heartbeat connection: if the peer is down, the main connection
+            // reports it.
             let _ = transmit(&shared, &peer, &peer.heartbeats, stream).await;
             peer.has_heartbeat_link.store(false, Ordering::Relaxed);
             drop(opened);

@@ -19,7 +19,7 @@ const PROVE: &str = "quirePeerProof";
 /// Version of the protocol that follows the handshake: frames of
 /// [`quire_consensus::Message::encode`].
 const PROTOCOL: i64 = 1;
-/// Larger than any valid `host:port`.
+/// The maximum length of the `host` field in a handshake. It exceeds that of any valid `host:port`.
 const HOST_BYTES_MAX: usize = 300;
 const SET_NAME_BYTES_MAX: usize = 512;
 
@@ -55,46 +55,51 @@ pub(crate) struct PeerHello {
     pub(super) attestation: PeerAttestation,
 }
 
-/// A member's answers to a probe that verifies a link or a node.
+/// A member's reply to a request that verifies a connecting peer's identity or its membership of
+/// the replica set.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct PeerAttestation {
-    /// Whether the member has opened a link with the nonce of the probe.
+    /// Whether the answering member has opened a peer connection with the nonce that the
+    /// verification request names.
     pub(super) opened_link: bool,
-    /// Whether the member's configuration includes the node in the probe's `about` field.
+    /// Whether the answering member's replica set configuration includes the node that the
+    /// verification request names.
     pub(super) in_configuration: bool,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
-    /// The main link, which carries messages from the opener to the acceptor.
+    /// The main connection between two members. It carries messages one way, from the connecting
+    /// member to the listening member.
     Link,
     /// A separate link for heartbeats and votes, so that they bypass other traffic.
     Heartbeats,
-    /// Only asks for the acceptor's identity and status.
+    /// A short connection that only asks for the remote member's identity and status.
     Probe,
 }
 
-/// The opener's first handshake command.
+/// The first handshake command, sent by the connecting member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Opening {
     pub(super) purpose: Purpose,
     pub(super) set_name: String,
     pub(super) node: u64,
-    /// The opener's own `host:port`.
+    /// The connecting member's own `host:port`.
     pub(super) host: String,
     pub(super) nonce: Nonce,
-    /// A node id. The acceptor reports whether that node is in its configuration.
+    /// An optional Raft node id. The answering member reports whether that node is in its replica
+    /// set configuration.
     pub(super) about: Option<u64>,
 }
 
-/// The acceptor's first reply.
+/// The listening member's first reply in the handshake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Challenge {
     pub(super) node: u64,
     pub(super) nonce: Nonce,
-    /// Whether the acceptor requires key file authentication.
+    /// Whether the listening member requires key file authentication.
     pub(super) keyed: bool,
-    /// Whether the acceptor has a key to authenticate itself with.
+    /// Whether the listening member has a key to authenticate itself with.
     pub(super) proves: bool,
 }
 
@@ -138,7 +143,7 @@ impl Opening {
             "probe" => Purpose::Probe,
             _ => {
                 return Err(CommandError::bad_value(
-                    "'purpose' must be 'link', 'heartbeats' or 'probe'",
+                    "the member handshake field 'purpose' must be 'link', 'heartbeats' or 'probe'",
                 ));
             }
         };
@@ -169,7 +174,6 @@ impl Challenge {
     }
 }
 
-/// Builds the opener's second command.
 pub(super) fn proof_command(proof: Option<Proof>) -> DocBuf {
     let mut doc = DocBuilder::new();
     doc.append_i32(PROVE, 1);
@@ -180,7 +184,8 @@ pub(super) fn proof_command(proof: Option<Proof>) -> DocBuf {
     doc.finish()
 }
 
-/// Returns the proof in the opener's second command, if any.
+/// Returns the proof of key knowledge (an HMAC) from the connecting member's second handshake
+/// command, if it has one.
 pub(super) fn parse_proof_command(request: &Request) -> Result<Option<&[u8]>> {
     if request.command_name() != PROVE {
         return Err(CommandError::new(
@@ -191,7 +196,6 @@ pub(super) fn parse_proof_command(request: &Request) -> Result<Option<&[u8]>> {
     Ok(proof(request.body()))
 }
 
-/// Returns the `proof` field of a command or reply.
 pub(super) fn proof(doc: RawDoc<'_>) -> Option<&[u8]> {
     match doc.get("proof") {
         Some(RawValue::Binary { bytes, .. }) => Some(bytes),
@@ -200,7 +204,8 @@ pub(super) fn proof(doc: RawDoc<'_>) -> Option<&[u8]> {
 }
 
 impl PeerHello {
-    /// Appends the acceptor's final reply. `node` is omitted because the first reply contains it.
+    /// Appends the listening member's final handshake reply. The node id is omitted because the
+    /// first reply contains it.
     pub(super) fn append(&self, proof: Option<Proof>, doc: &mut DocBuilder) {
         if let Some(proof) = proof {
             append_bytes(doc, "proof", &proof);

@@ -23,8 +23,9 @@ use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-/// How often to probe a peer that closed its link. Linux closes a killed process's connections
-/// before its listening socket, so the first probe usually still connects.
+/// The maximum number of times to probe a peer that closed its link, to find out whether it is
+/// dead. Linux closes a killed process's connections before its listening socket, so the first
+/// probe usually still connects.
 const LIVENESS_PROBES_MAX: u32 = 10;
 
 /// How long a probe connection must stay open to show that the peer is alive. A live process keeps
@@ -35,7 +36,6 @@ const LIVENESS_PROBE_WAIT: Duration = Duration::from_millis(20);
 enum LinkEndReason {
     /// The peer closed the connection or timed out.
     Broken(io::Error),
-    /// The peer sent an invalid frame or message.
     InvalidMessage,
     /// The peer opened a newer link.
     Superseded,
@@ -49,7 +49,7 @@ impl fmt::Display for LinkEndReason {
         match self {
             LinkEndReason::Broken(error) => f.write_str(&dial::describe_error(error)),
             LinkEndReason::InvalidMessage => f.write_str("the member sent an invalid message"),
-            LinkEndReason::Superseded => f.write_str("the member opened a newer link"),
+            LinkEndReason::Superseded => f.write_str("the member opened a newer replication connection"),
             LinkEndReason::Closing => f.write_str("this server is shutting down"),
             LinkEndReason::Cut => f.write_str("cut off by a fail point"),
         }
@@ -57,9 +57,9 @@ impl fmt::Display for LinkEndReason {
 }
 
 impl PeerLinks {
-    /// Serves a connection whose first request, `first`, satisfies [`super::opens_link`]. `frames`
-    /// holds the bytes read after that request. `caller` is the peer's IP address and `remote` its
-    /// name in logs. Returns when the connection should be closed.
+    /// Serves a connection from another member, whose first request has started the peer handshake.
+    /// Returns when the connection should be closed. `frames` holds the bytes read after that
+    /// request, `caller` is the peer's IP address, and `remote` is its name in logs.
     pub(crate) async fn accept<S: Socket>(
         &self,
         mut stream: S,
@@ -135,7 +135,7 @@ impl LinksShared {
             id = 7_100_067,
             host,
             reason = %ended,
-            "Incoming link from a member ended"
+            "Incoming replication connection from a member ended"
         );
         let suspect = match &ended {
             LinkEndReason::Broken(error) if dial::closed_by_peer(error) => self.registry.get(node),
@@ -147,8 +147,8 @@ impl LinksShared {
         }
     }
 
-    /// Serves a heartbeat link on the dedicated heartbeat thread. Detecting a dead peer is left to
-    /// the main link.
+    /// Serves a peer's heartbeat link (a separate connection for heartbeats and votes) on the
+    /// dedicated heartbeat thread. Only the main link detects a dead peer.
     async fn serve_heartbeat_link<S: Socket>(
         self: &Arc<Self>,
         mut stream: S,
@@ -168,7 +168,7 @@ impl LinksShared {
                 target: "NETWORK",
                 id = 7_100_091,
                 error = %error,
-                "Failed to serve an incoming heartbeat link"
+                "Failed to serve an incoming heartbeat connection from a member"
             );
         }
     }
@@ -201,7 +201,8 @@ impl LinksShared {
                                 None => {}
                                 Some(PeerFault::Drop) => continue,
                                 Some(PeerFault::Cut) => return LinkEndReason::Cut,
-                                // Delay only once for messages that arrived in the same read.
+                                // Apply the fail point's delay only once for all messages that
+                                // arrived in the same read.
                                 Some(PeerFault::Delay(_)) if has_waited => {}
                                 Some(PeerFault::Delay(delay)) => {
                                     has_waited = true;

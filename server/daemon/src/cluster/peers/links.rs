@@ -25,7 +25,6 @@ use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::AbortHandle;
 
-/// How often `close` checks whether the outboxes have drained.
 const DRAIN_POLL: Duration = Duration::from_millis(2);
 
 /// The replica set member in this process, which receives the messages from peers.
@@ -52,7 +51,6 @@ pub(crate) trait LocalMember: Send + Sync {
     }
 }
 
-/// All incoming and outgoing peer links of this process.
 pub(crate) struct PeerLinks {
     pub(super) shared: Arc<LinksShared>,
 }
@@ -64,7 +62,7 @@ pub(super) struct LinksShared {
     pub(super) heartbeat_thread: HeartbeatThread,
     /// The `host:port` at which peers reach this member.
     host: RwLock<String>,
-    /// `None` before `attach` and after `close`.
+    /// The member that receives incoming messages; `None` before `attach` and after `close`.
     pub(super) member: RwLock<Option<Arc<dyn LocalMember>>>,
     pub(super) registry: Registry,
     pub(super) openings: LinkNonces,
@@ -74,9 +72,9 @@ pub(super) struct LinksShared {
 }
 
 impl PeerLinks {
-    /// Creates the transport. `host` is the `host:port` at which peers reach this process. Nothing
-    /// is sent or accepted before [`PeerLinks::attach`]. `points` is set only if test commands are
-    /// enabled.
+    /// Creates the transport between members. `host` is the `host:port` at which peers reach this
+    /// process. Nothing is sent or accepted before [`PeerLinks::attach`]. `points` holds the fail
+    /// points, if test commands are enabled.
     pub(crate) fn new(
         identity: Identity,
         host: String,
@@ -115,7 +113,6 @@ impl PeerLinks {
             || certificate.is_some_and(|certificate| certificate.is_member)
     }
 
-    /// Starts delivering incoming messages to `member`.
     pub(crate) fn attach(&self, member: Arc<dyn LocalMember>) {
         *self.shared.member.write() = Some(member);
     }
@@ -183,7 +180,6 @@ impl LinksShared {
         self.host.read().clone()
     }
 
-    /// Connects to a peer, with TLS if it is configured.
     pub(super) async fn connect_peer(
         &self,
         name: &mut HostResolver,
@@ -227,7 +223,8 @@ impl LinksShared {
         );
         if let Some(member) = self.member() {
             let node = peer.node;
-            // The call may wait for a disk sync, and this thread serves other connections.
+            // Use a blocking thread, because `peer_is_dead` may wait for a disk sync and the
+            // current thread serves other connections.
             drop(self.runtime.spawn_blocking(move || member.peer_is_dead(node)));
         }
     }

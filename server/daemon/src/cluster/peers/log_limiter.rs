@@ -5,12 +5,12 @@ use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-/// Minimum interval between log messages on the same subject.
+/// Minimum interval between two warnings with the same reason about the same node.
 const LOG_INTERVAL: Duration = Duration::from_secs(60);
-/// Maximum number of tracked subjects. Beyond it, a message may be logged early.
+/// Maximum number of (reason, node) pairs whose last warning time is tracked. Above it, a warning
+/// may be repeated early.
 const SUBJECTS_MAX: usize = 256;
 
-/// A reason and the node id that it concerns, or zero for no particular node.
 type Subject = (&'static str, u64);
 
 #[derive(Debug, Default)]
@@ -19,7 +19,8 @@ pub(super) struct PeerLogLimiter {
 }
 
 impl PeerLogLimiter {
-    /// Returns whether a message on this subject may be logged now, and if so records the time.
+    /// Returns whether a warning with this reason about this node may be logged now, and if so
+    /// records the time.
     pub(super) fn is_due(&self, reason: &'static str, node: u64) -> bool {
         self.is_due_at(reason, node, Instant::now())
     }

@@ -31,17 +31,17 @@ use quire_bson::ObjectId;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// This process's identity towards other members, fixed for its lifetime.
+/// How this process identifies itself to other replica set members. Fixed for the life of the
+/// process.
 #[derive(Clone)]
 pub(crate) struct Identity {
-    /// The Raft id of the data directory.
+    /// The Raft node id, which is stored in the data directory.
     pub(crate) node: u64,
     pub(crate) set_name: String,
     /// Distinguishes this process from earlier ones that used the same data.
     pub(crate) process: ObjectId,
     /// The keys from the key file; empty if there is none.
     pub(crate) keys: Keys,
-    /// `None` if TLS is disabled.
     pub(crate) tls: Option<Arc<TlsContext>>,
 }
 
@@ -55,8 +55,8 @@ impl Identity {
 /// Timeouts of peer links.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Timing {
-    /// Timeout for name resolution and TCP connect. It is short so that a recovered network is
-    /// noticed by the next attempt rather than by a late retransmission.
+    /// Timeout for DNS resolution and TCP connect. It is short so that, once the network recovers,
+    /// a new attempt succeeds without waiting for TCP's retransmission backoff.
     pub(crate) connect_max: Duration,
     /// Timeout for one handshake reply.
     pub(crate) answer_max: Duration,
@@ -69,7 +69,8 @@ pub(crate) struct Timing {
     pub(crate) idle_max: Duration,
     /// A link with no traffic for this long is closed.
     pub(crate) silence_max: Duration,
-    /// Idle time after which the link to a member that is in no configuration is closed.
+    /// The idle time after which a connection to a node outside the replica set configuration is
+    /// closed.
     pub(crate) unneeded_max: Duration,
     /// Time allowed for sending queued messages when links close.
     pub(crate) drain_max: Duration,

@@ -25,7 +25,6 @@ const BATCH_BYTES: usize = 256 << 10;
 pub(super) struct Outbox {
     waiting: Mutex<OutboxQueues>,
     filled: Notify,
-    /// Whether the last batch taken is still being written.
     sending: AtomicBool,
 }
 
@@ -38,9 +37,9 @@ struct OutboxQueues {
     last_put: Instant,
 }
 
-/// Log entries in flight, tracked to suppress duplicates. The leader resends unacknowledged entries
-/// whenever it hears from a follower, which would never end for a transfer that takes longer than a
-/// heartbeat interval.
+/// Log entries being sent to a peer, tracked so that they are not queued twice. The leader resends
+/// unacknowledged entries whenever it hears from a follower, so a transfer that takes longer than a
+/// heartbeat interval would otherwise be repeated endlessly.
 #[derive(Debug)]
 struct InFlightEntries {
     term: Term,
@@ -84,7 +83,6 @@ impl InFlightEntries {
 struct PriorityClass {
     messages: VecDeque<Message>,
     bytes: usize,
-    /// Number of queued append messages.
     appends: usize,
     messages_max: usize,
     bytes_max: usize,
@@ -123,7 +121,6 @@ impl Outbox {
         }
     }
 
-    /// Returns the time since a message was last enqueued.
     pub(super) fn unused_for(&self) -> Duration {
         self.waiting.lock().last_put.elapsed()
     }
@@ -143,7 +140,6 @@ impl Outbox {
         }
     }
 
-    /// Records that the last batch has been written.
     pub(super) fn sent(&self) {
         if let Some(newest) = self.waiting.lock().newest.as_mut().filter(|newest| newest.taken) {
             newest.sent.get_or_insert_with(Instant::now);
@@ -151,9 +147,9 @@ impl Outbox {
         self.sending.store(false, Ordering::Relaxed);
     }
 
-    /// Returns whether any message is queued or being written.
     pub(super) fn is_busy(&self) -> bool {
-        // Check in this order, so that a batch taken between the two checks is still seen.
+        // Check the queue before the `sending` flag, so that a batch taken between the two checks
+        // is still seen.
         !self.is_empty() || self.sending.load(Ordering::Relaxed)
     }
 
@@ -199,7 +195,8 @@ impl PriorityClass {
         PriorityClass { messages: VecDeque::new(), bytes: 0, appends: 0, messages_max, bytes_max }
     }
 
-    /// Returns whether a message of this size fits. An empty class accepts any message.
+    /// Returns whether a message of this size fits in the queue. An empty queue accepts a message
+    /// of any size.
     fn has_capacity(&self, weight: usize) -> bool {
         self.messages.is_empty()
             || (self.messages.len() < self.messages_max
@@ -216,8 +213,9 @@ impl PriorityClass {
         self.messages.push_back(message);
     }
 
-    /// Drops the newest append, or else the oldest message. An unacknowledged append is resent
-    /// promptly, whereas a lost vote costs an election timeout.
+    /// Makes room in a full queue by dropping the newest Raft append message, or else the oldest
+    /// message. Appends go first because they are resent promptly, whereas a lost vote costs an
+    /// election timeout.
     fn drop_one(&mut self) {
         let append = match self.appends {
             0 => None,

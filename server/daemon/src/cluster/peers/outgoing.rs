@@ -25,9 +25,9 @@ use tokio::time::timeout;
 /// Maximum capacity of the write buffer that is retained between writes.
 const RETAINED_BUFFER_BYTES_MAX: usize = 1 << 20;
 
-/// Maximum number of quick reconnects that may end in a reset before a peer is no longer suspected
-/// dead. Linux closes a killed process's connections before its listening socket, so the first
-/// attempt is usually reset rather than refused.
+/// How many times to reconnect quickly to a peer that is suspected dead, while attempts end in a
+/// connection reset. Linux closes a killed process's connections before its listening socket, so
+/// the first attempt is usually reset rather than refused.
 const QUICK_RETRIES_MAX: u32 = 10;
 const QUICK_RETRY_DELAY: Duration = Duration::from_millis(1);
 
@@ -78,8 +78,9 @@ pub(super) async fn run(shared: Arc<LinksShared>, peer: Arc<Peer>) {
     shared.registry.remove_guest(&peer);
 }
 
-/// Opens a link to the configured address, falling back to the address that the peer announced. The
-/// peer may have moved in a newer configuration, which we can only receive by replying to it.
+/// Opens a link to a peer's configured address, falling back to the address that the peer
+/// announced. The peer may have a new address in a newer configuration, which this member can
+/// receive only if it can reply to the peer.
 async fn open_with_fallback(
     shared: &LinksShared,
     peer: &Peer,
@@ -128,13 +129,14 @@ async fn open(
     Ok((stream, opened))
 }
 
-/// Sends messages until the link breaks, and logs both events.
+/// Sends messages to a peer until the connection breaks. Logs when the connection is established
+/// and when it is lost.
 async fn run_link(shared: &LinksShared, peer: &Peer, stream: MemberStream) -> io::Error {
     tracing::info!(
         target: "REPL",
         id = 7_100_060,
         host = peer.host,
-        "Established a link to a member"
+        "Established a replication connection to a member"
     );
     peer.connected.store(true, Ordering::Relaxed);
     let ended = transmit(shared, peer, &peer.outbox, stream).await;
@@ -144,7 +146,7 @@ async fn run_link(shared: &LinksShared, peer: &Peer, stream: MemberStream) -> io
         id = 7_100_061,
         host = peer.host,
         reason = dial::describe_error(&ended),
-        "Lost the link to a member"
+        "Lost the replication connection to a member"
     );
     ended
 }
@@ -174,11 +176,12 @@ pub(super) async fn transmit(
     }
 }
 
-/// Waits for the connection to close. The acceptor never writes, so any data is an error.
+/// Waits for an outgoing link to close. The peer never writes on this connection, so receiving any
+/// data is an error.
 async fn wait_for_close(reader: &mut (impl AsyncRead + Unpin)) -> io::Error {
     match reader.read(&mut [0]).await {
         Ok(0) => io::ErrorKind::UnexpectedEof.into(),
-        Ok(_) => io::Error::new(io::ErrorKind::InvalidData, "unexpected data on a send-only link"),
+        Ok(_) => io::Error::new(io::ErrorKind::InvalidData, "received unexpected data on a send-only replication connection"),
         Err(error) => error,
     }
 }
@@ -207,7 +210,7 @@ async fn write(
             }
             encode(&mut batch, &mut out, &peer.host);
         } else if !peer.is_needed(timing.unneeded_max) {
-            return io::Error::other("the link is no longer needed");
+            return io::Error::other("the replication connection is no longer needed");
         } else {
             // Idle: send an empty frame as a keepalive.
             frames::append(&mut out, &[]);
@@ -248,7 +251,7 @@ async fn write_out(
     while !out.is_empty() {
         let written = match timeout(silence_max, writer.write(out)).await {
             Ok(written) => written?,
-            Err(_) => return Err(io::Error::new(io::ErrorKind::TimedOut, "write timed out")),
+            Err(_) => return Err(io::Error::new(io::ErrorKind::TimedOut, "a write to the replication connection timed out")),
         };
         if written == 0 {
             return Err(io::ErrorKind::WriteZero.into());

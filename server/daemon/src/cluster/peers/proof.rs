@@ -20,12 +20,13 @@ const DOMAIN: &[u8] = b"quire peer link 1";
 #[derive(Clone, Default)]
 pub(crate) struct Keys {
     keys: Arc<[SecretKey]>,
-    /// Whether a peer without a proof is accepted. An incorrect proof is still rejected.
+    /// Whether a peer that sends no proof of knowing the key is accepted. An incorrect proof is
+    /// still rejected.
     is_optional: bool,
 }
 
-/// The side that produces a proof. A proof is valid only for that side, which prevents reflection
-/// attacks.
+/// The side of the handshake that proves knowledge of the key. A proof is valid only for the side
+/// that made it, which prevents reflection attacks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Side {
     Opener,
@@ -42,8 +43,8 @@ pub(super) struct Transcript {
 }
 
 impl Keys {
-    /// Creates a key set that requires proofs. If `keys` is empty, no proof is sent and every peer
-    /// is accepted.
+    /// Creates a key set with which every peer must prove that it knows one of the keys. If `keys`
+    /// is empty, authentication is off and every peer is accepted.
     pub(crate) fn new(keys: &[SecretKey]) -> Keys {
         Keys { keys: keys.into(), is_optional: false }
     }
@@ -58,7 +59,6 @@ impl Keys {
         self.keys.is_empty()
     }
 
-    /// Returns whether peers must present a proof.
     pub(super) fn are_required(&self) -> bool {
         !self.keys.is_empty() && !self.is_optional
     }

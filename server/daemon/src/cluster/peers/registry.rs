@@ -19,12 +19,10 @@ use tokio::task::AbortHandle;
 /// most 50 members.
 const GUESTS_MAX: usize = 64;
 
-/// The outgoing link state for another member.
 pub(super) struct Peer {
     pub(super) node: u64,
     pub(super) host: String,
     pub(super) outbox: Outbox,
-    /// The outbox of the heartbeat link.
     pub(super) heartbeats: Outbox,
     pub(super) has_heartbeat_link: AtomicBool,
     /// Notified to skip the backoff and reconnect immediately.
@@ -72,8 +70,8 @@ impl Peer {
         !self.dead.swap(true, Ordering::Relaxed)
     }
 
-    /// Returns whether to keep the link. A guest's link is dropped when idle; otherwise two guests
-    /// would keep each other's links open forever.
+    /// Returns whether to keep the link to this peer. The link to a peer outside the configuration
+    /// is dropped when idle; otherwise two such peers would keep each other's links open forever.
     pub(super) fn is_needed(&self, unneeded_max: Duration) -> bool {
         let unused_for = self.outbox.unused_for().min(self.heartbeats.unused_for());
         !self.is_guest() || unused_for < unneeded_max
@@ -88,7 +86,6 @@ impl Peer {
     }
 }
 
-/// A peer and the task that maintains the link to it.
 struct Entry {
     peer: Arc<Peer>,
     task: AbortHandle,
@@ -127,7 +124,6 @@ impl Registry {
         self.entries.read().get(&node).map(|entry| entry.peer.clone())
     }
 
-    /// Returns whether the node is a peer in the configuration.
     pub(super) fn is_configured(&self, node: u64) -> bool {
         self.entries.read().get(&node).is_some_and(|entry| !entry.peer.is_guest())
     }
@@ -158,8 +154,8 @@ impl Registry {
         }
     }
 
-    /// Registers a node with an open incoming connection as a guest at its announced address, so
-    /// that it can be sent replies.
+    /// Adds a node that is not in the configuration but has an open incoming connection, so that
+    /// replies can be sent to its announced address.
     pub(super) fn guest(
         &self,
         node: u64,
@@ -186,7 +182,6 @@ impl Registry {
             .cloned()
     }
 
-    /// Removes an idle guest.
     pub(super) fn remove_guest(&self, guest: &Arc<Peer>) {
         let mut entries = self.entries.write();
         if entries.get(&guest.node).is_some_and(|entry| Arc::ptr_eq(&entry.peer, guest)) {
@@ -205,7 +200,8 @@ impl Registry {
         superseded
     }
 
-    /// Unregisters an incoming connection, and removes the peer if it is a guest.
+    /// Unregisters an incoming connection, and also removes the peer if it is not in the
+    /// configuration.
     pub(super) fn unregister_incoming(&self, node: u64, superseded: &Arc<Notify>) {
         let mut entries = self.entries.write();
         let mut incoming = self.incoming.lock();

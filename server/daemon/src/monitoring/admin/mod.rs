@@ -28,38 +28,34 @@ use respond::{ResponseDelay, is_protected_path, respond};
 
 /// The server state that the admin port exposes.
 pub(crate) trait AdminSource: Send + Sync + 'static {
-    /// Checks whether the server is ready for clients.
-    ///
-    /// # Errors
-    ///
-    /// A short reason why it is not.
+    /// Checks whether the server is ready for clients. The error gives a short reason if it is not.
     fn ready(&self) -> Result<(), String>;
 
     /// Checks that a client may see the status page and the metrics.
     ///
     /// # Errors
-    /// How long to delay the rejection.
+    ///
+    /// If the client is not allowed, the error is the time to wait before sending the rejection.
     fn admit(
         &self,
         remote: Option<SocketAddr>,
         authorization: Option<&str>,
     ) -> Result<(), Duration>;
 
-    /// Renders the HTML status page.
     fn page(&self) -> String;
 
     /// Appends the metrics in Prometheus's text format.
     fn metrics(&self, out: &mut String);
 }
 
-/// Resource limits of the admin port.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct AdminLimits {
-    /// Beyond this, a new connection evicts an old one: idle clients must not lock out a health check.
+    /// Maximum number of connections. At the limit a new connection evicts an old one, so idle
+    /// clients cannot lock out a health check.
     pub(crate) connections_max: usize,
     /// Timeout for the TLS handshake, for receiving a request, and for idle connections.
     pub(crate) request_timeout: Duration,
-    /// Maximum lifetime of a connection; scrapers reconnect.
+    /// Maximum lifetime of an HTTP connection. Metrics scrapers reconnect when it is closed.
     pub(crate) connection_timeout: Duration,
 }
 
@@ -87,20 +83,14 @@ struct Responder {
     workers: Arc<Semaphore>,
 }
 
-/// The listener of the admin port.
 pub(crate) struct AdminServer {
     listener: TcpListener,
     limits: AdminLimits,
-    /// `None` if TLS is disabled.
     tls: Option<Arc<TlsContext>>,
 }
 
 impl AdminServer {
-    /// Binds the listener.
-    ///
-    /// # Errors
-    ///
-    /// The address is in use or not local.
+    /// Binds the HTTP listener. Fails if the address is in use or not local.
     pub(crate) async fn bind(
         address: SocketAddr,
         limits: AdminLimits,
@@ -110,10 +100,6 @@ impl AdminServer {
     }
 
     /// Returns the bound address, including a port that the system chose.
-    ///
-    /// # Errors
-    ///
-    /// The socket is no longer valid.
     pub(crate) fn local_addr(&self) -> io::Result<SocketAddr> {
         self.listener.local_addr()
     }
@@ -121,7 +107,6 @@ impl AdminServer {
     /// Accepts connections until `stop` completes. Open connections end with their tasks.
     pub(crate) async fn serve(self, source: Arc<dyn AdminSource>, stop: impl Future<Output = ()>) {
         let source = Responder { source, workers: Arc::new(Semaphore::new(WORKERS_MAX)) };
-        // Oldest first.
         let mut open: Vec<(IpAddr, JoinHandle<()>)> = Vec::new();
         tokio::pin!(stop);
         loop {
@@ -137,7 +122,8 @@ impl AdminServer {
                         if let Some(victim) = victim(&addresses) {
                             let (_, task) = open.remove(victim);
                             task.abort();
-                            // Wait until its socket is closed before accepting another.
+                            // Wait until the evicted connection's socket is closed before accepting
+                            // another connection.
                             let _ = task.await;
                         }
                     }
@@ -145,7 +131,8 @@ impl AdminServer {
                         detect_tls_and_serve(stream, self.tls.clone(), source.clone(), self.limits);
                     open.push((remote.ip(), tokio::spawn(served)));
                 }
-                // Probably out of file descriptors; retrying immediately would busy-loop.
+                // An accept error probably means that file descriptors ran out, so retrying
+                // immediately would busy-loop.
                 Err(_) => time::sleep(Duration::from_millis(100)).await,
             }
         }
@@ -218,7 +205,8 @@ async fn serve_connection<S>(
                 true => workers.acquire_owned().await.ok(),
                 false => None,
             };
-            // The thread owns the permit, because it keeps running if the connection is closed.
+            // The worker thread owns the concurrency permit, because the thread keeps running even
+            // if the connection is closed.
             let response = tokio::task::spawn_blocking(move || {
                 let _permit = permit;
                 respond(&request, remote, source.as_ref())

@@ -1,4 +1,4 @@
-//! Request routing for the admin port. Pure: uses no sockets or clocks.
+//! Request routing for the HTTP admin port.
 
 use bytes::Bytes;
 use http_body_util::Full;
@@ -14,7 +14,6 @@ use std::time::Duration;
 
 const TEXT: &str = "text/plain; charset=utf-8";
 const PAGE: &str = "text/html; charset=utf-8";
-/// The content type of Prometheus's text exposition format.
 const METRICS: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 /// A response extension that delays sending the response.
@@ -60,7 +59,8 @@ pub(super) fn respond<B>(
     }
     match path {
         "/" => text(StatusCode::OK, PAGE, source.page()),
-        // Any response proves liveness; readiness is reported by `/readyz`.
+        // Any response shows that the process is alive. Readiness is reported separately, by
+        // `/readyz`.
         "/healthz" => text(StatusCode::OK, TEXT, "ok\n".to_owned()),
         "/readyz" => match source.ready() {
             Ok(()) => text(StatusCode::OK, TEXT, "ok\n".to_owned()),

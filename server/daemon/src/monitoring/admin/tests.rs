@@ -1,5 +1,3 @@
-//! Tests of the admin port over real sockets.
-
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -81,7 +79,6 @@ impl Port {
         self.request_as("nobody", head).await
     }
 
-    /// Sends a request with the given `Authorization` header.
     async fn request_as(&self, authorization: &str, head: &str) -> (String, String, String) {
         let mut stream = self.connect().await;
         let request = format!(
@@ -194,8 +191,8 @@ async fn stalled_tls_handshake_times_out() {
     assert_eq!(until_closed(&mut stream).await, b"");
 }
 
-/// This lets `--checkHealth` reach a server whose admin port is bound only to a non-loopback
-/// address.
+/// A client whose source address equals the server's address counts as local. That lets
+/// `--checkHealth` reach an admin port that is bound only to a non-loopback address.
 #[test]
 fn same_source_and_destination_is_local() {
     for (remote, reached, expected) in [

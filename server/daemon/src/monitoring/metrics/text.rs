@@ -4,7 +4,6 @@ use quire_telemetry::counters::{LATENCY_BOUNDS_MICROS, Latency};
 use std::fmt::{self, Display, Write};
 use std::sync::atomic::Ordering;
 
-/// The metrics response being built.
 pub(super) struct MetricsPage<'a> {
     pub(super) out: &'a mut String,
 }

@@ -1,7 +1,8 @@
 //! Reads requests from unauthenticated clients, under strict size limits.
 //!
-//! A login message may exceed the normal limit. Such messages need a permit, so that
-//! unauthenticated clients together use little memory beyond a few kilobytes each.
+//! A login message may exceed the usual size limit, but only a bounded number of such messages are
+//! processed at once. Unauthenticated clients therefore use little memory beyond a few kilobytes
+//! each.
 
 use super::{CloseReason, ServedConnection};
 use crate::transport::socket::Socket;
@@ -13,7 +14,8 @@ use tokio::sync::Semaphore;
 /// Limits the large login messages that are being received or executed at once.
 static LONG_LOGINS: Semaphore = Semaphore::const_new(128);
 
-/// How long a large login may take to arrive while it holds a permit.
+/// How long an oversized login message may take to arrive, since it blocks other oversized logins
+/// meanwhile.
 const RECEIVE_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl<S: Socket> ServedConnection<S> {
@@ -28,7 +30,8 @@ impl<S: Socket> ServedConnection<S> {
             ..self.limits()
         };
         let next = self.request_within(limits).await;
-        // The length comes from the header; the rest of the message has not been read.
+        // The size limit is checked on the message header, before the body is consumed. A message
+        // that exceeds it can therefore still be read under the larger limit for logins.
         let Err(CloseReason::ProtocolBroken(Violation::Length { length, .. })) = next else {
             return next;
         };
@@ -38,7 +41,6 @@ impl<S: Socket> ServedConnection<S> {
         if !may_be_login {
             return next;
         }
-        // The semaphore is never closed.
         let Ok(permit) = LONG_LOGINS.acquire().await else { return next };
         let limits = DecodeLimits { message_bytes_max: bounds.login_bytes_max, ..limits };
         let arriving = tokio::time::timeout(RECEIVE_TIMEOUT, self.request_within(limits));

@@ -73,14 +73,15 @@ async fn pre_auth_messages_are_small_and_uncompressed() {
     let ended = served.await.expect("no panic");
     assert!(matches!(ended, CloseReason::ProtocolBroken(Violation::Compressor(_))), "{ended:?}");
 
-    // An authenticated client has neither restriction.
+    // An authenticated client may send both large and compressed messages.
     rig.client.login.log_in_as_server();
     let (mut client, _) = connected(&rig);
     assert!(answer(&mut client, &long_hello(20_000)).await.is_some());
     assert!(answer(&mut client, &compressed).await.is_some());
 }
 
-/// An OIDC token can be large, because it lists all of its user's groups.
+/// A login may exceed the pre-authentication size limit, because an OIDC token lists all of its
+/// user's groups and can be large.
 #[tokio::test]
 async fn login_may_exceed_pre_auth_limit() {
     let rig = Rig::secured(&[]);
@@ -106,7 +107,7 @@ async fn idle_unauthenticated_client_is_disconnected() {
     let rig = Rig::secured(&[]);
     rig.server.parameters().set("quirePreAuthSilenceSecs", 1.into());
     let (mut client, served) = connected(&rig);
-    // A partial message does not count as activity.
+    // Receiving part of a message does not reset the idle timeout.
     client.write_all(&long_hello(100)[..50]).await.expect("written");
     assert!(matches!(served.await.expect("no panic"), CloseReason::IdleTimeout));
 }

@@ -24,17 +24,17 @@ use std::sync::Arc;
 
 /// The server-side and client-side TLS configurations currently in use.
 pub(super) struct TlsConfigs {
-    /// For incoming connections from clients and members.
+    /// The TLS configuration for incoming connections from clients and members.
     pub(super) server: Arc<ServerConfig>,
-    /// For the admin HTTP port, which does not request client certificates.
+    /// The TLS configuration for the admin HTTP port, which does not request client certificates.
     pub(super) admin: Arc<ServerConfig>,
-    /// For outgoing connections to members.
+    /// The TLS configuration for outgoing connections to members.
     pub(super) client: Arc<ClientConfig>,
     pub(super) presented: Arc<ServerCertificate>,
     /// The CAs trusted for outgoing connections. They usually include the issuer of this server's
     /// certificate.
     pub(super) authorities: Authorities,
-    /// `None` if client certificates are not requested.
+    /// Verifies client certificates; `None` if they are not requested.
     clients: Option<Arc<ClientVerifier>>,
     /// The subject attributes that identify member certificates. `None` unless X.509 cluster
     /// authentication is accepted.

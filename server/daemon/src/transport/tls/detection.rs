@@ -14,7 +14,6 @@ pub(crate) struct FirstBytes {
 }
 
 impl FirstBytes {
-    /// Reads until the protocol is known. Has no timeout.
     pub(crate) async fn read<S: AsyncRead + Unpin>(socket: &mut S) -> io::Result<FirstBytes> {
         let mut first = FirstBytes::default();
         loop {

@@ -29,7 +29,6 @@ pub(crate) async fn watch_expiry(tls: Arc<TlsContext>) {
     }
 }
 
-/// Returns the whole days until expiry; negative after it.
 fn days_left(expires_millis: i64, now: SystemTime) -> i64 {
     let since = now.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let now = i64::try_from(since.as_millis()).unwrap_or(i64::MAX);

@@ -13,8 +13,8 @@ use std::task::Poll;
 use std::thread;
 use tokio::sync::Semaphore;
 
-/// Maximum number of recorded member addresses. The set is cleared when full, and refilled as
-/// members are reached again.
+/// Maximum number of member IP addresses remembered for prioritising TLS handshakes. The set is
+/// cleared when full, and refilled as this server reconnects to members.
 const MEMBER_ADDRESSES_MAX: usize = 256;
 
 /// Separate handshake limiters for members, identified by IP address, and for all other clients.
@@ -35,7 +35,6 @@ impl HandshakeLanes {
         member_addresses.insert(address.to_canonical());
     }
 
-    /// Returns the limiter for a connection from `caller`.
     pub(super) fn limiter_for(&self, caller: Option<IpAddr>) -> &HandshakeLimiter {
         let is_known =
             |caller: IpAddr| self.member_addresses.read().contains(&caller.to_canonical());
@@ -60,7 +59,6 @@ impl HandshakeLimiter {
     pub(super) async fn run<T>(&self, work: impl Future<Output = T>) -> T {
         let mut work = pin!(work);
         loop {
-            // The semaphore is never closed.
             let permit = self.0.acquire().await;
             let step = std::future::poll_fn(|cx| Poll::Ready(work.as_mut().poll(cx))).await;
             drop(permit);

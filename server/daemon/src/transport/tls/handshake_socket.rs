@@ -8,7 +8,8 @@ use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
-/// Several times the size of a typical certificate chain.
+/// The most bytes that a peer may send during the TLS handshake: several times the size of a
+/// typical certificate chain.
 const HANDSHAKE_BYTES_MAX: usize = 16 << 10;
 
 /// A socket that limits the number of bytes read until the TLS handshake completes.
@@ -22,7 +23,6 @@ impl<S> HandshakeSocket<S> {
         HandshakeSocket { socket, bytes_left: HANDSHAKE_BYTES_MAX }
     }
 
-    /// Removes the limit after the handshake.
     pub(super) fn remove_limit(&mut self) {
         self.bytes_left = usize::MAX;
     }

@@ -9,13 +9,12 @@ use rustls::pki_types::CertificateDer;
 /// The subject attributes that all members must share.
 const SHARED: [&str; 3] = ["O", "OU", "DC"];
 
-/// The O, OU and DC attributes of a certificate subject.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct ClusterSubject(Vec<(String, String)>);
 
 impl ClusterSubject {
-    /// Returns `None` if the subject has none of the attributes, since an empty set would identify
-    /// no one.
+    /// Extracts the O, OU and DC attributes of a certificate subject. Returns `None` if it has
+    /// none, since an empty set would identify no one.
     pub(super) fn of(subject: &DistinguishedName) -> Option<ClusterSubject> {
         let shared = subject.attributes().filter(|one| SHARED.contains(&one.name.as_str()));
         let mut shared: Vec<_> = shared.map(|one| (one.name.clone(), one.value.clone())).collect();
@@ -23,7 +22,6 @@ impl ClusterSubject {
         (!shared.is_empty()).then_some(ClusterSubject(shared))
     }
 
-    /// Returns the cluster subject of a chain's leaf certificate.
     pub(super) fn from_chain(chain: &[CertificateDer<'_>]) -> Option<ClusterSubject> {
         ClusterSubject::of(&X509Certificate::read(chain.first()?)?.subject()?)
     }

@@ -60,7 +60,6 @@ pub(crate) struct TlsContext {
     lanes: HandshakeLanes,
     /// Connections accepted since startup, with TLS 1.2 and TLS 1.3.
     connections: [AtomicU64; 2],
-    /// Notified when the certificates are rotated.
     rotated: Notify,
 }
 
@@ -75,7 +74,6 @@ pub(crate) struct AcceptedStream<S> {
 /// Why a client connection was not accepted.
 #[derive(Debug)]
 pub(crate) enum TlsAcceptError {
-    /// The client disconnected.
     Disconnected,
     /// TLS is required, and the client sent plaintext.
     NotEncrypted,
@@ -222,12 +220,10 @@ impl TlsContext {
             .map(MaybeTlsStream::established)
     }
 
-    /// Returns whether the admin HTTP port requires TLS.
     pub(crate) fn is_required_for_admin(&self) -> bool {
         self.requires_tls()
     }
 
-    /// Returns whether members must authenticate with an X.509 member certificate.
     pub(crate) fn requires_member_certificates(&self) -> bool {
         self.cluster_auth.needs_certificates()
     }
@@ -283,7 +279,6 @@ fn validity_period(certificate: &CertificateDer<'_>) -> Option<(i64, i64)> {
     X509Certificate::read(certificate).map(|read| read.validity)
 }
 
-/// Returns whether a validity period includes the given time.
 fn is_valid_at((from, until): (i64, i64), time: UnixTime) -> bool {
     let millis = i64::try_from(time.as_secs()).unwrap_or(i64::MAX).saturating_mul(1000);
     (from..=until).contains(&millis)

@@ -14,10 +14,9 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 use zeroize::Zeroizing;
 
-/// Far larger than any CA bundle.
+/// The size limit for a PEM file, far larger than any CA bundle.
 const FILE_BYTES_MAX: u64 = 16 << 20;
 
-/// Common paths of the system's CA bundle.
 const SYSTEM_CA_BUNDLES: &[&str] = &[
     "/etc/ssl/certs/ca-certificates.crt",
     "/etc/pki/tls/certs/ca-bundle.crt",
@@ -72,7 +71,6 @@ pub(super) fn revocations(
     }
 }
 
-/// Formats the error message for an unusable file.
 pub(super) fn unusable(path: &Path, why: &str) -> String {
     format!("cannot use {}: {why}", path.display())
 }

@@ -27,7 +27,6 @@ impl ServerCertificate {
         }
     }
 
-    /// Replaces or removes the stapled OCSP response.
     pub(super) fn staple(&self, response: Option<Vec<u8>>) {
         let mut current = self.0.write();
         let mut stapled = CertifiedKey::clone(&current);

@@ -9,10 +9,10 @@ use std::task::{Context, Poll};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio_rustls::TlsStream;
 
-/// A socket with or without TLS.
 pub(crate) enum MaybeTlsStream<S> {
     Plain(S),
-    /// Boxed, because the TLS state is larger than everything else in an idle connection.
+    /// A TLS stream. It is boxed because the TLS state is larger than everything else in an idle
+    /// connection.
     Tls(Box<TlsStream<HandshakeSocket<S>>>),
 }
 

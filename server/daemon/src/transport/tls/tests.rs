@@ -62,7 +62,6 @@ pub(crate) fn certified_by(authority: &TestAuthority) -> Arc<TlsContext> {
     Files::of(authority, &TestSubject::default()).open()
 }
 
-/// The source address of test clients.
 const CALLER: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
 
 /// Connects `client` to `server` under the name `host`, and returns the result on each side.
@@ -88,7 +87,8 @@ async fn connect_pair(
     };
     let serving = async {
         let mut accepted = server.accept(far, Some(CALLER)).await?;
-        // On a plaintext connection, TLS detection has already consumed these bytes.
+        // On a plaintext connection, TLS detection has already consumed the client's first two
+        // bytes.
         if accepted.tls.is_some() {
             accepted.stream.read_exact(&mut [0; 2]).await.map_err(TlsAcceptError::Failed)?;
         }

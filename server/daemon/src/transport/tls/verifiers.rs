@@ -14,7 +14,6 @@ use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, SignatureScheme};
 use std::sync::Arc;
 
-/// The trusted CA certificates, as configured.
 pub(super) type Authorities = Arc<[CertificateDer<'static>]>;
 
 /// Verifies the certificates of incoming connections.

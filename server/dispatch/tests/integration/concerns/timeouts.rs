@@ -14,7 +14,8 @@ fn primary() -> Rig {
     rig
 }
 
-/// Blocks all commits until the result is dropped, by holding the right to commit.
+/// Stalls all commits until the returned value is dropped, by starting a write and not sending it
+/// to the log.
 fn stall(rig: &Rig) -> Sequenced {
     let sequencer = &rig.server.groups().replicated().sequencer;
     let collection = rig.collection("db", "c").unwrap();
@@ -23,7 +24,8 @@ fn stall(rig: &Rig) -> Sequenced {
         let change = RowChange::Insert { doc, partial: Vec::new() };
         let stalled =
             sequencer.sequence(&collection, vec![change], true).expect("the write is sequenced");
-        // If an internal write held the right to commit, ours went through with it; try again.
+        // A concurrent internal write may have committed the write that this test tries to stall.
+        // In that case, try again.
         let horizon = sequencer.proposed_position();
         std::thread::sleep(Duration::from_millis(10));
         if !sequencer.has_passed(horizon) {
@@ -33,7 +35,6 @@ fn stall(rig: &Rig) -> Sequenced {
     panic!("failed to stall commits");
 }
 
-/// Adds a write concern with a 20 ms `wtimeout`.
 fn with(mut command: Document, w: impl Into<Bson>) -> Document {
     command.insert("writeConcern", doc! {"w": w, "wtimeout": 20});
     command
@@ -293,7 +294,8 @@ fn uncommitted_write_blocks_retry_not_new_number() {
         let (reply, _) = split(rig.ok("db", command.clone()));
         assert_eq!(reply.get_i32("nModified").unwrap(), 1);
     }
-    // The second write's outcome is unknown, so its retry times out.
+    // The outcome of the second write is not known yet, so retrying it fails with a write concern
+    // timeout.
     let (refused, _) = split(rig.run("db", second.clone()));
     assert_eq!(refused.get_i32("code").unwrap(), 64, "{refused}");
     assert_eq!(rig.rejected("db", first).0, 225);

@@ -23,8 +23,8 @@ fn with(mut command: Document, field: &str, value: impl Into<quire_bson::Bson>) 
     command
 }
 
-/// Checks that a command fails on the last version without an argument and succeeds on the first
-/// with it.
+/// Checks that a command fails when emulating the last MongoDB version that lacks one of its
+/// arguments, and succeeds on the first version that has it.
 fn check(versions: [&str; 2], command: &Document, expected: (i32, &str)) {
     let ask = |rig: &Rig| {
         rig.ok("test", doc! {"insert": "c", "documents": [{"_id": 1}]});

@@ -115,7 +115,6 @@ fn shutdown_quiesces_since_5_0() {
     assert_eq!(timeouts, [10, 15]);
 }
 
-/// Enables `failCommand` for one `ping`.
 fn fail_ping(rig: &Rig, more: Document) -> Document {
     rig.server.parameters().set("enableTestCommands", true.into());
     let mut data = doc! {"failCommands": ["ping"], "errorCode": 462};
@@ -150,7 +149,8 @@ fn overload_labels_and_backoff_depend_on_version() {
     assert!(!before.contains_key("errorLabels"), "{before}");
     assert_eq!(since.get_array("errorLabels").unwrap().len(), 2, "{since}");
     let waiting = |rig: &Rig| {
-        // No backoff is reported unless the parameter is set.
+        // An overload error includes no `baseBackoffMS` unless `externalClientBaseBackoffMS` is
+        // set.
         assert!(!ping(rig).contains_key("baseBackoffMS"));
         rig.run("admin", doc! {"setParameter": 1, "externalClientBaseBackoffMS": 50});
         ping(rig)
@@ -158,7 +158,8 @@ fn overload_labels_and_backoff_depend_on_version() {
     let [before, since] = before_and_since(["8.2", "9.0"], waiting);
     assert!(!before.contains_key("baseBackoffMS"), "{before}");
     assert_eq!(since.get_i64("baseBackoffMS").unwrap(), 50);
-    // Labels set by a fail point count like the server's own; other errors carry no backoff.
+    // An error that a fail point labels as an overload includes `baseBackoffMS`, like a real
+    // overload error. Other errors do not.
     let rig = Rig::primary_as("9.0");
     rig.ok("admin", doc! {"setParameter": 1, "externalClientBaseBackoffMS": 50});
     let labels = doc! {"errorLabels": ["RetryableError", "SystemOverloadedError"], "errorCode": 2};

@@ -106,7 +106,6 @@ fn change_within(value: &mut Bson, difference: &Document) {
     }
 }
 
-/// A write: collection, `_id`, and the update (`None` for a delete).
 type Write = (&'static str, i32, Option<Bson>);
 
 fn value() -> impl Strategy<Value = Bson> {
@@ -132,7 +131,7 @@ fn change() -> impl Strategy<Value = Bson> {
             let set = doc! { "$set": { "l": { "$literal": value } } };
             Bson::Array(vec![set.into(), doc! { "$unset": "d" }.into()])
         }),
-        // For large documents the log stores only a diff.
+        // Makes the document large, so that the log stores only a diff of later updates.
         1 => Just(Bson::from(doc! { "$set": { "text": "x".repeat(5_000) } })),
     ]
 }

@@ -175,7 +175,6 @@ fn open_transaction_count_is_limited() {
         assert!(labels.contains(&Bson::from(label)), "{reply}");
     }
     open.fetch_sub(10_000, Ordering::Relaxed);
-    // Resend the same command, as a driver would.
     session.is_started = false;
     session.ok(increment(1));
     session.commit();

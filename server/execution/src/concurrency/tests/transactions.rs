@@ -16,7 +16,6 @@ use std::ops::ControlFlow;
 const SESSION: SessionKey = SessionKey { id: [1; 16], user: [2; 32] };
 
 impl Primary {
-    /// Creates rows 1 and 2 in `db.a`, and one row with `u: "x"` in `db.b`.
     fn with_rows() -> Primary {
         let mut primary = Primary::new();
         let rows = vec![insert(doc! { "_id": 1, "n": 0 }), insert(doc! { "_id": 2, "n": 0 })];
@@ -26,7 +25,8 @@ impl Primary {
         primary
     }
 
-    /// Creates the empty collection `db.collated`, whose rows are keyed by revision.
+    /// Creates the empty collection `db.collated`. It has a collation, so its rows are keyed by
+    /// insertion timestamp instead of by `_id`.
     fn with_collated() -> Primary {
         let mut primary = Primary::new();
         let options = doc! { "collation": {
@@ -66,7 +66,6 @@ impl Primary {
         Ok(names(&verdicts)[0])
     }
 
-    /// Sets `n` in a row of `db.a` within the transaction.
     fn set_in(
         &mut self,
         transaction: &mut Transaction,
@@ -141,7 +140,6 @@ fn transaction_reads_own_writes_and_commits_atomically() {
     assert!(header.is_transaction() && header.txn_number == 3);
 }
 
-/// Covers changes that are materialised lazily.
 #[test]
 fn lookups_and_scans_see_own_writes() {
     let mut primary = Primary::with_rows();
@@ -242,7 +240,7 @@ fn split_transaction_is_pending_until_last_entry() {
         let old = Lookup::applied(&view, *time, collection, &key(1)).unwrap().row.unwrap();
         assert_eq!(old.doc.as_raw().to_document(), doc! { "_id": 1, "n": 0 });
     }
-    // The next writer sees the whole transaction.
+    // The next writer sees all the changes of the committed transaction.
     let seen = primary.row("a", 1).unwrap();
     let change = replace(1, seen, doc! { "_id": 1, "n": 3 });
     assert_eq!(primary.write(BatchMode::Ordered, vec![("a", vec![change])]), ["accepted"]);
@@ -467,7 +465,6 @@ fn provisional_row_keys_do_not_conflict() {
     assert_eq!(primary.documents.view().counts(collection).unwrap().documents, 2);
 }
 
-/// Returns the only row of `db.collated`.
 fn only_row(view: &ReadView, transaction: &Transaction) -> Option<(Vec<u8>, CurrentRow)> {
     let collection = view.catalog().find_by_name("db", "collated").unwrap().id;
     let mut found = None;

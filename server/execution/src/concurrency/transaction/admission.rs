@@ -49,8 +49,8 @@ impl ConcurrencyControl {
         Arc::new(own)
     }
 
-    /// Acquires write locks for the transaction's changes since the last call. `read` is the live
-    /// state.
+    /// Acquires write locks for the changes that the transaction has made since the last call.
+    /// `read` is a view of the current data, not the transaction's snapshot.
     pub fn acquire_locks(
         &mut self,
         read: &ReadView,
@@ -75,8 +75,8 @@ impl ConcurrencyControl {
         Ok(())
     }
 
-    /// Returns true if no other writer has modified or locked the row or its new unique values
-    /// since the transaction read them.
+    /// Returns true if no other writer has modified or locked the row, or the unique index values
+    /// that it takes, since the transaction read them.
     fn may_write(
         &self,
         read: &ReadView,
@@ -101,8 +101,8 @@ impl ConcurrencyControl {
                 None => {}
             }
             let Some(index) = collection.index(*index) else { continue };
-            // The value was free in the transaction's view, so any current owner must be a row that
-            // this transaction has written.
+            // The unique index value was free in the transaction's view, so there is a conflict
+            // unless the row that now holds it is one that this transaction has written.
             let holder = self.value_holder(read, collection, row_key, index, value)?;
             if holder.is_some_and(|holder| self.locks.row(collection.id, &holder) != Some(id)) {
                 return Ok(false);
@@ -147,7 +147,6 @@ impl ConcurrencyControl {
         }
     }
 
-    /// Returns any open transaction that has written to the collection.
     pub fn lock_holder_in(&self, collection: CollectionId) -> Option<TransactionId> {
         self.locks.in_collection(collection)
     }
@@ -157,12 +156,10 @@ impl ConcurrencyControl {
         self.locks.is_in(id, collection)
     }
 
-    /// Returns true if the transaction holds any write locks.
     pub fn has_locks(&self, id: TransactionId) -> bool {
         self.locks.has(id)
     }
 
-    /// Ends a transaction and releases its locks.
     pub fn end_transaction(&mut self, id: TransactionId) {
         self.locks.release(id);
     }
@@ -228,8 +225,8 @@ impl ConcurrencyControl {
         Ok(())
     }
 
-    /// Replaces the provisional revision of a row that the transaction wrote earlier, and any row
-    /// key derived from it, with the real one.
+    /// At commit, if a change refers to a row that the same transaction wrote earlier, replaces
+    /// that row's placeholder timestamp, and any row key derived from it, with the real one.
     fn resolve_provisional(
         &self,
         collection: &Collection,
@@ -262,8 +259,8 @@ impl ConcurrencyControl {
     }
 }
 
-/// Returns the row key to lock, or `None` if the transaction inserted the row itself. Such a key
-/// may be provisional and collide with another transaction's.
+/// Returns the row key to lock, or `None` if the transaction inserted the row itself. The key of an
+/// uncommitted insert may be a placeholder that other transactions also use.
 fn contested_row(change: &PreparedChange) -> Option<&[u8]> {
     let is_own = change.seen.as_ref().is_some_and(|seen| seen.inserted_at > PROVISIONAL_BASE);
     change.row_key.as_deref().filter(|_| !is_own)
@@ -307,7 +304,6 @@ fn check_created(catalog: &Catalog, created: &[Effect]) -> Result<(), BatchRejec
     if created.iter().any(is_taken) { Err(conflict().into()) } else { Ok(()) }
 }
 
-/// Returns MongoDB's `WriteConflict` error.
 fn conflict() -> CommandError {
     CommandError::new(
         Code::WriteConflict,

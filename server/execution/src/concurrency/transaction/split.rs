@@ -1,9 +1,9 @@
 //! Splitting of large transactions into several log entries.
 //!
-//! The parts are proposed consecutively, so later writers wait for all of them, and the last entry
-//! makes them visible. A single large entry would have to be buffered whole several times over,
-//! would be resent in full after a broken connection, and would stall a member while it syncs and
-//! sends hundreds of megabytes.
+//! The parts are proposed consecutively, so later writers wait for all of them, and a final entry
+//! makes them visible. One huge entry would instead be copied whole several times, be resent in
+//! full after a broken connection, and stall a member while it syncs or sends hundreds of
+//! megabytes.
 
 use crate::concurrency::{ConcurrencyControl, PlannedEntry, Transaction};
 use quire_documents::{
@@ -21,14 +21,14 @@ pub struct EntrySizes {
 }
 
 impl Default for EntrySizes {
-    /// A part fits into one replication message, so several parts can be in flight at once.
+    /// By default, each part of a split transaction fits into one replication message, so several
+    /// can be in flight at once.
     fn default() -> EntrySizes {
         EntrySizes { whole_bytes_max: 16 << 20, part_bytes: 960 << 10 }
     }
 }
 
 impl ConcurrencyControl {
-    /// Overrides the thresholds for splitting transactions.
     pub fn set_entry_sizes(&mut self, entry_sizes: EntrySizes) {
         self.entry_sizes = entry_sizes;
     }
@@ -38,9 +38,10 @@ impl ConcurrencyControl {
         transaction.pending_bytes() > self.entry_sizes.whole_bytes_max
     }
 
-    /// Reserves timestamps for the parts of a split transaction and returns the first, or `None` if
-    /// it fits in one entry. They precede the row timestamps, so applying a part does not mark any
-    /// row as applied.
+    /// Reserves timestamps for the log entries of a transaction that is too large for one entry.
+    /// Returns the first timestamp, or `None` if one entry is enough. The reserved timestamps
+    /// precede those of the transaction's rows, so that applying one of the entries does not make
+    /// any row appear to be applied.
     pub(super) fn reserve_part_times(
         &mut self,
         (bytes, changes): (usize, usize),
@@ -54,7 +55,8 @@ impl ConcurrencyControl {
         Some(first)
     }
 
-    /// Builds the commit entry, at the last assigned timestamp, together with its preceding parts.
+    /// Builds the log entries of a split transaction: the parts that hold its changes, then the
+    /// commit entry, which gets the last assigned timestamp.
     pub(super) fn entry_in_parts(
         &self,
         catalog: &Catalog,
@@ -94,7 +96,6 @@ impl ConcurrencyControl {
     }
 }
 
-/// Returns the position of the part that follows `effects`.
 fn next_position(position: TransactionPart, effects: &[Effect]) -> TransactionPart {
     let operations = effects.iter().filter(|effect| effect.is_operation()).count();
     let last_time = effects.iter().rev().find_map(Effect::row_revision);
@@ -106,8 +107,8 @@ fn next_position(position: TransactionPart, effects: &[Effect]) -> TransactionPa
     }
 }
 
-/// Splits effects into parts of about `part_bytes`. Parts end after a row, because the effects
-/// before a row (such as its pre-image) may belong to it.
+/// Splits a transaction's logged changes into parts of about `part_bytes`. A part ends only after a
+/// row change, so that a pre-image stays with its row.
 fn split_effects(effects: Vec<Effect>, part_bytes: usize) -> Vec<Vec<Effect>> {
     let (mut parts, mut part, mut bytes) = (Vec::new(), Vec::new(), 0_usize);
     for effect in effects {
@@ -135,7 +136,6 @@ mod tests {
 
     const COLLECTION: CollectionId = CollectionId(1);
 
-    /// Returns an insert whose document is slightly larger than `bytes`.
     fn insert(revision: u64, bytes: usize) -> Effect {
         Effect::InsertRow {
             collection: COLLECTION,

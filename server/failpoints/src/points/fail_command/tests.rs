@@ -12,7 +12,6 @@ fn read(data: &Document) -> Result<FailCommand, i32> {
     read.map_err(|error| error.code().number())
 }
 
-/// An insert on an application's first connection.
 const INSERT: FailPointRequest<'_> = FailPointRequest {
     command: "insert",
     aliases: &[],

@@ -9,7 +9,6 @@ use quire_log::Timestamp;
 
 const COLLECTION: CollectionId = CollectionId(3);
 
-/// Returns the change events of a log entry with these effects.
 fn events(effects: Vec<Effect>) -> Vec<Document> {
     let namespace = Namespace::new("db", "c").unwrap();
     let known = CollectionName { id: COLLECTION, uuid: [5; 16], namespace, series_fields: None };

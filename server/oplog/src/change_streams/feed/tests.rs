@@ -15,7 +15,6 @@ fn note(bytes: usize) -> Effect {
     Effect::Noop { note: DocBuf::from(&doc! {"x": "x".repeat(bytes)}) }
 }
 
-/// Builds a log of `entries` no-op entries of about `bytes` each.
 fn log(entries: u64, bytes: usize) -> Arc<SegmentLog> {
     log_of((0..entries).map(|_| vec![note(bytes)]))
 }
@@ -207,7 +206,8 @@ fn partially_truncated_transaction_loses_history() {
     let seek = |time: Timestamp| feed.seek(time, applied);
     let committed = u64::from(PARTS) + 2;
     assert_eq!(seek(commit).unwrap(), committed);
-    // Truncate in the middle of the transaction, then so that only the commit remains.
+    // Truncate the log first in the middle of the split transaction, and then up to its commit
+    // entry.
     for through in [5, committed - 1] {
         log.compact(LogIndex(through)).unwrap();
         assert_eq!(log.first_index(), LogIndex(through + 1));

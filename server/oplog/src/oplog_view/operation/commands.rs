@@ -5,8 +5,8 @@ use crate::oplog_view::Modification;
 use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue, doc};
 use quire_documents::{CollectionId, Effect, Effects, IndexId, Layout, Namespace};
 
-/// Returns the oplog command for a catalog effect. `None` for other effects, or if the entry does
-/// not name the target.
+/// Returns the oplog command for a logged catalog change. Returns `None` for other changes, or if
+/// the log entry does not record the collection's name.
 pub(super) fn of<'a>(
     content: &'a Effects,
     effect: &'a Effect,

@@ -11,7 +11,8 @@ use quire_documents::{Effect, Effects, Namespace, UpdatedRow};
 use quire_errors::{Code, CommandError, Result};
 use quire_execution::BUCKETS;
 
-/// Returns `None` if the effect is not on a time series, or has the same form as for any collection.
+/// Converts a logged change to a time series into an oplog operation on its buckets. Returns `None`
+/// if the change is not to a time series, or can be shown as an ordinary operation.
 pub(super) fn operation(
     content: &Effects,
     effect: &Effect,
@@ -65,7 +66,8 @@ fn buckets_of(namespace: &Namespace) -> String {
     format!("{BUCKETS}{}", namespace.collection())
 }
 
-/// An update replaces the whole bucket, so that it also applies to a dump that lacks the bucket.
+/// Builds the oplog operation for a bucket write. An update replaces the whole bucket, so that it
+/// also applies to a dump that lacks the bucket.
 fn bucket_write(op: &str, namespace: &Namespace, bucket: &SingleBucket<'_>) -> DocBuf {
     let append_id = |b: &mut DocBuilder| _ = b.append("_id", RawValue::ObjectId(bucket.id()));
     let mut b = DocBuilder::new();

@@ -20,9 +20,9 @@ pub(super) struct OplogTransaction<'a> {
     session: &'a SessionKey,
     number: i64,
     commit: Timestamp,
-    /// Number of operations in earlier parts, and the timestamp of the last one.
+    /// Number of operations in the transaction's earlier log entries, and the timestamp of the last
+    /// of them.
     before: (u64, Timestamp),
-    /// Whether this is the transaction's last part.
     is_last: bool,
 }
 
@@ -65,7 +65,8 @@ impl<'a> OplogTransaction<'a> {
             let mut b = DocBuilder::new();
             append_operation(&mut b, &operation);
             let doc = b.finish();
-            // Split only after a row write, whose revision provides a unique timestamp.
+            // Split an `applyOps` command only after a document write, because only those have
+            // their own unique timestamp.
             let is_full = bytes.saturating_add(doc.as_bytes().len()) > BYTES_MAX;
             if is_full && last_time != Timestamp::ZERO {
                 commands.push(command(&part, last_time, CommandEnd::More));
@@ -117,9 +118,10 @@ impl<'a> OplogTransaction<'a> {
 /// The position of an `applyOps` command in its transaction's chain.
 enum CommandEnd {
     Whole,
-    /// More commands follow (`partialTxn`).
+    /// More `applyOps` commands of the same transaction follow (`partialTxn`).
     More,
-    /// The last command of a chain, with the total number of operations.
+    /// The last `applyOps` command of a transaction, with the transaction's total number of
+    /// operations.
     Last {
         count: u64,
     },

@@ -25,7 +25,6 @@ impl Extreme {
         Extreme { wanted: Ordering::Greater, ..Extreme::min(order) }
     }
 
-    /// Returns the minimum or maximum so far.
     pub fn best(&self) -> Option<&Bson> {
         self.best.as_ref()
     }

@@ -48,7 +48,6 @@ impl MovingSum {
         }
     }
 
-    /// Removes a previously added number.
     pub fn remove(&mut self, number: Number) {
         for count in self.counts_of(number).into_iter().flatten() {
             *count = count.saturating_sub(1);
@@ -68,7 +67,6 @@ impl MovingSum {
         }
     }
 
-    /// Returns the counters that this number contributes to.
     fn counts_of(&mut self, number: Number) -> [Option<&mut u64>; 3] {
         let by_type = match number {
             Number::Int32(_) | Number::Int64(_) => None,
@@ -84,7 +82,6 @@ impl MovingSum {
         [Some(&mut self.count), by_type, special]
     }
 
-    /// Returns the number of values in the window.
     pub fn count(&self) -> u64 {
         self.count
     }

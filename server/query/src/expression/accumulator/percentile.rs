@@ -25,12 +25,12 @@ impl Percentiles {
         Percentiles { ranks, numbers: Vec::new() }
     }
 
-    /// Creates an accumulator with one number, which is then every percentile, even if it is NaN.
+    /// Creates a percentile accumulator holding one number. Every percentile equals that number,
+    /// even if it is NaN.
     pub fn of_one(ranks: PercentileRanks, number: f64) -> Percentiles {
         Percentiles { ranks, numbers: vec![number] }
     }
 
-    /// Returns the number of values accumulated.
     pub fn count(&self) -> usize {
         self.numbers.len()
     }
@@ -45,7 +45,6 @@ impl Percentiles {
 
 impl Accumulator for Percentiles {
     fn add(&mut self, value: Evaluated<'_>) -> Result<()> {
-        // Ignore non-numeric values and NaN.
         let number = value.number().map(Number::to_f64);
         self.numbers.extend(number.filter(|number| !number.is_nan()));
         Ok(())

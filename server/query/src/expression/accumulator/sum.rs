@@ -10,7 +10,7 @@ use quire_errors::Result;
 /// The `$sum` accumulator. Ignores non-numeric values.
 #[derive(Debug, Default)]
 pub struct Sum {
-    /// The exact integer sum, which can hold 2^64 maximal longs.
+    /// The exact sum of the integer inputs. An `i128` cannot overflow before 2^64 inputs.
     integers: i128,
     doubles: Compensated,
     decimals: Option<Decimal>,
@@ -20,26 +20,26 @@ pub struct Sum {
 }
 
 impl Sum {
-    /// Creates a sum from an integer total. `has_long` is true if any addend was a long. The count
-    /// is not restored.
+    /// Creates a sum from an integer total. `has_long` is true if any addend was a long. The number
+    /// of addends is not restored.
     pub(crate) fn of_integers(total: i64, has_long: bool) -> Sum {
         Sum { integers: total.into(), seen_long: has_long, ..Sum::default() }
     }
 
-    /// Creates a sum from a total of doubles. The count is not restored.
+    /// Creates a sum from a total of doubles. The number of addends is not restored.
     pub(crate) fn of_doubles(doubles: Compensated) -> Sum {
         Sum { doubles, seen_double: true, ..Sum::default() }
     }
 
-    /// Returns the argument for [`Sum::of_doubles`], if the sum has only doubles and ints that
-    /// total zero.
+    /// Returns the floating-point total with its rounding error term, or `None` if no doubles were
+    /// added or the other inputs affect the result's value or type.
     pub(crate) fn as_doubles(&self) -> Option<Compensated> {
         let has_others = self.integers != 0 || self.seen_long || self.decimals.is_some();
         (self.seen_double && !has_others).then_some(self.doubles)
     }
 
-    /// Returns the arguments for [`Sum::of_integers`], if the sum has only integers and fits in an
-    /// `i64`.
+    /// Returns the total and whether any input was a long, if all inputs were integers and the
+    /// total fits in an `i64`.
     pub(crate) fn as_integers(&self) -> Option<(i64, bool)> {
         let has_others = self.seen_double || self.decimals.is_some();
         let total = i64::try_from(self.integers).ok().filter(|_| !has_others)?;
@@ -77,7 +77,8 @@ impl Sum {
     fn as_decimal(&self) -> Option<Decimal> {
         let mut total = self.decimals?;
         if self.seen_double {
-            // Add both parts, since a compensated sum has more precision than one double.
+            // Add both the sum and its compensation term, which together have more precision than
+            // one double.
             total = total + Decimal::from_f64_34_digits(self.doubles.sum);
             total = total + Decimal::from_f64_34_digits(self.doubles.lost);
         }
@@ -102,7 +103,8 @@ impl Sum {
 pub(super) fn decimal_of(integer: i128) -> Decimal {
     match i64::try_from(integer) {
         Ok(n) => Decimal::from(n),
-        // Split at 2^62, so that both parts and the factor convert exactly.
+        // Split the integer at 2^62, so that quotient, remainder and divisor each convert to a
+        // decimal exactly.
         Err(_) => {
             let unit = 1_i64 << 62;
             let parts = (integer / i128::from(unit), integer % i128::from(unit));
@@ -230,7 +232,8 @@ impl Compensated {
     pub(super) fn add_integer(&mut self, n: i128) {
         let high = n as f64;
         self.add(high);
-        // The cast keeps at most 53 bits, so the remainder is small and converts exactly.
+        // Converting the integer to a double keeps only its top 53 bits. The remainder is small, so
+        // add it separately.
         if let Some(rest) = n.checked_sub(high as i128) {
             self.add(rest as f64);
         }
@@ -248,7 +251,7 @@ mod tests {
     fn sum(values: impl IntoIterator<Item = Bson>) -> Bson {
         let mut sum = Sum::default();
         for value in values {
-            sum.add_number(Number::from_bson(&value).expect("the value should be a number"));
+            sum.add_number(Number::from_bson(&value).expect("a number"));
         }
         sum.total()
     }

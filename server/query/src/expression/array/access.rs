@@ -147,7 +147,8 @@ fn size(array: Value) -> Result<Value> {
 }
 
 fn slice(operands: Vec<Value>) -> Result<Value> {
-    // A null third operand yields null only after the first two have been validated.
+    // A null third operand makes `$slice` return null, but only after the first two operands are
+    // validated.
     if operands.iter().take(2).any(is_nullish) {
         return Ok(NULL);
     }

@@ -56,7 +56,6 @@ fn object_to_array(value: Value) -> Result<Value> {
     match value {
         value if is_nullish(&value) => Ok(NULL),
         Some(Bson::Document(doc)) => {
-            // Each field becomes a two-field document.
             check_elements(doc.len().saturating_mul(5), "$objectToArray")?;
             let pairs = doc.into_iter().map(|(key, value)| {
                 let mut pair = Document::new();
@@ -210,7 +209,7 @@ fn range(operands: Vec<Value>) -> Result<Value> {
     let mut items = Vec::with_capacity(count);
     let mut next = start;
     for _ in 0..count {
-        // Every element lies between two 32-bit bounds.
+        // Every element lies between two 32-bit bounds, so the conversion cannot fail.
         items.push(Bson::Int32(i32::try_from(next).unwrap_or(i32::MAX)));
         next += step;
     }

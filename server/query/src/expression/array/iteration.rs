@@ -44,8 +44,8 @@ fn element_name<'v>(name: Option<RawValue<'v>>) -> Result<&'v str> {
     Ok(name)
 }
 
-/// The expression evaluated for each array element. Its variables are the element, any that the
-/// operator adds, and optionally the index.
+/// The expression that `$map`, `$filter` or `$reduce` evaluates for each array element. Its
+/// variables are the element, any that the operator adds, and optionally the element's index.
 #[derive(Debug)]
 struct ElementExpression {
     node: ExpressionNode,
@@ -248,7 +248,8 @@ impl LazyOperator for Reduce {
                 true => scope.with([Some(item), value, int(at)], &self.step.node)?,
                 false => scope.with([Some(item), value], &self.step.node)?,
             };
-            // Each step can nest or double the value, with any operator.
+            // Check the size after each step, because any operator can nest or double the
+            // accumulated value.
             if let Some(nested @ (Bson::Array(_) | Bson::Document(_))) = &value {
                 memory::check(memory::measure(nested)?, "$reduce")?;
             }

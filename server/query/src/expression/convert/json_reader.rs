@@ -15,8 +15,8 @@ pub(super) fn read(text: &str) -> Result<Bson> {
     if reader.at < text.len() {
         return Err(reader.error("unexpected characters after the JSON value"));
     }
-    // A JSON element can be as short as two bytes but takes several more in BSON, so only long
-    // input can exceed the limit.
+    // Check the BSON size only for long input: JSON grows by a bounded factor when converted, so
+    // short input cannot exceed the limit.
     if text.len() > USER_BYTES_MAX / 8 && DocBuf::of_value(&value).as_bytes().len() > USER_BYTES_MAX
     {
         return Err(failure(format!("Result exceeds maximum BSON size limit of {USER_BYTES_MAX}")));
@@ -27,7 +27,6 @@ pub(super) fn read(text: &str) -> Result<Bson> {
 struct JsonReader<'t> {
     text: &'t str,
     at: usize,
-    /// Number of values parsed so far.
     values: usize,
 }
 

@@ -11,7 +11,7 @@ use quire_bson::{Bson, Number};
 use quire_errors::Result;
 use std::fmt::Write;
 
-/// The conversion options that `$toString` uses.
+/// The `$convert` options that are equivalent to `$toString`.
 const TO_STRING_OPTIONS: ConvertOptions = ConvertOptions {
     format: Some(Format::Auto),
     byte_order: ByteOrder::Little,
@@ -76,7 +76,6 @@ fn write_text(out: &mut String, text: &str) {
             '\t' => out.push_str("\\t"),
             '\u{8}' => out.push_str("\\b"),
             '\u{c}' => out.push_str("\\f"),
-            // Writing to a string cannot fail.
             c if c < ' ' => _ = write!(out, "\\u{:04x}", u32::from(c)),
             c => out.push(c),
         }

@@ -23,7 +23,8 @@ use quire_bson::Bson;
 use quire_errors::{Code, CommandError, Result};
 use target::ConversionTarget;
 
-/// Returns a `ConversionFailure`, the only kind of error that `onError` catches.
+/// Returns a `ConversionFailure`, the only kind of error that the `onError` option of `$convert`
+/// catches.
 fn failure(message: impl AsRef<str>) -> CommandError {
     CommandError::new(Code::ConversionFailure, message.as_ref())
 }
@@ -37,7 +38,6 @@ fn unsupported(value: &Bson, target: &str) -> CommandError {
     ))
 }
 
-/// Converts a non-null value to the target type.
 fn convert(value: Bson, target: &ConversionTarget, options: ConvertOptions) -> Result<Bson> {
     Ok(match target {
         ConversionTarget::Double => Bson::Double(number::to_double(&value, options)?),

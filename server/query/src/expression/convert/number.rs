@@ -61,7 +61,6 @@ fn parse_in(base: NumberBase, text: &str) -> Result<i64> {
     i64::from_str_radix(text, base as u32).map_err(|_| not_a_number(text, why))
 }
 
-/// Formats an integer in the given base.
 pub(super) fn write_in(base: NumberBase, number: Number) -> Result<String> {
     let reject = |why| failure(format!("{why} {NO_ON_ERROR}"));
     let whole = number.to_exact_i64().ok_or_else(|| {
@@ -175,7 +174,8 @@ fn parse_hexadecimal(text: &str) -> Option<f64> {
     if !all.bytes().all(|digit| digit.is_ascii_hexdigit()) {
         return None;
     }
-    // Each fractional digit is four bits; there are at most 16 digits.
+    // Each hexadecimal fraction digit lowers the binary exponent by four. Inputs of more than 64
+    // bits are rejected.
     let magnitude = u64::from_str_radix(&all, 16).ok()? as f64;
     let exponent = exponent.parse::<i32>().ok()?.checked_sub(4 * fraction.len() as i32)?;
     let x = magnitude * 2_f64.powi(exponent);

@@ -108,7 +108,7 @@ struct Convert {
     to: OperandSetting<ConversionTarget>,
     on_error: Option<ExpressionNode>,
     on_null: Option<ExpressionNode>,
-    /// Evaluated only if the input is not null.
+    /// The `format` argument, evaluated only if the input is not null.
     format: Option<ExpressionNode>,
     byte_order: Option<ExpressionNode>,
     base: Option<ExpressionNode>,

@@ -6,7 +6,6 @@ use crate::expression::value::{show, type_name};
 use quire_bson::Bson;
 use quire_errors::{CommandError, Result};
 
-/// The options of a conversion, other than its target type.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ConvertOptions {
     pub(super) format: Option<Format>,
@@ -17,12 +16,14 @@ pub(super) struct ConvertOptions {
 }
 
 impl ConvertOptions {
-    /// Returns true if the emulated version converts between numbers and binary data.
+    /// Returns true if the emulated MongoDB version supports conversion between numbers and
+    /// BinData.
     pub(super) fn has_packed_numbers(self) -> bool {
         self.vocabulary >= Vocabulary::V8_1
     }
 
-    /// Returns true if the emulated version converts to and from arrays and objects.
+    /// Returns true if the emulated MongoDB version supports conversion to and from arrays and
+    /// objects.
     pub(super) fn has_structures(self) -> bool {
         self.vocabulary >= Vocabulary::V8_3
     }

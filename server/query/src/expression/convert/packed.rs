@@ -18,7 +18,6 @@ pub(super) fn from_number(value: &Bson, subtype: BinarySubtype, order: ByteOrder
     Ok(Bson::Binary(Binary { subtype, bytes }))
 }
 
-/// Returns the bytes in little-endian order.
 fn to_little_endian(data: &Binary, order: ByteOrder) -> Vec<u8> {
     let mut bytes = data.bytes.clone();
     if order == ByteOrder::Big {

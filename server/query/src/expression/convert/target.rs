@@ -23,7 +23,6 @@ pub(super) enum ConversionTarget {
     Unsupported(&'static str),
 }
 
-/// All BSON types, by number and name.
 const TYPES: &[(i64, &str, ConversionTarget)] = &[
     (-1, "minKey", ConversionTarget::Unsupported("minKey")),
     (1, "double", ConversionTarget::Double),

@@ -24,7 +24,7 @@ pub(super) fn to_array(data: &Binary, order: ByteOrder) -> Result<Vec<Bson>> {
         ));
     }
     let [kind, padding, elements @ ..] = data.bytes.as_slice() else {
-        return reject(10_506_601, "BinData vector must be at least 2 bytes long");
+        return reject(10_506_601, "BinData vector must be at least 2 bytes long (element type and padding)");
     };
     let bits = if *kind == BITS { 8 } else { 1 };
     check_elements(elements.len().saturating_mul(bits), "$convert")?;
@@ -43,7 +43,7 @@ pub(super) fn to_array(data: &Binary, order: ByteOrder) -> Result<Vec<Bson>> {
         FLOATS => {
             let (floats, rest) = elements.as_chunks::<4>();
             if !rest.is_empty() {
-                return reject(10_506_602, "Float vector length is not a multiple of 4");
+                return reject(10_506_602, "Float vector length is not a multiple of 4 bytes");
             }
             let read = |bytes: &[u8; 4]| match order {
                 ByteOrder::Little => f32::from_le_bytes(*bytes),
@@ -51,7 +51,8 @@ pub(super) fn to_array(data: &Binary, order: ByteOrder) -> Result<Vec<Bson>> {
             };
             Ok(floats.iter().map(|bytes| Bson::Double(read(bytes).into())).collect())
         }
-        _ => reject(10_506_600, "BinData vector has an unknown element type"),
+        _ => reject(10_506_600, "BinData vector has an unknown element type; expected 0x03 (int8), 0x10 (packed bit) \
+             or 0x27 (float32)"),
     }
 }
 

@@ -60,7 +60,6 @@ impl LazyOperator for Shift {
     }
 }
 
-/// Adds `amount` units to a date.
 pub(super) fn add_units(start: i64, unit: Unit, amount: i64, zone: &Zone) -> Result<i64> {
     if !is_in_range(unit, amount) {
         return Err(CommandError::location(
@@ -101,7 +100,8 @@ fn shift(start: i64, unit: Unit, amount: i64, zone: &Zone) -> Option<i64> {
             let month = civil.year.checked_mul(12)?.checked_add(civil.month - 1)?;
             let month = month.checked_add(amount.checked_mul(months)?)?;
             let (year, month) = (month.div_euclid(12), month.rem_euclid(12) + 1);
-            // The 31st becomes the last day of a shorter month.
+            // Clamp the day to the length of the target month, so that the 31st becomes its last
+            // day.
             let day = civil.day.min(days_in_month(year, month));
             zone.to_utc(Civil { year, month, day, ..civil }.to_millis()?)
         }

@@ -6,9 +6,9 @@ pub(super) const MILLIS_PER_DAY: i64 = 86_400_000;
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Civil {
     pub(super) year: i64,
-    /// 1 to 12.
+    /// The month, from 1 to 12.
     pub(super) month: i64,
-    /// 1 to 31.
+    /// The day of the month, from 1 to 31.
     pub(super) day: i64,
     pub(super) hour: i64,
     pub(super) minute: i64,
@@ -32,8 +32,9 @@ impl Civil {
         }
     }
 
-    /// Returns local milliseconds, or `None` on overflow. Out-of-range fields carry over into the
-    /// next larger one.
+    /// Converts the calendar fields to milliseconds since the Unix epoch, as if the time zone were
+    /// UTC. Returns `None` on overflow. An out-of-range field carries over into the next larger
+    /// one.
     pub(super) fn to_millis(self) -> Option<i64> {
         let months = self.year.checked_mul(12)?.checked_add(self.month.checked_sub(1)?)?;
         let first = day_number(months.div_euclid(12), months.rem_euclid(12) + 1)?;
@@ -90,7 +91,7 @@ pub(super) fn iso_day_of_week(days: i64) -> i64 {
 
 /// Returns the Monday of a year's first ISO week, in days since the epoch.
 pub(super) fn first_iso_monday(year: i64) -> Option<i64> {
-    // The fourth of January is always in the first week.
+    // January 4 is always in the first ISO week.
     let fourth = day_number(year, 1)?.checked_add(3)?;
     fourth.checked_sub(iso_day_of_week(fourth) - 1)
 }

@@ -14,7 +14,6 @@ use quire_errors::{Code, CommandError, Result};
 
 pub(crate) const TABLE: Family = &[("$dateFromParts", Syntax::Custom(parse))];
 
-/// Whether the parts are a calendar date or an ISO week date.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Calendar {
     Natural,
@@ -24,7 +23,7 @@ enum Calendar {
 #[derive(Debug)]
 struct FromParts {
     calendar: Calendar,
-    /// Year, month, day; or year, week, day of week.
+    /// The date operands: year, month and day, or ISO week year, ISO week and ISO day of week.
     days: [Option<ExpressionNode>; 3],
     clock: [Option<ExpressionNode>; 4],
     zone: OperandSetting<Zone>,

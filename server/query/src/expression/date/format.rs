@@ -76,7 +76,6 @@ impl DateWriter {
     }
 }
 
-/// Returns the name of a month, numbered from 1 to 12.
 pub(super) fn month_name_of(month: i64) -> &'static str {
     usize::try_from(month - 1).ok().and_then(|at| MONTHS.get(at)).copied().unwrap_or_default()
 }
@@ -121,7 +120,6 @@ fn four_digits(year: i64) -> Result<i64> {
 #[derive(Clone, Debug)]
 pub(super) struct DateReader(Vec<Piece>);
 
-/// The date fields parsed so far.
 #[derive(Default)]
 struct Fields {
     year: Option<i64>,

@@ -58,7 +58,6 @@ impl LazyOperator for Part {
     }
 }
 
-/// Converts a UTC date to calendar fields in a time zone.
 fn local(name: &str, utc: i64, zone: &Zone) -> Result<Civil> {
     match zone.to_local(utc) {
         Some(local) => Ok(Civil::from_millis(local)),

@@ -22,7 +22,8 @@ const LOCAL_FORMAT: &str = "%Y-%m-%dT%H:%M:%S.%L";
 #[derive(Debug)]
 struct ToString {
     date: ExpressionNode,
-    /// `None` if unspecified, in which case the default depends on the time zone.
+    /// The `format` argument of `$dateToString`. If `None`, the default format depends on the time
+    /// zone.
     format: Option<OperandSetting<DateWriter>>,
     zone: OperandSetting<Zone>,
     on_null: Option<ExpressionNode>,

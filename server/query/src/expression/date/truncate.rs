@@ -18,7 +18,8 @@ pub(crate) const TABLE: Family = &[("$dateTrunc", Syntax::Custom(parse))];
 
 const NAME: &str = "$dateTrunc";
 
-/// The reference date for bins: 2000-01-01, a Saturday.
+/// 2000-01-01 (a Saturday) in days since the Unix epoch: the date from which `$dateTrunc` counts
+/// bins.
 const REFERENCE_DAY: i64 = 10_957;
 const REFERENCE_YEAR: i64 = 2000;
 
@@ -87,7 +88,7 @@ fn start_by_calendar(
         Unit::Millis(_) => None,
         Unit::Days(days) => {
             let span = bin.checked_mul(days)?;
-            // Weeks are counted from the first one that starts on or after the reference.
+            // Weekly bins are counted from the first week that starts on or after 2000-01-01.
             let shift = (week - iso_day_of_week(REFERENCE_DAY)).rem_euclid(7);
             let reference = REFERENCE_DAY + if days == 7 { shift } else { 0 };
             let day = local.div_euclid(MILLIS_PER_DAY);

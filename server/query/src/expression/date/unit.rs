@@ -32,14 +32,12 @@ impl Unit {
         })
     }
 
-    /// Parses a unit name such as `day`.
     pub(super) fn named(name: &str) -> Result<Unit> {
         Unit::parse(name).ok_or_else(|| {
             CommandError::failed_to_parse(format!("unknown time unit value: {name}"))
         })
     }
 
-    /// Parses a `unit` argument.
     pub(super) fn read(value: &Bson, operator: &str) -> Result<Unit> {
         let name = string(value, operator, "unit", 5_439_013)?;
         Unit::named(name).map_err(|error| {
@@ -70,7 +68,6 @@ pub(super) struct Weekday(pub(super) i64);
 impl Weekday {
     pub(super) const SUNDAY: Weekday = Weekday(7);
 
-    /// Parses a `startOfWeek` argument.
     pub(super) fn read(value: &Bson, operator: &str) -> Result<Weekday> {
         let name = string(value, operator, "startOfWeek", 5_439_015)?;
         let wanted = name.to_ascii_lowercase();

@@ -8,7 +8,6 @@ use crate::expression::setting::OperandSetting;
 use quire_bson::RawValue;
 use quire_errors::Result;
 
-/// The parsed `unit`, `timezone` and `startOfWeek` arguments.
 #[derive(Debug)]
 pub(super) struct DateUnitOptions {
     unit: OperandSetting<Unit>,

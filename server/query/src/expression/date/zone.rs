@@ -31,7 +31,6 @@ impl Zone {
         (zone.iana_name() == Some(name)).then_some(Zone::Named(zone))
     }
 
-    /// Parses a `timezone` argument.
     pub(super) fn read(value: &Bson, _: &str) -> Result<Zone> {
         let Bson::String(name) = value else {
             return Err(CommandError::location(
@@ -64,7 +63,6 @@ impl Zone {
         }
     }
 
-    /// Converts UTC milliseconds to local milliseconds.
     pub(super) fn to_local(&self, utc: i64) -> Option<i64> {
         utc.checked_add(self.offset_at(utc))
     }
@@ -167,8 +165,8 @@ mod tests {
         let berlin = Zone::parse("Europe/Berlin").unwrap();
         assert_eq!(berlin.offset_at(SPRING - 1), HOUR);
         assert_eq!(berlin.offset_at(SPRING), 2 * HOUR);
-        // In spring 02:30 is skipped and becomes 03:30. In autumn it occurs twice and resolves to
-        // the first.
+        // Local time 02:30 does not exist on the spring changeover day and becomes 03:30. In autumn
+        // it occurs twice and resolves to the first occurrence.
         let skipped = SPRING + HOUR + HOUR / 2;
         assert_eq!(berlin.to_utc(skipped), Some(SPRING + HOUR / 2));
         let twice = AUTUMN + HOUR + HOUR / 2;

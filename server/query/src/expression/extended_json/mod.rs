@@ -76,7 +76,6 @@ fn failure(message: impl Into<String>) -> CommandError {
     CommandError::new(Code::ConversionFailure, message)
 }
 
-/// Returns the next nesting depth, or fails at the limit.
 fn deeper(depth: usize) -> Result<usize> {
     if depth < DEPTH_MAX {
         return Ok(depth + 1);
@@ -93,7 +92,6 @@ fn checked(value: Bson) -> Result<Bson> {
     Err(failure(format!("Result exceeds maximum BSON size limit of {USER_BYTES_MAX}")))
 }
 
-/// Parses the named arguments of either operator.
 fn operands<'v, const N: usize>(
     name: &str,
     operands: RawValue<'v>,

@@ -45,7 +45,7 @@ const TYPES: &[(&str, &str, Read)] = &[
     }),
 ];
 
-/// Keys that are valid only as part of a type wrapper.
+/// Extended JSON keys that are valid only inside a type wrapper such as `$code` or `$dbPointer`.
 const COMPANION_KEYS: [&str; 3] = ["$id", "$ref", "$scope"];
 
 pub(super) fn value(value: Bson, depth: usize) -> Result<Bson> {

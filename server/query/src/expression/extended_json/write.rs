@@ -12,7 +12,6 @@ use base64::engine::general_purpose::STANDARD;
 use quire_bson::{Binary, BinarySubtype, Bson, DateTime, Document, RawValue, doc};
 use quire_errors::Result;
 
-/// Approximate memory used by one type wrapper object.
 const WRAPPER_BYTES: usize = 4 * size_of::<Bson>();
 
 /// The Extended JSON mode. Relaxed mode uses plain JSON numbers where possible.

@@ -6,7 +6,6 @@ const P3: u64 = 0x1656_67B1_9E37_79F9;
 const P4: u64 = 0x85EB_CA77_C2B2_AE63;
 const P5: u64 = 0x27D4_EB2F_1656_67C5;
 
-/// Computes XXH64: four lanes consume 32-byte stripes, and the remaining bytes are then mixed in.
 pub(super) fn digest(bytes: &[u8]) -> u64 {
     let (stripes, rest) = bytes.as_chunks::<32>();
     let mut hash = if stripes.is_empty() { P5 } else { hash_stripes(stripes) };

@@ -15,7 +15,8 @@ pub(in crate::expression) struct Branch {
 }
 
 impl Parser<'_> {
-    /// Parses a complete expression. Also returns the fields that it reads and its memory charge.
+    /// Parses a complete expression. Also returns the fields that it reads and the memory reserved
+    /// for its constants.
     pub(in crate::expression) fn parse_root(
         mut self,
         value: RawValue<'_>,
@@ -27,7 +28,6 @@ impl Parser<'_> {
         }
     }
 
-    /// Records a constant folding error.
     pub(in crate::expression) fn fail(&mut self, error: CommandError) {
         self.failures.push(match self.fold_context {
             Some(context) => error.context(context),
@@ -41,7 +41,7 @@ impl Parser<'_> {
         Ok(Branch { node, failures: self.failures.split_off(before) })
     }
 
-    /// Keeps a reachable branch, along with its constant folding errors.
+    /// Accepts a conditional branch as reachable, so that its constant folding errors are reported.
     pub(in crate::expression) fn keep(&mut self, branch: Branch) -> ExpressionNode {
         self.failures.extend(branch.failures);
         branch.node
@@ -72,8 +72,8 @@ impl Parser<'_> {
         if constant { self.compute(node) } else { node }
     }
 
-    /// Parses an operator that has its own parser, isolating its option errors from those of the
-    /// enclosing operator.
+    /// Parses an operator that has a custom parser. Errors in its options are kept separate from
+    /// those of the enclosing operator.
     pub(super) fn parse_custom(
         &mut self,
         parse: ParseOperands,

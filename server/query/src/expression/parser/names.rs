@@ -1,7 +1,7 @@
 //! Name resolution for `$path`, `$$variable` and `$$variable.path`.
 //!
-//! Variables are looked up in this order: the expression's local variables, late-bound variables,
-//! then the command's constant variables.
+//! Variables are looked up in this order: the expression's local variables, variables bound at
+//! execution time (as by `$lookup`), then the command's constant variables.
 
 use super::Parser;
 use crate::expression::field_path::ExpressionPath;

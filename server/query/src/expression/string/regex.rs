@@ -41,7 +41,6 @@ struct Find {
     input: ExpressionNode,
     regex: ExpressionNode,
     options: Option<ExpressionNode>,
-    /// The precompiled pattern, if it is constant.
     compiled: Option<RegexPattern>,
 }
 

@@ -46,7 +46,6 @@ const NOT_A_STRING: [i32; 3] = [51746, 51745, 51744];
 /// The error codes that `$replaceOne` uses for non-string arguments since MongoDB 8.1.
 const NOT_A_STRING_NEWER: [i32; 3] = [10_503_904, 10_503_901, 10_503_902];
 
-/// The operands of `$indexOfBytes` and `$indexOfCP`.
 struct Search {
     value: String,
     wanted: String,
@@ -96,7 +95,8 @@ fn index_of_code_points(operands: Vec<Value>) -> Result<Value> {
     if value.is_empty() && wanted.is_empty() && start == 0 {
         return Ok(Some(Bson::Int32(0)));
     }
-    // The bounds apply to the start of the match, which may extend past the end bound.
+    // In `$indexOfCP`, the bounds apply to the start of the match, which may extend past the end
+    // bound.
     let rest = value.char_indices().nth(start).and_then(|(byte, _)| value.get(byte..));
     let before = rest.and_then(|rest| rest.split_once(wanted.as_str())).map(|(before, _)| before);
     let at = before.map(|before| start + before.chars().count());

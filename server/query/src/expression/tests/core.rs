@@ -295,6 +295,7 @@ fn folding_errors_count_only_when_reachable() {
     }
     let none_is_true = bson!({ "$switch": { "branches": [case(Bson::Null, bson!(1))] } });
     assert_eq!(failure(none_is_true, doc! {}).code().number(), 40069);
-    // Syntax errors take precedence, wherever they occur.
+    // A syntax error anywhere in the expression is reported in preference to a constant folding
+    // error.
     assert_eq!(failure(bson!([fails, { "$foo": 1 }]), doc! {}).code().number(), 168);
 }

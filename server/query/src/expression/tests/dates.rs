@@ -8,7 +8,6 @@ fn at(text: &str) -> Bson {
 }
 
 fn document() -> Document {
-    // A Thursday during daylight saving time.
     doc! { "d": at("2024-07-18T22:05:09.123Z"), "n": 5, "s": "x" }
 }
 
@@ -394,7 +393,8 @@ fn null_operand_precedes_later_invalid_operand() {
                 bson!({ "$dateAdd": { "startDate": "$s", "unit": "day", "amount": null } }),
                 Bson::Null,
             ),
-            // If all operands are constant, the null takes precedence.
+            // If all operands are constant, a null operand gives null even though another operand
+            // is invalid.
             (
                 bson!({ "$dateDiff": { "startDate": null, "endDate": 1, "unit": "eon" } }),
                 Bson::Null,
@@ -406,7 +406,8 @@ fn null_operand_precedes_later_invalid_operand() {
                 bson!({ "$dateTrunc": { "date": "$d", "unit": "day", "startOfWeek": "$n" } }),
                 at("2024-07-18T00:00:00Z"),
             ),
-            // Twelve-hour bins use elapsed time from a midnight in standard time.
+            // Twelve-hour bins are counted from a midnight in standard time, so they shift by an
+            // hour during daylight saving.
             (
                 bson!({ "$dateTrunc": { "date": "$d", "unit": "hour", "binSize": 12,
                                  "timezone": "Europe/Berlin" } }),

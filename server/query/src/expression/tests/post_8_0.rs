@@ -170,7 +170,8 @@ fn vectors_and_arrays_convert_both_ways() {
             (bson!({ "$toArray": "$bits" }), bson!([true, false, true])),
             (bson!({ "$toArray": "$bytes" }), bson!([1, -1])),
             (convert(9), float.clone()),
-            // The result is a vector whichever subtype is requested.
+            // Converting an array to BinData gives the vector subtype, whichever subtype is
+            // requested.
             (convert(0), float),
             (bson!({ "$subtype": "$bits" }), bson!(9)),
         ],

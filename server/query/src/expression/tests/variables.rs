@@ -1,12 +1,13 @@
-//! Tests of late-bound variables, whose values are supplied at evaluation.
+//! Tests of variables whose values are supplied at evaluation rather than at parse time, such as
+//! those of `$lookup`'s `let`.
 
 use crate::Constants;
 use crate::expression::{Env, Expression, Value, Variables};
 use quire_bson::{Bson, DocBuf, bson, doc};
 use std::sync::Arc;
 
-/// Parses once and evaluates with each pair of values for `x` and `y`. The command also defines
-/// `x`, which is shadowed, and `z`.
+/// Parses an expression once and evaluates it with each pair of values for `$$x` and `$$y`. The
+/// command's `let` also defines `x`, which is shadowed, and `z`.
 fn values(expression: Bson, rows: &[[Value; 2]]) -> Vec<Value> {
     let constants = Constants {
         variables: [("x", Some(bson!("hidden"))), ("z", Some(bson!(7)))].into(),
@@ -38,7 +39,6 @@ fn variables_are_bound_per_evaluation() {
             [Some(bson!(108)), Some(bson!(117)), Some(Bson::Null)],
         ),
         (bson!({"$type": "$$x"}), [bson!("int"), bson!("int"), bson!("missing")].map(Some)),
-        // Local variables use separate slots.
         (
             bson!({"$let": {"vars": {"x": 5, "w": "$$x"}, "in": ["$$x", "$$w", "$$y.b.c"]}}),
             [bson!([5, 1, [2, 3]]), bson!([5, 10, 20]), bson!([5, null, null])].map(Some),

@@ -9,8 +9,8 @@ use quire_errors::{CommandError, Result};
 
 /// Checks an already parsed schema and its subschemas for duplicates.
 pub(super) fn check(schema: RawDoc<'_>) -> Result<()> {
-    // The quadratic search is bounded, because all keywords are known and the first duplicate
-    // fails.
+    // This quadratic search for duplicate keywords stays small, because there are few valid
+    // keywords and the first duplicate ends it.
     for (n, element) in schema.iter().enumerate() {
         let keyword = element.key();
         if schema.iter().take(n).any(|before| before.key() == keyword) {

@@ -21,7 +21,6 @@ use quire_errors::Result;
 use std::cmp::Ordering;
 use std::collections::HashSet;
 
-/// A parsed schema.
 #[derive(Clone, Debug)]
 pub(crate) struct Schema {
     source: DocBuf,
@@ -36,7 +35,6 @@ struct Rules {
     rules: Vec<Rule>,
 }
 
-/// One schema keyword and its constraint.
 #[derive(Clone, Debug)]
 struct Rule {
     keyword: &'static str,
@@ -48,7 +46,7 @@ struct Rule {
 #[derive(Clone, Debug)]
 enum Test {
     Type(TypeSet),
-    /// A ciphertext, whose plaintext has one of these types if any are given.
+    /// The value must be a ciphertext, with a plaintext of one of these types if any are specified.
     Encrypted(Option<TypeSet>),
     Enum(Vec<Operand>),
     Bound {
@@ -85,7 +83,6 @@ enum Test {
     Nothing,
 }
 
-/// A bound on a count.
 #[derive(Clone, Copy, Debug)]
 enum Limit {
     AtLeast(u64),
@@ -112,7 +109,8 @@ impl Schema {
         Ok(schema)
     }
 
-    /// Parses a schema stored in the catalog, skipping checks that earlier releases did not make.
+    /// Parses a `$jsonSchema` stored in the catalog. Skips the checks for duplicates, which earlier
+    /// releases did not make.
     pub(crate) fn parse_stored(source: RawDoc<'_>) -> Result<Schema> {
         let _memory = WorkingMemory::of(copied_bytes(source))?;
         Ok(Schema { source: source.into(), rules: parse::rules(source)? })
@@ -311,7 +309,8 @@ fn nested_schemas(keyword: RawElement<'_>) -> impl Iterator<Item = RawDoc<'_>> {
         }
         _ => (None, RawDoc::EMPTY),
     };
-    // A dependency may also be a list of names.
+    // Skip entries that are not documents: a `dependencies` entry may be a list of property names
+    // instead of a schema.
     single.into_iter().chain(several.iter().filter_map(|schema| schema.value().as_document()))
 }
 

@@ -103,7 +103,7 @@ fn number(element: RawElement<'_>) -> Result<Operand> {
     if element.value().is_number() {
         Ok(Operand::from(element))
     } else {
-        Err(must_be(element, "the value should be a number"))
+        Err(must_be(element, "a number"))
     }
 }
 
@@ -314,7 +314,6 @@ fn pattern_properties(element: RawElement<'_>, _: RawDoc<'_>) -> Result<Test> {
     Ok(Test::PatternProperties(compiled.collect::<Result<Vec<_>>>()?))
 }
 
-/// Compiles a pattern for property names.
 fn name_pattern(source: &str) -> Result<RegexPattern> {
     RegexPattern::new(source, "").map_err(|error| match error.code().number() {
         51091 => CommandError::bad_value(error.message().to_owned()),

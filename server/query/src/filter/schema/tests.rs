@@ -18,7 +18,6 @@ fn check(schema: Document, yes: &[Document], no: &[Document]) {
     }
 }
 
-/// Returns a schema that constrains only the property `a`.
 fn of_a(schema: Bson) -> Document {
     doc! {"properties": {"a": schema}}
 }

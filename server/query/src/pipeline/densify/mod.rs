@@ -33,11 +33,10 @@ use std::sync::Arc;
 /// Maximum number of generated documents (MongoDB's `internalQueryMaxAllowedDensifyDocs`).
 const GENERATED_MAX: usize = 500_000;
 
-/// A parsed `$densify`.
 #[derive(Debug)]
 struct Spec {
     field: Vec<String>,
-    /// Ascending sort on the densified field.
+    /// An ascending sort on the field that `$densify` fills.
     sort: SortPattern,
     partition_by: Vec<Vec<String>>,
     range: DenseRange,
@@ -72,11 +71,10 @@ struct DensePartition {
     key: Vec<u8>,
     /// The partition fields, which are copied into each generated document.
     fields: DocBuf,
-    /// The value of the next step.
+    /// The next value for which `$densify` may have to generate a document.
     next: AxisPoint,
 }
 
-/// A row read ahead from the sorter.
 struct SortedRow {
     partition: Vec<u8>,
     at: AxisPoint,
@@ -112,8 +110,8 @@ struct Running {
 }
 
 impl Spec {
-    /// Returns the initial partition for an unpartitioned stage with explicit bounds, which are
-    /// filled even if there is no input.
+    /// Returns the single partition of a `$densify` that has explicit bounds and no
+    /// `partitionByFields`. Its range is filled even if there is no input.
     fn initial_partition(&self) -> Option<DensePartition> {
         match self.range.bounds {
             DenseBounds::Between(next, _) if self.partition_by.is_empty() => {
@@ -139,7 +137,6 @@ impl Spec {
     }
 }
 
-/// Returns a copy of `doc` with `value` set at `path`.
 fn with_value<'s>(
     scratch: &'s mut ScratchBuffer,
     doc: RawDoc<'_>,
@@ -213,7 +210,6 @@ impl Stage for Running {
 }
 
 impl Running {
-    /// Reads the next sorted row, if any, into the lookahead slot.
     fn read(&mut self) -> Result<()> {
         let (field, lookahead) = (&self.spec.field, &mut self.lookahead);
         let flow = self.sorter.finish(&mut |keys, row| {
@@ -226,7 +222,8 @@ impl Running {
         Ok(())
     }
 
-    /// Returns the first step of a partition whose smallest value is `first`.
+    /// Returns the first value that `$densify` must cover in a partition whose smallest existing
+    /// value is `first`.
     fn first_step(&self, first: AxisPoint) -> AxisPoint {
         match self.spec.range.bounds {
             DenseBounds::Full => self.extent.map_or(first, |(least, _)| least),

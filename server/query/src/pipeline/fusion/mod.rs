@@ -2,14 +2,8 @@
 //! sub-pipelines over one collection.
 //!
 //! As in `$facet`, each input document is pushed through every sub-pipeline. Each sub-pipeline
-//! assigns its output documents a mark: their rank or their raw score. A document's marks are
-//! combined into its final score.
-//!
-//! ```text
-//!            ┌─► $match ─► $sort ─► 1st, 2nd, …  ─┐
-//! document ──┤                                    ├─► marks by _id ─► score ─► sort by descending score
-//!            └─► $sort ─► $limit ─► 1st, 2nd, …  ─┘
-//! ```
+//! gives its output documents a rank or a raw score. These are collected by `_id` and combined into
+//! a final score, by which the output is sorted in descending order.
 
 mod parse;
 mod score;
@@ -38,7 +32,6 @@ use quire_errors::Result;
 use scoring::{Scored, Scoring};
 use std::sync::Arc;
 
-/// A parsed `$rankFusion` or `$scoreFusion`.
 #[derive(Debug)]
 struct FusionSpec {
     name: &'static str,
@@ -49,7 +42,6 @@ struct FusionSpec {
     constants: Arc<Constants>,
 }
 
-/// An input pipeline and its weight.
 #[derive(Debug)]
 struct RankedPipeline {
     name: String,
@@ -88,7 +80,7 @@ struct Running {
     spec: Arc<FusionSpec>,
     variables: Variables,
     chains: Vec<StageChain>,
-    /// Number of leading input pipelines that have finished.
+    /// Number of input pipelines, counted from the first, that have finished.
     finished: usize,
     candidates: FusionCandidates,
     /// The scored documents still to be emitted. Set once all input pipelines have finished.
@@ -96,7 +88,6 @@ struct Running {
     known: ScratchBuffer,
 }
 
-/// The collected output of the input pipelines.
 struct FusionCandidates {
     spec: Arc<FusionSpec>,
     /// Documents keyed by their encoded `_id`.
@@ -125,7 +116,8 @@ impl Stage for Running {
         let mut flow = Flow::End;
         for (at, chain) in self.chains.iter_mut().enumerate().filter(|(_, it)| !it.is_input_ended())
         {
-            // Input pipelines never read other collections, so they cannot pause.
+            // The input pipelines of a fusion stage never read other collections, so they never
+            // have to pause for such a read.
             if chain.push(row, &mut |row: PipelineRow<'_>| self.candidates.add(at, row))?
                 != Flow::End
             {

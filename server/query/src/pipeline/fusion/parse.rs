@@ -48,7 +48,6 @@ const SCORE_FUSION_ERRORS: FusionErrorCodes = FusionErrorCodes {
     not_selecting: 9_402_502,
 };
 
-/// The options common to `$rankFusion` and `$scoreFusion`.
 struct FusionOptions<'a> {
     input: FieldReader<'a>,
     combination: Option<RawDoc<'a>>,
@@ -174,8 +173,8 @@ pub(super) fn parse_score_weight(weight: Option<RawValue<'_>>) -> Result<f64> {
     }
 }
 
-/// Returns the fusion stage, preceded where possible by the `$or` of the input pipelines' leading
-/// filters so that the scan can use indexes.
+/// Returns the `$rankFusion` or `$scoreFusion` stage. Where possible it is preceded by a `$match`
+/// on the `$or` of its input pipelines' leading filters, so that the scan can use indexes.
 fn stages(spec: RawValue<'_>, parsed: FusionSpec) -> Result<Vec<StageSpec>> {
     parsed.constants.metadata.add(MetadataKind::Score);
     let filter = common_filter(&parsed)?;

@@ -50,8 +50,8 @@ impl StageDefinition for Score {
         }
     }
 
-    /// The stage writes only metadata, but reports all fields so that no stage that reads the score
-    /// is moved before it.
+    /// `$score` writes only metadata, but declares that it writes every field, so that the
+    /// optimiser moves no stage that reads the score before it.
     fn writes(&self) -> FieldSet {
         FieldSet::ALL
     }
@@ -60,7 +60,6 @@ impl StageDefinition for Score {
 struct Running {
     spec: Arc<ScoreSpec>,
     variables: Variables,
-    /// The minimum and maximum score so far.
     bounds: (f64, f64),
     /// Buffers all documents for `minMaxScaler`, which needs the global score bounds.
     buffered: Option<Sorter>,

@@ -13,9 +13,7 @@ const RANK_OFFSET: f64 = 60.0;
 
 #[derive(Debug)]
 pub(super) enum Scoring {
-    /// Reciprocal rank fusion.
     Ranks,
-    /// Combination of normalised scores.
     Scores(Normalization, Combination),
 }
 
@@ -134,7 +132,6 @@ impl Scoring {
         }
     }
 
-    /// Writes the `scoreDetails` of a document.
     pub(super) fn explain(
         &self,
         pipelines: &[RankedPipeline],
@@ -197,7 +194,7 @@ const BY_RANKS: &str = "value output by reciprocal rank fusion algorithm, comput
 const BY_SCORES: &str = "the value calculated by combining the scores (either normalized or raw) across input pipelines from \
      which this document is output from:";
 
-/// Returns the minimum and maximum mark assigned by the input pipeline at index `at`.
+/// Returns the minimum and maximum rank or raw score assigned by the input pipeline at index `at`.
 fn bounds<'m>(marks: impl Iterator<Item = &'m [Option<f64>]>, at: usize) -> (f64, f64) {
     let marks = marks.filter_map(|marks| marks.get(at).copied().flatten());
     marks.fold((f64::INFINITY, f64::NEG_INFINITY), |(least, most), mark| {
@@ -205,7 +202,6 @@ fn bounds<'m>(marks: impl Iterator<Item = &'m [Option<f64>]>, at: usize) -> (f64
     })
 }
 
-/// Converts an expression result to a score, rejecting non-numbers.
 pub(super) fn number(score: Option<&Bson>, of: &str) -> Result<f64> {
     score.and_then(Number::from_bson).map(Number::to_f64).ok_or_else(|| {
         let found = crate::expression::type_name(score);

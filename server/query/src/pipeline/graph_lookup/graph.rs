@@ -19,7 +19,6 @@ const ENTRY_BYTES: usize = 96;
 
 type IdList = SmallVec<[usize; 2]>;
 
-/// The `connectFromField` and `connectToField` paths.
 #[derive(Debug)]
 pub(super) struct Edges {
     pub(super) from: FieldPath,
@@ -36,18 +35,17 @@ pub(super) struct Graph {
     nodes: Vec<Node>,
     by_id: HashMap<JoinKey, usize>,
     values: HashMap<JoinKey, usize>,
-    /// For each value id, the documents whose `connectToField` matches it.
+    /// For each interned join value, the ids of the documents whose `connectToField` matches it.
     found: Vec<IdList>,
-    /// Values that have not been queried yet.
+    /// Join values that have not been looked up in the foreign collection yet.
     unqueried: ValueSearch,
-    /// Ids of the values in the most recent query.
+    /// Ids of the join values in the most recent query on the foreign collection.
     searched: Range<usize>,
     /// True if the whole collection is loaded instead of queried by value.
     is_full_scan: bool,
     /// True once the whole collection has been loaded.
     is_complete: bool,
     order: ValueOrder,
-    /// Scratch buffer for encoding keys.
     scratch: Vec<u8>,
     memory: StageMemory,
     full: Option<MemoryLimitHit>,
@@ -75,12 +73,11 @@ impl Graph {
         self.is_full_scan
     }
 
-    /// Switches to loading the whole collection.
     pub(super) fn start_full_scan(&mut self) {
         self.is_full_scan = true;
     }
 
-    /// Records that the current foreign query is exhausted.
+    /// Records that the current query on the foreign collection has returned all its documents.
     pub(super) fn complete(&mut self) {
         self.is_complete = self.is_full_scan;
     }
@@ -93,7 +90,8 @@ impl Graph {
         }
     }
 
-    /// Takes the values to query next, if any.
+    /// Removes and returns the join values that have not been looked up in the foreign collection
+    /// yet, if any.
     pub(super) fn take_unqueried(&mut self) -> Option<ValueSearch> {
         let unqueried = std::mem::replace(&mut self.unqueried, ValueSearch::new());
         self.searched = self.searched.end..self.found.len();
@@ -116,8 +114,8 @@ impl Graph {
         number
     }
 
-    /// Adds a document if it matches a queried value. Returns false if it has no `_id`, which
-    /// deduplication requires.
+    /// Adds a foreign document to the graph if its `connectToField` matches a queried value.
+    /// Returns false if it has no `_id`, which deduplication requires.
     pub(super) fn add(&mut self, edges: &Edges, doc: RawDoc<'_>) -> bool {
         let Some(id) = doc.get("_id") else { return false };
         let mut incoming_edge = IdList::new();
@@ -151,7 +149,8 @@ impl Graph {
         if self.is_full_scan {
             return Some(self.value(value));
         }
-        // Other values are handled by an earlier or later query.
+        // Match the document only against the join values of the current query on the foreign
+        // collection. Other values are handled by earlier or later queries.
         let known = self.values.get(&join_key(&mut self.scratch, value, &self.order)).copied();
         known.filter(|number| self.searched.contains(number))
     }
@@ -167,7 +166,6 @@ impl Graph {
         number
     }
 
-    /// Returns the documents that match a value.
     pub(super) fn found(&self, value: usize) -> &[usize] {
         self.found.get(value).map_or(&[], IdList::as_slice)
     }
@@ -181,14 +179,14 @@ impl Graph {
         self.nodes.get(node).map_or(RawDoc::EMPTY, |node| node.doc.as_raw())
     }
 
-    /// Charges memory to the graph, recording a failure if a limit is exceeded.
+    /// Counts `bytes` towards the graph's memory use, and records a failure if a limit is exceeded.
     pub(super) fn charge(&mut self, bytes: usize) {
         if let Err(full) = self.memory.take(bytes) {
             self.full = Some(full);
         }
     }
 
-    /// Returns the memory limit exceeded since the last release, if any.
+    /// Returns which memory limit the graph has exceeded since it last released memory, if any.
     pub(super) fn full(&self) -> Option<MemoryLimitHit> {
         self.full
     }
@@ -203,7 +201,6 @@ impl Graph {
     }
 }
 
-/// Estimates the memory used by a value that is queued for a query.
 fn value_bytes(value: RawValue<'_>) -> usize {
     match value {
         RawValue::Document(doc) | RawValue::Array(doc) => doc.as_bytes().len(),

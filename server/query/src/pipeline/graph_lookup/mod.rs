@@ -37,14 +37,11 @@ use walk::GraphWalk;
 const ARRAY: u8 = 0x04;
 const LONG: u8 = 0x12;
 
-/// A parsed `$graphLookup`.
 #[derive(Debug)]
 struct Spec {
-    /// The foreign collection.
     from: String,
     /// The `as` path, which receives the matched documents.
     into: Vec<String>,
-    /// The `startWith` expression.
     start: Expression,
     edges: Edges,
     /// The `depthField` path, which receives each document's recursion depth.

@@ -12,7 +12,6 @@ use quire_bson::{ArrayBuilder, Number, RawDoc, RawValue};
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
-/// The `$graphLookup` options before validation.
 #[derive(Default)]
 struct GraphLookupOptions<'a> {
     into: Option<&'a str>,
@@ -116,7 +115,8 @@ impl<'a> GraphLookupOptions<'a> {
             };
             *text = Some(read_text(option.key(), value)?);
         }
-        // An empty string counts as absent, except for `depthField`, where it is an invalid path.
+        // An empty field name counts as an absent option, except for `depthField`, where it is an
+        // invalid path.
         for name in [
             &mut parsed_options.into,
             &mut parsed_options.connect_from,

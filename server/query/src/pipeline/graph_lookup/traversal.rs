@@ -16,7 +16,7 @@ pub(super) struct Traversal {
     seen: HashSet<usize>,
     /// The visited documents in discovery order, each with its depth.
     pub(super) found: Vec<(usize, i64)>,
-    /// Bytes charged for this traversal.
+    /// Bytes that this traversal has counted against the memory limit.
     pub(super) held: usize,
 }
 

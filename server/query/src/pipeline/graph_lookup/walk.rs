@@ -21,16 +21,14 @@ use std::sync::Arc;
 pub(super) struct GraphWalk {
     spec: Arc<Spec>,
     variables: Variables,
-    /// The traversals of the leading rows in the batch.
+    /// The graph traversals of the first rows in the batch, one per row.
     traversals: VecDeque<Traversal>,
     /// Maximum number of simultaneous traversals.
     traversals_max: usize,
-    /// True while any traversal is unfinished.
     in_progress: bool,
-    /// The current depth of all traversals.
     depth: i64,
     graph: Graph,
-    /// The open foreign query for the current frontier.
+    /// The open query on the `from` collection for the current depth level.
     cursor: Option<ForeignCursor>,
     /// True once the foreign collection has proved too large to load into memory.
     is_too_large: bool,
@@ -55,8 +53,8 @@ impl GraphWalk {
         &self.graph
     }
 
-    /// Completes the traversal of the first row, and of the rows batched with it. Returns false if
-    /// the time slice expired first.
+    /// Completes the `$graphLookup` traversals of the first input row and of the rows batched with
+    /// it. Returns false if the CPU time slice expired first.
     pub(super) fn run(
         &mut self,
         rows: &LookupRowBatch,
@@ -131,8 +129,8 @@ impl GraphWalk {
         Ok(None)
     }
 
-    /// Loads the documents that match the frontier values. Returns false if the time slice expired
-    /// first.
+    /// Loads the foreign documents that match the join values to follow next. Returns false if the
+    /// CPU time slice expired first.
     fn search(
         &mut self,
         rows: &LookupRowBatch,

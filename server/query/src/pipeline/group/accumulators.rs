@@ -23,25 +23,25 @@ use std::sync::Arc;
 type Start = fn(&ValueOrder) -> AccumulatorSlot;
 type StartWithN = fn(usize, &ValueOrder) -> AccumulatorSlot;
 
-/// The syntax of an accumulator's operand.
 enum Syntax {
-    /// A single expression.
+    /// The operand is a single expression.
     Plain(Start),
-    /// A single expression; available only from the given MongoDB version.
+    /// The operand is a single expression, and the accumulator exists only from the given MongoDB
+    /// version.
     Since(Vocabulary, Start),
-    /// An empty object, `{}`.
+    /// The operand is an empty object, `{}`.
     Empty(Start),
-    /// `{input: …, n: …}`
+    /// The operand is `{input: …, n: …}`.
     Counted(StartWithN),
-    /// `{sortBy: …, output: …}`
+    /// The operand is `{sortBy: …, output: …}`.
     Ranked(TopOrBottom),
-    /// `{sortBy: …, output: …, n: …}`
+    /// The operand is `{sortBy: …, output: …, n: …}`.
     RankedN(TopOrBottom),
-    /// `{init: …, accumulate: …, accumulateArgs: …, merge: …, lang: "js"}`
+    /// The operand is `{init: …, accumulate: …, accumulateArgs: …, merge: …, lang: "js"}`.
     Scripted,
-    /// `{eval: …, data: …}`
+    /// The operand is `{eval: …, data: …}`, as used by `mapReduce`.
     Reduced,
-    /// `{input: …, p: […], method: "approximate"}`
+    /// The operand is `{input: …, p: […], method: "approximate"}`.
     Percentile,
 }
 
@@ -246,11 +246,9 @@ impl Accumulation {
 /// A parsed accumulator's argument and options.
 pub(in crate::pipeline) struct AccumulatorOptions {
     pub(in crate::pipeline) argument: Expression,
-    /// The number of values to return.
     pub(in crate::pipeline) n: Option<Expression>,
     /// The sort pattern, and whether the top or the bottom is kept.
     pub(in crate::pipeline) ranking: Option<(SortPattern, TopOrBottom)>,
-    /// The requested percentiles.
     pub(in crate::pipeline) shares: Option<PercentileRanks>,
 }
 

@@ -74,8 +74,8 @@ mod tests {
         ]
     }
 
-    /// Generates mixed lists and mostly-double lists, since mixed input rarely stays in a compact
-    /// representation.
+    /// Generates lists of mixed numeric types and lists of mostly doubles. Mixed lists alone would
+    /// rarely exercise the inline sum of doubles.
     fn numbers() -> impl Strategy<Value = Vec<Bson>> {
         let double = prop_oneof![Just(1e17), Just(-0.0), -9.0..9.0_f64];
         let double = double.prop_map(Bson::Double).boxed();

@@ -13,7 +13,6 @@ use std::sync::Arc;
 
 const NAME: &str = "$accumulator";
 
-/// The compiled functions of one `$accumulator`.
 #[derive(Debug)]
 pub(super) struct Functions {
     init: Arc<dyn Script>,
@@ -112,7 +111,6 @@ fn list(value: Value, number: i32, field: &str) -> Result<Vec<Bson>> {
     }
 }
 
-/// The `$accumulator` state of one group.
 struct Scripted {
     functions: Arc<Functions>,
     state: Bson,

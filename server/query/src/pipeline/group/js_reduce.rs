@@ -35,7 +35,6 @@ pub(super) fn parse(
     Ok((script, Expression::parse_in_pipeline(data, constants)?))
 }
 
-/// The `$_internalJsReduce` state of one group.
 pub(super) struct Reduced {
     script: Arc<dyn Script>,
     key: Bson,

@@ -6,17 +6,16 @@
 use quire_bson::RawElement;
 use smallvec::SmallVec;
 
-/// The cache is disabled above this many groups, where most lookups would miss.
+/// The group key cache is disabled above this many groups, because most lookups would then miss.
 const GROUPS_MAX: usize = 64;
 
 const SLOTS: usize = 128;
 
-/// Longer values are not cached.
+/// The maximum size of a value in the group key cache.
 const VALUE_BYTES_MAX: usize = 32;
 
 #[derive(Default)]
 pub(super) struct GroupKeyCache {
-    /// The cache slots, allocated on first use.
     slots: Vec<CacheSlot>,
 }
 
@@ -29,7 +28,8 @@ struct CacheSlot {
 }
 
 impl GroupKeyCache {
-    /// Returns the cached group for `field`'s value. `groups` is the current group count.
+    /// Returns the cached group for `field`'s value. `groups` is the current number of groups; the
+    /// cache is bypassed when there are many.
     #[inline]
     pub(super) fn find(&self, field: RawElement<'_>, groups: usize) -> Option<usize> {
         if groups > GROUPS_MAX {
@@ -40,7 +40,8 @@ impl GroupKeyCache {
         is_same.then_some(cached.group)
     }
 
-    /// Caches the group for `field`'s value. `groups` is the current group count.
+    /// Caches the group for `field`'s value, unless the value is long or `groups`, the current
+    /// number of groups, is large.
     pub(super) fn insert(&mut self, field: RawElement<'_>, group: usize, groups: usize) {
         let value = field.value_bytes();
         if groups > GROUPS_MAX || value.len() > VALUE_BYTES_MAX {
@@ -60,7 +61,7 @@ impl GroupKeyCache {
     }
 }
 
-/// Hashes a value to a slot by its first and last eight bytes, where values usually differ.
+/// Hashes a value to a cache index by its first and last eight bytes, where values usually differ.
 fn slot_of(value: &[u8]) -> usize {
     let word = |bytes: Option<&[u8; 8]>| bytes.map(|bytes| u64::from_le_bytes(*bytes));
     let few = || value.iter().fold(0, |word, byte| word << 8 | u64::from(*byte));

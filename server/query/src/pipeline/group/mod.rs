@@ -59,7 +59,6 @@ use state::{AccumulatorSlot, AccumulatorState};
 use std::sync::Arc;
 use table::GroupTable;
 
-/// A parsed `$group`.
 #[derive(Debug)]
 pub(super) struct GroupSpec {
     id: GroupKey,
@@ -68,7 +67,6 @@ pub(super) struct GroupSpec {
     workspace: Workspace,
 }
 
-/// The grouping key.
 #[derive(Debug)]
 enum GroupKey {
     Value(Expression),
@@ -125,7 +123,7 @@ impl GroupKey {
         }
     }
 
-    /// Maps the input fields that make up the key to their output paths under `_id`.
+    /// Maps the input fields that make up the group key to their output paths under `_id`.
     fn renames(&self) -> Vec<RenamedField> {
         let within = |name: &str| format!("_id.{name}");
         let renamed: Vec<(String, String)> = match self {
@@ -202,13 +200,15 @@ impl StageDefinition for Group {
 
 struct Running {
     spec: Arc<GroupSpec>,
-    /// True if accumulators read the document directly, so joined rows must be materialised.
+    /// True if accumulators read the whole document, so a `$lookup` + `$unwind` result must be
+    /// built in full before grouping.
     needs_whole_document: bool,
     variables: Variables,
     groups: GroupTable,
     /// The completed in-memory groups that remain to be emitted.
     emitting: Option<(std::vec::IntoIter<Bson>, std::vec::IntoIter<AccumulatorSlot>)>,
-    /// A stack of spill files. Each subdivides a partition of the previous one.
+    /// A stack of spill files. Each file splits one hash partition of the previous file into
+    /// smaller partitions.
     spilled: Vec<SpilledPartitions>,
     output: ScratchBuffer,
 }
@@ -251,7 +251,6 @@ impl Stage for Running {
 }
 
 impl Running {
-    /// Emits the in-memory groups.
     fn emit_groups(&mut self, output: &mut dyn Output) -> Result<Flow> {
         let (ids, states) = self.emitting.get_or_insert_with(|| {
             let (ids, states) = self.groups.take_groups();
@@ -318,7 +317,7 @@ fn write_accumulated_fields(
     out: &mut DocBuilder,
 ) -> Result<()> {
     for ((name, _), mut state) in fields.iter().zip(states) {
-        // Every output field is present; a missing result becomes null.
+        // Every accumulator's field appears in the output. A missing result becomes null.
         out.append_bson(name, &state.finish()?.unwrap_or(Bson::Null));
     }
     Ok(())

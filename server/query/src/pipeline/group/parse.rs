@@ -40,7 +40,6 @@ pub(in crate::pipeline) fn parse(
     Ok(vec![stage(name, spec, id, accumulated, constants)])
 }
 
-/// Builds a stage that groups documents by `id`.
 pub(super) fn stage(
     name: &'static str,
     spec: RawValue<'_>,

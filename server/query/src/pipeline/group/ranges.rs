@@ -23,7 +23,8 @@ impl ValueRanges {
             self.boundaries
                 .partition_point(|begin| self.order.compare(unwrapped(begin), value).is_le())
         });
-        // The last boundary only ends a range.
+        // The last `$bucket` boundary is the exclusive end of the last range, and does not start a
+        // range of its own.
         let at = begun.checked_sub(1).filter(|_| begun < self.boundaries.len());
         let found = at.and_then(|at| self.boundaries.get(at)).or(self.default.as_ref());
         found.map(|found| Evaluated::Borrowed(unwrapped(found))).ok_or_else(|| {

@@ -10,7 +10,6 @@ use quire_errors::Result;
 use std::cmp::Ordering;
 use std::collections::VecDeque;
 
-/// The state of `$first`.
 #[derive(Default)]
 pub(super) struct First(Option<Value>);
 
@@ -37,7 +36,6 @@ impl AccumulatorState for First {
     }
 }
 
-/// The state of `$last`.
 #[derive(Default)]
 pub(super) struct Last {
     value: Value,
@@ -70,7 +68,6 @@ impl AccumulatorState for Last {
     }
 }
 
-/// The state of `$min` or `$max`.
 pub(super) struct MinMax {
     extreme: Extreme,
     held_bytes: usize,
@@ -245,7 +242,7 @@ pub(super) struct Merged {
 impl AccumulatorState for Merged {
     fn add(&mut self, _: RawDoc<'_>, value: Evaluated<'_>) -> Result<Growth> {
         let value = value.into_value();
-        // An upper bound: an overwritten field is counted as an addition.
+        // The memory growth is overestimated: an overwritten field is counted as an addition.
         let growth = Growth(value.as_ref().map_or(0, size_of_value));
         merge_into(&mut self.doc, value).map(|()| growth)
     }

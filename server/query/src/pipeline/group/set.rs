@@ -12,7 +12,6 @@ pub(super) struct Distinct {
     order: ValueOrder,
     seen: HashSet<Vec<u8>>,
     values: Vec<Bson>,
-    /// Scratch buffer for the current value's key.
     key: Vec<u8>,
 }
 

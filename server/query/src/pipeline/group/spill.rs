@@ -21,8 +21,8 @@ const MISSING: &str = "-";
 
 pub(super) struct GroupSpill {
     partitions: PartitionWriter,
-    /// The file's sequence number. It seeds the hash, so that the next file splits a partition
-    /// further.
+    /// The spill file's sequence number. It seeds the partition hash, so that spilling a partition
+    /// again splits it further.
     number: u64,
     /// The top-level fields in the accumulators' `sortBy` patterns.
     ranked_by: BTreeSet<Box<str>>,
@@ -75,8 +75,8 @@ impl GroupSpill {
         self.partitions.put(hash, &[], PipelineRow { doc: values, meta })
     }
 
-    /// Spills a group's accumulator states. Only group records store their key, which distinguishes
-    /// them from document records.
+    /// Spills a group's accumulator states. The record stores the group's key, which distinguishes
+    /// it from the records of spilled input documents.
     pub(super) fn put_group(
         &mut self,
         key: &[u8],
@@ -106,7 +106,6 @@ impl GroupSpill {
     }
 }
 
-/// Decodes a spilled accumulator argument.
 pub(super) fn argument(value: RawElement<'_>) -> Evaluated<'_> {
     if value.key() == MISSING { Evaluated::Missing } else { Evaluated::Borrowed(value.value()) }
 }

@@ -25,7 +25,6 @@ pub(super) trait AccumulatorState: Send {
 pub(super) struct Growth(pub(super) usize);
 
 impl Growth {
-    /// No growth.
     pub(super) const NONE: Growth = Growth(0);
 
     pub(super) fn between(before: usize, after: usize) -> Growth {
@@ -38,7 +37,8 @@ pub(super) fn heap_bytes(value: Option<&Bson>) -> usize {
     value.map_or(0, |value| size_of_value(value).saturating_sub(size_of::<Bson>()))
 }
 
-/// Adapts a fixed-size numeric accumulator, which reads only the argument value.
+/// Adapts a fixed-size numeric accumulator for use in `$group`. It reads only the argument's value,
+/// not the document.
 pub(super) struct NumericState<A>(pub(super) A);
 
 impl<A: Accumulator> AccumulatorState for NumericState<A> {
@@ -81,8 +81,9 @@ impl AccumulatorSlot {
             }
     }
 
-    /// Fast path: adds the argument to an inline sum. Returns false and changes nothing if the
-    /// state is boxed, or the argument is not a directly readable number that fits.
+    /// Fast path: adds the accumulator's argument to an unboxed integer or double sum. Returns
+    /// false and changes nothing if the state is not such a sum, the argument needs evaluating or
+    /// is not a number, or the result does not fit.
     #[inline]
     pub(super) fn try_add_inline(&mut self, argument: &Expression, env: Env<'_>) -> bool {
         let is_inline = !matches!(self, AccumulatorSlot::Other(_));
@@ -111,7 +112,6 @@ impl AccumulatorSlot {
         true
     }
 
-    /// Converts the inline sum to a general sum.
     fn general_sum(&self) -> Sum {
         match self {
             AccumulatorSlot::Integers(sum) => sum.general(),

@@ -27,7 +27,6 @@ use smallvec::SmallVec;
 pub(super) struct GroupTable {
     by_key: HashMap<Key, usize>,
     recent: GroupKeyCache,
-    /// Scratch buffer for the current document's key.
     key: Vec<u8>,
     ids: Vec<Bson>,
     /// One state per accumulated field for each group, stored contiguously.
@@ -35,7 +34,6 @@ pub(super) struct GroupTable {
     memory: StageMemory,
     /// Receives the documents of new groups once the memory limit has been reached.
     spill: Option<GroupSpill>,
-    /// Number of spill files created so far.
     spills: u64,
 }
 
@@ -45,7 +43,8 @@ type Key = SmallVec<[u8; 24]>;
 /// Estimated memory overhead per group, excluding its key and states.
 const GROUP_BYTES: usize = 256;
 
-/// Below this size, spilling does not help, and the query fails if server memory is exhausted.
+/// If the groups use less memory than this, spilling does not help, so the query fails when server
+/// memory is exhausted.
 const SPILLED_BYTES_MIN: usize = 1 << 20;
 
 impl GroupTable {
@@ -62,7 +61,6 @@ impl GroupTable {
         }
     }
 
-    /// Adds a document to its group.
     pub(super) fn add(&mut self, spec: &GroupSpec, env: Env<'_>) -> Result<()> {
         if self.ids.len() == 1 && spec.id.is_constant() {
             return self.add_to(spec, env, 0);
@@ -122,8 +120,8 @@ impl GroupTable {
         self.accumulate(spec, doc, self.ids.len().saturating_sub(1), held, arguments)
     }
 
-    /// Feeds already evaluated arguments to the group at index `at`, and charges the growth plus
-    /// `held` bytes.
+    /// Passes already evaluated accumulator arguments to the group at index `at`. The group's
+    /// growth, plus `held` more bytes, is counted against the memory limit.
     fn accumulate<'a>(
         &mut self,
         spec: &GroupSpec,
@@ -136,7 +134,8 @@ impl GroupTable {
         for (argument, state) in arguments.zip(states) {
             let Growth(bytes) = state.add(doc, argument?)?;
             held = held.saturating_add(bytes);
-            // One group must fit into memory, and one document can feed any number of accumulators.
+            // Check the memory limit after each accumulator: a single group must fit in memory, and
+            // one document can grow any number of its accumulators.
             if held > STAGE_BYTES_MAX {
                 return Err(self.memory_error(spec, MemoryLimitHit::Stage));
             }
@@ -152,7 +151,8 @@ impl GroupTable {
             self.states.push(state?);
         }
         let states = self.states.iter().skip(first).map(AccumulatorSlot::bytes);
-        // A decoded array or document is many times larger than its key.
+        // Count the decoded `_id` too: an array or document takes many times the memory of its
+        // encoded key.
         let id_bytes = heap_bytes(Some(&id)).max(self.key.len());
         let bytes = states.fold(GROUP_BYTES + self.key.len() + id_bytes, usize::saturating_add);
         self.by_key.insert(Key::from_slice(&self.key), self.ids.len());
@@ -204,7 +204,8 @@ impl GroupTable {
         let is_worth_spilling =
             full == MemoryLimitHit::Stage || self.memory.used() >= SPILLED_BYTES_MIN;
         let store = match &spec.workspace.disk {
-            // A single group cannot be spilled, because it must fit in memory.
+            // Spilling does not help if there is only one group, because a single group must fit in
+            // memory.
             DiskUse::Allowed(store) if is_worth_spilling && self.ids.len() > 1 => store,
             _ => return Err(self.memory_error(spec, full)),
         };
@@ -249,7 +250,7 @@ impl GroupTable {
         Ok(Some(spilled))
     }
 
-    /// Releases the memory charged for the groups that were taken.
+    /// Releases the memory reserved for the groups that `take_groups` returned.
     pub(super) fn release_memory(&mut self) {
         self.memory.set_used(0);
     }

@@ -20,7 +20,6 @@ pub(super) struct AbsorbedUnwind {
     pub(super) unwind: Unwind,
     /// The absorbed filter on foreign documents.
     pub(super) filter: Option<Arc<Filter>>,
-    /// Number of matches already emitted for the current row.
     emitted: usize,
     scratch: ScratchBuffer,
     with_index: ScratchBuffer,

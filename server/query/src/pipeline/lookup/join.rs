@@ -21,29 +21,27 @@ use std::cmp::Ordering;
 use std::convert::Infallible;
 use std::ops::RangeInclusive;
 
-/// The key counts for which a range scan is tried. Fewer keys are faster with point lookups, and
-/// more would use too much memory.
+/// A range scan is tried only if the number of join keys is in this range. With fewer keys, point
+/// lookups are faster; with more, the scan would use too much memory.
 const RANGE_KEYS: RangeInclusive<usize> = 32..=16_384;
 
 #[derive(Debug)]
 pub(super) struct Join {
-    /// The `foreignField` path.
     pub(super) foreign: FieldPath,
     pub(super) local: Local,
 }
 
-/// The local side of the join condition.
 #[derive(Debug)]
 pub(super) enum Local {
-    /// The `localField` path.
     Field(FieldPath),
-    /// The slot of a `let` variable that the sub-pipeline compares in `$expr`. The join finds a
-    /// superset of the matches, which the sub-pipeline rechecks.
+    /// The index of a `let` variable that the sub-pipeline compares in `$expr`. Joining on it finds
+    /// a superset of the matches, which the sub-pipeline rechecks.
     Variable(usize),
 }
 
 impl Join {
-    /// Returns a row's join keys, or `None` if keys cannot find all of its matches.
+    /// Returns an input document's join keys, or `None` if a key lookup could miss some of its
+    /// matches.
     pub(super) fn keys(
         &self,
         row: PipelineRow<'_>,
@@ -55,7 +53,8 @@ impl Join {
         self.values(row, variables, &mut add).then_some(keys)
     }
 
-    /// Visits a row's join values. Returns false if they cannot find all of its matches.
+    /// Visits an input document's join values. Returns false if looking them up could miss some of
+    /// its matches.
     fn values(
         &self,
         row: PipelineRow<'_>,
@@ -65,7 +64,8 @@ impl Join {
         match &self.local {
             Local::Field(path) => visit_field(path, row.doc, visit_value),
             Local::Variable(slot) => match variables.get(*slot) {
-                // `$expr` compares an array as a whole, and indexes store only its elements.
+                // An array cannot serve as a join key here, because `$expr` compares an array as a
+                // whole while indexes store only its elements.
                 Some(Bson::Array(_)) => return false,
                 None | Some(Bson::Undefined) => visit_value(RawValue::Null),
                 Some(value) => {
@@ -104,8 +104,8 @@ impl Join {
         })
     }
 
-    /// Returns whether both rows have join values of the same range type, and the second is
-    /// greater.
+    /// Returns whether both documents' join values are in the same BSON type bracket, and the
+    /// second value is greater than the first.
     fn is_ascending(
         &self,
         first: PipelineRow<'_>,
@@ -162,7 +162,8 @@ impl Join {
         self.range_in_order(rows.clone(), order).or_else(|| self.range_of_any(rows, order))
     }
 
-    /// Builds the range for rows that have one key each and are sorted by it.
+    /// Builds the join keys and a range query for input documents that have one key each and are
+    /// sorted by it.
     fn range_in_order<'a>(
         &self,
         rows: impl Iterator<Item = (PipelineRow<'a>, &'a Variables)>,
@@ -289,17 +290,14 @@ impl Join {
 
 /// A foreign query that looks up each key individually.
 pub(super) struct KeySearch {
-    /// Number of distinct keys.
     pub(super) keys: usize,
-    /// The pipeline that matches any of the keys.
     pub(super) search: DocBuf,
 }
 
 /// A foreign query that scans the whole range spanned by the keys.
 pub(super) struct JoinRange {
-    /// The join keys, with no documents attached yet.
+    /// The join keys to look for. No matching foreign documents have been added yet.
     pub(super) keys: JoinKeyIndex,
-    /// The pipeline that matches values from the smallest to the largest key.
     pub(super) search: DocBuf,
 }
 

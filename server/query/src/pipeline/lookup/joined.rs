@@ -8,7 +8,6 @@ use crate::pipeline::parsed::Pipeline;
 use quire_bson::{DocBuf, RawDoc};
 use quire_errors::Result;
 
-/// The complete matches for one input row.
 pub(super) enum RowMatches {
     InTable(JoinPositions),
     Array(DocBuf),

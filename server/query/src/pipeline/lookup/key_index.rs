@@ -8,16 +8,14 @@ use smallvec::SmallVec;
 /// Estimated memory overhead per entry, excluding the key bytes.
 pub(super) const ENTRY_BYTES: usize = 64;
 
-/// Positions of documents in a join table.
 pub(super) type JoinPositions = SmallVec<[usize; 8]>;
 
-/// Document positions by join key.
 pub(super) type DocumentsByKey = HashMap<JoinKey, SmallVec<[usize; 2]>>;
 
 pub(super) enum JoinKeyIndex {
     Hashed {
         by_key: DocumentsByKey,
-        /// True if the key set is fixed, so other keys are ignored.
+        /// True if the index accepts only the keys that it was created with.
         is_closed: bool,
         /// The keys of the current foreign document.
         pending: Vec<JoinKey>,
@@ -26,7 +24,6 @@ pub(super) enum JoinKeyIndex {
 }
 
 impl JoinKeyIndex {
-    /// Creates an index that accepts any key.
     pub(super) fn of_all() -> JoinKeyIndex {
         JoinKeyIndex::Hashed {
             by_key: DocumentsByKey::new(),
@@ -35,7 +32,6 @@ impl JoinKeyIndex {
         }
     }
 
-    /// Creates an index restricted to the given keys.
     pub(super) fn only(by_key: DocumentsByKey) -> JoinKeyIndex {
         JoinKeyIndex::Hashed { by_key, is_closed: true, pending: Vec::new() }
     }
@@ -60,8 +56,8 @@ impl JoinKeyIndex {
         }
     }
 
-    /// Indexes the current foreign document at a table position. Returns the memory used by its
-    /// keys.
+    /// Adds the current foreign document to the index of join keys, at the given position in the
+    /// join table. Returns the memory that its keys use.
     pub(super) fn put(&mut self, position: usize) -> usize {
         match self {
             JoinKeyIndex::Hashed { by_key, pending, .. } => {
@@ -79,7 +75,6 @@ impl JoinKeyIndex {
         }
     }
 
-    /// Discards the keys recorded for the current foreign document.
     pub(super) fn discard_pending(&mut self) {
         match self {
             JoinKeyIndex::Hashed { pending, .. } => pending.clear(),
@@ -87,7 +82,8 @@ impl JoinKeyIndex {
         }
     }
 
-    /// Returns the positions of the next row's matches, if they are known from row order alone.
+    /// Returns the positions of the next input document's matches, if the input is sorted by join
+    /// key so that no lookup is needed.
     pub(super) fn of_next_row(&self) -> Option<JoinPositions> {
         match self {
             JoinKeyIndex::Hashed { .. } => None,
@@ -95,7 +91,6 @@ impl JoinKeyIndex {
         }
     }
 
-    /// Advances to the next row.
     pub(super) fn advance_row(&mut self) {
         if let JoinKeyIndex::InOrder(keys) = self {
             keys.advance_row();

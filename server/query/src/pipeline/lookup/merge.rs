@@ -23,17 +23,13 @@ use quire_errors::Result;
 use std::cmp::Ordering;
 
 pub(super) struct MergeJoin {
-    /// The cursor over the foreign documents.
     cursor: ForeignCursor,
-    /// Number of foreign documents that matched a row; `unmatched` counts the rest.
     matched: usize,
     unmatched: usize,
-    /// Selects the needed fields of foreign documents.
     kept: FieldPicker,
     order: ValueOrder,
 }
 
-/// The input rows of a merge join and its output.
 pub(super) struct MergedRows<'r> {
     pub(super) join: &'r Join,
     pub(super) waiting: &'r mut LookupRowBatch,
@@ -41,18 +37,17 @@ pub(super) struct MergedRows<'r> {
     pub(super) output: &'r mut dyn Output,
 }
 
-/// The outcome of one merge join step.
 pub(super) enum MergeProgress {
-    /// The merge is suspended and resumes later.
+    /// The merge join is suspended and will resume later.
     Stopped(Flow),
     /// All rows with a match have been emitted.
     Complete(Flow),
-    /// Too few documents in the range match, so another strategy is faster for the remaining rows.
+    /// Too few foreign documents in the scanned range match the input, so another join strategy is
+    /// faster for the remaining input.
     Sparse,
 }
 
 impl MergeJoin {
-    /// Creates a merge join over a cursor in `_id` order, keeping only the fields in `kept`.
     pub(super) fn new(cursor: ForeignCursor, kept: &FieldSet, order: &ValueOrder) -> MergeJoin {
         let (kept, order) = (FieldPicker::new(kept), order.clone());
         MergeJoin { cursor, matched: 0, unmatched: 0, kept, order }
@@ -91,8 +86,8 @@ impl MergeJoin {
 }
 
 impl MergedRows<'_> {
-    /// Skips rows whose join value is less than this document's `_id`. Returns whether the next row
-    /// matches it.
+    /// Skips input documents whose join value is less than the `_id` of the foreign document
+    /// `found`. Returns whether the next input document matches `found`.
     fn advance_to(&mut self, found: RawDoc<'_>, order: &ValueOrder) -> bool {
         let Some(id) = found.find("_id") else { return false };
         // Fast path: the next row usually matches, with a byte-identical value.
@@ -112,7 +107,8 @@ impl MergedRows<'_> {
         false
     }
 
-    /// Emits the first row joined with `found`, if that passes the absorbed filter.
+    /// Emits the first waiting input document joined with the foreign document `found`, if `found`
+    /// passes the `$match` that was merged into the `$lookup`.
     fn emit_first(&mut self, found: PipelineRow<'_>, kept: &mut FieldPicker) -> Result<Flow> {
         let Some(first) = self.waiting.take_first() else { return Ok(Flow::End) };
         if let Some(filter) = &self.unwound.filter

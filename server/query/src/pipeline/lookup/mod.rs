@@ -57,40 +57,38 @@ use std::sync::Arc;
 use strategy::JoinStrategyChooser;
 use table::{JoinTable, TableProgress};
 
-/// Batch size multiplier used when each batch scans a collection that is too large to cache.
+/// Factor by which the `$lookup` input batch grows when every batch must scan a foreign collection
+/// that is too large to cache.
 const SCAN_FACTOR: usize = 8;
 
-/// Batch size multiplier used when each batch is served by one range scan.
+/// Factor by which the `$lookup` input batch grows when one range scan finds all of its matches.
 const RANGE_FACTOR: usize = 4;
 
 const ARRAY: u8 = 0x04;
 
 struct Running {
     spec: Arc<LookupSpec>,
-    /// The sub-pipeline.
+    /// The `pipeline` option of the `$lookup`.
     stages: Pipeline,
     unwound: Option<AbsorbedUnwind>,
     outer: Variables,
-    /// The current batch of input rows.
     waiting: LookupRowBatch,
     table: Option<JoinTable>,
-    /// The merge join in progress, if any.
     merge: Option<MergeJoin>,
     strategy: JoinStrategyChooser,
-    /// Maximum number of input rows served by one join table.
+    /// Maximum number of input documents whose matches are loaded into one join table.
     table_rows: usize,
     /// True once the foreign collection has proved too large to cache.
     is_too_large: bool,
-    /// The open sub-pipeline cursor for the first row; `found` collects its results.
+    /// The open sub-pipeline cursor for the first input document of the batch; `found` collects its
+    /// results.
     inner: Option<ForeignCursor>,
     found: ArrayBuilder,
     /// True if the result of an uncorrelated sub-pipeline was too large to cache.
     result_too_large: bool,
     /// The matches for the first row of the batch.
     joined: Option<RowMatches>,
-    /// Selects the needed fields of input rows.
     local_picker: FieldPicker,
-    /// The needed fields of foreign documents.
     foreign_fields: FieldSet,
     scratch: ScratchBuffer,
     memory: StageMemory,
@@ -165,13 +163,12 @@ impl Running {
         Ok(Some((self.outer.with(values), bytes)))
     }
 
-    /// Emits the batched rows with their matches.
     fn emit_batch(
         &mut self,
         output: &mut dyn Output,
         foreign: &mut dyn ForeignCollections,
     ) -> Result<Flow> {
-        // Drain a merge join's cursor even if no rows remain.
+        // If a merge join is running, finish reading its cursor even if no input rows remain.
         while !self.waiting.is_empty() || self.merge.is_some() {
             if self.merge.is_none() && !self.join_first(foreign)? {
                 return Ok(Flow::Pause);
@@ -194,7 +191,6 @@ impl Running {
         Ok(Flow::More)
     }
 
-    /// Emits rows through the merge join.
     fn emit_merged(
         &mut self,
         output: &mut dyn Output,
@@ -222,7 +218,8 @@ impl Running {
         Ok(flow)
     }
 
-    /// Emits the first row, and returns whether all of its output has been emitted.
+    /// Emits the batch's first input document with its matches. Also returns whether all of its
+    /// output has been emitted.
     fn emit_first(
         &mut self,
         output: &mut dyn Output,
@@ -238,7 +235,8 @@ impl Running {
             }
             (Some(unwound), _) => unwound.emit_matches(row, joined, self.table.as_ref(), output),
             (None, RowMatches::InTable(_) | RowMatches::Streamed(_)) => {
-                Err(CommandError::internal("$lookup matches were not collected into an array"))
+                Err(CommandError::internal("$lookup expected its matching documents in an array, but they were not \
+                     collected into one"))
             }
             (None, RowMatches::Array(joined)) => {
                 let value = Some((ARRAY, joined.as_bytes()));
@@ -311,8 +309,8 @@ impl Running {
         self.read_inner(foreign)
     }
 
-    /// Returns the table positions of the first row's matches, if they are known from row order
-    /// alone and can be emitted unchanged.
+    /// Returns the positions of the first input document's matches in the join table, if the input
+    /// is sorted by join key and the matches can be emitted unchanged.
     fn known_positions(&self) -> Option<JoinPositions> {
         let emits_unchanged = self.unwound.is_some() && self.spec.stages.is_empty();
         self.table.as_ref().filter(|_| emits_unchanged)?.of_next_row()
@@ -392,17 +390,20 @@ impl Running {
             TableProgress::Paused => return Ok(None),
             TableProgress::Full(full) => full,
             TableProgress::Sparse => {
-                return Err(CommandError::internal("$lookup did not abandon a sparse range scan"));
+                return Err(CommandError::internal("$lookup did not abandon a range scan of the foreign collection in which too \
+                     few keys matched"));
             }
         };
-        // The matches are too large to hold, but the sub-pipeline may reduce them.
+        // The matching documents exceed the memory limit, but a sub-pipeline may reduce them, so
+        // query for this input document alone.
         match spec.stages.is_empty() {
             true => Err(self.memory_error(full)),
             false => self.search_for_first(join).map(Some),
         }
     }
 
-    /// Builds the foreign query for the first row alone.
+    /// Builds a query on the foreign collection that finds the matches of only the batch's first
+    /// input row.
     fn search_for_first(&self, join: &Join) -> Result<KeyLookupResult> {
         let constants = &self.spec.constants;
         let first = self.waiting.first().map(|first| (first.row, first.variables));

@@ -85,7 +85,6 @@ fn path(text: &str) -> Result<FieldPath> {
     Ok(FieldPath::new(text))
 }
 
-/// Parses `let` into variable names and expressions.
 fn read_variables(
     variables: RawDoc<'_>,
     constants: &Arc<Constants>,

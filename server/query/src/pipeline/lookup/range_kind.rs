@@ -2,7 +2,6 @@
 
 use quire_bson::{RawElement, RawValue};
 
-/// BSON type tags.
 const INT32: u8 = 0x10;
 const INT64: u8 = 0x12;
 const OBJECT_ID: u8 = 0x07;

@@ -1,8 +1,8 @@
-//! A join table index for `$lookup` input rows that arrive in key order.
+//! An index of the `$lookup` join table for input documents that arrive sorted by join key.
 //!
-//! Collections that grew together usually share that order, so each foreign key is found at or just
-//! after the previous one. Keys are therefore merged rather than hashed, and need no individual
-//! allocation.
+//! When related documents are inserted into both collections at about the same time, the foreign
+//! documents usually have the same order. Each foreign key is then found at or just after the
+//! previous one, so keys are merged rather than hashed, and need no individual allocation.
 
 use smallvec::SmallVec;
 use std::cmp::Ordering;
@@ -15,13 +15,12 @@ pub(super) struct SortedJoinKeys {
     /// The distinct keys, concatenated; `ends` holds the end offset of each.
     bytes: Vec<u8>,
     ends: Vec<usize>,
-    /// The key index of each row.
+    /// For each input document, the index of its join key.
     rows: Vec<usize>,
-    /// Number of rows already served.
     served: usize,
-    /// For each key, the table positions of its documents.
+    /// For each join key, the positions of its foreign documents in the join table.
     positions: Vec<SmallVec<[usize; 2]>>,
-    /// The index or insertion point of the most recently searched key.
+    /// Where the previous key search ended: the index of that key, or its insertion point.
     at: usize,
     /// Indexes of the current foreign document's keys.
     pending: Vec<usize>,
@@ -44,7 +43,6 @@ impl SortedJoinKeys {
         true
     }
 
-    /// Returns the number of distinct keys.
     pub(super) fn len(&self) -> usize {
         self.ends.len()
     }
@@ -79,8 +77,8 @@ impl SortedJoinKeys {
         !self.pending.is_empty()
     }
 
-    /// Indexes the current foreign document at a table position. Returns its number of matching
-    /// keys.
+    /// Adds the current foreign document to the index of join keys, at the given position in the
+    /// join table. Returns how many of its keys match input documents.
     pub(super) fn put(&mut self, position: usize) -> usize {
         let count = self.pending.len();
         for number in self.pending.drain(..) {
@@ -93,18 +91,17 @@ impl SortedJoinKeys {
         count
     }
 
-    /// Discards the keys recorded for the current foreign document.
     pub(super) fn discard_pending(&mut self) {
         self.pending.clear();
     }
 
-    /// Returns the table positions of the next row's matches.
+    /// Returns the join table positions of the foreign documents that match the next input
+    /// document.
     pub(super) fn of_next_row(&self) -> &[usize] {
         let positions = self.rows.get(self.served).and_then(|key| self.positions.get(*key));
         positions.map(SmallVec::as_slice).unwrap_or_default()
     }
 
-    /// Advances to the next row.
     pub(super) fn advance_row(&mut self) {
         self.served = self.served.saturating_add(1);
     }

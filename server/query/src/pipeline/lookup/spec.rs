@@ -20,15 +20,13 @@ use quire_bson::{DocBuf, DocBuilder, RawDoc, RawValue};
 use quire_errors::Result;
 use std::sync::Arc;
 
-/// The parsed options of a `$lookup`.
 #[derive(Debug)]
 pub(super) struct LookupSpec {
-    /// The foreign collection, or `None` if the sub-pipeline has its own source.
     pub(super) from: Option<String>,
     /// The `as` path.
     pub(super) into: Vec<String>,
     pub(super) join: Option<Join>,
-    /// The `let` expressions, in slot order.
+    /// The `let` expressions, in declaration order.
     pub(super) variables: Vec<Expression>,
     /// True if the sub-pipeline references a `let` variable.
     pub(super) is_correlated: bool,
@@ -52,9 +50,8 @@ impl LookupSpec {
 #[derive(Debug)]
 pub(super) struct LookupStage {
     pub(super) spec: Arc<LookupSpec>,
-    /// The sub-pipeline, including any absorbed `$match`.
+    /// The sub-pipeline, including any later `$match` that the optimiser moved into it.
     pub(super) stages: Pipeline,
-    /// The absorbed `$unwind`, if any.
     pub(super) unwound: Option<AbsorbedUnwind>,
     /// The input fields to retain while a row waits in the batch.
     pub(super) local_fields: FieldSet,
@@ -117,8 +114,8 @@ impl StageDefinition for LookupStage {
         })
     }
 
-    /// Absorbs predicates on the unwound field into the foreign query, unless
-    /// `preserveNullAndEmptyArrays` or `includeArrayIndex` would expose the difference.
+    /// Moves filter predicates on the unwound `as` field into the foreign query, unless
+    /// `preserveNullAndEmptyArrays` or `includeArrayIndex` would make that change the result.
     fn absorb_predicates(&self, conditions: Vec<Filter>) -> Result<AbsorbedPredicates> {
         let exposes_matches = |unwind: &Unwind| unwind.preserve || unwind.index.is_some();
         let Some(unwound) = self.unwound.as_ref().filter(|it| !exposes_matches(&it.unwind)) else {

@@ -1,10 +1,10 @@
 //! Adaptive choice of the `$lookup` join strategy.
 //!
-//! | join keys | strategy |
+//! | join keys of a batch of input documents | strategy |
 //! |---|---|
-//! | dense, as in collections that grew together | one range scan; a merge join if the rows are sorted by the `_id` they reference |
-//! | sparse | an index lookup per key |
-//! | so many that a full scan would have been cheaper | a hash join with the whole collection, if it fits in memory |
+//! | match most foreign documents in their range | one range scan; a merge join if the input is sorted by the `_id` that it references |
+//! | match few foreign documents in their range | an index lookup per key |
+//! | are so many that a full scan costs less than the lookups | a hash join with the whole collection, if it fits in memory |
 
 use super::super::foreign::ForeignSize;
 use super::super::memory::STAGE_BYTES_MAX;
@@ -14,7 +14,8 @@ use quire_errors::Result;
 /// Cost of one index lookup, in sequentially scanned documents.
 const DOCUMENTS_FOR_KEY: u64 = 16;
 
-/// Maximum exponent of the backoff after consecutive sparse range scans.
+/// After `n` consecutive range scans that matched too few documents, range scans are skipped for
+/// 2^n batches. This is the limit on `n`.
 const BACKOFF_EXPONENT_MAX: u32 = 6;
 
 /// Statistics from earlier batches that guide the choice of join strategy.
@@ -22,7 +23,7 @@ const BACKOFF_EXPONENT_MAX: u32 = 6;
 pub(super) struct JoinStrategyChooser {
     /// Number of keys looked up in an index so far.
     searched: u64,
-    /// Number of consecutive range scans that proved sparse.
+    /// Number of consecutive range scans that were abandoned because too few documents matched.
     sparse_scans: u32,
     /// Number of batches to go before a range scan is tried again.
     backoff: u32,
@@ -40,13 +41,12 @@ impl JoinStrategyChooser {
         tries
     }
 
-    /// Returns whether a merge join on `_id` is still possible.
     pub(super) fn may_merge(&self) -> bool {
         !self.has_no_order
     }
 
-    /// Rules out merge joins, because the documents are stored in another order or come from a
-    /// view.
+    /// Rules out merge joins, because the foreign documents are not stored in `_id` order or come
+    /// from a view.
     pub(super) fn disable_merge(&mut self) {
         self.has_no_order = true;
     }
@@ -55,13 +55,13 @@ impl JoinStrategyChooser {
         self.sparse_scans = 0;
     }
 
-    /// Records a sparse range scan and backs off exponentially.
+    /// Records a range scan that matched too few documents, and backs off exponentially before
+    /// trying another.
     pub(super) fn record_sparse_range(&mut self) {
         self.sparse_scans = (self.sparse_scans + 1).min(BACKOFF_EXPONENT_MAX);
         self.backoff = 1 << self.sparse_scans;
     }
 
-    /// Records the size of a join table with pruned documents.
     pub(super) fn record_pruned_size(&mut self, size: Option<ForeignSize>) {
         self.pruned_size = size.or(self.pruned_size);
     }

@@ -36,18 +36,14 @@ pub(super) fn is_sparse(unmatched: usize, wanted: usize) -> bool {
 pub(super) struct JoinTable {
     /// The source cursor; `None` once loading is complete.
     cursor: Option<ForeignCursor>,
-    /// An optional filter on the documents to store.
     filter: Option<Arc<Filter>>,
-    /// Selects the fields to store.
     picker: FieldPicker,
-    /// Number of remaining input rows that the table serves, or `None` if it holds the whole
-    /// collection.
+    /// Number of input documents still to be joined using this table, or `None` if it holds the
+    /// whole foreign collection.
     rows: Option<usize>,
     documents: JoinedDocuments,
-    /// Number of stored documents.
     count: usize,
     by_key: JoinKeyIndex,
-    /// Scratch buffer for encoding keys.
     key: Vec<u8>,
     /// For a range scan, the number of documents that matched no row.
     unmatched: Option<usize>,
@@ -61,15 +57,13 @@ enum JoinedDocuments {
     OnDisk(SpilledRows),
 }
 
-/// The outcome of loading a join table.
 pub(super) enum TableProgress {
     Complete,
-    /// The time slice expired.
     Paused,
     Full(MemoryLimitHit),
     /// Most documents in the scanned range match no row.
     Sparse,
-    /// A merge join is used instead of a table.
+    /// `$lookup` uses a merge join instead of building a join table.
     Merged,
 }
 
@@ -102,17 +96,14 @@ impl JoinTable {
         JoinTable { by_key, unmatched: Some(0), ..JoinTable::of_rows(cursor, rows, constants) }
     }
 
-    /// Creates a table of the whole foreign collection.
     pub(super) fn of_all(cursor: ForeignCursor, constants: &Constants) -> JoinTable {
         JoinTable { rows: None, ..JoinTable::of_rows(cursor, 0, constants) }
     }
 
-    /// Restricts the table to documents that match `filter`.
     pub(super) fn with_filter(self, filter: Option<Arc<Filter>>) -> JoinTable {
         JoinTable { filter, ..self }
     }
 
-    /// Restricts stored documents to `fields`.
     pub(super) fn with_fields(self, fields: &FieldSet) -> JoinTable {
         JoinTable { picker: FieldPicker::new(fields), ..self }
     }
@@ -142,7 +133,8 @@ impl JoinTable {
         self.memory.used()
     }
 
-    /// Records that a row was emitted. Returns true if the table has served all of its rows.
+    /// Records that an input document was emitted. Returns true if it was the last one that the
+    /// table was loaded for.
     pub(super) fn served_one(&mut self) -> bool {
         self.rows = self.rows.map(|rows| rows.saturating_sub(1));
         self.by_key.advance_row();
@@ -213,8 +205,8 @@ impl JoinTable {
         }
     }
 
-    /// Spills the documents to disk. Returns `full` if disk use is not allowed or they are already
-    /// spilled.
+    /// Spills the join table's documents to disk. If disk use is not allowed or they are already
+    /// spilled, returns the memory limit error `full` that was passed in.
     fn spill(&mut self, full: MemoryLimitHit) -> Result<Option<MemoryLimitHit>> {
         let (JoinedDocuments::InMemory(documents), DiskUse::Allowed(store)) =
             (&mut self.documents, &self.disk)
@@ -234,13 +226,14 @@ impl JoinTable {
         Ok(None)
     }
 
-    /// Returns the positions of the matches for the next row, which has these keys.
+    /// Returns the join table positions of the foreign documents that match the next input
+    /// document, whose join keys are `keys`.
     pub(super) fn matching(&self, keys: &[JoinKey]) -> JoinPositions {
         self.by_key.of_row(keys)
     }
 
-    /// Returns the positions of the next row's matches, if loading is complete and row order alone
-    /// determines them.
+    /// Returns the positions of the next input document's matches, if loading is complete and the
+    /// input is sorted by join key.
     pub(super) fn of_next_row(&self) -> Option<JoinPositions> {
         if self.cursor.is_none() { self.by_key.of_next_row() } else { None }
     }
@@ -262,7 +255,6 @@ impl JoinTable {
         Ok(Some(collect_array.finish()))
     }
 
-    /// Visits the document at a table position.
     pub(super) fn visit_document(
         &self,
         position: usize,

@@ -11,8 +11,8 @@ use crate::pipeline::parsed::Pipeline;
 use quire_errors::Result;
 
 impl Running {
-    /// Reads the matches for the leading rows into the join table. Returns `Full` if the matches
-    /// for a single row do not fit.
+    /// Loads the foreign documents that match the first waiting input documents into the join
+    /// table. Returns `Full` if the matches for a single input document do not fit.
     pub(super) fn fill_table(
         &mut self,
         join: &Join,
@@ -45,7 +45,6 @@ impl Running {
             if !matches!(progress, TableProgress::Full(_)) {
                 return Ok(progress);
             }
-            // Retry with a smaller table.
             match self.table.take() {
                 Some(table) if table.is_of_all() => {
                     self.is_too_large = true;
@@ -57,8 +56,8 @@ impl Running {
         }
     }
 
-    /// Chooses a join strategy for the leading rows and opens its query. Returns `None` if a merge
-    /// join was started instead of a table.
+    /// Chooses a join strategy for the first waiting input documents and opens its foreign query.
+    /// Returns the join table to fill, or `None` if a merge join was started instead.
     fn open_table(
         &mut self,
         join: &Join,
@@ -75,8 +74,8 @@ impl Running {
             let rows = self.waiting.iter().take(rows);
             rows.map(|waiting| (waiting.row, waiting.variables))
         };
-        // Do not push the filter into the query: its index could be far less selective than the
-        // join keys.
+        // Do not add the `$match` on the joined documents to the foreign query, because the planner
+        // might then choose an index that is far less selective than the join keys.
         let filter = self.unwound.as_ref().and_then(|unwound| unwound.filter.clone());
         let filter = filter.filter(|_| spec.stages.is_empty());
         let wanted = self.needed_foreign_fields(join, filter.as_deref());
@@ -100,8 +99,8 @@ impl Running {
             let table = JoinTable::of_rows(cursor, rows, constants).with_filter(filter);
             return Ok(Some(table.with_fields(&self.foreign_fields)));
         }
-        // Cache the whole collection, because each query would scan it anyway or further lookups
-        // would cost more.
+        // Cache the whole foreign collection: either every query would scan it anyway, or one scan
+        // is cheaper than more index lookups.
         foreign.close(cursor);
         let wanted = if spec.stages.is_empty() { self.stages.clone() } else { Pipeline::default() };
         let table = JoinTable::of_all(self.open(wanted, foreign)?, constants);
@@ -133,8 +132,9 @@ impl Running {
         Ok(true)
     }
 
-    /// Returns the needed foreign fields, so that the query can be covered by an index. Returns
-    /// `None` for several fields besides `_id`, since an index does not record their order.
+    /// Returns the foreign fields that `$lookup` needs, so that an index can cover the query.
+    /// Returns `None` if several fields besides `_id` are needed, since an index does not record
+    /// the order of fields in a document.
     fn needed_foreign_fields(&self, join: &Join, filter: Option<&Filter>) -> Option<FieldSet> {
         let FieldSet::Of(kept) = &self.foreign_fields else { return None };
         if kept.iter().filter(|name| ***name != *"_id").count() > 1 {
@@ -152,7 +152,7 @@ impl Running {
         stages: Pipeline,
         foreign: &mut dyn ForeignCollections,
     ) -> Result<ForeignCursor> {
-        // Pass the variables along, because a view's own variables use the slots after them.
+        // Pass the current variables along, because a view's own variables are numbered after them.
         let variables = self.waiting.first().map_or(&self.outer, |first| first.variables);
         let pipeline = self.spec.source.clone().then(stages).with_variables(variables.clone());
         let constants = &self.spec.constants;

@@ -10,7 +10,7 @@ use crate::pipeline::stage::{RenamedField, RowMapping, StageDefinition, StageKin
 use quire_errors::Result;
 use std::sync::Arc;
 
-/// Splitting a filter at a stage copies it. After copying this many bytes, the optimiser stops splitting.
+/// Maximum number of bytes that the optimiser copies while splitting filters around stages.
 pub(super) const COPY_BUDGET: usize = 32 << 20;
 
 /// Maximum number of a stage's renamed fields to consider, since each is compared with every
@@ -26,7 +26,8 @@ pub(super) fn push_down(
 ) -> Result<()> {
     let filter_bytes = stage.to_bson().as_bytes().len();
     let (mut written, mut reads) = (Some(stage), filter.reads());
-    // Keep adjacent filters in their original order.
+    // The filter moves before an earlier filter only if it can also pass a stage before that one,
+    // so adjacent filters keep their original order.
     let mut push_down = placed.len();
     for at in (0..placed.len()).rev() {
         checkpoint()?;
@@ -63,8 +64,9 @@ pub(super) fn push_down(
     Ok(())
 }
 
-/// Puts conditions in a place. With a filter that stands right before it they are one: every stage costs
-/// time for each document, so there may not be many more than were written.
+/// Inserts a `$match` with `conditions` at position `push_down`, or merges them into a `$match`
+/// directly before it. Merging keeps the number of stages low, since each stage costs time per
+/// document.
 fn insert_filter(
     placed: &mut Vec<StageSpec>,
     push_down: usize,
@@ -88,12 +90,9 @@ fn preserves_fields(stage: &dyn StageDefinition, fields: &FieldSet) -> bool {
         && !stage.writes().intersects(fields)
 }
 
-/// The result of splitting a filter's predicates at a stage.
 #[derive(Default)]
 struct SplitPredicates {
-    /// Predicates that move before the stage.
     before: Vec<Filter>,
-    /// Predicates that must stay after the stage.
     after: Vec<Filter>,
     /// The rewritten stage, if it absorbed any predicates.
     absorbed_by: Option<Arc<dyn StageDefinition>>,
@@ -132,8 +131,8 @@ fn rewrite_for_input(
     if passes && !writes.intersects(&condition.reads()) {
         return Ok(Some(condition.clone()));
     }
-    // A grouping stage outputs one representative of equal values, so only pure comparisons can
-    // move before it.
+    // A grouping stage outputs one representative of values that compare equal, so only predicates
+    // that merely compare values can move before it.
     if renames.is_empty() || !(passes || condition.only_compares()) {
         return Ok(None);
     }

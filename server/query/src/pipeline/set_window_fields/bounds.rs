@@ -9,7 +9,6 @@ use quire_errors::{CommandError, Result};
 use std::cmp::Ordering;
 use std::sync::Arc;
 
-/// One bound of a window.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum WindowEdge {
     Unbounded,

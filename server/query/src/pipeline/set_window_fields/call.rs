@@ -12,10 +12,8 @@ use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
 pub(super) struct WindowCall<'a> {
-    /// The function's name and its operand.
     pub(super) function: RawElement<'a>,
     pub(super) window: Option<RawValue<'a>>,
-    /// The stage's `sortBy` pattern.
     pub(super) sort: Option<&'a SortPattern>,
     pub(super) constants: &'a Arc<Constants>,
 }

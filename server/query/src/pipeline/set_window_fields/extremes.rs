@@ -13,7 +13,8 @@ pub(super) struct MovingExtreme {
     wanted: Ordering,
     order: ValueOrder,
     slides: bool,
-    /// Candidates with their sequence numbers, best first.
+    /// The values that can still become the window's minimum or maximum, each with its sequence
+    /// number; the current result is first.
     candidates: VecDeque<(u64, Bson)>,
     bytes: usize,
     added: u64,
@@ -53,7 +54,8 @@ impl WindowState for MovingExtreme {
             let dropped = self.candidates.pop_back();
             self.release(dropped);
         }
-        // If the window does not slide, only the best value is needed.
+        // If documents never leave the window, only the current minimum or maximum needs to be
+        // kept.
         if self.slides || self.candidates.is_empty() {
             self.bytes = self.bytes.saturating_add(size_of_value(&value));
             self.candidates.push_back((number, value));

@@ -37,7 +37,6 @@ impl WindowFrame {
         }
     }
 
-    /// Registers the next document of the partition.
     pub(super) fn read(&mut self, point: AxisPoint) {
         self.read += 1;
         if matches!(self.bounds, WindowBounds::Range(..)) {
@@ -45,7 +44,6 @@ impl WindowFrame {
         }
     }
 
-    /// Marks the end of the partition.
     pub(super) fn end(&mut self) {
         self.is_complete = true;
     }
@@ -78,7 +76,6 @@ impl WindowFrame {
         grows && self.current + 1 == self.read
     }
 
-    /// Advances to the next document.
     pub(super) fn advance(&mut self) {
         self.current += 1;
         let needed = match self.bounds {

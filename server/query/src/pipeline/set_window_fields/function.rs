@@ -13,7 +13,6 @@ pub(super) struct WindowItem {
 }
 
 impl WindowItem {
-    /// Returns the item's memory size.
     pub(super) fn bytes(&self) -> usize {
         let value = self.value.as_ref().map_or(0, size_of_value);
         size_of::<WindowItem>().saturating_add(self.key.len()).saturating_add(value)
@@ -25,7 +24,6 @@ impl WindowItem {
 pub(super) trait WindowFunction: Send {
     fn push(&mut self, item: WindowItem) -> Result<()>;
 
-    /// Marks the end of the partition.
     fn end(&mut self);
 
     /// Returns whether the next document's result is available.
@@ -34,7 +32,6 @@ pub(super) trait WindowFunction: Send {
     /// Returns the next document's result.
     fn next_result(&mut self) -> Result<Value>;
 
-    /// Returns the memory held, in bytes.
     fn bytes(&self) -> usize;
 }
 
@@ -47,7 +44,6 @@ pub(super) trait WindowState: Send {
 
     fn result(&mut self) -> Result<Value>;
 
-    /// Returns the memory held, in bytes.
     fn bytes(&self) -> usize {
         0
     }

@@ -43,7 +43,7 @@ pub(super) enum WindowAggregate {
     Covariance {
         of_sample: bool,
     },
-    /// The first value, with a default for an empty window.
+    /// The first value in the window, with the default to return if the window is empty.
     First(Bson),
     Last,
     Push,
@@ -73,7 +73,6 @@ pub(super) enum WindowAggregate {
 }
 
 impl WindowFunctionSpec {
-    /// Returns whether the function needs the value of the `sortBy` field.
     pub(super) fn needs_sort_value(&self) -> bool {
         matches!(self.bounds, WindowBounds::Range(..))
             || matches!(
@@ -89,7 +88,6 @@ impl WindowFunctionSpec {
         matches!(self.aggregate, WindowAggregate::Position(_))
     }
 
-    /// Adds the top-level fields that the function reads to `reads`.
     pub(super) fn add_reads(&self, reads: &mut FieldSet) {
         reads.extend(self.argument.reads());
         if let WindowAggregate::Ranked(pattern, ..) = &self.aggregate {

@@ -19,7 +19,8 @@ pub(super) struct LinearFill {
     /// Number of documents received; `emitted` counts the results returned.
     taken: usize,
     emitted: usize,
-    /// The last known point before the pending documents; `after` holds the later ones.
+    /// The last point with a known value before the documents that are waiting to be filled.
+    /// `after` holds the later known points.
     before: Option<Point>,
     after: VecDeque<Point>,
     is_complete: bool,
@@ -98,7 +99,6 @@ impl LinearFill {
     }
 }
 
-/// Interpolates the value at `position` between two points.
 fn interpolate((from, y1): Point, (to, y2): Point, position: AxisPoint) -> Option<Number> {
     let slope = (y2 - y1).divided_by(to.distance_from(from)?)?;
     Some(y1 + position.distance_from(from)? * slope)

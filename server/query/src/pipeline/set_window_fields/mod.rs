@@ -60,7 +60,6 @@ use std::sync::Arc;
 /// Number of rows read before finished rows are emitted.
 const ROWS_AT_ONCE: usize = 64;
 
-/// A parsed `$setWindowFields`.
 #[derive(Debug)]
 struct Spec {
     partition_by: Option<Expression>,
@@ -68,7 +67,6 @@ struct Spec {
     /// The single `sortBy` field, if a function needs its value.
     sort_value: Option<Expression>,
     functions: Vec<WindowFunctionSpec>,
-    /// The output fields.
     assigned: AssignedFields,
     workspace: Workspace,
 }
@@ -76,9 +74,9 @@ struct Spec {
 #[derive(Clone, Debug)]
 struct SetWindowFields {
     spec: Arc<Spec>,
-    /// The input fields to retain.
+    /// The input fields that `$setWindowFields` keeps while it sorts and buffers documents.
     retained: FieldSet,
-    /// The retained fields that later stages need.
+    /// The input fields that stages after `$setWindowFields` need.
     passed_through: FieldSet,
     /// True if the input already arrives in `sortBy` order.
     is_sorted: bool,
@@ -164,7 +162,8 @@ impl Spec {
         self.functions.iter().for_each(|function| function.add_reads(reads));
     }
 
-    /// Returns a document with its results, which are the last of the variables.
+    /// Returns the row with the window function results added as output fields. The results are the
+    /// last values in `results`.
     fn with_results<'a>(
         &self,
         row: PipelineRow<'a>,
@@ -183,7 +182,6 @@ struct Running {
     partition: Option<WindowPartition>,
     /// The first document of the next partition, with its keys.
     next: Option<FirstRow>,
-    /// True once the sorter is exhausted.
     input_exhausted: bool,
     retained: FieldPicker,
     scratch: ScratchBuffer,
@@ -233,7 +231,6 @@ impl Stage for Running {
 }
 
 impl Running {
-    /// Emits the documents whose results are ready.
     fn emit(&mut self, output: &mut dyn Output) -> Result<Flow> {
         let Some(partition) = &mut self.partition else { return Ok(Flow::More) };
         partition.emit(&self.spec, &self.variables, &mut self.scratch, output)

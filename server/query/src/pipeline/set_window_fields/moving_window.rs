@@ -10,7 +10,6 @@ use std::ops::Range;
 
 pub(super) struct MovingWindow {
     slides: bool,
-    /// True if every document's window is the whole partition.
     is_all: bool,
     frame: WindowFrame,
     /// The indexes of the documents currently in the aggregate.

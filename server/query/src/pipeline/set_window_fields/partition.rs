@@ -16,7 +16,6 @@ use quire_errors::{CommandError, Result};
 pub(super) struct WindowPartition {
     key: Vec<u8>,
     functions: Vec<Box<dyn WindowFunction>>,
-    /// The documents that are waiting for their results.
     rows: RowQueue,
 }
 
@@ -44,7 +43,6 @@ impl WindowPartition {
         self.buffer(spec, row, memory)
     }
 
-    /// Feeds a document to the window functions.
     pub(super) fn feed(
         &mut self,
         spec: &Spec,
@@ -83,8 +81,8 @@ impl WindowPartition {
         if held.is_err() { self.account(spec, memory) } else { Ok(()) }
     }
 
-    /// Recomputes the memory charge, which is overestimated as rows arrive. Spills the buffered
-    /// documents if it exceeds the limit.
+    /// Recomputes the partition's memory usage, which is overestimated as documents arrive. Spills
+    /// the buffered documents to disk if it exceeds the limit.
     pub(super) fn account(&mut self, spec: &Spec, memory: &mut StageMemory) -> Result<()> {
         if set_charge(memory, self.bytes()).is_ok() {
             return Ok(());
@@ -105,12 +103,10 @@ impl WindowPartition {
         })
     }
 
-    /// Marks the end of the partition.
     pub(super) fn end(&mut self) {
         self.functions.iter_mut().for_each(|function| function.end());
     }
 
-    /// Emits the buffered documents whose results are ready.
     pub(super) fn emit(
         &mut self,
         spec: &Spec,
@@ -141,9 +137,9 @@ impl WindowPartition {
         Ok(self.rows.pop()?.map(|row| (row, results)))
     }
 
-    /// Writes the results for the most recently fed document into the variable slots from `first`.
-    /// Returns false if the document must be buffered, because earlier ones are waiting or a result
-    /// is not ready.
+    /// Stores the window functions' results for the latest document in `results`, starting at
+    /// variable index `first`. Returns false if the document must be buffered instead, because
+    /// earlier documents are waiting or a result is not ready.
     pub(super) fn put_results(&mut self, results: &mut Variables, first: usize) -> Result<bool> {
         if !self.rows.is_empty() || !self.is_next_ready()? {
             return Ok(false);
@@ -163,7 +159,6 @@ impl WindowPartition {
         Ok(true)
     }
 
-    /// Returns the memory held, in bytes.
     fn bytes(&self) -> usize {
         let functions = self.functions.iter().map(|function| function.bytes());
         functions.fold(self.rows.bytes(), usize::saturating_add)
@@ -174,7 +169,6 @@ impl WindowPartition {
     }
 }
 
-/// Sets the memory charge to `bytes`.
 fn set_charge(memory: &mut StageMemory, bytes: usize) -> Result<(), MemoryLimitHit> {
     let before = memory.used();
     memory.release(before.saturating_sub(bytes));

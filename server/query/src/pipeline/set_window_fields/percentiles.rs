@@ -5,7 +5,7 @@ use crate::expression::Value;
 use crate::expression::accumulator::PercentileRanks;
 use quire_bson::{Bson, Number};
 
-/// Maximum block length, small enough to make insertion cheap.
+/// Maximum length of each block of a window's sorted values, small enough to make insertion cheap.
 const BLOCK_MAX: usize = 1024;
 
 pub(super) struct MovingPercentiles {
@@ -26,7 +26,7 @@ impl MovingPercentiles {
         self.blocks.partition_point(before).min(self.blocks.len().saturating_sub(1))
     }
 
-    /// Returns the percentile `share` by the nearest-rank method.
+    /// Returns the value at a percentile, given as a fraction, by the nearest-rank method.
     fn at(&self, share: f64) -> Bson {
         let mut rank = ((share * self.count as f64).ceil() as usize).saturating_sub(1);
         for block in &self.blocks {

@@ -18,20 +18,17 @@ use std::sync::Arc;
 pub(super) struct PresortedWindowStage {
     spec: Arc<Spec>,
     variables: Variables,
-    /// The single partition, created with the first document.
     partition: Option<WindowPartition>,
-    /// Number of input documents so far.
     seen: usize,
     /// Scratch buffer for the current document's sort key.
     order_key: Vec<u8>,
     needs_sort_key: bool,
     /// The pipeline's variables, followed by the current document's window function results.
     results: Variables,
-    /// Selects the fields to retain for buffered documents; `passed_through` selects those of
-    /// documents emitted at once.
+    /// `retained` selects the fields to keep in documents that must be buffered; `passed_through`
+    /// selects them for documents that are emitted immediately.
     retained: FieldPicker,
     passed_through: FieldPicker,
-    /// The waiting row that was returned last.
     resumed: OwnedPipelineRow,
     scratch: ScratchBuffer,
     memory: StageMemory,
@@ -40,8 +37,8 @@ pub(super) struct PresortedWindowStage {
 impl PresortedWindowStage {
     pub(super) fn new(stage: &SetWindowFields, variables: &Variables) -> PresortedWindowStage {
         let functions = &stage.spec.functions;
-        // With a compound sort, always compute the key, so that parallel arrays fail as they do in
-        // a real sort.
+        // With a compound `sortBy`, compute the sort key even though the input is already sorted,
+        // so that parallel arrays cause the same error as in an actual sort.
         let has_several = stage.spec.sort.fields().len() > 1;
         PresortedWindowStage {
             spec: Arc::clone(&stage.spec),

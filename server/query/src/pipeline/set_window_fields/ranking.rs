@@ -9,7 +9,6 @@ use quire_errors::Result;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// Which of the ordered values form the result.
 pub(super) enum RankedValues {
     /// The top or bottom `n` values, or a single value for `$top` and `$bottom`.
     Of(TopOrBottom, Option<usize>),
@@ -18,7 +17,6 @@ pub(super) enum RankedValues {
 }
 
 impl RankedValues {
-    /// Returns the end from which values are taken, and their count.
     fn wanted(&self) -> (TopOrBottom, usize) {
         match self {
             RankedValues::Of(end, n) => (*end, n.unwrap_or(1)),
@@ -37,7 +35,8 @@ pub(super) struct Ranking {
     values: BTreeMap<Rank, Bson>,
     bytes: usize,
     added: u64,
-    /// The keys in insertion order, for removal. `None` if the window does not slide.
+    /// The sort keys of the window's values in the order they entered, so that the oldest can be
+    /// removed. `None` if the window does not slide.
     insertion_order: Option<VecDeque<Option<Rank>>>,
 }
 
@@ -67,7 +66,8 @@ impl WindowState for Ranking {
         }
         match &mut self.insertion_order {
             Some(insertion_order) => insertion_order.push_back(key),
-            // The window does not slide, so a value outside the result can be dropped.
+            // The window does not slide, so a value outside the top or bottom `n` can never
+            // re-enter the result and is dropped.
             None => {
                 let (end, most) = self.selection.wanted();
                 let dropped = match end {
@@ -93,7 +93,8 @@ impl WindowState for Ranking {
 
     fn result(&mut self) -> Result<Value> {
         let values = self.values.values().cloned();
-        // Iterate from the relevant end, since the window may be much larger than the result.
+        // Read only the top or bottom `n` values, since the window may be much larger than the
+        // result.
         let (end, most) = self.selection.wanted();
         let mut values: Vec<Bson> = match end {
             TopOrBottom::Top => values.take(most).collect(),

@@ -13,11 +13,10 @@ use std::cmp::Ordering;
 use std::collections::VecDeque;
 
 pub(super) struct MinMaxScaler {
-    /// The output range.
     to: [Number; 2],
-    /// The moving minimum and maximum.
+    /// The minimum and maximum of the moving window.
     extremes: [MovingWindow; 2],
-    /// The values of the documents without a result yet.
+    /// The input values of documents whose scaled result has not been computed yet.
     waiting: VecDeque<Number>,
 }
 

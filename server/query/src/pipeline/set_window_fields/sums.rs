@@ -25,7 +25,7 @@ impl<A: RunningResult> WindowState for Growing<A> {
 
 /// An aggregate that supports removing values.
 pub(super) trait Removable: Send {
-    /// The part of a value that the aggregate uses.
+    /// The form of an input value that the aggregate stores, such as a number.
     type Part: Copy + Send;
 
     fn part_of(value: &Value) -> Option<Self::Part>;
@@ -36,13 +36,13 @@ pub(super) trait Removable: Send {
 
     fn result(&self) -> Bson;
 
-    /// Returns the memory held, in bytes.
     fn bytes(&self) -> usize {
         0
     }
 }
 
-/// Wraps a removable aggregate and remembers the values that must later be removed.
+/// A sliding-window aggregate: remembers each value added, so that it can be removed when it leaves
+/// the window.
 pub(super) struct Sliding<S: Removable> {
     summary: S,
     /// The contribution of each document in the window. `None` if the window does not slide.
@@ -84,7 +84,6 @@ impl<S: Removable> WindowState for Sliding<S> {
     }
 }
 
-/// The sliding state of `$sum` or `$avg`.
 pub(super) struct MovingNumbers {
     sum: MovingSum,
     finalise: fn(&MovingSum) -> Option<Number>,
@@ -120,8 +119,9 @@ impl Removable for MovingNumbers {
     }
 }
 
-/// The sliding state of `$stdDevPop` or `$stdDevSamp`: the square root of the self-covariance. The
-/// result is null while the window contains a non-finite value.
+/// The sliding-window state of `$stdDevPop` or `$stdDevSamp`, computed as the square root of the
+/// values' covariance with themselves. The result is null while the window contains a non-finite
+/// value.
 #[derive(Default)]
 pub(super) struct MovingDeviation {
     variance: Covariance,

@@ -53,7 +53,8 @@ const TABLE: &[(&str, ReadCall)] = &[
     ("$topN", with_options),
 ];
 
-/// Rank functions, which accept no `window`. That error takes precedence over all others.
+/// The rank functions, which reject a `window` option. That error is reported before any other
+/// error in the function's specification.
 const RANK_FUNCTIONS: [&str; 3] = ["$denseRank", "$documentNumber", "$rank"];
 
 /// Returns the names of MongoDB 8.0's window functions, for query generators.
@@ -111,7 +112,8 @@ fn count(call: &WindowCall<'_>) -> Result<WindowFunctionSpec> {
     Ok(WindowFunctionSpec { argument, bounds: call.bounds()?, aggregate: WindowAggregate::Sum })
 }
 
-/// Parses a function whose options are the same as those of the `$group` accumulator.
+/// Parses a window function, such as `$topN` or `$percentile`, that takes the same options as its
+/// `$group` accumulator.
 fn with_options(call: &WindowCall<'_>) -> Result<WindowFunctionSpec> {
     let AccumulatorOptions { argument, n, ranking, shares } =
         accumulator_options(call.function, call.constants)?;

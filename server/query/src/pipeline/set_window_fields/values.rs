@@ -7,13 +7,12 @@ use quire_bson::Bson;
 use quire_errors::Result;
 use std::collections::VecDeque;
 
-/// Which leading values of the window form the result.
 pub(super) enum FirstValues {
-    /// The first value, with a default for an empty window.
+    /// Selects the window's first value, or the given default if the window is empty.
     One(Bson),
-    /// The first `n` values, with null for missing ones.
+    /// Selects the window's first `n` values, with null for missing ones.
     N(usize),
-    /// All values that are not missing.
+    /// Selects all of the window's values that are not missing.
     All,
 }
 
@@ -62,11 +61,9 @@ impl WindowState for FromFirst {
     }
 }
 
-/// The state of `$last` or `$lastN`.
 pub(super) struct FromLast {
     /// The number of values for `$lastN`; `None` for `$last`.
     n: Option<usize>,
-    /// Number of documents in the window.
     count: usize,
     values: ValueQueue,
 }

@@ -8,7 +8,7 @@ use quire_errors::Result;
 
 type ReadCall = fn(&WindowCall<'_>) -> Result<WindowFunctionSpec>;
 
-/// Each function with the MongoDB version that introduced it.
+/// Each window function added after MongoDB 8.0, with the version that introduced it.
 const TABLE: &[(Vocabulary, &str, ReadCall)] = &[
     (Vocabulary::V8_1, "$concatArrays", |call| call.of_expression(WindowAggregate::Concatenation)),
     (Vocabulary::V8_1, "$setUnion", |call| call.of_expression(WindowAggregate::Union)),

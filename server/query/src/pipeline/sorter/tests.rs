@@ -13,7 +13,8 @@ use std::sync::atomic::Ordering;
 const DOCUMENTS: i32 = 6000;
 const KEYS: i32 = 500;
 
-/// Returns a workspace whose memory budget holds only part of the documents.
+/// Returns query resources with a memory budget too small for all the test documents, forcing a
+/// spill.
 fn workspace(store: &MemoryStore) -> Workspace {
     let memory = Arc::new(MemoryBudget::new(3 << 19));
     Workspace { memory, disk: DiskUse::Allowed(Arc::new(store.clone())) }

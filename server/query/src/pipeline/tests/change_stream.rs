@@ -2,7 +2,6 @@
 
 use super::*;
 
-/// An input of one change event, with its resume token as metadata.
 struct Event(Option<Document>);
 
 impl Input for Event {

@@ -1,10 +1,12 @@
-//! The driver loop: constant stack depth, backtracking and early termination.
+//! Tests of the loop that runs pipeline stages: constant stack depth, resuming earlier stages and
+//! early termination.
 
 use super::{assert_output, parse, run_both};
 use crate::pipeline::parse::STAGES_MAX;
 use quire_bson::{Document, doc};
 
-/// About 130 bytes for each stage, which recursion through the stages would exceed.
+/// A stack of only about 130 bytes per pipeline stage, which would overflow if stages called each
+/// other recursively.
 const STACK_BYTES: usize = 128 << 10;
 
 /// Runs a pipeline of the greatest permitted length, made by repeating `stages`, on a small stack.

@@ -33,7 +33,6 @@ fn each_sub_pipeline_sees_unmodified_input() {
 
 #[test]
 fn input_stops_when_all_sub_pipelines_end() {
-    /// An input of identical documents that counts how many remain.
     struct Ten(u32);
     impl Input for Ten {
         fn produce(&mut self, output: &mut dyn Output) -> Result<Stopped> {

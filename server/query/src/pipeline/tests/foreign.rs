@@ -14,12 +14,11 @@ use std::collections::BTreeMap;
 #[derive(Default)]
 pub(super) struct CollectionsInMemory {
     collections: BTreeMap<&'static str, Vec<Document>>,
-    /// Whether queries report that they use an index.
     has_indexes: bool,
     /// The reported size per document, or `None` to report no collection size.
     document_bytes: Option<u64>,
     open: BTreeMap<usize, (YieldingInput, StageChain, CollectionsInMemory)>,
-    /// The first stage of each opened query.
+    /// The first stage of each query that was run on a foreign collection.
     opened: Vec<String>,
 }
 
@@ -118,7 +117,6 @@ pub(super) fn joins(
     std::mem::take(&mut runs[0])
 }
 
-/// Runs a pipeline with a consumer that responds to every row with `flow`.
 pub(super) fn join_once(
     pipeline: &Pipeline,
     mut foreign: CollectionsInMemory,

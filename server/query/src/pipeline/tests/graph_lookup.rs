@@ -6,7 +6,7 @@ use crate::context::workspace::{DiskUse, Workspace};
 use quire_bson::bson;
 use quire_memory::MemoryBudget;
 
-/// A reporting hierarchy with one cycle and one dangling reference.
+/// Returns a staff hierarchy with one cycle and one dangling reference.
 fn staff() -> Vec<Document> {
     vec![
         doc! { "_id": 1, "name": "a", "to": null },
@@ -150,7 +150,8 @@ fn batch_shrinks_under_memory_pressure() {
         options.insert("startWith", (1..=300).map(Bson::from).collect::<Vec<_>>());
         let error = run(vec![all], tree(1, 0), has_indexes).unwrap_err();
         assert_eq!(error.code().number(), 462, "{error:?}");
-        // Start values without matches also use memory until they have been queried.
+        // `$graphLookup` start values use memory until they have been queried, even if they match
+        // nothing.
         let mut nowhere = up();
         let options = nowhere.get_document_mut("$graphLookup").unwrap();
         options.insert("startWith", doc! { "$range": [1000, 2000] });

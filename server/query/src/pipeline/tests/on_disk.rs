@@ -9,7 +9,6 @@ use quire_bson::{RawDoc, bson};
 use quire_memory::MemoryBudget;
 use std::sync::atomic::Ordering::Relaxed;
 
-/// Returns a workspace with a 1.5 MB memory budget.
 fn small_workspace(store: &MemoryStore) -> Workspace {
     let memory = Arc::new(MemoryBudget::new(3 << 19));
     Workspace { memory, disk: DiskUse::Allowed(Arc::new(store.clone())) }
@@ -175,7 +174,8 @@ fn single_group_over_memory_budget_fails() {
     }
 }
 
-/// The matches are queried again for each row instead of being cached.
+/// When the matches of a `$lookup` followed by `$unwind` do not fit in memory, they are queried
+/// again for each row instead of being cached.
 #[test]
 fn unwound_lookup_streams_oversized_matches() {
     let foreign = (0..3000).map(|n| doc! { "_id": n, "k": 1, "pad": "x".repeat(1000) });
@@ -225,7 +225,8 @@ fn lookup_joins_from_spilled_table() {
             let workspace = small_workspace(&store);
             let small = Constants { workspace: workspace.clone(), ..(*constants()).clone() };
             assert!(joined(&Arc::new(small), has_indexes) == expected);
-            // With an index, only one batch's matches are loaded, and those fit in memory.
+            // With an index, `$lookup` loads only the matches for one batch of input documents at a
+            // time, so it does not spill.
             assert_eq!(store.created.load(Relaxed) == 0, has_indexes);
             assert_eq!((workspace.memory.used(), store.open.load(Relaxed)), (0, 0));
         }

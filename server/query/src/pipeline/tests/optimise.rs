@@ -81,7 +81,6 @@ fn assert_optimises_to<const N: usize, const R: usize>(
     assert_eq!(shown.collect::<Vec<_>>(), expected, "{written:?}");
 }
 
-/// Returns the stage names in optimised order.
 fn order(stages: Vec<Document>) -> String {
     let optimised = parse(stages).unwrap().optimised().unwrap();
     let names: Vec<&str> = optimised.stages().iter().map(|stage| &stage.name()[1..]).collect();
@@ -144,7 +143,8 @@ fn match_is_split_by_predicate() {
             doc! { "$match": { "l": { "$eq": 3 } } },
         ],
     );
-    // Filters keep their order unless reordering moves one past another stage.
+    // Two `$match` stages keep their order, unless swapping them lets the optimiser move one before
+    // an earlier stage.
     let (first, second) = (doc! { "$match": { "b": 1 } }, doc! { "$match": { "a": 1 } });
     assert_optimises_to([first.clone(), second.clone()], [first, second]);
     let (first, second) = (doc! { "$match": { "l": 1 } }, doc! { "$match": { "a": 1 } });
@@ -173,8 +173,8 @@ fn match_follows_field_renames() {
             None => assert_optimises_to([stage.clone(), eq(path, 1)], [stage, eq(path, 1)]),
         }
     }
-    // A group key represents several equal values, and null also stands for missing, so these
-    // predicates cannot move.
+    // `$type` and `$exists` on a group's `_id` cannot move before `$group`: one key stands for
+    // equal values of different types, and null also stands for missing.
     for condition in [doc! { "$type": "int" }, doc! { "$exists": true }] {
         let stages = [doc! { "$group": { "_id": "$a" } }, doc! { "$match": { "_id": condition } }];
         assert_optimises_to(stages.clone(), stages);

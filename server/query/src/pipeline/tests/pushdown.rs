@@ -1,4 +1,5 @@
-//! Tests of splitting off the pushdown prefix of a pipeline.
+//! Tests of extracting the leading `$match`, `$sort`, `$skip` and `$limit` stages that the query
+//! planner can execute.
 
 use super::*;
 use crate::pipeline::{PushdownPrefix, PushedDown};

@@ -7,8 +7,8 @@ use quire_bson::{DateTime, Decimal, bson};
 use quire_memory::MemoryBudget;
 use std::str::FromStr;
 
-/// Returns a window function's results for documents sorted by `t`, and checks that the presorted
-/// variant agrees.
+/// Returns a window function's results for documents sorted by `t`. Also checks that the variant of
+/// the stage that assumes sorted input gives the same results.
 #[track_caller]
 fn results(function: &Document, docs: &[Document]) -> Result<Vec<Bson>> {
     let stage = doc! { "$setWindowFields": { "sortBy": { "t": 1 }, "output": { "v": function } } };
@@ -117,7 +117,6 @@ fn window_results_match_group_results() {
     }
 }
 
-/// Returns a function's expected result for an empty window.
 fn empty_window_result(function: &Document) -> Bson {
     match function.keys().next().unwrap().as_str() {
         "$sum" | "$count" => bson!(0),
@@ -288,7 +287,8 @@ fn shift_reads_document_at_offset() {
         |by: i32| doc! { "$shift": { "output": "$x", "by": by, "default": { "$add": [1, 2] } } };
     assert_results(function(1), &numbers(), [2, 4, 8, 16, 3].map(Bson::Int32));
     assert_results(function(-2), &numbers(), [3, 3, 1, 2, 4].map(Bson::Int32));
-    // The default applies only outside the partition, not to missing fields.
+    // The `default` of `$shift` applies only to positions outside the partition, not to missing
+    // fields.
     let gone = doc! { "$shift": { "output": "$gone", "by": -1, "default": "none" } };
     assert_results(gone, &numbers()[..2], [bson!("none"), bson!(null)]);
 }
@@ -434,7 +434,7 @@ fn oversized_window_state_fails() {
     let pads = |docs| (0..docs).map(|t| doc! { "t": t, "pad": "x".repeat(2 << 20) }).collect();
     let push = doc! { "$push": "$pad", "window": { "documents": ["current", "unbounded"] } };
     assert_eq!(refused(doc! { "v": push }, pads(60)), 5_414_201);
-    // With many functions, a single document can exceed the limit.
+    // With many window functions, a single output document can exceed the memory limit.
     let last = doc! { "$last": "$pad", "window": { "documents": [-1, 1] } };
     let many = (0..60).map(|n| (format!("v{n}"), bson!(&last))).collect();
     assert_eq!(refused(many, pads(1)), 5_414_201);

@@ -9,17 +9,17 @@ use super::{CandidatePlan, Contender, PlanTrial};
 use crate::limits::interruption::checkpoint;
 use quire_errors::Result;
 
-/// Number of matches that suffices to judge a plan.
+/// A trial run of a plan stops after this many matches, which is enough to judge it.
 const TARGET_MATCHES_MAX: u64 = 16;
 
-/// Minimum number of documents examined per trial. The budget is the estimated cost divided by
-/// `EXAMINED_PART`, up to `EXAMINED_MAX`.
+/// The minimum number of documents that a plan's trial run may examine. The actual limit is a
+/// fraction of the plan's estimated cost, up to `EXAMINED_MAX`.
 const EXAMINED_LEAST: u64 = 64;
 const EXAMINED_PART: u64 = 4;
 const EXAMINED_MAX: u64 = 1024;
 
-/// Returns the position of the candidate expected to finish first. `likely` is the best candidate
-/// by estimate.
+/// Uses trial runs to find the candidate plan that is expected to finish first, and returns its
+/// position. `likely` is the plan with the lowest estimated cost.
 pub(super) fn choose_by_trial(
     plans: &[CandidatePlan<'_>],
     mut contenders: Vec<Contender<'_>>,
@@ -28,7 +28,8 @@ pub(super) fn choose_by_trial(
 ) -> Result<usize> {
     contenders.sort_by_key(|it| it.position != likely);
     let first = contenders.first().filter(|it| it.provides_sort && it.cost < it.length);
-    // A plan that scans its whole range does not depend on where the matches are.
+    // Skip the trials if the best plan scans its whole range anyway, since its cost then does not
+    // depend on where the matches are.
     let Some(first) = first else { return Ok(likely) };
     let most = (first.cost / EXAMINED_PART).clamp(EXAMINED_LEAST, EXAMINED_MAX);
     let target_matches = wanted.min(TARGET_MATCHES_MAX);
@@ -47,8 +48,8 @@ pub(super) fn choose_by_trial(
 }
 
 impl Contender<'_> {
-    /// Refines the cost with a trial result. The original estimate acts as a prior of one
-    /// additional match.
+    /// Refines a plan's estimated cost with the result of its trial run. The original estimate gets
+    /// the same weight as one match found in the trial.
     fn learn(&mut self, PlanTrial { examined, matching }: PlanTrial, wanted: u64) {
         let cost = match matching >= wanted {
             true => examined,

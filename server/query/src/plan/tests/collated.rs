@@ -12,7 +12,6 @@ fn by(order: &ValueOrder, filter: &Document) -> Filter {
     Filter::parse(DocBuf::from(filter).as_raw(), &Arc::new(constants)).unwrap()
 }
 
-/// Returns an index on `a` with the given collation.
 fn on_a(order: &ValueOrder) -> IndexDescription {
     let mut index = index(doc! {"a": 1});
     Arc::make_mut(&mut index.spec).order = order.clone();

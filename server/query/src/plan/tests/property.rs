@@ -9,7 +9,6 @@ use quire_bson::RawValue;
 use quire_keys::{encode_field, encode_value};
 use std::collections::BTreeSet;
 
-/// The state of one index field during key extraction.
 #[derive(Clone)]
 enum Slot {
     Path(String),
@@ -95,7 +94,8 @@ fn row_key(id: usize) -> Vec<u8> {
     bytes
 }
 
-/// Index entries: the encoded key followed by the primary key, and the row number.
+/// The entries of a simulated index. Each pairs an encoded index key, followed by the primary key,
+/// with the document's position in the test data.
 type Entries = BTreeSet<(Vec<u8>, usize)>;
 
 fn paths(index: &IndexDescription) -> Vec<Slot> {
@@ -440,8 +440,8 @@ fn check_plan(
     let entries: Vec<Entries> = indexes.iter_mut().map(|i| build(i, &mut docs)).collect();
 
     let parsed = parse(filter);
-    // A hint forces otherwise unused scans. Hint only complete indexes, since others may omit
-    // matches.
+    // Hint an index to test scans that the planner would not choose. Sparse and partial indexes are
+    // not hinted, because they may omit matching documents.
     let complete = !indexes[0].spec.sparse && indexes[0].partial.is_none();
     let hint = Hint::Name(indexes[0].spec.name.clone());
     let hint = (hinted && complete).then_some(&hint);

@@ -3,7 +3,6 @@
 use super::*;
 use quire_text::TextRules;
 
-/// Parses a client query and binds it to a text index on `t`.
 fn client_filter(filter: &Document) -> Filter {
     let rules = TextRules::of_index(DocBuf::from(&doc! {"weights": {"t": 1}}).as_raw());
     let filter = DocBuf::from(filter);
@@ -18,7 +17,6 @@ fn plan(filter: Document, sort: Document, indexes: &[IndexDescription]) -> Resul
     Ok(format!("{}{sorted}", format_access(&plan.access, indexes)))
 }
 
-/// Returns the name of the chosen index.
 fn index_for(filter: Document, indexes: &[IndexDescription]) -> Result<String, i32> {
     let name = |plan: String| plan.split(':').next().unwrap_or_default().to_owned();
     plan(filter, doc! {}, indexes).map(name)
@@ -120,7 +118,8 @@ fn near_prefers_index_with_most_predicates() {
     assert_eq!(index_for(filter(doc! {}), &[hidden]), Err(291));
 }
 
-/// Proximity search proceeds in rings, whose cell ranges also cover the interior.
+/// `$near` searches outward in rings, whose index ranges also cover the ring's interior, so
+/// `$minDistance` needs extra checks.
 #[test]
 fn min_distance_adds_cell_checks() {
     let ring = doc! {"$nearSphere": [0, 0], "$minDistance": 0.1, "$maxDistance": 0.2};

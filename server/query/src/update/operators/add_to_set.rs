@@ -15,7 +15,6 @@ type KeySet = BTreeSet<Vec<u8>>;
 
 #[derive(Debug)]
 struct AddToSet {
-    /// The values to add, without duplicates.
     values: Vec<TreeValue>,
     order: ValueOrder,
 }

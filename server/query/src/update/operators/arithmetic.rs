@@ -58,7 +58,6 @@ impl Operation {
     }
 }
 
-/// Renders a number for the overflow error message.
 fn quoted(number: Number) -> String {
     let text = crate::document::render::value(number.to_raw());
     match number {
@@ -94,7 +93,8 @@ impl UpdateOperator for Arithmetic {
                 context.document_id()
             )));
         };
-        // An equal result keeps the stored representation: the digits of a decimal, the sign of a zero.
+        // If the result is numerically equal, keep the stored representation (a decimal's digits,
+        // the sign of zero).
         if discriminant(&result) == discriminant(&number) && result.compare(number).is_eq() {
             return Ok(OperatorChange::None);
         }

@@ -7,7 +7,6 @@ use crate::update::tree::{Tree, TreeValue};
 use quire_bson::{RawElement, RawValue};
 use quire_errors::{CommandError, Result};
 
-/// A 32-bit or 64-bit integer.
 #[derive(Clone, Copy, Debug)]
 enum Integer {
     Narrow(i32),

@@ -39,7 +39,6 @@ pub fn operator_names() -> impl Iterator<Item = &'static str> {
     OPERATORS.iter().map(|(name, _)| *name)
 }
 
-/// Parses one argument of the named operator.
 pub(super) fn parse(name: &str, argument: &Argument<'_>) -> Result<ParsedOperator> {
     parser(name)?(argument)
 }

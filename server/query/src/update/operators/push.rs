@@ -111,7 +111,6 @@ impl Push {
     }
 }
 
-/// Returns the absolute value of a signed count.
 fn size(count: i64) -> usize {
     usize::try_from(count.unsigned_abs()).unwrap_or(usize::MAX)
 }

@@ -69,11 +69,11 @@ fn is_below(path: &str, above: &str) -> bool {
     path.strip_prefix(above).is_some_and(|rest| rest.starts_with('.'))
 }
 
-/// The result of resolving a path.
 enum Found<'a> {
     Value(RawValue<'a>),
     Nothing,
-    /// A value that cannot be traversed: its name, the value, and the next path component.
+    /// The path is blocked by a value that is not a document or array. Holds the field name, its
+    /// value and the next path component.
     Blocked(&'a str, RawValue<'a>, &'a str),
 }
 

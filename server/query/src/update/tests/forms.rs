@@ -168,7 +168,8 @@ fn repeated_large_value_fails_before_materialising() {
         doc! { "$set": { "a.$[]": &long[..1 << 18], "b.$[]": &long[..1 << 18] } },
     ] {
         let (code, message) = update(before.clone(), change).unwrap_err();
-        // Only the error for a fully built document quotes its first element.
+        // The size limit must be hit before the document is fully built; the error for a built
+        // document would quote its first element.
         assert!(code == 10334 && !message.contains("First element"), "{code} {message:.200}");
     }
     let change = doc! { "$set": { "a.$[]": &long[..1 << 18] } };

@@ -42,7 +42,7 @@ fn stages_compute_fields_from_document() {
 fn no_op_pipeline_is_detected() {
     assert!(is_no_change(doc! { "_id": 1, "a": 1 }, stages(&[])));
     assert!(is_no_change(doc! { "_id": 1, "a": 1 }, stages(&[doc! { "$set": { "a": 1 } }])));
-    // MongoDB counts this as a change, although `_id` is restored.
+    // MongoDB counts removing `_id` as a modification, although `_id` is then restored.
     assert!(!is_no_change(doc! { "_id": 1, "a": 1 }, stages(&[doc! { "$unset": "_id" }])));
 }
 

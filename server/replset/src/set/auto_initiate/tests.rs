@@ -11,7 +11,6 @@ use std::task::{Context, Poll, Waker};
 
 type Answer = std::result::Result<PeerIdentity, String>;
 
-/// The probe result for each address.
 type Answers = Vec<(&'static str, Answer)>;
 
 /// A fake network with scripted probe results per round. The last round repeats.

@@ -1,4 +1,5 @@
-//! Maintains index entries during apply, including the insertion-order index.
+//! Maintains index entries while log entries are applied, including the internal index that
+//! provides `$natural` (insertion) order.
 
 use super::{Step, mismatch};
 use crate::catalog::{Collection, Index};
@@ -65,8 +66,8 @@ impl Step<'_> {
         }
     }
 
-    /// Backfills existing rows into the insertion-order index, and updates the count of unindexed
-    /// rows.
+    /// Adds existing rows to the internal index that provides `$natural` order, and updates the
+    /// count of rows still missing from it.
     pub(super) fn backfill_insertion_order(
         &mut self,
         collection: &Collection,
@@ -85,7 +86,7 @@ impl Step<'_> {
         });
     }
 
-    /// Adds a row to the insertion-order index, if the collection has one.
+    /// Adds a row to the internal index that provides `$natural` order, if the collection has one.
     pub(super) fn put_insertion_entry(
         &mut self,
         collection: &Collection,
@@ -97,7 +98,8 @@ impl Step<'_> {
         }
     }
 
-    /// Removes a row from the insertion-order index, or from the count of unindexed rows.
+    /// Removes a row from the internal index that provides `$natural` order. If the row was not
+    /// indexed yet, decrements the count of missing rows instead.
     pub(super) fn delete_insertion_entry(
         &mut self,
         collection: &Collection,
@@ -141,8 +143,9 @@ impl Step<'_> {
     }
 }
 
-/// Returns the keys under which a stored document may have entries. If key generation fails there
-/// are none: the partial filter excludes the document, or the build has not reached it.
+/// Returns the index keys under which a stored document may have entries. Returns none if key
+/// generation fails, since such a document cannot have been indexed: the partial filter excludes
+/// it, or the index build has not reached it.
 pub(super) fn stored_keys(index: &Index, generator: &mut KeyGenerator<'_>) -> IndexKeys {
     generator.keys(index).unwrap_or_default()
 }

@@ -1,4 +1,5 @@
-//! Applies the effects that create, fork and drop named snapshots, and merges layers.
+//! Applies the log changes that create, fork and drop named snapshots, and merges the copy-on-write
+//! layers that they leave behind.
 
 use super::{Step, catalog_mismatch, mismatch};
 use crate::catalog::LayerMerge;
@@ -11,18 +12,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// Limits on merging, which copies the upper layer into the lower one during apply. A layer above
-/// the first limit is not merged; merges beyond the second are deferred to later entries.
+/// Limits on merging copy-on-write layers, which copies the newer layer into the older one while a
+/// log entry is applied. A layer larger than the first limit is never merged; merges that exceed
+/// the second in total wait for later entries.
 const MERGED_LAYER_BYTES_MAX: usize = 4 << 20;
 const MERGED_ENTRY_BYTES_MAX: usize = 16 << 20;
 
-/// Counted for each key on top of its length, so that the limits also bound the number of keys.
+/// When copy-on-write layers are merged, each key counts as this many bytes more than its length,
+/// so that the byte limits also bound the number of keys.
 const KEY_COST_BYTES: usize = 32;
 
 impl<'a> Step<'a> {
-    /// Merges the layers that no snapshot separates any more. Returns the writes to the lower
-    /// layers, with physical keys; the upper layers are deleted once unreferenced. `unpacked` must
-    /// yield the same keys on every member.
+    /// Merges adjacent copy-on-write layers that no named snapshot needs separately any more.
+    /// Returns the writes that copy each newer layer into the older one; the newer layer is deleted
+    /// once unreferenced. The reader `unpacked` must return the same keys on every member.
     pub(in crate::machine) fn merge_layers(
         &mut self,
         unpacked: &dyn Read,
@@ -69,18 +72,16 @@ impl<'a> Step<'a> {
         Ok(copies)
     }
 
-    /// Supplies the physical reader, which does not resolve layers.
     pub(in crate::machine) fn with_physical_reader(self, stored: &'a dyn Read) -> Step<'a> {
         Step { stored, ..self }
     }
 
-    /// Sets whether the next entry is the only one in this step.
     pub(in crate::machine) fn set_isolated(&mut self, is_isolated: bool) {
         self.is_isolated = is_isolated;
     }
 
-    /// Applies a named snapshot effect. The result depends on stored data, so the entry must have
-    /// its own batch to be deterministic.
+    /// Creates, forks from or drops a named snapshot. The result depends on stored data, so the log
+    /// entry must have its own write batch to be deterministic.
     pub(super) fn apply_snapshot_effect(&mut self, effect: &Effect) -> Result<(), EngineError> {
         let outcome = match effect {
             _ if !self.is_isolated => Err(CatalogError::NoSnapshot),
@@ -126,7 +127,7 @@ impl<'a> Step<'a> {
         Ok(())
     }
 
-    /// Returns the top layers of these collections that contain no keys.
+    /// Returns those of the collections' newest copy-on-write layers that contain no keys yet.
     fn unwritten_layers(
         &self,
         collections: &[CollectionId],

@@ -14,17 +14,16 @@ use quire_keys::{Key, KeySpace};
 use quire_log::Timestamp;
 use std::collections::BTreeMap;
 
-/// An index of the rows written to the batch in this step. Built lazily, since most effects need
+/// Finds rows that were already written to the current batch. Built lazily, since most changes need
 /// not read the existing row.
 #[derive(Default)]
 pub(super) struct WrittenRows {
     /// The batch position of each key's latest write.
     positions: BTreeMap<Vec<u8>, usize>,
-    /// The number of batch operations indexed so far.
     seen: usize,
 }
 
-/// A diff that turns one revision of a row into the next.
+/// A diff that turns one version of a stored document into the next.
 pub(super) struct Patch<'e> {
     pub(super) seen: Timestamp,
     pub(super) revision: Timestamp,
@@ -96,7 +95,8 @@ impl Step<'_> {
         Ok(())
     }
 
-    /// Applies a diff to the stored row, which must have the revision that the leader read.
+    /// Applies a diff to a stored row, which must still have the last-write timestamp that the
+    /// leader saw.
     pub(super) fn patch(
         &mut self,
         id: CollectionId,
@@ -140,10 +140,11 @@ impl Step<'_> {
             for key in old_keys.iter().filter(|key| !new_keys.contains(key)) {
                 self.delete_entry(index.id, key, reference);
             }
-            // An old key does not imply an existing entry if the index is still building or is
-            // partial.
+            // If the index is partial or still being built, a key of the old document may have no
+            // index entry.
             let complete = index.state == IndexState::Ready && index.spec.partial_filter.is_none();
-            // Equal keys can come from different BSON types, and the entry stores the types.
+            // An index entry also stores the BSON types of its values, so it must be rewritten if
+            // they change, even if its key stays equal.
             let can_reuse = complete && old_keys.types() == new_keys.types();
             let is_changed = |key: &[u8]| !(can_reuse && old_keys.contains(key));
             self.put_entries(index.id, &new_keys, reference, is_changed);
@@ -196,7 +197,7 @@ impl Step<'_> {
         key.encode_into(&mut self.key);
     }
 
-    /// Returns the current encoded row, including writes made in this step.
+    /// Returns the current encoded row, including writes made earlier in this batch.
     pub(super) fn current_row(
         &mut self,
         id: CollectionId,
@@ -217,7 +218,7 @@ impl Step<'_> {
     }
 }
 
-/// Decodes the stored row that an effect changes or deletes, which must exist.
+/// Decodes the stored row that is being updated or deleted. A missing row is a corruption error.
 fn required_row<'b>(
     collection: &Collection,
     row_key: &[u8],

@@ -1,7 +1,7 @@
-//! Applies session records for retryable writes.
+//! Stores the session records that make writes retryable.
 //!
-//! A higher transaction number replaces a session's record. Each further entry with the same number
-//! appends a part.
+//! A higher transaction number replaces a session's record. Each further log entry with the same
+//! number appends its statement results to the record.
 
 use super::Step;
 use crate::engine_keys::space;
@@ -10,21 +10,21 @@ use quire_engine::EngineError;
 use quire_keys::{Key, KeySpace};
 use quire_log::{Term, Timestamp};
 
-/// The term and wall clock time of the entry being applied.
 #[derive(Clone, Copy, Debug, Default)]
 pub(in crate::machine) struct EntryOrigin {
     pub(in crate::machine) term: Term,
     pub(in crate::machine) wall_millis: i64,
 }
 
-/// Larger statement results go in a separate part, because the header is rewritten often.
+/// Statement results larger than this are stored under a separate key, because the session record's
+/// header is rewritten often.
 const INLINE_BYTES_MAX: usize = 1024;
 
-/// Up to this many parts are deleted individually, to avoid a range tombstone.
+/// A session record with up to this many extra keys is deleted key by key, to avoid a RocksDB range
+/// tombstone.
 const DELETED_SINGLY_MAX: u32 = 16;
 
 impl<'a> Step<'a> {
-    /// Supplies the session cache, which avoids reading records from the engine.
     pub(in crate::machine) fn with_session_cache(
         self,
         recent_sessions: &'a SessionHeaderCache,
@@ -32,7 +32,6 @@ impl<'a> Step<'a> {
         Step { recent_sessions: Some(recent_sessions), ..self }
     }
 
-    /// Sets the entry that the following effects belong to.
     pub(in crate::machine) fn set_origin(&mut self, origin: EntryOrigin) {
         self.origin = origin;
     }

@@ -9,7 +9,8 @@ use quire_keys::{Key, KeySpace};
 use quire_log::Entry;
 
 impl Step<'_> {
-    /// Applies an entry, or stages it if it is a transaction part. Updates `staged` accordingly.
+    /// Applies a log entry or, if it is a non-final part of a multi-entry transaction, stores it
+    /// until the commit. `staged` tracks the stored parts.
     pub(in crate::machine) fn apply_entry(
         &mut self,
         entry: &Entry,
@@ -28,15 +29,18 @@ impl Step<'_> {
         if let Some(whole) = whole {
             self.publish(whole)?;
         }
-        // Any entry other than a part ends the staged transaction, by commit or abort.
+        // Any log entry that is not a further part ends the multi-entry transaction, by commit or
+        // abort, so delete its stored parts.
         self.drop_staged(waiting);
         if parts.is_some() && whole.is_none() {
-            return Err(mismatch("the staged parts of a committed transaction are missing"));
+            return Err(mismatch("the earlier log entries of a committed multi-entry transaction are missing from \
+                 storage"));
         }
         content.effects.iter().try_for_each(|effect| self.apply(effect))
     }
 
-    /// Stores an entry as the next staged part of its transaction.
+    /// Stores a log entry as the next part of a transaction that spans several entries, until the
+    /// transaction commits.
     fn stage(
         &mut self,
         entry: &Entry,
@@ -46,23 +50,24 @@ impl Step<'_> {
         if is_first {
             self.drop_staged(waiting);
         } else if waiting.is_none() {
-            return Err(mismatch("a transaction part arrived without its first part"));
+            return Err(mismatch("a log entry continues a multi-entry transaction whose first part is missing"));
         }
         let key = Key::StagedEntry { index: entry.index.0 }.encode();
         self.batch.put(space(KeySpace::Meta), &key, &entry.payload);
         Ok(Some(StagedEntries::followed_by(waiting.filter(|_| !is_first), entry)))
     }
 
-    /// Applies the staged parts in order. They must already be in the engine.
+    /// Commits a multi-entry transaction by applying its stored parts in order. The parts must
+    /// already have been written to the engine.
     fn publish(&mut self, whole: StagedEntries) -> Result<(), EngineError> {
         for key in whole.keys() {
             let corrupt = |why: String| {
                 EngineError::Corruption(format!(
-                    "corrupt staged transaction part {key:02x?}: {why}"
+                    "corrupt stored part {key:02x?} of a multi-entry transaction: {why}"
                 ))
             };
             let payload = self.below.get(space(KeySpace::Meta), &key)?;
-            let payload = payload.ok_or_else(|| corrupt("not found".to_owned()))?;
+            let payload = payload.ok_or_else(|| corrupt("the part was not found".to_owned()))?;
             let content =
                 Effects::decode(&payload.into()).map_err(|why| corrupt(why.to_string()))?;
             content.effects.iter().try_for_each(|effect| self.apply(effect))?;

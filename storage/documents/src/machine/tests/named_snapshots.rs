@@ -16,7 +16,8 @@ fn drop_snapshot() -> Effect {
     Effect::DropSnapshot { name: STATE.into() }
 }
 
-/// Builds the effect that forks the test collection from the snapshot under a new name.
+/// Builds the change that creates a copy of the test collection, under a new name, from its named
+/// snapshot.
 fn fork(documents: &Documents, name: &str) -> Effect {
     let NextIds { collection, index } = documents.catalog().next_ids();
     Effect::ForkCollection(ForkedCollection {
@@ -29,7 +30,6 @@ fn fork(documents: &Documents, name: &str) -> Effect {
     })
 }
 
-/// Applies the effects as the next log entry.
 fn then(documents: &Documents, effects: Vec<Effect>) {
     documents.apply(&[entry(documents.applied().index.0 + 1, effects)]).unwrap();
 }
@@ -92,7 +92,6 @@ fn snapshot_fork_and_source_are_independent() {
     assert_eq!(seen(&documents, "f"), (vec![1, 2], vec![2, 1]));
     assert_eq!(seen(&documents, "c"), (vec![2, 3, 4], vec![4, 3, 2]));
 
-    // Repeat the checks after reopening the store.
     let again = Documents::open(Arc::clone(&engine) as _).unwrap();
     assert_eq!(seen(&again, "f"), (vec![1, 2], vec![2, 1]));
     assert_eq!(*again.catalog(), *documents.catalog());
@@ -157,8 +156,8 @@ fn snapshot_result_is_independent_of_batching() {
     assert_eq!(one_by_one.state_hash().unwrap(), at_once.state_hash().unwrap());
 }
 
-/// Builds a fork whose ids follow those that the snapshot allocates: one for the collection and two
-/// for its indexes.
+/// Builds a change that copies the test collection from a named snapshot created in the same log
+/// entry. The copy's ids come after the three ids that the snapshot allocates.
 fn fork_after_save(documents: &Documents) -> Effect {
     let Effect::ForkCollection(forked) = fork(documents, "f") else {
         panic!("expected a fork effect")
@@ -207,7 +206,8 @@ fn invalid_snapshot_effects_change_nothing() {
     assert_eq!(seen(&documents, "c"), (vec![1, 2, 3], vec![3, 2, 1]));
 }
 
-/// Log readers use old collection ids, for example change streams that look up an updated document.
+/// A dropped collection's id must read nothing even if a named snapshot keeps its data, since
+/// change streams look up documents by old collection ids.
 #[test]
 fn dropped_collection_id_cannot_read_snapshot_data() {
     let (_, documents) = filled();

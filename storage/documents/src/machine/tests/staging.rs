@@ -19,7 +19,8 @@ use std::sync::Arc;
 
 const SESSION: SessionKey = SessionKey { id: [1; 16], user: [2; 32] };
 
-/// Builds a staged transaction part that follows `effects_before` earlier effects.
+/// Builds one log entry of a transaction that spans several entries. `effects_before` is the number
+/// of changes in the transaction's earlier entries.
 fn part(index: u64, effects_before: u64, mut effects: Vec<Effect>) -> Entry {
     effects.push(Effect::StagePart(TransactionPart {
         session: SESSION,
@@ -70,7 +71,7 @@ fn rows_after_commit() -> [Document; 3] {
     [doc! { "_id": 2, "a": 3 }, doc! { "_id": 3, "a": 2 }, doc! { "_id": 4, "a": 3 }]
 }
 
-/// Returns the number of staged entries in the engine.
+/// Returns the number of uncommitted transaction parts stored in the engine.
 fn waiting(engine: &MemoryEngine) -> usize {
     dump(engine, KeySpace::Meta).iter().filter(|(key, _)| key[0] == 0x06).count()
 }
@@ -142,7 +143,8 @@ fn unrelated_entry_aborts_staged_transaction() {
         let [first, _, _] = transaction();
         documents.apply(&[first, next]).unwrap();
         assert_eq!(waiting(&engine), 0);
-        // No leader would commit the transaction now; doing so is corruption.
+        // An unrelated log entry in between has aborted the multi-entry transaction, so a later
+        // commit entry for it is reported as corruption.
         super::assert_corrupt(&documents, commit(8, 2));
         assert_eq!(rows(&documents.view()).len(), 2 + more);
         assert!(!is_recorded(&documents));

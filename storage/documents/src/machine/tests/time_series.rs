@@ -68,8 +68,8 @@ fn measurements_are_stored_in_blocks_transparently() {
     assert_eq!(dump(engine.as_ref(), KeySpace::Rows), []);
 }
 
-/// An index entry's value starts with a BSON type byte, which must never equal the column block
-/// marker. Documents are the common type of meta fields.
+/// Checks that index entries are not mistaken for time series column blocks: an entry's value
+/// starts with a BSON type byte, which must never equal the block marker.
 #[test]
 fn index_entry_is_not_mistaken_for_block() {
     let values = [bson!({"no": 1}), bson!([1]), bson!("x"), bson!(1.5), bson!(null), Bson::MaxKey];

@@ -13,7 +13,6 @@ enum Stage {
     InUse,
 }
 
-/// The hashes of the old and the new state.
 struct States {
     old: StateHash,
     new: StateHash,

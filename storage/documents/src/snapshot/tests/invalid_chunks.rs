@@ -154,7 +154,8 @@ fn incomplete_store_rejects_apply_and_export() {
 }
 
 proptest! {
-    /// A checksum only detects accidents: a peer can send anything with a valid one.
+    /// A checksum detects only accidental corruption, so a chunk with arbitrary content and a valid
+    /// checksum must be harmless too.
     #[test]
     fn arbitrary_checksummed_chunks_are_harmless(
         bytes: Vec<u8>,

@@ -1,4 +1,5 @@
-//! Tests of stores that skip effects and hold no data, such as an arbiter's.
+//! Tests of stores that follow the log without applying its writes and so hold no data, such as an
+//! arbiter's.
 
 use super::*;
 

@@ -1,20 +1,17 @@
-//! A scan cache shard ("area"): the cached pages and recent writes of a group of collections or
-//! indexes.
+//! A scan cache shard ("area"): the cached pages (copies of key ranges) and recent writes of a
+//! group of collections or indexes.
 //!
-//! This protocol guarantees that a reader never sees a stale page:
+//! These rules guarantee that a reader never sees a stale page:
 //!
-//! ```text
-//!   writer:  writing + 1 ─► has_pages?
-//!              no:  ─► RocksDB ─► untracked_until ─► writing - 1
-//!              yes: ─► lock: invalidate pages, track keys ─► writing - 1 ─► RocksDB ─► record sequence number
-//!   reader:  snapshot ─► scan ─► lock: set has_pages ─► writing = 0 and range unmodified? ─► admit page
-//! ```
-//!
-//! - Each side sets its own flag before reading the other's (`SeqCst`), so either the writer sees
-//!   that pages exist, or the reader sees the writer and discards its page.
-//! - For writes to an area without pages, only the last sequence number is recorded, and older
-//!   snapshots cannot admit pages. Otherwise the written keys are tracked, and only writes that
-//!   overlap a page block it.
+//! - A writer increments the count of active writes (`writing`) and then checks whether the shard
+//!   has pages (`has_pages`). A reader that wants to cache a page sets `has_pages` and then checks
+//!   `writing`. Both use `SeqCst`, so either the writer sees that pages exist, or the reader sees
+//!   the writer and discards its page.
+//! - If the shard has no pages, the writer writes to RocksDB, records only its sequence number, and
+//!   then decrements `writing`. Older snapshots can no longer cache pages in this shard.
+//! - If the shard has pages, the writer invalidates those that cover its keys, records the keys and
+//!   decrements `writing`. It then writes to RocksDB and records its sequence number. Only pages
+//!   that overlap those keys are prevented from being cached.
 //! - A page is valid for every snapshot since the last write to its range, because a later write
 //!   invalidates it before becoming visible.
 
@@ -36,12 +33,13 @@ type PagesByKey = BTreeMap<FirstKey, Arc<ScanPage>>;
 
 pub(super) struct PageArea {
     pub(super) number: usize,
-    /// Number of in-progress writes whose keys are not tracked.
+    /// Number of in-progress writes to this cache shard whose keys have not been recorded.
     writing: AtomicUsize,
-    /// Upper bound on the sequence numbers of all completed, untracked writes.
+    /// Upper bound on the sequence numbers of the completed writes to this cache shard whose keys
+    /// were not recorded.
     untracked_until: AtomicU64,
     has_pages: AtomicBool,
-    /// Number of lookup cache misses since the last write to this area.
+    /// Number of point lookups that missed the cache since the last write to this shard.
     misses: AtomicUsize,
     state: Mutex<AreaState>,
 }
@@ -49,10 +47,10 @@ pub(super) struct PageArea {
 #[derive(Default)]
 struct AreaState {
     pages: PagesByKey,
-    /// Recent writes that started while this area had pages.
+    /// The keys of recent writes that started while this cache shard had pages.
     writes: TrackedWrites,
-    /// The page-free key range hit by the last change of a batch, cached because the next changes
-    /// usually fall into it too.
+    /// The uncached key range that contains the last key written. The batch's next keys usually
+    /// fall in it too, and then need no search for pages to invalidate.
     without_pages: Option<KeysBetween>,
 }
 
@@ -67,11 +65,10 @@ impl KeysBetween {
     }
 }
 
-/// The result of a page search at a scan's current position.
 pub(super) enum PageSearchResult {
     Here(Arc<ScanPage>),
-    /// No page covers the position. The scan must read RocksDB up to `next`, if set. `before` is
-    /// the page that ends exactly at the position.
+    /// No cached page covers the scan's position, so the scan must read RocksDB up to `next`, if
+    /// set. `before` is the page that ends exactly at the position.
     Gap {
         next: Option<Vec<u8>>,
         before: Option<Arc<ScanPage>>,
@@ -94,28 +91,30 @@ impl PageArea {
         }
     }
 
-    /// Registers an in-progress write. Returns true if the area has pages, in which case the caller
-    /// must track each change of the write.
+    /// Registers an in-progress write. Returns true if the cache shard has pages, in which case the
+    /// caller must report each written key.
     pub(super) fn begin_write(&self, write: u64) -> bool {
         self.writing.fetch_add(1, Ordering::SeqCst);
         self.misses.store(0, Ordering::Relaxed);
         let is_tracked = self.has_pages();
         if is_tracked {
-            // No page can be admitted before this update, because `writing` stays non-zero until
-            // the write is fully tracked.
+            // No page can be cached concurrently, because `writing` stays non-zero until all the
+            // write's keys are recorded.
             let evicted = self.state.lock().writes.begin(write);
             self.untracked_until.fetch_max(evicted.unwrap_or(0), Ordering::SeqCst);
         }
         is_tracked
     }
 
-    /// Completes an untracked write whose sequence number is at most `sequence`.
+    /// Marks a write as finished, in a cache shard that did not record its keys. Its RocksDB
+    /// sequence number is at most `sequence`.
     pub(super) fn end_write(&self, sequence: u64) {
         self.untracked_until.fetch_max(sequence, Ordering::SeqCst);
         self.writing.fetch_sub(1, Ordering::SeqCst);
     }
 
-    /// Tracks one change of a write and invalidates the pages covering its keys.
+    /// Records the keys of one operation in a write batch, and invalidates the cached pages that
+    /// cover them.
     pub(super) fn track_change(&self, write: u64, change: BatchOperation<'_>) {
         let state = &mut *self.state.lock();
         let is_first = state.writes.add(write, KeySpan::of(change));
@@ -134,12 +133,14 @@ impl PageArea {
         self.update_has_pages(&state.pages);
     }
 
-    /// Marks a write as fully tracked, so that it blocks only pages that overlap its keys.
+    /// Notes that all of a write's keys have been recorded. From then on, the write prevents
+    /// caching only of pages that overlap those keys.
     pub(super) fn finish_tracking(&self) {
         self.writing.fetch_sub(1, Ordering::SeqCst);
     }
 
-    /// Completes a tracked write whose sequence number is at most `sequence`.
+    /// Marks a write as finished, in a cache shard that recorded its keys. Its RocksDB sequence
+    /// number is at most `sequence`.
     pub(super) fn end_tracked_write(&self, write: u64, sequence: u64) {
         self.state.lock().writes.end(write, sequence);
     }
@@ -148,8 +149,8 @@ impl PageArea {
         self.has_pages.load(Ordering::SeqCst)
     }
 
-    /// Returns false if an untracked write is newer than `snapshot`, which rules out admitting
-    /// pages read from it.
+    /// Returns whether pages read from `snapshot` may be cached. They may not if the shard has had
+    /// a later write whose keys it did not record, because any page could then be stale.
     pub(super) fn accepts_snapshot(&self, snapshot: u64) -> bool {
         self.untracked_until.load(Ordering::SeqCst) <= snapshot
     }
@@ -164,7 +165,7 @@ impl PageArea {
         (is_quiet && since <= snapshot).then_some(since)
     }
 
-    /// Admits the page built by `make` for `[from, to)`, unless that range was written after
+    /// Caches the page that `make` builds for `[from, to)`, unless that range was written after
     /// `snapshot`.
     pub(super) fn admit(
         &self,
@@ -185,7 +186,7 @@ impl PageArea {
         page
     }
 
-    /// Removes the page if it is still cached, compared by identity.
+    /// Removes a page from the cache shard, unless it has already been removed or replaced.
     pub(super) fn remove(&self, page: &Arc<ScanPage>) {
         let pages = &mut self.state.lock().pages;
         if pages.get(&FirstKey::of(page.from())).is_some_and(|held| Arc::ptr_eq(held, page)) {
@@ -194,19 +195,18 @@ impl PageArea {
         self.update_has_pages(pages);
     }
 
-    /// The caller must hold the state lock.
     fn update_has_pages(&self, pages: &PagesByKey) {
         self.has_pages.store(!pages.is_empty(), Ordering::SeqCst);
     }
 
-    /// Returns for each key the page that may cover it in `snapshot`, or an empty vector if the
-    /// area has no pages.
+    /// Returns for each key the cached page that may cover it in `snapshot`, or an empty vector if
+    /// the shard has no pages.
     pub(super) fn covering(&self, keys: &[&[u8]], snapshot: u64) -> Vec<Option<Arc<ScanPage>>> {
         if !self.has_pages() {
             return Vec::new();
         }
         let pages = &self.state.lock().pages;
-        // Separate passes let the CPU overlap the cache misses of several keys.
+        // Process the keys in several passes, so that the CPU can overlap their cache misses.
         let found: Vec<_> = keys.iter().map(|key| floor_page(pages, key)).collect();
         let found: Vec<_> =
             found.into_iter().map(|page| page.filter(|it| it.is_valid_at(snapshot))).collect();
@@ -218,7 +218,8 @@ impl PageArea {
         self.misses.fetch_add(keys, Ordering::Relaxed)
     }
 
-    /// Finds the page or gap for a forward scan positioned at `at`.
+    /// Returns the cached page, or the uncached key range, from which a forward scan at key `at`
+    /// continues.
     pub(super) fn find_forward(&self, at: &[u8], snapshot: u64) -> PageSearchResult {
         if !self.has_pages() {
             return PageSearchResult::NOTHING;
@@ -241,7 +242,8 @@ impl PageArea {
         }
     }
 
-    /// Finds the page or gap for a backward scan positioned just before `at`.
+    /// Returns the cached page, or the uncached key range, from which a backward scan just before
+    /// key `at` continues.
     pub(super) fn find_backward(&self, at: &[u8], snapshot: u64) -> PageSearchResult {
         if !self.has_pages() {
             return PageSearchResult::NOTHING;

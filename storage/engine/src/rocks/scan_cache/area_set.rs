@@ -4,17 +4,17 @@ use crate::{Batch, BatchOperation, Space};
 
 /// Only this many key spaces use the scan cache.
 pub(super) const MAX_CACHED_SPACES: usize = 8;
-/// Areas per key space. Ids are assigned modulo 64, so that a set of areas fits in one word.
+/// Scan cache shards per key space. Collection and index ids map to shards modulo 64, so that a set
+/// of shards fits in one word.
 pub(super) const AREAS: usize = u64::BITS as usize;
 /// Length of the collection or index id that prefixes each key.
 pub(super) const ID_BYTES: usize = 4;
 
-/// A bit set of scan cache areas, with one word per key space.
+/// A bit set of scan cache shards, with one word per key space.
 #[derive(Clone, Copy, Default)]
 pub(super) struct AreaSet([u64; MAX_CACHED_SPACES]);
 
 impl AreaSet {
-    /// Returns the areas that a batch writes to.
     pub(super) fn of(batch: &Batch) -> AreaSet {
         let mut touched = AreaSet::default();
         for (space, operation) in batch.iter() {
@@ -31,7 +31,7 @@ impl AreaSet {
         }
     }
 
-    /// Returns the areas in this set that `operation` modifies.
+    /// Returns the cache shards in this set that `operation` modifies.
     pub(super) fn changed_by(
         &self,
         space: Space,
@@ -42,13 +42,11 @@ impl AreaSet {
         numbers(space, areas)
     }
 
-    /// Iterates over the area numbers in the set.
     pub(super) fn iter(&self) -> impl Iterator<Item = usize> {
         self.0.iter().enumerate().flat_map(|(space, areas)| numbers(space, *areas))
     }
 }
 
-/// Converts the bit mask of one key space to area numbers.
 fn numbers(space: usize, mut areas: u64) -> impl Iterator<Item = usize> {
     std::iter::from_fn(move || {
         let bit = (areas != 0).then(|| areas.trailing_zeros() as usize)?;
@@ -71,14 +69,14 @@ fn bit(id: i64) -> usize {
     id.rem_euclid(AREAS as i64) as usize
 }
 
-/// Returns the id prefix of a key. A key shorter than an id maps to the last id that sorts before
-/// it, possibly -1.
+/// Returns the collection or index id that prefixes a key. A key shorter than an id maps to the
+/// last id that sorts before it, possibly -1.
 fn id_at(key: &[u8]) -> i64 {
     let whole = key.len() >= ID_BYTES;
     padded_id(key) - i64::from(!whole)
 }
 
-/// Returns the id prefix shared by all keys in `[from, to)`, if any.
+/// Returns the collection or index id shared by all keys in `[from, to)`, if any.
 pub(super) fn common_id(from: &[u8], to: &[u8]) -> Option<i64> {
     let is_past_id = to.len() > ID_BYTES;
     let last = padded_id(to) - i64::from(!is_past_id);
@@ -91,7 +89,8 @@ fn padded_id(key: &[u8]) -> i64 {
     (0..ID_BYTES).fold(0, |id, offset| (id << 8) | i64::from(byte(offset)))
 }
 
-/// Returns the area containing all keys in `[from, to)`, or `None` if the range spans several ids.
+/// Returns the cache shard for the keys in `[from, to)`, or `None` if the range spans several
+/// collections or indexes.
 pub(super) fn area_of(space: Space, from: &[u8], to: &[u8]) -> Option<usize> {
     Some(usize::from(space.0) * AREAS + bit(common_id(from, to)?))
 }

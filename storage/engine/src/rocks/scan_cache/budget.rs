@@ -10,14 +10,15 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 const MAX_SHARE_DIVISOR: usize = 4;
 const MIN_SHARE_DIVISOR: usize = 16;
 
-/// The block cache is resized in steps of this fraction of the total, not for every page.
+/// The RocksDB block cache is resized in steps of 1/64 of the total cache size, rather than for
+/// every scan cache page.
 const STEP_DIVISOR: usize = 64;
 
 pub(super) struct ScanCacheBudget {
     blocks: Cache,
-    /// The combined limit of the block cache and the pages.
+    /// The combined size limit of the RocksDB block cache and the scan cache.
     total: usize,
-    /// The capacity that the block cache has given up for pages.
+    /// The capacity that the RocksDB block cache has given up to the scan cache.
     lent: Mutex<usize>,
     used: Arc<AtomicUsize>,
 }

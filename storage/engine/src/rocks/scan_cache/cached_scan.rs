@@ -11,12 +11,11 @@ use std::ops::{Bound, ControlFlow};
 pub(in super::super) type GapReader<'r> =
     dyn Fn(KeyRange<'_>, &mut EntryVisitor<'_>) -> EngineResult<()> + 'r;
 
-/// A snapshot scan within one scan cache area.
+/// A snapshot scan through the cache, within one collection or index.
 pub(in super::super) struct CachedScan<'p> {
     pub(super) cache: &'p ScanCache,
     pub(super) area: &'p PageArea,
     pub(super) snapshot: u64,
-    /// The scanned range is `[from, to)`.
     pub(super) from: Vec<u8>,
     pub(super) to: Vec<u8>,
 }

@@ -8,7 +8,6 @@ const WORD_BYTES: usize = size_of::<u64>();
 /// dereference a pointer.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct FirstKey {
-    /// Zero-padded key prefix.
     words: [u64; WORDS],
     rest: Box<[u8]>,
     length: usize,

@@ -1,9 +1,9 @@
 //! Batched point lookups through the scan cache.
 //!
-//! A RocksDB lookup incurs about eight serial CPU cache misses; a page lookup about two, overlapped
-//! across keys. But building a page costs tens of lookups and the next write invalidates it, so
-//! lookups create pages only in areas without recent writes, and only if the cache has spare
-//! capacity.
+//! A RocksDB lookup incurs about eight consecutive CPU cache misses. A lookup in a cached page
+//! incurs about two, which overlap with those of other keys. However, building a page costs as much
+//! as tens of lookups, and the next write invalidates it. Lookups therefore create pages only for
+//! collections and indexes without recent writes, and only if the cache has spare capacity.
 
 use super::ScanCache;
 use super::area::{PageArea, PageSearchResult};
@@ -14,16 +14,17 @@ use crate::{Direction, EngineResult, EntryVisitor, KeyRange, Space};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// Number of misses since an area's last write before lookups start creating pages.
+/// Point lookups start to create cache pages only after this many cache misses with no write to the
+/// shard.
 pub(super) const QUIET_LOOKUPS: usize = 16_384;
-/// Misses per additional page. Building a page costs about a third as much as this many lookups.
+/// Point lookups create at most one cache page per this many misses. Building the page costs about
+/// a third as much as those lookups.
 pub(super) const LOOKUPS_PER_PAGE: usize = 128;
 
-/// Callback that scans a range of the RocksDB snapshot, bypassing the scan cache.
 pub(in super::super) type UncachedRangeReader<'r> =
     dyn Fn(KeyRange<'_>, Direction, &mut EntryVisitor<'_>) -> EngineResult<()> + 'r;
 
-/// A batched snapshot lookup of keys that mostly share one id prefix.
+/// A batched snapshot lookup of keys that mostly belong to one collection or index.
 pub(in super::super) struct PageLookup<'p> {
     cache: &'p ScanCache,
     area: &'p PageArea,
@@ -31,12 +32,13 @@ pub(in super::super) struct PageLookup<'p> {
     id: u32,
 }
 
-/// The candidate page for each key of a batched lookup; empty if the area has no pages.
+/// For each key of a batched lookup, the cached page that may contain it. Empty if the shard has no
+/// pages.
 pub(in super::super) struct CandidatePages(Vec<Option<Arc<ScanPage>>>);
 
 impl CandidatePages {
-    /// Looks up each key in its candidate page. All slots are located first, so that the CPU
-    /// overlaps the cache misses.
+    /// Looks up each key in the page that may contain it. All positions are found before any entry
+    /// is read, so that the CPU overlaps its cache misses.
     pub(in super::super) fn answers(&self, keys: &[&[u8]]) -> Vec<PageLookupResult<'_>> {
         let slot = |(number, key): (usize, &&[u8])| {
             let page = self.0.get(number)?.as_deref()?;
@@ -52,7 +54,7 @@ impl CandidatePages {
 }
 
 impl ScanCache {
-    /// Prepares a batched lookup of keys with the same id prefix as `key`.
+    /// Prepares a batched lookup of keys in the same collection or index as `key`.
     pub(in super::super) fn lookup(
         &self,
         space: Space,
@@ -94,7 +96,7 @@ impl PageLookup<'_> {
         else {
             return Ok(());
         };
-        // Ignore pages of other ids that share this area.
+        // Ignore pages of other collections or indexes that share this cache shard.
         let is_own = |key: &Vec<u8>| key.starts_with(&id.to_be_bytes());
         let mut from = start.filter(is_own).unwrap_or_else(|| id.to_be_bytes().to_vec());
         let mut to = end.filter(is_own).unwrap_or_else(|| (id + 1).to_be_bytes().to_vec());

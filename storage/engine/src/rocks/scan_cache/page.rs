@@ -32,7 +32,6 @@ fn head_of(key: &[u8], common: usize) -> KeyHead {
     KeyHead::from_be_bytes(std::array::from_fn(byte))
 }
 
-/// A page under construction during a scan.
 pub(super) struct ScanPageBuilder {
     /// Inclusive start of the covered range. The key need not exist.
     from: Vec<u8>,
@@ -56,7 +55,6 @@ pub(super) struct ScanPage {
     _charge: PageCharge,
 }
 
-/// The result of looking up a key in the scan cache.
 pub(in super::super) enum PageLookupResult<'p> {
     /// A page covers the key: its value, or `None` if the key does not exist.
     Known(Option<&'p [u8]>),
@@ -91,7 +89,6 @@ impl ScanPageBuilder {
         true
     }
 
-    /// Returns the number of bytes that an entry occupies in a page.
     pub(super) fn size_of(key: &[u8], value: &[u8]) -> usize {
         ENTRY_OVERHEAD_BYTES + key.len() + value.len()
     }
@@ -141,8 +138,8 @@ impl ScanPageBuilder {
 }
 
 impl ScanPage {
-    /// Creates a page. `entries` must be the complete contents of the range up to `to` for
-    /// snapshots from `since` on.
+    /// Creates a scan cache page. `entries` must be the complete contents of the key range that
+    /// ends at `to`, as seen by snapshots from sequence number `since` onwards.
     pub(super) fn new(
         entries: ScanPageBuilder,
         to: Vec<u8>,
@@ -158,14 +155,16 @@ impl ScanPage {
         ScanPage { entries, common, heads, to, since, area, used, _charge: charge }
     }
 
-    /// Returns the first slot that may hold `key`, which must not sort before the page.
+    /// Returns the position of the first entry in the page that may equal `key`, which must not
+    /// sort before the page.
     #[inline]
     pub(super) fn slot_of(&self, key: &[u8]) -> usize {
         let head = head_of(key, self.common);
         self.heads.partition_point(|other| *other < head)
     }
 
-    /// Looks up `key`, starting at `slot`. The key must not sort before the page.
+    /// Looks up `key`, starting at the entry at position `slot`. The key must not sort before the
+    /// page.
     #[inline]
     pub(super) fn lookup_from(&self, key: &[u8], slot: usize) -> PageLookupResult<'_> {
         self.mark_used();
@@ -173,7 +172,8 @@ impl ScanPage {
         let entry = |at: usize| rest.get(at).map(|slot| self.entries.entry(slot));
         let value = |at| entry(at).filter(|(found, _)| *found == key).map(|(_, value)| value);
         let searched = || value(rest.partition_point(|slot| self.entries.entry(slot).0 < key));
-        // Abbreviated keys are usually unique, so try the first slot before searching.
+        // The four-byte key abbreviations are usually unique, so check the first candidate entry
+        // before doing a binary search.
         match value(0).or_else(searched) {
             None if key >= self.to() => PageLookupResult::Unknown,
             value => PageLookupResult::Known(value),
@@ -188,7 +188,6 @@ impl ScanPage {
         &self.to
     }
 
-    /// Returns whether the page is valid for a snapshot at `sequence`.
     pub(super) fn is_valid_at(&self, sequence: u64) -> bool {
         self.since <= sequence
     }
@@ -199,12 +198,10 @@ impl ScanPage {
         self.entries.size() < max_bytes / 2
     }
 
-    /// Returns and clears the reference bit.
     pub(super) fn take_used(&self) -> bool {
         self.used.swap(false, Ordering::Relaxed)
     }
 
-    /// Visits the entries in `[from, to)` in ascending order.
     pub(super) fn forward(
         &self,
         from: &[u8],
@@ -221,7 +218,6 @@ impl ScanPage {
         ControlFlow::Continue(())
     }
 
-    /// Visits the entries in `[from, to)` in descending order.
     pub(super) fn backward(
         &self,
         from: &[u8],
@@ -237,7 +233,8 @@ impl ScanPage {
     }
 
     fn mark_used(&self) {
-        // Skip the store if already set, to avoid cache line contention between readers.
+        // Set the page's reference bit only if it is clear, to avoid cache line contention between
+        // readers.
         if !self.used.load(Ordering::Relaxed) {
             self.used.store(true, Ordering::Relaxed);
         }

@@ -1,19 +1,20 @@
-//! Tracks recent writes to a scan cache area, to detect whether a scanned range has been modified
+//! Tracks recent writes to a scan cache shard, to detect whether a scanned range has been modified
 //! since its snapshot.
 
 use super::area_set::{ID_BYTES, common_id};
 use crate::BatchOperation;
 use std::collections::VecDeque;
 
-/// Maximum number of writes tracked per area.
+/// Maximum number of recent writes whose keys each scan cache shard remembers.
 const WRITES_MAX: usize = 128;
-/// Maximum number of key spans tracked per write. Further changes are merged into the last span.
+/// The maximum number of key ranges recorded for one write. Further keys are merged into the last
+/// range.
 const CHANGES_MAX: usize = 32;
 /// Sentinel sequence number of a write that is still in progress.
 const IN_PROGRESS: u64 = u64::MAX;
 
-/// An approximate key range: order-preserving 16-byte prefixes of the keys after their id. Distinct
-/// keys may share a prefix.
+/// An approximate key range, bounded by the first 16 bytes after the collection or index id.
+/// Distinct keys may share those bytes.
 #[derive(Clone, Copy)]
 pub(super) struct KeySpan {
     first: u128,
@@ -27,7 +28,7 @@ struct TrackedWrite {
     keys: Vec<KeySpan>,
 }
 
-/// The recent writes to a scan cache area, in start order.
+/// The recent writes to a scan cache shard, in start order.
 #[derive(Default)]
 pub(super) struct TrackedWrites(VecDeque<TrackedWrite>);
 
@@ -46,8 +47,6 @@ impl KeySpan {
         }
     }
 
-    /// Returns the span between two keys with the same id, or to the end of that id if `to` is the
-    /// next id.
     pub(super) fn between(from: &[u8], to: &[u8]) -> KeySpan {
         if from.len() < ID_BYTES {
             return KeySpan::ALL;
@@ -75,8 +74,8 @@ fn number(key: &[u8]) -> u128 {
 }
 
 impl TrackedWrites {
-    /// Starts tracking a write. If that evicts an older write, returns the sequence number up to
-    /// which writes are now untracked.
+    /// Starts recording the keys of a write. If that evicts an older write, returns the sequence
+    /// number up to which written keys are now unknown.
     pub(super) fn begin(&mut self, number: u64) -> Option<u64> {
         let evicted = (self.0.len() >= WRITES_MAX).then(|| self.evict_one());
         self.0.push_back(TrackedWrite { number, until: IN_PROGRESS, keys: Vec::new() });
@@ -96,7 +95,8 @@ impl TrackedWrites {
         }
     }
 
-    /// Adds a key span to a tracked write. Returns true if it is the write's first span.
+    /// Records a key range that a write modifies. Returns true if it is the first range recorded
+    /// for that write.
     pub(super) fn add(&mut self, number: u64, keys: KeySpan) -> bool {
         let Some(write) = self.find(number) else { return true };
         let (is_first, is_full) = (write.keys.is_empty(), write.keys.len() >= CHANGES_MAX);
@@ -107,14 +107,14 @@ impl TrackedWrites {
         is_first
     }
 
-    /// Completes a write whose sequence number is at most `sequence`.
     pub(super) fn end(&mut self, number: u64, sequence: u64) {
         if let Some(write) = self.find(number) {
             write.until = sequence;
         }
     }
 
-    /// Searches from the back, because in-progress writes are the most recent.
+    /// Finds a recorded write by its id, searching from the back because in-progress writes are the
+    /// most recent.
     fn find(&mut self, number: u64) -> Option<&mut TrackedWrite> {
         self.0.iter_mut().rev().find(|write| write.number == number)
     }

@@ -7,8 +7,8 @@ use super::page::{ScanPage, ScanPageBuilder};
 use crate::rocks::read::successor;
 use std::sync::Arc;
 
-/// Caching starts only after a scan has read `page_bytes / WARMUP_DIVISOR`, so that short scans
-/// create no pages.
+/// A scan starts to cache pages only after it has read `page_bytes / WARMUP_DIVISOR` bytes, so that
+/// short scans create none.
 const WARMUP_DIVISOR: usize = 8;
 
 /// Receives every entry that a scan reads in a gap between cached pages.
@@ -17,7 +17,7 @@ pub(super) struct PageRecorder<'p> {
     area: &'p PageArea,
     snapshot: u64,
     draft: Option<ScanPageBuilder>,
-    /// Bytes to skip before starting another page.
+    /// The number of bytes that the scan must read before it starts to cache another page.
     pause: usize,
 }
 
@@ -32,7 +32,8 @@ impl<'p> PageRecorder<'p> {
         let mut recorder = PageRecorder { cache, area, snapshot, draft: None, pause };
         // Resumed scans and full scans are usually long, so start caching immediately.
         if before.is_some() || at.len() == ID_BYTES {
-            // Extend a partial page left by the query's previous time slice.
+            // If the query left a half-empty page here when it last yielded, extend that page
+            // instead of starting a new one.
             let short = before.filter(|page| page.is_short(cache.page_bytes));
             recorder.open(|| match short {
                 Some(page) => ScanPageBuilder::continuing(&page),
@@ -78,7 +79,8 @@ impl<'p> PageRecorder<'p> {
 
     fn open(&mut self, draft: impl FnOnce() -> ScanPageBuilder) {
         if !self.area.accepts_snapshot(self.snapshot) {
-            // The snapshot is older than an untracked write, so none of its data can be cached.
+            // The cache shard has had a write since this snapshot without recording its keys, so
+            // any page from this scan could be stale. Stop caching.
             self.pause = usize::MAX;
         } else if self.cache.can_admit() {
             self.draft = Some(draft());

@@ -15,7 +15,7 @@ use tempfile::TempDir;
 const SPACES: &[&str] = &["rows", "index"];
 const ROWS: Space = Space(0);
 const INDEX: Space = Space(1);
-/// The first two ids map to the same cache area.
+/// Collection ids for the tests. The first two map to the same cache shard.
 const IDS: [u32; 3] = [5, 5 + AREAS as u32, 6];
 
 type Entries = Vec<(Vec<u8>, Vec<u8>)>;
@@ -30,7 +30,6 @@ fn key(id: u32, rest: &[u8]) -> Vec<u8> {
     [&id.to_be_bytes(), rest].concat()
 }
 
-/// Writes rows with 100-byte values under the first id.
 fn put_rows(engine: &dyn Engine, rows: Range<u32>) {
     let mut batch = Batch::new();
     for row in rows {
@@ -39,7 +38,6 @@ fn put_rows(engine: &dyn Engine, rows: Range<u32>) {
     engine.write(&batch, Durability::Unsynced).unwrap();
 }
 
-/// Returns the first `limit` entries of a scan.
 fn scanned(
     reader: &dyn Read,
     space: Space,
@@ -89,7 +87,8 @@ fn found_in_pages(engine: &RocksEngine, direction: Direction) -> (usize, bool) {
     (found, is_whole)
 }
 
-/// Returns the number of cached rows on both sides of a single gap.
+/// Returns the number of cached rows, assuming that only one key range in the collection is
+/// uncached.
 fn found_around_gap(engine: &RocksEngine) -> usize {
     let before = found_in_pages(engine, Direction::Forward);
     let after = found_in_pages(engine, Direction::Backward);
@@ -113,7 +112,6 @@ fn lookups_create_pages_only_without_writes() {
     let directory = tempfile::tempdir().unwrap();
     let engine = engine(&directory, 4096);
     put_rows(&engine, 0..1000);
-    // Scattered keys, some past the last row.
     let rows: Vec<u32> = (0..1100).map(|row| row * 37 % 1100).collect();
     let keys: Vec<_> = rows.iter().map(|row| key(IDS[0], &row.to_be_bytes())).collect();
     let expected: Vec<_> =
@@ -123,7 +121,8 @@ fn lookups_create_pages_only_without_writes() {
         assert_eq!(looked_up(&*engine.snapshot(), ROWS, &keys), expected);
     }
     assert_eq!(engine.store.pages.bytes(), 0);
-    // Many rounds are needed because the last small gaps are rarely hit.
+    // Filling the cache takes many rounds of lookups, because the last small gaps between pages are
+    // rarely hit.
     for _ in 0..2000 {
         assert_eq!(looked_up(&*engine.snapshot(), ROWS, &keys), expected);
     }
@@ -166,7 +165,7 @@ fn concurrent_scan_caches_unmodified_ranges() {
     let scan = |reader: &dyn Read, limit| {
         scanned(reader, ROWS, KeyRange::between(&from, &to), Direction::Forward, limit).len()
     };
-    // Create one page first: writes are tracked only in areas that have pages.
+    // Create one page first: written keys are recorded only in cache shards that have pages.
     scan(&*engine.snapshot(), 1);
     let snapshot = engine.snapshot();
     put_rows(&engine, 500..501);
@@ -245,7 +244,8 @@ fn in_progress_write_blocks_caching() {
     }
 }
 
-/// While the disk is full, the apply loop retries the same write many times.
+/// Failed writes must not stop the scan cache from working. They are common when the disk is full,
+/// since the same write is retried many times.
 #[test]
 fn failed_writes_do_not_block_caching() {
     let mut batch = Batch::new();
@@ -278,7 +278,6 @@ fn read_error_is_not_cached_as_empty() {
 
 #[derive(Clone, Debug)]
 struct Scan {
-    /// Snapshot index, counting back from the newest.
     snapshot: usize,
     space: Space,
     range: (Bound<Vec<u8>>, Bound<Vec<u8>>),
@@ -291,13 +290,12 @@ enum Step {
     Write(Vec<(Space, Change)>),
     Snapshot,
     Scan(Scan),
-    /// Scans all keys of one id twice.
+    /// Scans all keys of one collection or index twice.
     ScanId(Space, u32),
     /// Looks up keys often enough to create pages, in the n-th newest snapshot.
     LookUp(usize, Space, Vec<Vec<u8>>),
 }
 
-/// Generates keys under a few ids, and occasionally keys shorter than an id.
 fn any_key() -> impl Strategy<Value = Vec<u8>> {
     let rest = vec(prop_oneof![Just(0_u8), Just(1), Just(0x80), Just(0xff)], 0..3);
     prop_oneof![
@@ -408,15 +406,14 @@ proptest! {
 
 /// Total number of steps of two interleaved writes.
 const STEPS: usize = 6;
-/// Number of interleaving points before, between and after the write steps.
 const POSITIONS: usize = STEPS + 1;
 
 /// Executes the steps of `Store::write` for two writes in a chosen interleaving.
 struct SteppedWrites<'e> {
     store: &'e Store,
-    /// Each write with its number of completed steps.
     writes: [(Batch, ScanCacheWrite, usize); 2],
-    /// One bit per step, selecting the write that performs it.
+    /// The interleaving of two writes: one bit for each step, which selects the write that performs
+    /// it.
     order: u32,
     done: usize,
 }
@@ -440,7 +437,6 @@ impl SteppedWrites<'_> {
     }
 }
 
-/// Returns a batch that sets the given rows of an id to `value`.
 fn rows_with(value: u32, id: u32, rows: &[u32]) -> Batch {
     let mut batch = Batch::new();
     for row in rows {
@@ -458,8 +454,8 @@ fn check_against_store(reader: &dyn Read) {
     assert_eq!(scan(KeyRange::between(&from, &to)), stored);
 }
 
-/// Runs a scan interleaved with writes. The three positions give the writes' progress when the
-/// snapshot is taken, when the scan searches for pages, and when its page is admitted.
+/// Runs a scan interleaved with writes. The three positions say how many write steps have run when
+/// the snapshot is taken, when the scan searches for pages, and when its page is cached.
 fn scan_during_writes(
     engine: &RocksEngine,
     mut writes: SteppedWrites<'_>,
@@ -497,7 +493,8 @@ fn no_interleaving_leaves_stale_page() {
             if !positions.is_sorted() {
                 continue;
             }
-            // Writes are tracked if the area has any page, even for another id.
+            // Written keys are recorded if the cache shard has any page, even one of another
+            // collection, so test both cases.
             for has_page in [false, true] {
                 value += 1;
                 for id in [IDS[0], IDS[1]] {
@@ -520,8 +517,8 @@ fn no_interleaving_leaves_stale_page() {
     assert!(engine.store.pages.bytes() > 0);
 }
 
-/// Each write sets two distant rows to the same new value, which exposes a page that is stale
-/// relative to its reader or to another page.
+/// Each write sets two distant rows to the same new value, so a reader can detect a stale cached
+/// page by an old value or by rows that differ.
 #[test]
 fn concurrent_readers_see_no_stale_or_torn_state() {
     const ROWS_OF_EACH: u32 = 32;

@@ -1,4 +1,5 @@
-//! The in-memory acknowledgement file used for crash simulation.
+//! An in-memory version of the file that records the log's last acknowledged position, for crash
+//! simulation.
 
 use super::next;
 use crate::segments::SegmentFile;

@@ -65,7 +65,8 @@ impl MemorySegments {
 }
 
 impl MemorySegments {
-    /// Returns an independent copy of all files, marked as a copy.
+    /// Returns an independent copy of all files, for which `is_copy` returns true, like a restored
+    /// backup.
     #[must_use]
     pub fn copy(&self) -> MemorySegments {
         let copy = MemorySegments::default();

@@ -80,7 +80,8 @@ fn zeroed_sector_before_last_frame_is_corruption() {
             }
             let copy = files.copy();
             copy.change_all(number, |content| content[range.clone()].fill(0));
-            // Only in the last frame is a zeroed sector indistinguishable from a torn write.
+            // A zeroed sector looks like a torn write only in the last append. Anywhere else it
+            // must be reported as corruption.
             let read = open(&Arc::new(copy)).and_then(|log| log.read(1..=u64::MAX, usize::MAX));
             match read {
                 Ok(read) => {

@@ -30,7 +30,6 @@ impl CountingFiles {
         Arc::new(InterceptedFiles::new(files.clone(), Arc::clone(self)))
     }
 
-    /// Returns the number of currently open files.
     pub(super) fn open_now(&self) -> usize {
         self.counts.open.load(Ordering::SeqCst)
     }

@@ -69,8 +69,8 @@ fn recovery_persists_data_after_failed_fsync() {
             let failed = log.append(&[entry(2, 1, size)], Some(hard_state(2, 1)));
             files.fail_after(u64::MAX);
             drop(log);
-            // After a process restart, recovery sees the page cache contents and may report them to
-            // peers.
+            // After a process restart without a power failure, recovery sees unsynced data in the
+            // page cache and may report it to peers, so it must make that data durable.
             let log = open(&files).unwrap();
             let reported = LogModel::of(&log);
             assert!(failed.is_err() || reported.last() == LogIndex(2));
@@ -162,7 +162,6 @@ fn failed_oversized_append_keeps_preallocated_file() {
     let rejection = log.append(&[entry(1, 1, 20_000)], None);
     assert!(matches!(rejection, Err(LogError::NoSpace(_))), "{rejection:?}");
     log.reopen(LogIndex(0)).unwrap();
-    // Write more than fits into the first segment.
     for index in 1..=5 {
         log.append(&[entry(index, 1, 600)], None).unwrap();
     }
@@ -193,7 +192,8 @@ proptest! {
             }
             torn.push(entry);
         }
-        // The write succeeds and the sync fails. With a new segment, the second write fails.
+        // Fail the append's second I/O call: the sync or, if it starts a new segment, the second
+        // write.
         files.fail_after(1);
         let failed = log.append(&torn, Some(hard_state(2, 0)));
         let mut new = old.clone();

@@ -7,7 +7,7 @@ use crate::{DiskFiles, Entry, LogError, LogIndex, LogStore, SegmentFiles, Segmen
 use std::path::Path;
 use std::sync::Arc;
 
-/// The active segment and the preallocated one.
+/// The files that are always open: the active segment and the preallocated one.
 const ALWAYS_OPEN: usize = 2;
 
 fn entries(count: u64) -> Vec<Entry> {
@@ -164,7 +164,8 @@ fn timestamp_search_opens_one_segment() {
     assert_eq!(watched.take_counts(), (0, 0));
     assert_eq!(log.first_since(Timestamp::new(70, 0)).unwrap(), LogIndex(70));
     assert_eq!(watched.take_counts().0, 1);
-    // The same must hold after a reopen, when only the newest segment was scanned.
+    // A timestamp search must also open at most one segment after a reopen, when only the newest
+    // segment has been scanned.
     drop(log);
     let log = super::open(&files).unwrap();
     for index in 101..=110 {

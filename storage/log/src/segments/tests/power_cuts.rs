@@ -5,13 +5,13 @@ use crate::segments::memory::next;
 use crate::{LogIndex, LogStore, SegmentLog};
 use std::sync::Arc;
 
-/// Number of restarts per run.
 const RESTARTS: usize = 40;
 
 struct Run {
     random: u64,
     files: Arc<MemorySegments>,
-    /// The states that recovery may find. The last is the acknowledged one.
+    /// The log states that crash recovery may validly find. The last one is the state that was
+    /// acknowledged.
     possible: Vec<LogModel>,
     term: u64,
 }
@@ -116,7 +116,6 @@ impl Run {
         }
         self.files.fail_after(u64::MAX);
         drop(log);
-        // Simulate a power failure, or else only a process exit.
         if self.below(3) > 0 {
             let seed = next(&mut self.random);
             self.files = Arc::new(self.files.after_crash(seed));

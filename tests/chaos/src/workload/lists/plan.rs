@@ -1,4 +1,4 @@
-//! Random plans of list operations, executed individually or in a transaction.
+//! Random sequences of list reads and appends, executed individually or in a transaction.
 //!
 //! A write is recorded before it is sent, since it may take effect without a reply.
 
@@ -12,10 +12,8 @@ use mongodb::{ClientSession, Collection};
 use quire_check::ListAction;
 use std::time::Duration;
 
-/// Number of lists in use at a time.
 const ACTIVE_LISTS: usize = 4;
 
-/// Maximum number of statements in a transaction.
 const STEPS_MAX: usize = 4;
 
 /// Maximum pause between statements, which lets transactions interleave.
@@ -29,7 +27,6 @@ pub(super) enum ListPlan {
     Transaction { steps: Vec<ListStep>, aborts: bool },
 }
 
-/// One statement of a plan.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ListStep {
     kind: StepKind,
@@ -47,7 +44,8 @@ enum StepKind {
     Append,
     /// Appends and returns the previous list.
     FindAndAppend,
-    /// A read-modify-write that replaces the document. It is safe only in a transaction.
+    /// Appends by reading the list and replacing the whole document, which is safe only in a
+    /// transaction.
     Rewrite,
 }
 
@@ -57,7 +55,6 @@ const ALONE: &[StepKind] =
 const IN_TRANSACTION: &[StepKind] =
     &[StepKind::Read, StepKind::Read, StepKind::Append, StepKind::FindAndAppend, StepKind::Rewrite];
 
-/// The actions that a plan performed, and its outcome.
 pub(super) struct ListAttempt {
     pub(super) actions: Vec<ListAction>,
     pub(super) status: ClientWriteStatus,
@@ -73,7 +70,6 @@ impl ListPlan {
         ListPlan::Transaction { steps, aborts: worker.random.chance(ABORT_PERCENT) }
     }
 
-    /// Returns a plan with a single append, and the appended value.
     pub(super) fn one_append(worker: &mut Worker) -> (ListPlan, i64) {
         let step = ListStep::any(worker, &[StepKind::Append]);
         (ListPlan::Alone(step), step.value)
@@ -182,7 +178,7 @@ impl ListStep {
                 return Ok(());
             }
         };
-        // The read observed the state before the write, so record it first.
+        // The read observed the list before this statement's append, so record the read first.
         let found = found.as_ref().map(values_in).unwrap_or_default();
         done.insert(position, ListAction::Read { key, found });
         Ok(())

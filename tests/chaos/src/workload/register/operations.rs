@@ -1,5 +1,5 @@
-//! The register operations, each with the action that its reply proves and the action that may have
-//! occurred without a reply.
+//! The operations of the linearizable register workload. Each operation provides two entries for
+//! the history: what happened if it gets a reply, and what may have happened if it does not.
 
 use super::super::{Worker, unless_rejected};
 use mongodb::Collection;
@@ -29,7 +29,6 @@ pub(super) struct RegisterRequest {
     pub(super) running: Running,
 }
 
-/// A register's document and the value to write to it.
 struct Target {
     collection: Collection<Document>,
     filter: Document,
@@ -37,7 +36,8 @@ struct Target {
 }
 
 impl RegisterRequest {
-    /// Returns a random operation. Compare-and-swap is chosen only if there is an expected value.
+    /// Returns a random operation on a register. Compare-and-swap is chosen only if there is an
+    /// expected value.
     pub(super) fn any(
         worker: &mut Worker,
         location: RegisterLocation,
@@ -156,7 +156,6 @@ impl Target {
     }
 }
 
-/// Returns the value in a register's document.
 fn value_in(document: &Document) -> Option<i64> {
     document.get_i64("value").ok()
 }

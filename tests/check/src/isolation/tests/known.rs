@@ -73,7 +73,6 @@ fn stale_reads_pass_when_allowed() {
     for (written, read) in [
         (at(0, Any, &[append(1, 10)]), at(2, Any, &[see(1, &[])])),
         (at(0, Session(1), &[append(1, 10)]), at(2, Session(2), &[see(1, &[])])),
-        // The read begins exactly when the write is acknowledged.
         (at(0, Any, &[append(1, 10)]), at(1, Newest, &[see(1, &[])])),
     ] {
         assert_anomalies("an old state", &[written, read], [&[10], &[]], &[]);
@@ -242,8 +241,8 @@ fn invalid_reads_are_detected() {
     );
 }
 
-/// Returns the anomalies of a stream with these values, in a history of three dependent
-/// transactions and one that never committed.
+/// Returns the anomalies of a change stream that reported these values, for a history of three
+/// dependent transactions and one that never committed.
 fn stream_anomalies(reported: &[i64]) -> Vec<String> {
     let history = [
         transaction(&[append(1, 10), append(2, 20)]),

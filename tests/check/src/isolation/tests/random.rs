@@ -8,10 +8,8 @@ use std::collections::BTreeMap;
 
 const KEYS: i64 = 2;
 
-/// An action: the list's key, and the length read or `None` for an append.
 type PlannedAction = (i64, Option<usize>);
 
-/// A transaction's actions, and the rank of its writes in each list.
 type TinyPlan = (Vec<PlannedAction>, [u8; 2]);
 
 fn any_tiny_plan() -> impl Strategy<Value = TinyPlan> {
@@ -126,11 +124,8 @@ proptest! {
     }
 }
 
-/// A transaction's actions; its delays until start, snapshot, commit and reply; and whether the
-/// reply arrives.
 type SimulatedPlan = (Vec<(i64, bool)>, (u64, u64, u64, u64), bool);
 
-/// Maximum number of appends by one transaction to one list.
 const OWN_MAX: usize = 4;
 
 fn any_simulated_plan() -> impl Strategy<Value = SimulatedPlan> {
@@ -139,7 +134,6 @@ fn any_simulated_plan() -> impl Strategy<Value = SimulatedPlan> {
     (prop::collection::vec(action, 1..=OWN_MAX), waits, prop::bool::weighted(0.9))
 }
 
-/// A simulated event: its time, its transaction, and whether it is the commit.
 type SimulatedEvent = (u64, usize, bool);
 
 /// Simulates concurrent client sessions on the reference store.
@@ -232,7 +226,7 @@ proptest! {
             .collect();
         prop_assume!(!reads.is_empty());
         let wrong = which.index(reads.len());
-        // Without its first value, the read is not a prefix of any version.
+        // Corrupt one read by removing its first value, so that it matches no version of the list.
         reads[wrong].remove(0);
         prop_assert!(!anomalies(&history, &end, &[stream]).is_empty());
     }

@@ -127,7 +127,6 @@ fn linearizable_histories_pass() {
 
 #[test]
 fn violations_report_offending_operation() {
-    // The last number is the index of the operation that cannot be linearized.
     let bad: &[(&str, History, usize)] = &[
         ("a stale read", vec![op(0, 1, Write(1)), op(2, 3, Write(2)), op(4, 5, Read(Some(1)))], 2),
         ("a lost write", vec![op(0, 1, Write(1)), op(2, 3, Read(None))], 1),

@@ -78,7 +78,6 @@ fn any_operation() -> impl Strategy<Value = ObservedOperation<RegisterAction>> {
     )
 }
 
-/// The kind of operation that a client requests.
 #[derive(Clone, Debug)]
 enum RequestKind {
     Read,
@@ -86,8 +85,6 @@ enum RequestKind {
     Swap,
 }
 
-/// A planned operation: its kind, the delays until call, effect and response, and whether the
-/// outcome is unknown.
 type Plan = (RequestKind, u64, u64, u64, bool);
 
 fn any_plan() -> impl Strategy<Value = Plan> {
@@ -120,7 +117,7 @@ fn valid_history(clients: &[Vec<Plan>]) -> Vec<ObservedOperation<RegisterAction>
                 Write(next_value)
             }
             RequestKind::Swap => {
-                // Alternate between a recent and a stale expected value.
+                // Alternate the compare-and-set's expected value between a recent and a stale one.
                 let from = next_value - 1 - next_value % 2;
                 let swapped = state == Some(from);
                 if swapped {
@@ -173,7 +170,6 @@ proptest! {
             .collect();
         prop_assume!(!reads.is_empty());
         let wrong = reads[which.index(reads.len())];
-        // This value is never written.
         history[wrong].action = Read(Some(-1));
         let found = check(&Register, &history, SearchLimits::default());
         prop_assert!(matches!(found, SearchVerdict::Violation(_)), "{:?}", found);

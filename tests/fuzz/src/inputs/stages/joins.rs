@@ -11,7 +11,6 @@ pub const OTHER_COLLECTIONS: &[&str] = &["f", "g", "none"];
 /// Output paths for join results, chosen so that later stages read them.
 const OUTPUT_PATHS: &[&str] = &["c", "a", "b", "a.b", "x.y"];
 
-/// Picks a non-empty field path.
 fn path(choices: &mut Choices<'_>) -> &'static str {
     choices.pick(&PATHS[..PATHS.len() - 1])
 }

@@ -13,7 +13,6 @@ use std::sync::LazyLock;
 static ACCUMULATORS: LazyLock<Vec<&str>> =
     LazyLock::new(|| quire_query::pipeline::accumulator_names().collect());
 
-/// Maximum nesting depth of pipelines.
 const DEPTH: usize = 2;
 
 /// Generates an array of up to four stages chosen from `names`.
@@ -29,7 +28,6 @@ struct StageChoices<'n> {
 }
 
 impl StageChoices<'_> {
-    /// Returns the choices for a subpipeline.
     fn nested(self) -> Self {
         StageChoices { depth: self.depth.saturating_sub(1), ..self }
     }

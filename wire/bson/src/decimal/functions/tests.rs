@@ -112,7 +112,8 @@ fn atan2_covers_all_quadrants() {
     }
 }
 
-/// Range reduction of a huge angle needs as many digits of pi as the angle has.
+/// Checks trigonometric functions at the extremes of Decimal128, where range reduction needs
+/// thousands of digits of pi.
 #[test]
 fn extreme_operands_give_finite_results() {
     let largest = decimal("9.999999999999999999999999999999999E+6144");

@@ -1,5 +1,5 @@
-//! Tests of change streams from the client's perspective. A single-node replica set uses the same
-//! log as a larger one.
+//! Tests of change streams from the client's perspective. They run on a single-node replica set,
+//! whose log works the same way as that of a multi-node set.
 
 mod catch_up;
 mod images;
@@ -12,15 +12,12 @@ use quire_execution::wait::{Signal, race};
 use quire_replset::set::AdvertisedAddress;
 use quire_rig::{Rig, block_on};
 
-/// An open change stream, read the way a driver reads it.
 struct Watcher<'a> {
     rig: &'a Rig,
     database: &'static str,
     collection: String,
     id: i64,
-    /// The latest resume token.
     token: Document,
-    /// Events of the first batch.
     first: Vec<Document>,
 }
 
@@ -59,7 +56,6 @@ impl<'a> Watcher<'a> {
         }
     }
 
-    /// Fetches the next batch.
     #[track_caller]
     fn next(&mut self, size: i32) -> Vec<Document> {
         let reply = self.rig.ok(self.database, self.get_more(size, 1));
@@ -424,7 +420,8 @@ fn create_events_report_ns_type() {
 fn waiting_stream_wakes_on_change() {
     let rig = Rig::primary();
     assert_eq!(events_after_wakeup(&rig), 1);
-    // Repeat with the task that reads the log and wakes the affected streams.
+    // Repeat the check with the background task running that reads the log and wakes the affected
+    // change streams.
     let follow = || rig.server.changes().follow(rig.server.groups().replicated(), &*rig.host);
     block_on(race(follow(), std::future::ready(())));
     let stop = Signal::default();
@@ -473,7 +470,6 @@ fn every_stream_receives_every_change() {
     }
 }
 
-/// Returns the `_id` of an event's document.
 fn key(event: &Document) -> i32 {
     event.get_document("documentKey").unwrap().get_i32("_id").unwrap()
 }

@@ -6,14 +6,13 @@ use quire_errors::{CommandError, Result};
 use quire_query::{Constants, ValueOrder, Vocabulary, check_field_path};
 use std::collections::HashSet;
 
-/// The distinct `on` fields.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct MatchFields {
     fields: Vec<String>,
-    /// The client specified the fields, so a unique index must cover them.
+    /// Whether the client specified the `on` fields, in which case a unique index must cover them.
     named: bool,
-    /// Null or missing values are allowed. MongoDB permits this from 8.1 on if the unique index is
-    /// not sparse.
+    /// Whether the `on` fields may be null or missing. MongoDB permits this since 8.1 if the unique
+    /// index is not sparse.
     matches_null: bool,
 }
 
@@ -69,8 +68,8 @@ impl MatchFields {
         self.fields.len() == 1 && self.has_id()
     }
 
-    /// Resolves the fields against the target's indexes, rejecting them unless a unique index
-    /// covers them.
+    /// Checks the `on` fields of `$merge` against the target collection's indexes, and fails unless
+    /// a unique index covers them.
     pub(super) fn resolve(
         &self,
         catalog: &Catalog,

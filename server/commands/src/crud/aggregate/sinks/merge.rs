@@ -22,7 +22,8 @@ use quire_query::update::{Update, UpdateOptions};
 use quire_request::command::PrivilegeAction;
 use std::sync::Arc;
 
-/// Maximum attempts for a document whose match is concurrently inserted or deleted.
+/// Maximum attempts to merge one document while its matching target document is being concurrently
+/// inserted or deleted.
 const ATTEMPTS_MAX: u32 = 10;
 
 struct Merge {
@@ -96,7 +97,8 @@ impl Merge {
         catalog.find(target).map_or(Ok(()), |existing| check_target(existing))?;
         let on = &self.spec.on.resolve(&catalog, target, sink_context.constants)?;
         let backlog = CommitBacklog::default();
-        // Matching on fields other than `_id` reads the applied state between documents.
+        // A write can start before the previous one is applied only when `$merge` matches on `_id`.
+        // Matching on other fields reads committed data, so it must wait for the previous write.
         let writer =
             WriteContext { backlog: Some(&backlog), more_follows: on.is_id_alone(), ..writer };
         let written = async {
@@ -168,7 +170,7 @@ impl Merge {
             }
             attempts += 1;
             match insert(writer, &[doc.as_raw()]).await {
-                // A matching document was inserted concurrently.
+                // Another writer inserted a matching document concurrently, so retry as an update.
                 Err(error) if attempts < ATTEMPTS_MAX && is_duplicate_match(&self.spec, &error) => {
                     writer.sequencer.caught_up().await;
                 }
@@ -177,8 +179,8 @@ impl Merge {
         }
     }
 
-    /// Builds the update for the matching document. A `whenMatched` pipeline never upserts: an
-    /// unmatched document is inserted unchanged.
+    /// Builds the update statement that merges one output document into the target. A `whenMatched`
+    /// pipeline never upserts: an unmatched document is inserted unchanged.
     fn statement(
         &self,
         writer: &WriteContext<'_>,

@@ -14,7 +14,6 @@ const STAGE: &str = "$out";
 
 struct Out {
     target: Namespace,
-    /// The `timeseries` options of the target, if specified.
     series: Option<DocBuf>,
 }
 
@@ -40,7 +39,6 @@ pub(super) fn parse(
     Ok(Box::new(Out { target, series }))
 }
 
-/// The target database and collection, and the `timeseries` options.
 type Target<'o> = ((Option<&'o str>, &'o str), Option<DocBuf>);
 
 fn read(options: RawDoc<'_>) -> Result<Target<'_>> {
@@ -92,14 +90,14 @@ impl Out {
         };
         let filled = filled.await;
         if filled.is_err() {
-            // If this drop fails, the temporary collection is cleaned up later as an orphan.
+            // If dropping the temporary collection fails, background cleanup removes it later.
             let _ = replacement.abandon(sequencer).await;
         }
         filled
     }
 
-    /// Returns the options and indexes for the replacement collection, or an error if the existing
-    /// one cannot be replaced.
+    /// Returns the options and indexes for the collection that will replace the `$out` target, or
+    /// an error if the existing target cannot be replaced.
     fn shape(&self, existing: Option<&Collection>) -> Result<CollectionShape> {
         let Some(series) = &self.series else {
             existing.map_or(Ok(()), check)?;

@@ -12,18 +12,16 @@ pub(super) const STAGE: &str = "$merge";
 /// The variable (`$$new`) that holds the pipeline's output document.
 const NEW: &str = "new";
 
-/// The `whenMatched` mode.
 #[derive(Debug, PartialEq)]
 pub(super) enum WhenMatched {
     Replace,
     KeepExisting,
     Merge,
     Fail,
-    /// The stage array, wrapped in a document.
+    /// The `whenMatched` pipeline's array of stages, wrapped in a document.
     Pipeline(DocBuf),
 }
 
-/// The `whenNotMatched` mode.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum WhenNotMatched {
     Insert,
@@ -210,7 +208,6 @@ fn read_variables(
 }
 
 impl MergeSpec {
-    /// Returns the `whenMatched` pipeline, if any.
     pub(super) fn stages(&self) -> Option<RawValue<'_>> {
         match &self.when_matched {
             WhenMatched::Pipeline(holder) => holder.as_raw().nth(0).map(|element| element.value()),
@@ -218,7 +215,6 @@ impl MergeSpec {
         }
     }
 
-    /// Returns the error for `whenNotMatched: "fail"`.
     pub(super) fn no_match_error() -> CommandError {
         CommandError::new(
             Code::MergeStageNoMatchingDocument,

@@ -18,7 +18,6 @@ fn insert(rig: &Rig, into: &str, documents: impl IntoIterator<Item = Document>) 
     rig.ok("db", doc! {"insert": into, "documents": documents});
 }
 
-/// Returns a test server with three documents in `db.c`.
 fn rig() -> Rig {
     let rig = Rig::new();
     insert(&rig, "c", (1..=3).map(|n| doc! {"_id": n, "a": n * 10}));
@@ -478,7 +477,8 @@ fn begin<'a>(rig: &'a Rig, target: &str) -> Replacement<'a> {
     block_on(begun).unwrap()
 }
 
-/// Returns a write context with a placeholder namespace, which the replacement overrides.
+/// Returns a write context with a placeholder namespace. `$out` substitutes its temporary
+/// collection when it writes.
 fn writer(rig: &Rig) -> WriteContext<'_> {
     static NOWHERE: LazyLock<Namespace> =
         LazyLock::new(|| Namespace::new("db", "nowhere").unwrap());
@@ -500,7 +500,6 @@ fn writer(rig: &Rig) -> WriteContext<'_> {
     }
 }
 
-/// A `Watch` that never interrupts.
 struct Unwatched;
 
 impl Watch for Unwatched {

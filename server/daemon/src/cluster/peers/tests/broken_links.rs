@@ -76,7 +76,8 @@ async fn dead_peer_is_reported_promptly_once() {
 
 #[tokio::test]
 async fn death_is_detected_in_either_direction() {
-    // The observer has either an outgoing or an incoming link, not both.
+    // The surviving member has either an outgoing or an incoming link to the peer that dies, but
+    // not both.
     for outgoing in [true, false] {
         let (a, b) = (HarnessNode::start(1).await, HarnessNode::start(2).await);
         if outgoing {
@@ -207,12 +208,11 @@ async fn heartbeats_overtake_entries_on_slow_link() {
     assert!(heard()[0].1 == heartbeat && heard()[2].1 == append, "the entries came last");
 }
 
-/// A TCP proxy that can cut, stall or throttle connections.
 struct Proxy {
     host: String,
     cut: Arc<watch::Sender<u64>>,
     stalled: Arc<watch::Sender<bool>>,
-    /// The delay per 4 KiB on each connection.
+    /// The delay that the test proxy adds for every 4 KiB that it forwards on a connection.
     pace: Arc<watch::Sender<Duration>>,
 }
 

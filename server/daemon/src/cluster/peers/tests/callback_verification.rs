@@ -1,4 +1,5 @@
-//! Tests for callback verification of peers in a replica set without authentication.
+//! Tests for verifying a connecting peer by connecting back to its address, in a replica set
+//! without authentication.
 
 use super::harness::{HarnessNode, Setup, eventually, short_pause};
 use super::refusals::{link, opening};
@@ -9,7 +10,6 @@ use quire_log::{LogIndex, Term};
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
 
-/// Starts a stub member that has a replica set configuration.
 async fn member(id: u64) -> HarnessNode {
     configured(Setup::of(id)).await
 }
@@ -71,7 +71,6 @@ async fn impostor_is_ignored_and_member_is_accepted() {
 #[tokio::test]
 async fn new_member_is_trusted_when_peer_confirms() {
     let (back, old, new) = (member(5).await, member(6).await, member(7).await);
-    // `back` was down when `new` joined.
     back.set_peer(&old);
     old.links.set_peers(vec![(5, back.host.clone()), (7, new.host.clone())]);
     new.links.set_peers(vec![(5, back.host.clone()), (6, old.host.clone())]);

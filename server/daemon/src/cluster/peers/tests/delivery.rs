@@ -48,7 +48,7 @@ async fn unconfigured_sender_can_receive_replies() {
     a.set_peer(&b);
     a.wait_until_reaches(&b).await;
     b.wait_until_reaches(&a).await;
-    // Two guests must not keep each other's links open.
+    // Two nodes that are not in each other's configuration must not keep each other's links open.
     a.links.set_peers(Vec::new());
     eventually("both links end", || {
         let [a, b] = [(&a, 2), (&b, 1)].map(|(node, other)| {
@@ -85,7 +85,6 @@ async fn tls_covers_main_and_heartbeat_links() {
     eventually("the heartbeat link is up", has_link).await;
     let encrypted = || tls.status().connections.iter().sum::<u64>();
     eventually("there are two links each way", || encrypted() >= 4).await;
-    // Much larger than one TLS record.
     let long = "x".repeat(1 << 20);
     a.send_gossip(&b, &long);
     eventually("the large message arrives", || b.gossip_from(1).contains(&long)).await;

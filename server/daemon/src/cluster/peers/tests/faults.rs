@@ -14,7 +14,6 @@ async fn pair() -> (HarnessNode, HarnessNode, Arc<FailPoints>) {
     b.set_peer(&a);
     a.wait_until_reaches(&b).await;
     b.wait_until_reaches(&a).await;
-    // Let the surplus messages from `reaches` drain.
     short_pause().await;
     (a, b, points)
 }

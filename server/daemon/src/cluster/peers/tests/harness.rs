@@ -18,10 +18,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
 use tokio::task::JoinSet;
 
-/// Timeout for test conditions; far longer than any of them needs.
 pub(super) const TEST_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The messages and peer deaths reported to a stub member.
 #[derive(Default)]
 pub(super) struct ReceivedMessages {
     pub(super) messages: Mutex<Vec<(u64, Message)>>,
@@ -56,12 +54,10 @@ pub(super) struct HarnessNode {
     accepting: tokio::task::JoinHandle<()>,
 }
 
-/// Options for starting a stub member.
 pub(super) struct Setup {
     pub(super) id: u64,
     pub(super) set_name: &'static str,
     pub(super) keys: &'static [&'static str],
-    /// Whether peers without a key are accepted.
     pub(super) keys_are_optional: bool,
     pub(super) timing: Timing,
     pub(super) port: u16,
@@ -69,7 +65,6 @@ pub(super) struct Setup {
     pub(super) tls: Option<Arc<TlsContext>>,
 }
 
-/// Returns timeouts that are shorter than in production.
 pub(super) fn short_timing() -> Timing {
     Timing {
         connect_max: Duration::from_millis(500),
@@ -116,7 +111,6 @@ impl Setup {
     }
 }
 
-/// Accepts connections like the daemon's listener.
 async fn accept(
     listener: TcpListener,
     links: Arc<PeerLinks>,
@@ -184,7 +178,6 @@ impl HarnessNode {
         self.host.rsplit(':').next().and_then(|port| port.parse().ok()).expect("a port")
     }
 
-    /// Returns the gossip messages received from `node`, in order.
     pub(super) fn gossip_from(&self, node: u64) -> Vec<String> {
         let messages = self.received.messages.lock();
         let words = messages.iter().filter_map(|(from, message)| match message {

@@ -198,7 +198,7 @@ async fn stalled_handshake_times_out() {
     let mut stream = TcpStream::connect(&node.host).await.expect("connected");
     ask(&mut stream, &opening(7).command()).await.expect("a challenge");
     assert!(is_closed(&mut stream).await);
-    // A wrong or oversized second command is rejected too.
+    // The handshake also fails if its second command is the wrong one or is too large.
     let mut stream = TcpStream::connect(&node.host).await.expect("connected");
     ask(&mut stream, &opening(7).command()).await.expect("a challenge");
     let refusal = ask(&mut stream, &opening(7).command()).await.expect("an answer");

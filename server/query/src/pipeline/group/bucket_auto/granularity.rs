@@ -8,7 +8,7 @@ use std::cmp::Ordering;
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Granularity {
-    /// A base series and the stride at which its numbers are used.
+    /// A series of preferred numbers and a step `n`: every `n`th number of the series is used.
     Series(&'static [u16], usize),
     PowersOfTwo,
 }
@@ -76,7 +76,7 @@ impl Granularity {
                 steps.find(|step| step.compare(number).is_gt()).unwrap_or(next)
             }
             Granularity::PowersOfTwo => {
-                // Start one lower, because the logarithm is inexact.
+                // Start one power of two lower, because the logarithm is inexact.
                 let mut exponent = log2(number).floor() as i32 - 1;
                 while power_of_two(exponent, number).compare(number).is_le() {
                     exponent += 1;
@@ -107,9 +107,9 @@ impl Granularity {
     }
 }
 
-/// Returns the series numbers in the decade that contains `number`, and the first number of the
-/// next decade. `is_beyond` tests the comparison with a decade's first number, and so decides which
-/// decade owns that boundary.
+/// Returns the preferred numbers between the two powers of ten that enclose `number`, followed by
+/// the next larger preferred number. `is_beyond` decides whether a `number` exactly on a boundary
+/// belongs to the range below or above it.
 fn steps(
     numbers: &'static [u16],
     every: usize,

@@ -29,7 +29,6 @@ use quire_collation::ValueOrder;
 use quire_errors::{CommandError, Result};
 use std::sync::Arc;
 
-/// A parsed `$bucketAuto`.
 #[derive(Debug)]
 struct Spec {
     by: Expression,
@@ -84,17 +83,18 @@ struct Running {
     variables: Variables,
     sorter: Sorter,
     documents: u64,
-    /// Scratch buffer for the current document's sort key.
     key: Vec<u8>,
     /// Scratch buffer for the current document's metadata, extended with its `groupBy` value.
     meta: ScratchBuffer,
     filler: BucketFiller,
 }
 
-/// The metadata field that holds the `groupBy` value. The empty name is unreachable from `$meta`.
+/// The metadata field that holds the `groupBy` value. Its name is empty, so a `$meta` expression
+/// cannot refer to it.
 const VALUE: &str = "";
 
-/// The copies of a value that exist outside the sorter: sort key, metadata, and the bounds of its bucket.
+/// How many copies of a `groupBy` value are held outside the sorter, in the sort key, the metadata
+/// and the bucket bounds.
 const VALUE_COPIES: usize = 5;
 
 fn value_in(meta: RawDoc<'_>) -> RawValue<'_> {
@@ -147,7 +147,6 @@ impl Stage for Running {
 struct BucketFiller {
     /// Target number of documents per bucket.
     target_size: u64,
-    /// Number of buckets started so far.
     started: u32,
     bucket: Option<Bucket>,
     /// The previous bucket's upper boundary, which with a `granularity` is the next bucket's lower
@@ -212,7 +211,8 @@ impl BucketFiller {
             None => next.unwrap_or(last).to_bson(),
             Some(granularity) => {
                 let end = bucket.end.unwrap_or_else(|| granularity.above(number(last)));
-                // Zero cannot be rounded up, so use the next bucket's lower boundary.
+                // An upper boundary of zero cannot be rounded up, so use the next bucket's lower
+                // boundary.
                 let next =
                     next.filter(|_| end.is_zero()).map(|next| granularity.below(number(next)));
                 next.unwrap_or(end).to_bson()
@@ -276,7 +276,6 @@ impl Bucket {
     }
 }
 
-/// Converts a value that was already validated as numeric.
 fn number(value: RawValue<'_>) -> Number {
     Number::from_raw(value).unwrap_or(Number::Int32(0))
 }

@@ -16,7 +16,8 @@ fn collections(
     CollectionsInMemory { document_bytes, ..CollectionsInMemory::of(foreign, has_indexes) }
 }
 
-/// Runs a join and returns the strategy of each foreign query: `"range"`, `"keys"` or `"all"`.
+/// Runs a `$lookup` and returns how each of its queries read the foreign collection: by a range
+/// scan (`"range"`), by key lookups (`"keys"`) or by a full scan (`"all"`).
 #[track_caller]
 fn searches(
     keys: impl Iterator<Item = i32>,
@@ -47,8 +48,8 @@ fn strategy_adapts_to_key_distribution() {
     let foreign: Vec<Document> = (0..8000).map(|n| doc! { "f": n }).collect();
     let near = searches(0..2500, &foreign, 10);
     assert!(near.iter().all(|setup| *setup == "range"), "{near:?}");
-    // With sparse keys, range scans are abandoned, and after a few hundred keys a full scan is
-    // cheaper.
+    // When join keys are far apart, `$lookup` switches from range scans to key lookups, and after a
+    // few hundred keys to one full scan.
     let apart = |n: i32| n * 37 % 8000;
     let few = searches((0..150).map(apart), &foreign, 10);
     assert_eq!(few, ["range", "keys", "keys"]);
@@ -70,7 +71,6 @@ fn field_pruning_makes_large_collection_cacheable() {
         let group = doc! { "_id": null, "n": { "$sum": 1 }, "last": { "$last": looked_at } };
         let stages = [lookup.clone(), doc! { "$unwind": "$found" }, doc! { "$group": group }];
         let pipeline = parse(stages).unwrap().optimised().unwrap();
-        // Report each document as one megabyte.
         let mut large = collections(&[("f", foreign.clone())], (true, Some(1 << 20)));
         let joined = join_with(&pipeline, &mut large, rows.clone(), Flow::More).unwrap();
         let last = match is_cached {
@@ -78,7 +78,7 @@ fn field_pruning_makes_large_collection_cacheable() {
             false => bson!({ "f": 2499 * 37 % 8000, "a": { "b": 1 } }),
         };
         assert_eq!(joined, [doc! { "_id": null, "n": 2500, "last": last }]);
-        // A full scan is a query without stages.
+        // A full scan of the foreign collection is recorded as a query with no stages.
         assert_eq!(large.opened.iter().any(String::is_empty), is_cached, "{looked_at}");
     }
 }
@@ -150,7 +150,8 @@ fn of_kind(kind: u8, numbers: Vec<Bson>) -> Vec<Bson> {
     let of_ordinal = |ordinal: i64| match kind {
         0 => Bson::DateTime(quire_bson::DateTime::from_millis(ordinal)),
         _ => {
-            // Adjacent values differ in the first eight bytes, the last four, or both.
+            // Generate ObjectIds whose neighbours differ in the first eight bytes, the last four,
+            // or both.
             let [.., a, b, c, d, e] = ((ordinal + 300) << 28).to_be_bytes();
             Bson::ObjectId(quire_bson::ObjectId::from_bytes([7, 7, 7, 7, 0, 0, 0, a, b, c, d, e]))
         }

@@ -18,7 +18,7 @@ fn advance_clock(rig: &Rig) {
 
 /// Truncates the log past all changes so far.
 fn truncate_log(rig: &Rig) {
-    // Truncation may retain one entry.
+    // Write two filler entries, because log truncation may retain the last entry.
     for _ in 0..2 {
         rig.ok("db", doc! {"insert": "elsewhere", "documents": [{}]});
     }
@@ -71,7 +71,8 @@ fn catch_up_reports_changed_documents() {
         };
         assert_eq!(received[0].get_document("remaining").unwrap(), &remaining);
         assert_eq!(received[1].get_document("documentKey").unwrap(), &doc! {"_id": 2});
-        // The token is from the insert of 6, and changes in the same second are reported again.
+        // The resume token is from the insert of document 6. Catch-up repeats all changes made in
+        // the same second as the token, so document 6 is reported again.
         assert_eq!(changed(&received), [doc! {"_id": 2, "a": 2}, doc! {"_id": 6}, doc! {"_id": 7}]);
         insert(&rig, "c", [8]);
         let next = watcher.all();
@@ -125,8 +126,8 @@ fn replaced_collection_is_reported_in_full() {
     assert_eq!(changed(&received), [doc! {"_id": 2}, doc! {"_id": 3}]);
 }
 
-/// Applies an event to a client-side copy of the collection, asserting that log events are
-/// consistent with it.
+/// Applies a change event to a client-side copy of the collection, asserting that regular
+/// (non-catch-up) events are consistent with the copy.
 fn apply_event(copy: &mut BTreeMap<i32, Document>, event: &Document) {
     let id = || event.get_document("documentKey").unwrap().get_i32("_id").unwrap();
     let full = || event.get_document("fullDocument").unwrap().clone();
@@ -157,7 +158,7 @@ fn apply_event(copy: &mut BTreeMap<i32, Document>, event: &Document) {
 #[test]
 fn catch_up_converges_under_concurrent_writes() {
     let rig = Rig::primary();
-    // More documents than one catch-up step scans.
+    // Insert enough documents that the catch-up scan needs several steps.
     insert(&rig, "c", (0..2500).map(|n| 2 * n));
     advance_clock(&rig);
     let mut watcher = Watcher::open(&rig, "c", doc! {});
@@ -230,7 +231,7 @@ fn catch_up_waits_for_future_token() {
     truncate_log(&rig);
     let begun = resumed(&rig, &idle).first[0].get_document("_id").unwrap().clone();
     let text = begun.get_str("_data").unwrap();
-    // The seconds follow the timestamp's type byte.
+    // In the resume token's hex string, the seconds follow the timestamp's type byte.
     let seconds = u32::from_str_radix(&text[2..10], 16).unwrap() + 1;
     let later = doc! {"_data": format!("{}{seconds:08X}{}", &text[..2], &text[10..])};
     let mut watcher = resumed(&rig, &later);
@@ -258,7 +259,8 @@ fn catch_up_after_rename_reports_all_documents() {
     assert_eq!(changed(&received), [doc! {"_id": 2}, doc! {"_id": 3}]);
 }
 
-/// Every resume token records the scan position, which includes the `_id` of another document.
+/// During catch-up, every resume token records the scan position, which includes another document's
+/// `_id`. A very long `_id` must not inflate memory use.
 #[test]
 fn long_ids_use_bounded_memory() {
     let rig = Rig::primary();

@@ -21,7 +21,6 @@ fn capped(keeps_images: bool) -> Rig {
     rig
 }
 
-/// Returns the pre-image and post-image of each event.
 fn documents(received: &[Document]) -> Vec<[Option<Bson>; 2]> {
     let field = |event: &Document, name: &str| event.get(name).cloned();
     let both = |event| [field(event, "fullDocumentBeforeChange"), field(event, "fullDocument")];

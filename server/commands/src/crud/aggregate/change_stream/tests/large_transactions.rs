@@ -4,7 +4,8 @@ use super::{Watcher, insert};
 use quire_bson::{Document, doc};
 use quire_rig::{Rig, lsid};
 
-/// The number of 1 MiB documents; together they exceed one log entry.
+/// The number of 1 MiB documents in the test transaction, enough to exceed the size of one log
+/// entry.
 const DOCUMENTS: i32 = 18;
 
 /// Commits one transaction that inserts the large documents into `db.c` and one document into
