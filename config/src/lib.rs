@@ -48,7 +48,7 @@ pub use table::{LOG_COMPONENTS, SETTINGS};
 pub use test_server::TestServer;
 pub use text::{help, markdown_table, version};
 pub use tls::{PemFile, TlsMode, TlsProtocol, TlsSettings};
-pub use tools::{MatrixSetting, ReplayTarget, Tool};
+pub use tools::{MatrixSetting, ReplayDestination, Tool};
 
 /// A JSON value, as reported by `getCmdLineOpts`.
 pub use serde_json::Value as Tree;

@@ -150,7 +150,7 @@ pub(crate) const fn takes(name: &'static str) -> FlagSpelling {
     FlagSpelling { name, value_source: FlagValue::Value }
 }
 
-pub(crate) const fn means(name: &'static str, value: &'static str) -> FlagSpelling {
+pub(crate) const fn constant_flag(name: &'static str, value: &'static str) -> FlagSpelling {
     FlagSpelling { name, value_source: FlagValue::Constant(value) }
 }
 

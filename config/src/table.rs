@@ -5,7 +5,7 @@
 use crate::setting::SettingKind::{
     Bool, Choice, Components, Float, Int, List, Parameters, Path, Secret, Text, Verbosity,
 };
-use crate::setting::{Alias, FlagSpelling, FlagValue, Setting, alias, means, takes};
+use crate::setting::{Alias, FlagSpelling, FlagValue, Setting, alias, constant_flag, takes};
 
 pub(crate) const PARAMETERS: &str = "setParameter";
 
@@ -30,8 +30,7 @@ const FIXED_CIPHER_SUITES: &str =
 const NO_FIPS: &str = "Quire's cryptography is not FIPS 140 certified";
 const NO_CERTIFICATE_STORE: &str = "the system certificate store is not supported; use net.tls.certificateKeyFile and \
      net.tls.clusterFile";
-const FIXED_MEMBER_ATTRIBUTES: &str =
-    "replica set members are always identified by matching the O, OU and DC attributes of this \
+const FIXED_MEMBER_ATTRIBUTES: &str = "replica set members are always identified by matching the O, OU and DC attributes of this \
      server's certificate";
 const NO_SOURCE_CHECK: &str = "filtering members by source address is not supported";
 const NO_SHARDING: &str = "sharding is not supported";
@@ -61,10 +60,12 @@ pub const SETTINGS: &[Setting] = &[
         .flags(&[takes("port")])
         .default("27017"),
     Setting::new("net.bindIp", List, "Comma-separated addresses to listen on; * means all.")
-        .flags(&[takes("bind_ip"), means("bind_ip_all", "*")])
+        .flags(&[takes("bind_ip"), constant_flag("bind_ip_all", "*")])
         .aliases(&[Alias { key: "net.bindIpAll", values: &[("true", "*"), ("false", "")] }])
         .default("localhost"),
-    Setting::new("net.ipv6", Bool, "Enable IPv6.").flags(&[means("ipv6", "true")]).default("false"),
+    Setting::new("net.ipv6", Bool, "Enable IPv6.")
+        .flags(&[constant_flag("ipv6", "true")])
+        .default("false"),
     Setting::new("net.listenBacklog", POSITIVE, "Size of the TCP listen backlog.")
         .flags(&[takes("listenBacklog")]),
     Setting::new(
@@ -80,7 +81,7 @@ pub const SETTINGS: &[Setting] = &[
         "Addresses and CIDR ranges (10.0.0.0/8) that are exempt from maxIncomingConnections.",
     ),
     Setting::new("net.wireObjectCheck", Bool, "Validate incoming BSON.")
-        .flags(&[means("objcheck", "true"), means("noobjcheck", "false")])
+        .flags(&[constant_flag("objcheck", "true"), constant_flag("noobjcheck", "false")])
         .ignored("incoming BSON is always validated"),
     Setting::new("net.serviceExecutor", Text, "Threading model for client connections.")
         .flags(&[takes("serviceExecutor")])
@@ -93,7 +94,7 @@ pub const SETTINGS: &[Setting] = &[
     .flags(&[takes("networkMessageCompressors")])
     .default("snappy,zstd,zlib"),
     Setting::new("net.unixDomainSocket.enabled", Bool, "Listen on a Unix domain socket.")
-        .flags(&[means("nounixsocket", "false")])
+        .flags(&[constant_flag("nounixsocket", "false")])
         .default("true"),
     Setting::new("net.unixDomainSocket.pathPrefix", Path, "Directory for the Unix domain socket.")
         .flags(&[takes("unixSocketPrefix")])
@@ -117,7 +118,7 @@ pub const SETTINGS: &[Setting] = &[
         "Serve the status page, health checks and metrics over HTTP, on the client port plus 1000 \
          unless net.http.port is set.",
     )
-    .flags(&[means("rest", "true")])
+    .flags(&[constant_flag("rest", "true")])
     .default("false"),
     Setting::new("net.http.bindIp", Text, "Address that the HTTP port listens on.")
         .flags(&[takes("httpBindIp")])
@@ -133,8 +134,8 @@ pub const SETTINGS: &[Setting] = &[
     .flags(&[
         takes("tlsMode"),
         FlagSpelling { name: "sslMode", value_source: FlagValue::Mapped(SSL_MODES) },
-        means("tlsOnNormalPorts", "requireTLS"),
-        means("sslOnNormalPorts", "requireTLS"),
+        constant_flag("tlsOnNormalPorts", "requireTLS"),
+        constant_flag("sslOnNormalPorts", "requireTLS"),
     ])
     .aliases(&[Alias { key: "net.ssl.mode", values: SSL_MODES }]),
     Setting::new(
@@ -203,10 +204,10 @@ pub const SETTINGS: &[Setting] = &[
         "Accept TLS clients that present no certificate.",
     )
     .flags(&[
-        means("tlsAllowConnectionsWithoutCertificates", "true"),
-        means("tlsWeakCertificateValidation", "true"),
-        means("sslAllowConnectionsWithoutCertificates", "true"),
-        means("sslWeakCertificateValidation", "true"),
+        constant_flag("tlsAllowConnectionsWithoutCertificates", "true"),
+        constant_flag("tlsWeakCertificateValidation", "true"),
+        constant_flag("sslAllowConnectionsWithoutCertificates", "true"),
+        constant_flag("sslWeakCertificateValidation", "true"),
     ])
     .aliases(&[
         alias("net.tls.weakCertificateValidation"),
@@ -219,7 +220,10 @@ pub const SETTINGS: &[Setting] = &[
         Bool,
         "Skip host name verification of other members' certificates.",
     )
-    .flags(&[means("tlsAllowInvalidHostnames", "true"), means("sslAllowInvalidHostnames", "true")])
+    .flags(&[
+        constant_flag("tlsAllowInvalidHostnames", "true"),
+        constant_flag("sslAllowInvalidHostnames", "true"),
+    ])
     .aliases(&[alias("net.ssl.allowInvalidHostnames")])
     .default("false"),
     Setting::new(
@@ -228,13 +232,13 @@ pub const SETTINGS: &[Setting] = &[
         "Accept certificates that fail validation. They cannot be used to authenticate.",
     )
     .flags(&[
-        means("tlsAllowInvalidCertificates", "true"),
-        means("sslAllowInvalidCertificates", "true"),
+        constant_flag("tlsAllowInvalidCertificates", "true"),
+        constant_flag("sslAllowInvalidCertificates", "true"),
     ])
     .aliases(&[alias("net.ssl.allowInvalidCertificates")])
     .default("false"),
     Setting::new("net.tls.FIPSMode", Bool, "Use only FIPS 140 certified cryptography.")
-        .flags(&[means("tlsFIPSMode", "true"), means("sslFIPSMode", "true")])
+        .flags(&[constant_flag("tlsFIPSMode", "true"), constant_flag("sslFIPSMode", "true")])
         .aliases(&[alias("net.ssl.FIPSMode")])
         .rejected(DISABLED_VALUES, NO_FIPS),
     Setting::new("net.tls.tlsCipherConfig", Text, "Cipher suites, in OpenSSL syntax.")
@@ -290,7 +294,7 @@ pub const SETTINGS: &[Setting] = &[
     )
     .flags(&[takes("wiredTigerCacheSizeGB")]),
     Setting::new("storage.directoryPerDB", Bool, "Store each database in its own directory.")
-        .flags(&[means("directoryperdb", "true")])
+        .flags(&[constant_flag("directoryperdb", "true")])
         .ignored("all databases share one store"),
     Setting::new(
         "storage.syncPeriodSecs",
@@ -300,7 +304,7 @@ pub const SETTINGS: &[Setting] = &[
     .flags(&[takes("syncdelay")])
     .ignored(ALWAYS_DURABLE),
     Setting::new("storage.journal.enabled", Bool, "Enable journaling.")
-        .flags(&[means("journal", "true"), means("nojournal", "false")])
+        .flags(&[constant_flag("journal", "true"), constant_flag("nojournal", "false")])
         .ignored(ALWAYS_DURABLE),
     Setting::new(
         "storage.journal.commitIntervalMs",
@@ -327,7 +331,7 @@ pub const SETTINGS: &[Setting] = &[
         Bool,
         "Recover and validate all data, report corruption, and exit.",
     )
-    .flags(&[means("repair", "true")])
+    .flags(&[constant_flag("repair", "true")])
     .default("false"),
     Setting::new(
         "storage.discardLogFrom",
@@ -337,13 +341,13 @@ pub const SETTINGS: &[Setting] = &[
     )
     .flags(&[takes("discardLogFrom")]),
     Setting::new("storage.restore", Bool, "Finish a selective restore.")
-        .flags(&[means("restore", "true")])
+        .flags(&[constant_flag("restore", "true")])
         .rejected(DISABLED_VALUES, "selective restore is not supported"),
     Setting::new("storage.queryableBackupMode", Bool, "Serve a backup in read-only mode.")
-        .flags(&[means("queryableBackupMode", "true")])
+        .flags(&[constant_flag("queryableBackupMode", "true")])
         .rejected(DISABLED_VALUES, "read-only mode is not supported"),
     Setting::new("storage.upgrade", Bool, "Upgrade the data files.")
-        .flags(&[means("upgrade", "true")])
+        .flags(&[constant_flag("upgrade", "true")])
         .ignored("data files need no separate upgrade"),
     tuning(
         "storage.wiredTiger.engineConfig.journalCompressor",
@@ -356,7 +360,7 @@ pub const SETTINGS: &[Setting] = &[
         Bool,
         "Store indexes in a separate directory.",
     )
-    .flags(&[means("wiredTigerDirectoryForIndexes", "true")]),
+    .flags(&[constant_flag("wiredTigerDirectoryForIndexes", "true")]),
     tuning(
         "storage.wiredTiger.engineConfig.maxCacheOverflowFileSizeGB",
         Float { min: 0.0, max: 1e9 },
@@ -463,13 +467,13 @@ pub const SETTINGS: &[Setting] = &[
         .default("0"),
     Setting::new(COMPONENTS, Components, "Log verbosity of an individual component."),
     Setting::new("systemLog.quiet", Bool, "Do not log connection events.")
-        .flags(&[means("quiet", "true")])
+        .flags(&[constant_flag("quiet", "true")])
         .default("false"),
     Setting::new("systemLog.traceAllExceptions", Bool, "Log every exception.")
-        .flags(&[means("traceExceptions", "true")])
+        .flags(&[constant_flag("traceExceptions", "true")])
         .ignored("Quire does not use exceptions"),
     Setting::new("systemLog.destination", Choice(&["file", "syslog"]), "Log destination.")
-        .flags(&[means("syslog", "syslog")])
+        .flags(&[constant_flag("syslog", "syslog")])
         .rejected(&["file"], "only standard output and files are supported"),
     Setting::new("systemLog.syslogFacility", Text, "Syslog facility.")
         .flags(&[takes("syslogFacility")])
@@ -477,7 +481,7 @@ pub const SETTINGS: &[Setting] = &[
     Setting::new("systemLog.path", Path, "Log file; defaults to standard output.")
         .flags(&[takes("logpath")]),
     Setting::new("systemLog.logAppend", Bool, "Append to an existing log file.")
-        .flags(&[means("logappend", "true")])
+        .flags(&[constant_flag("logappend", "true")])
         .default("false"),
     Setting::new("systemLog.logRotate", Choice(&["rename", "reopen"]), "Log rotation behaviour.")
         .flags(&[takes("logRotate")])
@@ -491,7 +495,7 @@ pub const SETTINGS: &[Setting] = &[
     .ignored("log timestamps are always in UTC"),
     // ---- processManagement
     Setting::new("processManagement.fork", Bool, "Run in the background as a daemon.")
-        .flags(&[means("fork", "true")])
+        .flags(&[constant_flag("fork", "true")])
         .default("false"),
     Setting::new("processManagement.pidFilePath", Path, "File to write the process id to.")
         .flags(&[takes("pidfilepath")]),
@@ -503,21 +507,21 @@ pub const SETTINGS: &[Setting] = &[
         Bool,
         "Shut down the server that uses this dbpath and wait for it to exit.",
     )
-    .flags(&[means("shutdown", "true")])
+    .flags(&[constant_flag("shutdown", "true")])
     .default("false"),
     Setting::new(
         "processManagement.checkHealth",
         Bool,
         "Check the health of the server on this HTTP port; exit with status 0 if it is alive.",
     )
-    .flags(&[means("checkHealth", "true")])
+    .flags(&[constant_flag("checkHealth", "true")])
     .default("false"),
     Setting::new(
         "processManagement.endWithInput",
         Bool,
         "Shut down when standard input is closed, for example when the parent process exits.",
     )
-    .flags(&[means("endWithInput", "true")])
+    .flags(&[constant_flag("endWithInput", "true")])
     .default("false"),
     // ---- security
     Setting::new(
@@ -525,7 +529,7 @@ pub const SETTINGS: &[Setting] = &[
         Choice(&["disabled", "enabled"]),
         "Require clients to authenticate.",
     )
-    .flags(&[means("auth", "enabled"), means("noauth", "disabled")]),
+    .flags(&[constant_flag("auth", "enabled"), constant_flag("noauth", "disabled")]),
     Setting::new(
         KEY_FILE,
         Path,
@@ -551,7 +555,7 @@ pub const SETTINGS: &[Setting] = &[
         "Accept both authenticated and unauthenticated clients, for a rolling upgrade to access \
          control.",
     )
-    .flags(&[means("transitionToAuth", "true")]),
+    .flags(&[constant_flag("transitionToAuth", "true")]),
     Setting::new(
         "security.clusterIpSourceAllowlist",
         List,
@@ -561,10 +565,10 @@ pub const SETTINGS: &[Setting] = &[
     .aliases(&[alias("security.clusterIpSourceWhitelist")])
     .rejected(&[], NO_SOURCE_CHECK),
     Setting::new(JAVASCRIPT, Bool, "Enable server-side JavaScript in queries and mapReduce.")
-        .flags(&[means("noscripting", "false")])
+        .flags(&[constant_flag("noscripting", "false")])
         .default("true"),
     Setting::new("security.redactClientLogData", Bool, "Redact client data from the log.")
-        .flags(&[means("redactClientLogData", "true")])
+        .flags(&[constant_flag("redactClientLogData", "true")])
         .default("false"),
     // ---- auditLog
     Setting::new(
@@ -574,7 +578,10 @@ pub const SETTINGS: &[Setting] = &[
          the destination.",
     )
     .flags(&[takes("auditDestination")])
-    .rejected(&["file", "console"], "only a file or standard output is supported as the audit log destination"),
+    .rejected(
+        &["file", "console"],
+        "only a file or standard output is supported as the audit log destination",
+    ),
     Setting::new("auditLog.path", Path, "Audit log file.").flags(&[takes("auditPath")]),
     Setting::new("auditLog.format", Choice(&["JSON", "BSON"]), "Format of the audit log file.")
         .flags(&[takes("auditFormat")]),
@@ -592,7 +599,7 @@ pub const SETTINGS: &[Setting] = &[
         Bool,
         "Allow changing the audit filter at run time.",
     )
-    .flags(&[means("auditRuntimeConfiguration", "true")])
+    .flags(&[constant_flag("auditRuntimeConfiguration", "true")])
     .rejected(DISABLED_VALUES, "the audit filter can only be set at startup"),
     // ---- operationProfiling
     Setting::new(
@@ -622,8 +629,10 @@ pub const SETTINGS: &[Setting] = &[
         "Filter that selects the operations to profile.",
     )
     .flags(&[takes("profileFilter")])
-    .ignored("the profiler filter cannot be set at startup; only slowOpThresholdMs and \
-         slowOpSampleRate apply"),
+    .ignored(
+        "the profiler filter cannot be set at startup; only slowOpThresholdMs and \
+         slowOpSampleRate apply",
+    ),
     // ---- replication and sharding
     Setting::new(
         SET_NAME,
@@ -654,7 +663,7 @@ pub const SETTINGS: &[Setting] = &[
         Bool,
         "Reject transactions, retryable writes and change streams, as mongod does without replSet.",
     )
-    .flags(&[means("standalone", "true")])
+    .flags(&[constant_flag("standalone", "true")])
     .default("false"),
     Setting::new(
         "replication.oplogSizeMB",
@@ -675,10 +684,10 @@ pub const SETTINGS: &[Setting] = &[
         Choice(&["shardsvr", "configsvr"]),
         "Role in a sharded cluster.",
     )
-    .flags(&[means("shardsvr", "shardsvr"), means("configsvr", "configsvr")])
+    .flags(&[constant_flag("shardsvr", "shardsvr"), constant_flag("configsvr", "configsvr")])
     .ignored(NO_ROLE),
     Setting::new("sharding.archiveMovedChunks", Bool, "Archive chunks after migration.")
-        .flags(&[means("moveParanoia", "true"), means("noMoveParanoia", "false")])
+        .flags(&[constant_flag("moveParanoia", "true"), constant_flag("noMoveParanoia", "false")])
         .ignored(NO_SHARDING),
     // ---- server parameters
     Setting::new(PARAMETERS, Parameters, "Server parameters; the flag may be repeated.")

@@ -10,7 +10,7 @@ use crate::replica_set::SeedAddress;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Tool {
     /// Replays recorded requests against a server and reports the replies that differ.
-    Replay { recordings: Vec<PathBuf>, against: ReplayTarget },
+    Replay { recordings: Vec<PathBuf>, against: ReplayDestination },
     /// Reports the recorded requests that other MongoDB versions (by default, all) answer
     /// differently.
     Lint { recordings: Vec<PathBuf>, versions: Vec<String> },
@@ -21,7 +21,7 @@ pub enum Tool {
 
 /// The server that a recording is replayed against.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum ReplayTarget {
+pub enum ReplayDestination {
     /// Replay against Quire itself, emulating the given MongoDB version or, by default, the version
     /// in the recording.
     ThisProgram { version: Option<String> },
@@ -74,9 +74,9 @@ fn replay(args: &[String]) -> Result<Tool, InvalidConfig> {
         (Some(text), None) => {
             let address = SeedAddress::parse(&text)
                 .map_err(|why| InvalidConfig::new(format!("Bad value for --against: {why}")))?;
-            ReplayTarget::Server(address.to_string())
+            ReplayDestination::Server(address.to_string())
         }
-        (None, version) => ReplayTarget::ThisProgram { version },
+        (None, version) => ReplayDestination::ThisProgram { version },
     };
     Ok(Tool::Replay { recordings: parsed.recordings()?, against })
 }
@@ -185,7 +185,9 @@ impl ToolArguments {
             )));
         }
         if self.positional.is_empty() {
-            return Err(InvalidConfig::command_line("missing recording file: specify the path of a recording made with --record"));
+            return Err(InvalidConfig::command_line(
+                "missing recording file: specify the path of a recording made with --record",
+            ));
         }
         Ok(self.positional.into_iter().map(PathBuf::from).collect())
     }
@@ -204,7 +206,7 @@ fn next_argument<'a>(
 
 #[cfg(test)]
 mod tests {
-    use super::{MatrixSetting, ReplayTarget, Tool, read};
+    use super::{MatrixSetting, ReplayDestination, Tool, read};
     use crate::launch::Launch;
 
     fn launch(line: &str) -> Result<Option<Launch>, String> {
@@ -221,14 +223,20 @@ mod tests {
 
     #[test]
     fn parses_replay_and_lint_arguments() {
-        let this = |version: Option<&str>| ReplayTarget::ThisProgram {
+        let this = |version: Option<&str>| ReplayDestination::ThisProgram {
             version: version.map(str::to_owned),
         };
         for (line, against) in [
             ("replay a.bson b.bson", this(None)),
             ("replay a.bson --emulateVersion 9.0 b.bson", this(Some("9.0"))),
-            ("replay --against=db:27018 a.bson b.bson", ReplayTarget::Server("db:27018".into())),
-            ("replay --against [::1] a.bson b.bson", ReplayTarget::Server("[::1]:27017".into())),
+            (
+                "replay --against=db:27018 a.bson b.bson",
+                ReplayDestination::Server("db:27018".into()),
+            ),
+            (
+                "replay --against [::1] a.bson b.bson",
+                ReplayDestination::Server("[::1]:27017".into()),
+            ),
         ] {
             let recordings = vec!["a.bson".into(), "b.bson".into()];
             assert_eq!(tool(line), Tool::Replay { recordings, against }, "{line}");
@@ -261,8 +269,14 @@ mod tests {
     #[test]
     fn invalid_subcommand_arguments_are_rejected() {
         for (line, fragment) in [
-            ("replay", "missing recording file: specify the path of a recording made with --record"),
-            ("lint --versions 9.0", "missing recording file: specify the path of a recording made with --record"),
+            (
+                "replay",
+                "missing recording file: specify the path of a recording made with --record",
+            ),
+            (
+                "lint --versions 9.0",
+                "missing recording file: specify the path of a recording made with --record",
+            ),
             ("lint a -- b", "unexpected argument 'b' after --"),
             ("lint a --port 1", "unrecognised option '--port'"),
             ("lint a --versions", "the required argument for option '--versions' is missing"),

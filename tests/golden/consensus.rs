@@ -61,7 +61,7 @@ impl Node {
         let member =
             Member::open(log.clone(), documents.clone(), options, StartMode::ReplicaSetMember);
         let mut member = member.unwrap();
-        member.set_candidacy(Candidacy { stands: false, delay_ticks: 0 });
+        member.set_candidacy(Candidacy { is_electable: false, delay_ticks: 0 });
         Node { member, log, documents }
     }
 }
@@ -133,7 +133,7 @@ impl Cluster {
                 break;
             }
         }
-        self.node(id).member.set_candidacy(Candidacy { stands: false, delay_ticks: 0 });
+        self.node(id).member.set_candidacy(Candidacy { is_electable: false, delay_ticks: 0 });
         self.omit_heartbeats();
     }
 

@@ -206,9 +206,9 @@ impl Connection {
 
 /// Formats a command for failure messages, truncating it if long.
 fn brief(command: &Document) -> String {
-    const SHOWN_MAX: usize = 300;
+    const DISPLAY_CHARS_MAX: usize = 300;
     let mut text = command.to_string();
-    if let Some((end, _)) = text.char_indices().nth(SHOWN_MAX) {
+    if let Some((end, _)) = text.char_indices().nth(DISPLAY_CHARS_MAX) {
         text.truncate(end);
         text.push('…');
     }

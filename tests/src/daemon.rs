@@ -77,11 +77,11 @@ impl DaemonLaunch {
     }
 
     fn spawn(&self) -> Daemon {
-        let begun = Instant::now();
+        let spawned_at = Instant::now();
         let mut child = self.command().spawn().expect("the binary runs");
         let log = Log::follow(child.stdout.take().expect("stdout is piped"));
         let errors = Log::follow(child.stderr.take().expect("stderr is piped"));
-        Daemon { child, log, errors, port: 0, begun, started_in: Duration::ZERO }
+        Daemon { child, log, errors, port: 0, spawned_at, started_in: Duration::ZERO }
     }
 
     /// Starts a server and waits until it accepts connections.
@@ -102,7 +102,7 @@ impl DaemonLaunch {
                 let port = line.pointer("/attr/port").and_then(Value::as_u64);
                 daemon.port =
                     port.and_then(|port| port.try_into().ok()).expect("the log line has a port");
-                daemon.started_in = daemon.begun.elapsed();
+                daemon.started_in = daemon.spawned_at.elapsed();
                 Ok(daemon)
             }
             None => Err(daemon.finish()),
@@ -119,7 +119,7 @@ pub struct Daemon {
     log: Log,
     errors: Log,
     port: u16,
-    begun: Instant,
+    spawned_at: Instant,
     /// Time from spawning the process until it accepted connections.
     pub started_in: Duration,
 }

@@ -66,7 +66,7 @@ fn insert(connection: &mut Connection, document: Document) -> Result<(), (i32, S
     failure(&reply).map_or(Ok(()), Err)
 }
 
-fn assert_holds(connection: &mut Connection, ids: &[i32]) {
+fn assert_ids(connection: &mut Connection, ids: &[i32]) {
     let find = doc! { "find": "c", "sort": { "_id": 1 }, "projection": { "_id": 1 } };
     let found = connection.documents(DATABASE, find);
     let found: Vec<i32> = found.iter().map(|d| d.get_i32("_id").expect("a number")).collect();
@@ -92,12 +92,12 @@ fn writes_resume_after_space_is_freed() {
     assert_eq!(connection.fails(DATABASE, update).0, OUT_OF_DISK_SPACE);
     let create = doc! { "create": "other" };
     assert_eq!(connection.fails(DATABASE, create).0, OUT_OF_DISK_SPACE);
-    assert_holds(&mut connection, &[1]);
+    assert_ids(&mut connection, &[1]);
 
     std::fs::remove_file(ballast).expect("ours");
     daemon.logged_since(SPACE_AGAIN, before);
     insert(&mut connection, bulky(2, &mut random)).expect("space is back");
-    assert_holds(&mut connection, &[1, 2]);
+    assert_ids(&mut connection, &[1, 2]);
     assert_eq!(daemon.stop(), Some(0));
 }
 
@@ -119,7 +119,7 @@ fn full_disk_loses_no_acknowledged_writes() {
     }
     eprintln!("{} documents of 64 KiB fit on {MEGABYTES} MB", acknowledged.len());
     assert!(acknowledged.len() > 100, "the disk was full too early: {acknowledged:?}");
-    assert_holds(&mut connection, &acknowledged);
+    assert_ids(&mut connection, &acknowledged);
     daemon.assert_healthy("a full disk");
 
     // Also fill the disk space that the server keeps in reserve, so that unflushed writes stay in
@@ -129,11 +129,11 @@ fn full_disk_loses_no_acknowledged_writes() {
     assert_eq!(daemon.stop(), Some(0));
     let daemon = start(&disk);
     daemon.logged(FULL);
-    assert_holds(&mut daemon.connect(), &acknowledged);
+    assert_ids(&mut daemon.connect(), &acknowledged);
     daemon.kill();
     let daemon = start(&disk);
     let mut connection = daemon.connect();
-    assert_holds(&mut connection, &acknowledged);
+    assert_ids(&mut connection, &acknowledged);
     daemon.logged(FULL);
     let rejected = insert(&mut connection, bulky(-1, &mut random));
     assert_eq!(rejected.expect_err("still full").0, OUT_OF_DISK_SPACE);
@@ -142,7 +142,7 @@ fn full_disk_loses_no_acknowledged_writes() {
     daemon.logged(SPACE_AGAIN);
     insert(&mut connection, bulky(-1, &mut random)).expect("space is back");
     acknowledged.insert(0, -1);
-    assert_holds(&mut connection, &acknowledged);
+    assert_ids(&mut connection, &acknowledged);
     let report = connection.ok(DATABASE, doc! { "validate": "c", "full": true });
     assert_eq!(report.get_bool("valid").ok(), Some(true), "{report}");
     assert_eq!(daemon.stop(), Some(0));

@@ -175,8 +175,8 @@ fn timed_out_writes_commit_later() {
     assert_eq!(retried.get_i32("retriedStmtId").ok(), Some(0), "{retried}");
     let all = doc! { "find": "kept", "sort": { "_id": 1 } };
     let changed = |id: i32| doc! { "_id": id, "n": 1 };
-    let kept = [doc! { "_id": 0 }, changed(1), changed(3), doc! { "_id": 4 }];
-    assert_eq!(client.documents("test", all), kept);
+    let stored_ids = [doc! { "_id": 0 }, changed(1), changed(3), doc! { "_id": 4 }];
+    assert_eq!(client.documents("test", all), stored_ids);
 }
 
 #[test]
@@ -269,7 +269,7 @@ fn disk_fail_point_delays_and_fills_log() {
     assert_eq!(fresh.daemon.stop(), Some(0));
 }
 
-fn kept(connection: &mut Connection) -> Vec<i32> {
+fn stored_ids(connection: &mut Connection) -> Vec<i32> {
     let found = connection.documents("test", doc! { "find": "kept", "sort": { "_id": 1 } });
     found.iter().map(|document| document.get_i32("_id").expect("a number")).collect()
 }
@@ -290,13 +290,13 @@ fn failed_log_rejects_writes_until_restart() {
         let (code, message) = connection.fails("test", insert(id));
         assert!(code == 1 && message.contains("replication log failed"), "{code} {message}");
     }
-    assert_eq!(kept(&mut connection), [1], "acknowledged writes stay readable");
+    assert_eq!(stored_ids(&mut connection), [1], "acknowledged writes stay readable");
     assert_eq!(daemon.stop(), Some(0));
     let daemon = DaemonLaunch::on(directory.path()).start();
     let mut connection = daemon.connect();
     connection.ok("test", insert(4));
-    let kept = kept(&mut connection);
-    assert!(kept.starts_with(&[1]) && kept.ends_with(&[4]), "{kept:?}");
+    let stored_ids = stored_ids(&mut connection);
+    assert!(stored_ids.starts_with(&[1]) && stored_ids.ends_with(&[4]), "{stored_ids:?}");
 }
 
 #[test]
@@ -321,11 +321,11 @@ fn apply_resumes_after_data_disk_recovers() {
             assert_eq!(code, Some(expected), "{rejected}");
             assert!(!rejected.contains_key("topologyVersion"), "{rejected}");
         }
-        assert_eq!(kept(&mut connection), wanted, "unapplied writes are invisible");
+        assert_eq!(stored_ids(&mut connection), wanted, "unapplied writes are invisible");
         configure_fail_point(&mut connection, POINT, "off", doc! {});
         wanted.extend([first, second].map(|id| i32::try_from(id).expect("a few")));
         let since = Instant::now();
-        while kept(&mut connection) != wanted {
+        while stored_ids(&mut connection) != wanted {
             assert!(since.elapsed() < quire_tests::HANG_TIMEOUT);
             std::thread::sleep(Duration::from_millis(20));
         }

@@ -22,7 +22,11 @@ impl CidrRanges {
         let ranges = ranges.as_array().ok_or("ranges is not an array")?;
         let text = |range: &Bson| range.as_str().map(str::to_owned);
         let texts: Option<Vec<String>> = ranges.iter().map(text).collect();
-        CidrRanges::of(&texts.ok_or("every entry of 'ranges' must be a string with an IP address or CIDR range")?)
+        CidrRanges::of(
+            &texts.ok_or(
+                "every entry of 'ranges' must be a string with an IP address or CIDR range",
+            )?,
+        )
     }
 
     pub fn of<T: AsRef<str>>(texts: &[T]) -> Result<CidrRanges, String> {

@@ -127,7 +127,7 @@ fn describe(context: &Context<'_>, operation: &Operation, bytes_max: usize) -> D
     let micros = micros(running);
     let mut b = DocBuilder::new();
     b.append_str("type", "op");
-    b.append_str("host", &context.server.facts().address());
+    b.append_str("host", &context.server.info().address());
     b.append_str("desc", &operation.client.name());
     append_client(&mut b, &operation.client);
     b.append_bool("active", true);
@@ -180,7 +180,7 @@ fn describe(context: &Context<'_>, operation: &Operation, bytes_max: usize) -> D
 fn describe_idle_connection(context: &Context<'_>, client: &Client) -> DocBuf {
     let mut b = DocBuilder::new();
     b.append_str("type", "op");
-    b.append_str("host", &context.server.facts().address());
+    b.append_str("host", &context.server.info().address());
     b.append_str("desc", &client.name());
     append_client(&mut b, client);
     b.append_bool("active", false);
@@ -191,7 +191,7 @@ fn describe_idle_connection(context: &Context<'_>, client: &Client) -> DocBuf {
 fn describe_idle(context: &Context<'_>, cursor: &Cursor, bytes_max: usize) -> DocBuf {
     let mut b = DocBuilder::new();
     b.append_str("type", "idleCursor");
-    b.append_str("host", &context.server.facts().address());
+    b.append_str("host", &context.server.info().address());
     b.append_str("ns", &cursor.namespace);
     if let Some(lsid) = &cursor.lsid {
         b.append_doc("lsid", lsid.as_raw());
@@ -221,7 +221,7 @@ fn describe_transaction(
 ) -> DocBuf {
     let mut b = DocBuilder::new();
     b.append_str("type", "idleSession");
-    b.append_str("host", &context.server.facts().address());
+    b.append_str("host", &context.server.info().address());
     b.append_str("desc", "inactive transaction");
     append_client(&mut b, &transaction.client);
     b.append_bool("active", false);

@@ -73,12 +73,12 @@ impl HotParameters {
             flag.store(value.as_bool() == Some(true), Ordering::Relaxed);
         }
         if name == table::QUERIES_RECORDED.name {
-            let per_second = table::whole_number(value).unwrap_or(0);
+            let per_second = table::to_integer(value).unwrap_or(0);
             let per_second = u32::try_from(per_second).unwrap_or(u32::MAX);
             self.queries_recorded.store(per_second, Ordering::Relaxed);
         }
         if name == table::TRANSACTION_LOCK_TIMEOUT.name {
-            let millis = table::whole_number(value).unwrap_or(0);
+            let millis = table::to_integer(value).unwrap_or(0);
             self.transaction_lock_millis.store(millis, Ordering::Relaxed);
         }
         let counts = [
@@ -88,8 +88,7 @@ impl HotParameters {
             (&table::SCRIPT_TIMEOUT, &self.script_timeout_millis),
         ];
         if let Some((_, count)) = counts.iter().find(|(known, _)| known.name == name) {
-            let integer =
-                table::whole_number(value).and_then(|integer| u64::try_from(integer).ok());
+            let integer = table::to_integer(value).and_then(|integer| u64::try_from(integer).ok());
             count.store(integer.unwrap_or(0), Ordering::Relaxed);
         }
     }
@@ -268,8 +267,8 @@ impl Parameters {
     }
 
     fn integer(&self, parameter: &Parameter) -> i64 {
-        let value = self.values.read().get(parameter.name).and_then(table::whole_number);
-        value.or_else(|| table::whole_number(&parameter.default_value())).unwrap_or(0)
+        let value = self.values.read().get(parameter.name).and_then(table::to_integer);
+        value.or_else(|| table::to_integer(&parameter.default_value())).unwrap_or(0)
     }
 
     fn count(&self, parameter: &Parameter) -> u64 {

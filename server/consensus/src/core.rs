@@ -47,14 +47,14 @@ const INFLIGHT_MAX: usize = 24;
 /// Whether and how eagerly a member stands for election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Candidacy {
-    pub stands: bool,
+    pub is_electable: bool,
     /// Extra election timeout, which lets higher-priority members campaign first.
     pub delay_ticks: u32,
 }
 
 impl Default for Candidacy {
     fn default() -> Candidacy {
-        Candidacy { stands: true, delay_ticks: 0 }
+        Candidacy { is_electable: true, delay_ticks: 0 }
     }
 }
 
@@ -590,7 +590,7 @@ impl Core {
     }
 
     fn choose_timeout(&mut self) {
-        let ticks = if self.candidacy.stands {
+        let ticks = if self.candidacy.is_electable {
             let jitter = self.random() % ELECTION_JITTER_TICKS;
             ELECTION_TICKS + jitter as usize + self.candidacy.delay_ticks as usize
         } else {
@@ -610,7 +610,7 @@ impl Core {
 
     /// Shortens the election timer, staggered by voter id to avoid split votes.
     fn expedite_election(&mut self) {
-        if !self.candidacy.stands {
+        if !self.candidacy.is_electable {
             return;
         }
         let own = self.raw.raft.id;

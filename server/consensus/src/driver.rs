@@ -344,8 +344,8 @@ impl ReplicaShared {
             before = ready;
         };
         let writable = member.is_writable();
-        let rejection = member.refusal();
-        self.has_capacity.store(member.has_room(), Ordering::Relaxed);
+        let rejection = member.rejection_cause();
+        self.has_capacity.store(member.has_capacity(), Ordering::Relaxed);
         self.has_small_backlog.store(member.has_small_backlog(), Ordering::Relaxed);
         self.awaits_others.store(member.awaits_others(), Ordering::Relaxed);
         self.wants_retry.store(member.wants_retry(), Ordering::Relaxed);

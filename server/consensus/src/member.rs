@@ -268,7 +268,7 @@ impl Member {
                     self.finish_install(from, token);
                 }
             }
-            Message::SnapshotRejected { token } => self.receiver.refused(from, token),
+            Message::SnapshotRejected { token } => self.receiver.on_rejected(from, token),
             Message::SnapshotDone { token } => {
                 if self.sender.finish(from, token, &mut self.core) {
                     self.progress.forget(from);
@@ -319,8 +319,8 @@ impl Member {
     /// Sets whether and how eagerly this member stands for election.
     pub fn set_candidacy(&mut self, candidacy: Candidacy) {
         self.candidacy = candidacy;
-        let stands = candidacy.stands && self.may_stand();
-        self.core.set_candidacy(Candidacy { stands, ..candidacy });
+        let is_electable = candidacy.is_electable && self.may_stand();
+        self.core.set_candidacy(Candidacy { is_electable, ..candidacy });
     }
 
     /// Whether this member may stand for election: it needs intact data, the current membership and

@@ -169,7 +169,7 @@ impl<'a> Context<'a> {
         order: ValueOrder,
         allow_disk_use: Option<bool>,
     ) -> Result<Arc<Constants>> {
-        let vocabulary = self.server.facts().emulated_version.vocabulary();
+        let vocabulary = self.server.info().emulated_version.vocabulary();
         let constants = Constants {
             now_millis: self.operation.started_millis,
             cluster_time: self.cluster_time(),
@@ -179,7 +179,7 @@ impl<'a> Context<'a> {
             nesting: 0,
             inner_stages: 0,
             origin: StageOrigin::default(),
-            random: self.server.chance().for_command(self.server.host().as_ref()),
+            random: self.server.query_randomness().for_command(self.server.host().as_ref()),
             uses_randomness: None,
             defers_constant_errors: false,
             order,

@@ -42,7 +42,7 @@ pub async fn note(context: &Context<'_>, finished: &FinishedCommand<'_>) {
         let reported = OperationReport::of_command(context.operation, context.request, finished);
         // The profiling future is boxed so that commands that are not profiled do not pay for its
         // size.
-        Box::pin(tell(context, &reported, interest)).await;
+        Box::pin(report_operation(context, &reported, interest)).await;
     }
 }
 
@@ -83,7 +83,7 @@ impl StatementTimer {
         }
         statement.took = took;
         statement.work = WorkDone::of(&context.operation.stats).since(self.before);
-        Box::pin(tell(
+        Box::pin(report_operation(
             context,
             &OperationReport::of_statement(context.operation, &statement),
             interest,
@@ -92,7 +92,11 @@ impl StatementTimer {
     }
 }
 
-async fn tell(context: &Context<'_>, reported: &OperationReport<'_>, interest: ReportTrigger) {
+async fn report_operation(
+    context: &Context<'_>,
+    reported: &OperationReport<'_>,
+    interest: ReportTrigger,
+) {
     let server = context.server;
     let (profiling, host) = (server.profiling(), server.host().as_ref());
     if interest.report(reported, context.client, profiling, server.parameters(), host) {

@@ -47,7 +47,7 @@ pub struct ServerParts {
     /// The replica set, possibly single-node; `None` on a standalone.
     pub replica_set: Option<Arc<ReplicaSet>>,
     pub host: Arc<dyn Host>,
-    pub facts: ServerInfo,
+    pub info: ServerInfo,
     pub parameters: Parameters,
     pub compute_pool: Arc<dyn ComputePool>,
     pub workspace: Workspace,
@@ -64,7 +64,7 @@ impl ServerParts {
         commands: &'static CommandRegistry,
         group: RaftGroup,
         host: Arc<dyn Host>,
-        facts: ServerInfo,
+        info: ServerInfo,
         parameters: Parameters,
     ) -> ServerParts {
         ServerParts {
@@ -73,7 +73,7 @@ impl ServerParts {
             own_group: None,
             replica_set: None,
             host,
-            facts,
+            info,
             parameters,
             compute_pool: Arc::new(InlineComputePool),
             workspace: Workspace::default(),
@@ -90,7 +90,7 @@ pub struct Server {
     commands: &'static CommandRegistry,
     groups: Arc<GroupRouter>,
     host: Arc<dyn Host>,
-    facts: ServerInfo,
+    info: ServerInfo,
     parameters: Arc<Parameters>,
     compute_pool: Arc<dyn ComputePool>,
     workspace: Workspace,
@@ -105,7 +105,7 @@ pub struct Server {
     counters: Arc<Counters>,
     profiling: Profiling,
     query_stats: Arc<QueryStats>,
-    chance: QueryRandomness,
+    query_randomness: QueryRandomness,
     index_builds: IndexBuildRegistry,
     commit_quorums: CommitQuorums,
     temporaries: TemporaryCollections,
@@ -113,13 +113,13 @@ pub struct Server {
 
 impl Server {
     pub fn new(parts: ServerParts) -> Server {
-        let ServerParts { host, facts, workspace, .. } = parts;
-        let topology = Topology::new(facts.process);
+        let ServerParts { host, info, workspace, .. } = parts;
+        let topology = Topology::new(info.process);
         let groups = Arc::new(GroupRouter::new(
             parts.group,
             parts.own_group,
             parts.replica_set,
-            facts.read_only,
+            info.read_only,
             topology,
         ));
         let parameters = Arc::new(parts.parameters);
@@ -130,7 +130,7 @@ impl Server {
             groups.clone(),
             parameters.clone(),
             host.clone(),
-            facts.process,
+            info.process,
         );
         let transactions = TransactionManager::new(
             groups.clone(),
@@ -144,7 +144,7 @@ impl Server {
             changes: Arc::new(ChangeFeed::new(groups.replicated().replica().log().clone())),
             groups,
             host,
-            facts,
+            info,
             parameters,
             compute_pool: parts.compute_pool,
             workspace,
@@ -158,7 +158,7 @@ impl Server {
             counters,
             profiling: parts.profiling,
             query_stats: Arc::default(),
-            chance: QueryRandomness::default(),
+            query_randomness: QueryRandomness::default(),
             index_builds: IndexBuildRegistry::default(),
             commit_quorums: CommitQuorums::default(),
             temporaries: TemporaryCollections::default(),
@@ -177,8 +177,8 @@ impl Server {
         &self.host
     }
 
-    pub fn facts(&self) -> &ServerInfo {
-        &self.facts
+    pub fn info(&self) -> &ServerInfo {
+        &self.info
     }
 
     pub fn parameters(&self) -> &Parameters {
@@ -241,8 +241,8 @@ impl Server {
         &self.query_stats
     }
 
-    pub fn chance(&self) -> &QueryRandomness {
-        &self.chance
+    pub fn query_randomness(&self) -> &QueryRandomness {
+        &self.query_randomness
     }
 
     pub fn index_builds(&self) -> &IndexBuildRegistry {
@@ -295,14 +295,14 @@ impl Server {
 
     /// Handles losing leadership to another member. An explicit step-down does its own cleanup.
     pub fn deposed(&self) {
-        if self.facts.emulated_version.has(Behaviour::CloseOnStepDown) {
+        if self.info.emulated_version.has(Behaviour::CloseOnStepDown) {
             self.host.close_connections();
         }
     }
 
     /// Handles another member's report of its clients' activity: snapshot reads, whose history must
     /// be retained, or sessions in use.
-    pub fn told(&self, notice: PeerNotice) {
+    pub fn on_peer_notice(&self, notice: PeerNotice) {
         match notice {
             PeerNotice::SnapshotReads | PeerNotice::SnapshotPinned(_) => {
                 let history = &self.groups.replicated().history;
@@ -311,7 +311,7 @@ impl Server {
                     PeerNotice::SnapshotPinned(at) => {
                         history.pin_remote(quire_log::Timestamp::new(at.time, at.increment))
                     }
-                    _ => history.is_read(),
+                    _ => history.note_read(),
                 };
                 if let Err(error) = retained {
                     tracing::warn!(
@@ -358,7 +358,7 @@ impl IdentitySource for Server {
         let id = ObjectId::new();
         match self.host.clock() {
             ClockSetting::Real => id,
-            ClockSetting::Running(now) | ClockSetting::Frozen(now) => made_at(now, id),
+            ClockSetting::Running(now) | ClockSetting::Frozen(now) => with_timestamp(now, id),
         }
     }
 
@@ -367,7 +367,7 @@ impl IdentitySource for Server {
     }
 }
 
-fn made_at(millis: i64, id: ObjectId) -> ObjectId {
+fn with_timestamp(millis: i64, id: ObjectId) -> ObjectId {
     // An ObjectId's timestamp holds the low 32 bits of the Unix time in seconds.
     let seconds = (millis.div_euclid(1000) & i64::from(u32::MAX)) as u32;
     let [a, b, c, d] = seconds.to_be_bytes();

@@ -56,7 +56,7 @@ async fn respond(
     request: &Request,
 ) -> Result<Response> {
     let name = request.command_name();
-    let version = server.facts().emulated_version;
+    let version = server.info().emulated_version;
     let is_offered =
         |command: &&Command| command.properties.is_offered(version, server.parameters());
     let found = server.commands().find(name).filter(is_offered);
@@ -211,9 +211,9 @@ fn admit(
     }
     authorize(server.security(), operation, request)?;
     let (database, body) = (request.database(), request.body());
-    emulated_version::arguments::check(server.facts().emulated_version, command.name, request)?;
+    emulated_version::arguments::check(server.info().emulated_version, command.name, request)?;
     stable_api::check(
-        server.facts().emulated_version,
+        server.info().emulated_version,
         server.parameters(),
         command.name,
         &command.api,

@@ -99,7 +99,7 @@ async fn execute_with_concerns(run: Handler, context: &Context<'_>) -> Result<Re
     )
     .await;
     let Err(unmet) = waited else { return outcome };
-    let version = context.server.facts().emulated_version;
+    let version = context.server.info().emulated_version;
     match outcome {
         Ok(mut reply) => {
             reply.write_concern_error = Some(unmet);

@@ -65,7 +65,7 @@ pub fn is_local_only(server: &Server, command: &CommandProperties, database: &st
 
 /// Rejects writes in read-only mode.
 fn check_standalone(server: &Server, command: &CommandProperties, body: RawDoc<'_>) -> Result<()> {
-    if !server.facts().read_only || !command.data_use.is_write(body) {
+    if !server.info().read_only || !command.data_use.is_write(body) {
         return Ok(());
     }
     Err(CommandError::illegal_operation(
@@ -81,7 +81,7 @@ fn placement_of(
     body: RawDoc<'_>,
 ) -> MemberRequirement {
     if !matches!(command.data_use, DataUse::Explains) {
-        let goes_anywhere = server.facts().emulated_version.has(Behaviour::SinksOnSecondaries);
+        let goes_anywhere = server.info().emulated_version.has(Behaviour::SinksOnSecondaries);
         return match command.data_use.is_write(body) && !goes_anywhere {
             true => MemberRequirement::Primary,
             false => command.data_use.placement(),

@@ -125,7 +125,7 @@ impl<'a> Trailer<'a> {
     }
 
     fn emulated_version(&self) -> EmulatedVersion {
-        self.server.facts().emulated_version
+        self.server.info().emulated_version
     }
 
     fn injected(&self) -> Option<&'a FailCommand> {
@@ -168,7 +168,7 @@ impl<'a> Trailer<'a> {
         let mut all: Vec<&str> = summary.labels.to_vec();
         let ordinary = self.request.filter(|request| !request.context.client.is_internal());
         let role = ordinary.map_or(TransactionRole::None, |request| request.role);
-        for label in error_labels::labels(self.server.facts().emulated_version, role, failures) {
+        for label in error_labels::labels(self.server.info().emulated_version, role, failures) {
             if !all.contains(&label) {
                 all.push(label);
             }
@@ -191,7 +191,7 @@ impl<'a> Trailer<'a> {
 
     /// Appends `topologyVersion`, `$clusterTime` and `operationTime` as applicable.
     fn append(&self, b: &mut DocBuilder, summary: &ErrorSummary<'_>) {
-        let emulated_version = self.server.facts().emulated_version;
+        let emulated_version = self.server.info().emulated_version;
         if emulated_version.has(Behaviour::TopologyVersion)
             && self.indicates_state_change(&summary.failures)
         {

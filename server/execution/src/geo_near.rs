@@ -20,7 +20,7 @@ use std::sync::Arc;
 pub struct NearestDocuments {
     /// A scan over the whole search area. It never runs, but detects catalog changes and is the
     /// template for the scan of each distance band (ring).
-    whole: Scan,
+    base_scan: Scan,
     rings: NearRings,
     /// The pipeline that sorts the documents of one ring by distance.
     sort: Pipeline,
@@ -33,10 +33,10 @@ pub struct NearestDocuments {
 }
 
 impl NearestDocuments {
-    pub(crate) fn of(whole: Scan, sort: Pipeline, hint: Option<Hint>) -> NearestDocuments {
+    pub(crate) fn of(base_scan: Scan, sort: Pipeline, hint: Option<Hint>) -> NearestDocuments {
         NearestDocuments {
-            rings: NearRings::of(whole.filter()),
-            whole,
+            rings: NearRings::of(base_scan.filter()),
+            base_scan,
             sort,
             hint,
             ring: None,
@@ -47,13 +47,13 @@ impl NearestDocuments {
     }
 
     pub(crate) fn resume(&mut self, view: &ReadView) -> Result<()> {
-        self.whole.resume(view)?;
+        self.base_scan.resume(view)?;
         self.ring.as_mut().map_or(Ok(()), |ring| ring.resume(view))
     }
 
     pub(crate) fn emit(
         &mut self,
-        turn: QueryStep<'_>,
+        step: QueryStep<'_>,
         slice: &mut TimeSlice,
         wanted: u64,
         output: &mut dyn Output,
@@ -61,7 +61,7 @@ impl NearestDocuments {
         while !self.ended {
             let Some(ring) = &mut self.ring else {
                 match self.rings.next(self.had_matches) {
-                    Some(filter) => self.ring = Some(Box::new(self.search(turn.view, filter)?)),
+                    Some(filter) => self.ring = Some(Box::new(self.search(step.view, filter)?)),
                     None => self.ended = true,
                 }
                 self.had_matches = false;
@@ -74,7 +74,7 @@ impl NearestDocuments {
                 is_over = flow == Flow::End;
                 Ok(flow)
             };
-            let stopped = ring.run(turn, slice, wanted, &mut emit);
+            let stopped = ring.run(step, slice, wanted, &mut emit);
             self.found += ring.found() - before;
             self.had_matches |= had_matches;
             match stopped? {
@@ -88,14 +88,14 @@ impl NearestDocuments {
 
     /// Builds the query that scans one distance band (ring) and sorts it by distance.
     fn search(&mut self, view: &ReadView, filter: Filter) -> Result<Query> {
-        let Some(collection) = view.catalog().collection(self.whole.collection()) else {
+        let Some(collection) = view.catalog().collection(self.base_scan.collection()) else {
             return Err(CommandError::new(Code::QueryPlanKilled, "the collection was dropped"));
         };
         let hint = self.hint.as_ref();
         let plan_request = PlanRequest { hint, any_order: true, ..PlanRequest::default() };
         let unsorted = SortPattern::default();
         let choice = choose_with(collection, &filter, &unsorted, plan_request)?;
-        let scan = self.whole.with_plan(collection, choice.access, Arc::new(filter));
+        let scan = self.base_scan.with_plan(collection, choice.access, Arc::new(filter));
         let mut query = Query::new(DocumentSource::Scan(Box::new(scan)), self.sort.start(), None);
         query.set_metadata(HitMetadata { filter_metadata: true, ..HitMetadata::default() });
         Ok(query)

@@ -149,7 +149,7 @@ pub struct Query {
     sorts: bool,
     output: Option<FindOutput>,
     metadata: HitMetadata,
-    shown: ScratchBuffer,
+    projection_buffer: ScratchBuffer,
     found: u64,
     /// True if the query reached the end of its results the last time it ran.
     is_drained: bool,
@@ -260,7 +260,7 @@ impl Query {
             chain,
             output,
             metadata: HitMetadata::default(),
-            shown: ScratchBuffer::default(),
+            projection_buffer: ScratchBuffer::default(),
             found: 0,
             is_drained: false,
             foreign: ForeignQueries::default(),
@@ -323,12 +323,12 @@ impl Query {
         wanted: u64,
         output: &mut dyn Output,
     ) -> Result<Stopped> {
-        let stopped = self.give(step, slice, wanted, output);
+        let stopped = self.run_stages(step, slice, wanted, output);
         self.is_drained = matches!(stopped, Ok(Stopped::End));
         stopped
     }
 
-    fn give(
+    fn run_stages(
         &mut self,
         step: QueryStep<'_>,
         slice: &mut TimeSlice,
@@ -357,10 +357,10 @@ impl Query {
         };
         match &self.output {
             None => self.chain.run(&mut input, output, &mut foreign),
-            Some(shown_as) => {
-                let scratch = &mut self.shown;
+            Some(find_output) => {
+                let scratch = &mut self.projection_buffer;
                 let mut show =
-                    |row: PipelineRow<'_>| output.push(shown_as.show(row, scratch)?.into());
+                    |row: PipelineRow<'_>| output.push(find_output.show(row, scratch)?.into());
                 self.chain.run(&mut input, &mut show, &mut foreign)
             }
         }
@@ -377,12 +377,12 @@ impl Query {
         let Some(spilled) = &mut self.spilled else { return Ok(None) };
         watch.check()?;
         let mut is_over = false;
-        let mut give = |row: PipelineRow<'_>| {
+        let mut run_stages = |row: PipelineRow<'_>| {
             let flow = output.push(row)?;
             is_over = flow == Flow::More && slice.is_over();
             Ok(if is_over { Flow::Full } else { flow })
         };
-        match spilled.documents.produce(&mut give)? {
+        match spilled.documents.produce(&mut run_stages)? {
             Flow::Full if is_over => return Ok(Some(Stopped::Yield)),
             Flow::Full => return Ok(Some(Stopped::Full)),
             Flow::Pause => return Ok(Some(Stopped::Yield)),
@@ -398,7 +398,7 @@ impl Query {
     /// Frees memory while the cursor is idle. Returns the bytes that the stages still hold.
     pub fn release_memory(&mut self) -> usize {
         self.spilled.iter_mut().for_each(|spilled| spilled.documents.on_idle());
-        self.shown = ScratchBuffer::default();
+        self.projection_buffer = ScratchBuffer::default();
         if let DocumentSource::Generated(generated) = &mut self.source {
             generated.release_memory();
         }

@@ -53,7 +53,7 @@ pub struct Hit<'a> {
 pub struct OwnedHit {
     pub row_key: Vec<u8>,
     pub revision: Timestamp,
-    pub arrival: Timestamp,
+    pub inserted_at: Timestamp,
     pub doc: DocBuf,
 }
 
@@ -63,7 +63,7 @@ impl From<Hit<'_>> for OwnedHit {
         OwnedHit {
             row_key: hit.row_key.to_vec(),
             revision,
-            arrival: inserted_at,
+            inserted_at: inserted_at,
             doc: DocBuf::from(doc),
         }
     }

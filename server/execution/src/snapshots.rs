@@ -102,7 +102,7 @@ impl RetainedSnapshot {
 #[derive(Default)]
 struct States {
     /// True if a snapshot read occurred since the last applied entry.
-    is_read: bool,
+    note_read: bool,
     /// The time, in seconds, of the first log entry after the last snapshot read. `None` while
     /// snapshot reads are not in use.
     read_at: Option<u32>,
@@ -136,7 +136,7 @@ impl SnapshotHistory {
     /// Returns the newest snapshot, and retains it for the whole history window.
     pub fn newest(&self) -> Result<Arc<ReadSnapshot>, EngineError> {
         let mut states = self.states.lock();
-        states.is_read = true;
+        states.note_read = true;
         let newest = self.retain_newest(&mut states)?;
         states.pin(newest.at);
         Ok(newest)
@@ -146,16 +146,16 @@ impl SnapshotHistory {
     /// history window.
     pub fn at(&self, time: Timestamp) -> Result<Arc<ReadSnapshot>, SnapshotUnavailable> {
         let mut states = self.states.lock();
-        states.is_read = true;
+        states.note_read = true;
         self.retain_newest(&mut states)?;
         states.pin(time).ok_or(SnapshotUnavailable::Gone)
     }
 
     /// Records that snapshot reads are in use on this or another member, and starts retaining
     /// recent snapshots.
-    pub fn is_read(&self) -> Result<(), EngineError> {
+    pub fn note_read(&self) -> Result<(), EngineError> {
         let mut states = self.states.lock();
-        states.is_read = true;
+        states.note_read = true;
         self.retain_newest(&mut states).map(drop)
     }
 
@@ -163,7 +163,7 @@ impl SnapshotHistory {
     /// applied that timestamp yet, the snapshot is retained once it has.
     pub fn pin_remote(&self, time: Timestamp) -> Result<(), EngineError> {
         let mut states = self.states.lock();
-        states.is_read = true;
+        states.note_read = true;
         if time <= self.retain_newest(&mut states)?.at {
             states.pin(time);
         } else if states.awaited.len() < PINNED_MAX {
@@ -182,7 +182,7 @@ impl SnapshotHistory {
         // The first entry of a Raft term may have a timestamp earlier than the last applied one.
         let applied = self.documents.applied().timestamp;
         let second = first.max(applied).seconds();
-        if std::mem::take(&mut states.is_read) || !states.awaited.is_empty() {
+        if std::mem::take(&mut states.note_read) || !states.awaited.is_empty() {
             states.read_at = Some(second);
         }
         let Some(read_at) = states.read_at else { return Ok(entries.len()) };
@@ -277,7 +277,7 @@ impl States {
     }
 
     fn clear(&mut self) {
-        (self.is_read, self.read_at) = (false, None);
+        (self.note_read, self.read_at) = (false, None);
         self.awaited.clear();
         for retained in self.recent.drain(..).chain(self.old.drain(..)) {
             retained.snapshot.release();

@@ -59,7 +59,7 @@ impl<'a> PointFields<'a> {
     }
 
     pub fn millis(&mut self, name: &str) -> Result<Option<Duration>> {
-        let Some(millis) = self.whole_number(name)? else { return Ok(None) };
+        let Some(millis) = self.integer(name)? else { return Ok(None) };
         match u64::try_from(millis) {
             Ok(millis) => Ok(Some(Duration::from_millis(millis))),
             Err(_) => Err(CommandError::bad_value(format!("'{name}' must not be negative"))),
@@ -70,7 +70,7 @@ impl<'a> PointFields<'a> {
         self.0.optional_doc(name)
     }
 
-    pub fn whole_number(&mut self, name: &str) -> Result<Option<i64>> {
+    pub fn integer(&mut self, name: &str) -> Result<Option<i64>> {
         self.0.optional(name, "integer", |value| match value {
             RawValue::Int32(n) => Some(i64::from(n)),
             RawValue::Int64(n) => Some(n),
@@ -108,7 +108,7 @@ mod tests {
         let mut fields = PointFields::new(data.as_raw());
         assert!(fields.flag("flag").is_err() && fields.string("text").is_err());
         assert!(fields.strings("list").is_err() && fields.document("doc").is_err());
-        assert!(fields.whole_number("number").is_err());
+        assert!(fields.integer("number").is_err());
         assert_eq!(fields.string("null").unwrap(), None);
         assert!(fields.finish().is_ok());
     }

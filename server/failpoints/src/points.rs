@@ -23,7 +23,7 @@ fn error_code(fields: &mut PointFields<'_>) -> Result<Option<Code>> {
 }
 
 fn code(fields: &mut PointFields<'_>, name: &str) -> Result<Option<Code>> {
-    let Some(number) = fields.whole_number(name)? else { return Ok(None) };
+    let Some(number) = fields.integer(name)? else { return Ok(None) };
     match i32::try_from(number) {
         // Code zero means success.
         Ok(number) if number != 0 => Ok(Some(Code::from_number(number))),

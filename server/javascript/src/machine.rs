@@ -80,7 +80,7 @@ impl Machine {
         })
     }
 
-    pub(crate) fn holds(&self, number: u32, document: RawDoc<'_>) -> Result<bool> {
+    pub(crate) fn is_truthy_for(&self, number: u32, document: RawDoc<'_>) -> Result<bool> {
         self.run(|ctx, host| {
             let document = ToJs::new(ctx, host)?.document(document)?;
             let test: Function<'_> = host.get("test")?;

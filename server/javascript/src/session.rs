@@ -362,7 +362,7 @@ impl Function {
 }
 
 impl Script for Function {
-    fn holds(&self, document: RawDoc<'_>) -> Result<bool> {
+    fn is_truthy_for(&self, document: RawDoc<'_>) -> Result<bool> {
         Ok(self.invoke(FrameKind::Test, document)?.number != 0)
     }
 

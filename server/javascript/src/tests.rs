@@ -24,8 +24,8 @@ fn limited(limit: Duration) -> Check {
     })
 }
 
-fn holds(source: &str, document: Document) -> Result<bool> {
-    session().compile(source)?.holds(DocBuf::from(&document).as_raw())
+fn is_truthy_for(source: &str, document: Document) -> Result<bool> {
+    session().compile(source)?.is_truthy_for(DocBuf::from(&document).as_raw())
 }
 
 fn call(source: &str, arguments: &[Bson]) -> Result<Bson> {
@@ -63,7 +63,7 @@ fn condition_accepts_expression_body_or_function() {
         ("this.__proto__ === Object.prototype", true),
         ("Object.keys(this).join() == 'a,b'", true),
     ] {
-        let held = holds(source, doc! {"a": 1, "b": [1, 2, 3]});
+        let held = is_truthy_for(source, doc! {"a": 1, "b": [1, 2, 3]});
         assert_eq!(held.as_ref().ok(), Some(&expected), "{source}: {held:?}");
     }
 }
@@ -85,7 +85,7 @@ fn errors_report_name_message_and_location() {
         ("new NumberLong('x')", "Error: NumberLong: not a whole number"),
         ("ObjectId('x')", "Error: invalid object id: length"),
     ] {
-        let error = holds(source, doc! {"a": 1}).expect_err(source);
+        let error = is_truthy_for(source, doc! {"a": 1}).expect_err(source);
         assert_eq!(error.code(), Code::JSInterpreterFailure, "{source}");
         assert!(error.message().starts_with(message), "{source}: {}", error.message());
     }
@@ -112,7 +112,7 @@ fn host_globals_are_unavailable() {
         "std",
     ] {
         let source = format!("typeof {name} == 'undefined'");
-        assert_eq!(holds(&source, doc! {}).ok(), Some(true), "{name}");
+        assert_eq!(is_truthy_for(&source, doc! {}).ok(), Some(true), "{name}");
     }
 }
 
@@ -138,10 +138,10 @@ fn globals_are_shared_only_within_operation() {
     let count = one.clone().compile("typeof n == 'undefined' ? (n = 1) : ++n").unwrap();
     let read = one.compile("n == 2").unwrap();
     let empty = DocBuf::new();
-    assert!(count.holds(empty.as_raw()).unwrap());
-    assert!(count.holds(empty.as_raw()).unwrap());
-    assert!(read.holds(empty.as_raw()).unwrap());
-    assert!(holds("typeof n == 'undefined'", doc! {}).unwrap());
+    assert!(count.is_truthy_for(empty.as_raw()).unwrap());
+    assert!(count.is_truthy_for(empty.as_raw()).unwrap());
+    assert!(read.is_truthy_for(empty.as_raw()).unwrap());
+    assert!(is_truthy_for("typeof n == 'undefined'", doc! {}).unwrap());
 }
 
 #[test]
@@ -152,7 +152,10 @@ fn suspended_scripts_resume_in_new_operation() {
     assert!(scripts.are_used());
     scripts.suspend();
     let document = DocBuf::from(&doc! {"a": 1});
-    assert!(script.holds(document.as_raw()).is_err(), "a suspended script cannot be called");
+    assert!(
+        script.is_truthy_for(document.as_raw()).is_err(),
+        "a suspended script cannot be called"
+    );
     scripts.resume(Arc::new(|| Ok(())));
-    assert!(script.holds(document.as_raw()).unwrap());
+    assert!(script.is_truthy_for(document.as_raw()).unwrap());
 }

@@ -71,9 +71,10 @@ fn execute(machine: &Machine, request: &ScriptFrame) -> Result<(u32, Vec<u8>)> {
             machine.compile(*number, &String::from_utf8_lossy(payload))?;
             Ok((0, Vec::new()))
         }
-        FrameKind::Test => {
-            Ok((machine.holds(*number, RawDoc::from_validated(payload))?.into(), Vec::new()))
-        }
+        FrameKind::Test => Ok((
+            machine.is_truthy_for(*number, RawDoc::from_validated(payload))?.into(),
+            Vec::new(),
+        )),
         FrameKind::Call => {
             Ok((0, machine.call(*number, RawDoc::from_validated(payload))?.into_bytes()))
         }

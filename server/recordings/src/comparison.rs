@@ -70,7 +70,7 @@ const DIAGNOSTIC_STAGES: &[&str] = &[
 /// The size fields of `listDatabases`, which are not compared.
 const SIZES: &[&str] = &["sizeOnDisk", "totalSize", "totalSizeMb"];
 
-const SHOWN_CHARS_MAX: usize = 160;
+const DISPLAY_CHARS_MAX: usize = 160;
 
 /// The first difference between two replies.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -327,7 +327,7 @@ fn display_value(value: &Bson) -> String {
 }
 
 pub(crate) fn truncate_text(mut text: String) -> String {
-    if let Some((end, _)) = text.char_indices().nth(SHOWN_CHARS_MAX) {
+    if let Some((end, _)) = text.char_indices().nth(DISPLAY_CHARS_MAX) {
         text.truncate(end);
         text.push('…');
     }

@@ -10,7 +10,7 @@ use std::fmt::Write;
 /// servers.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    pub question: String,
+    pub request_text: String,
     /// How many requests of this shape had a different reply.
     pub times: u64,
     /// The difference between the replies to the first request of this shape.
@@ -20,22 +20,22 @@ pub struct Finding {
 /// The number of replayed requests and the differences found, in request order.
 #[derive(Debug, Default)]
 pub struct Findings {
-    pub asked: u64,
+    pub request_count: u64,
     found: Vec<Finding>,
     positions: HashMap<String, usize>,
 }
 
 impl Findings {
     pub(crate) fn record(&mut self, exchange: &Exchange, compared: Result<(), ReplyDifference>) {
-        self.asked = self.asked.saturating_add(1);
+        self.request_count = self.request_count.saturating_add(1);
         let Err(difference) = compared else { return };
         let place =
             *self.positions.entry(request_shape::shape(exchange)).or_insert(self.found.len());
         match self.found.get_mut(place) {
             Some(known) => known.times = known.times.saturating_add(1),
             None => {
-                let question = request_shape::text(exchange);
-                self.found.push(Finding { question, times: 1, difference });
+                let request_text = request_shape::text(exchange);
+                self.found.push(Finding { request_text, times: 1, difference });
             }
         }
     }
@@ -46,21 +46,21 @@ impl Findings {
 
     /// Formats a report. `expected` and `found` are the names of the two servers.
     pub fn report(&self, expected: &str, found: &str) -> String {
-        let asked = self.asked;
+        let request_count = self.request_count;
         let differ: u64 = self.found.iter().map(|finding| finding.times).sum();
         if differ == 0 {
             return format!("{found} matches {expected} on all {asked} requests.\n");
         }
         let mut text =
             format!("{found} differs from {expected} on {differ} of {asked} requests:\n");
-        for Finding { question, times, difference } in &self.found {
+        for Finding { request_text, times, difference } in &self.found {
             let often = if *times == 1 { String::new() } else { format!("  ({times} times)") };
             let place = match difference.location.as_str() {
                 "" => "reply",
                 place => place,
             };
             let (was, is) = (&difference.expected, &difference.found);
-            let _ = writeln!(text, "  {question}{often}");
+            let _ = writeln!(text, "  {request_text}{often}");
             let _ = writeln!(text, "    {place}: {was} from {expected}, {is} from {found}");
         }
         text

@@ -40,7 +40,7 @@ pub struct ReplicaSetConfig {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NewlyAdded {
     Hidden,
-    Shown,
+    Visible,
 }
 
 impl ReplicaSetConfig {

@@ -59,7 +59,7 @@ impl BoundConfig {
             .iter()
             .map(|(member, node)| (member.to_string(), Bson::Int64(node.cast_signed())))
             .collect();
-        let config = self.config.to_document(NewlyAdded::Shown);
+        let config = self.config.to_document(NewlyAdded::Visible);
         DocBuf::from(&doc! { "config": config, "nodes": nodes }).into_bytes()
     }
 

@@ -5,7 +5,7 @@ mod member;
 mod metrics;
 
 pub use initial_sync::{Attempt, InitialSync};
-pub use member::{LastHeard, MemberStatus, SelfStatus};
+pub use member::{LastKnownStatus, MemberStatus, SelfStatus};
 pub use metrics::{CandidateMetrics, ParticipantMetrics};
 
 use crate::config::{MemberConfig, MemberId, NO_LONGER_MEMBER, ReplicaSetConfig};

@@ -24,7 +24,7 @@ pub use authorization::{
 pub use certificate::log_in_with_certificate;
 pub use cluster_time::observe_cluster_time;
 pub use control::AccessControl;
-pub use first_user::{expect_first_user, lacks_first_user};
+pub use first_user::{expect_first_user, needs_first_user};
 pub use http_auth::authorize_http_request;
 pub use impersonation::{IMPERSONATION_ARGUMENT, Impersonation, append_impersonation, impersonate};
 pub use oidc::{await_keys, key_refresh_tasks};

@@ -60,7 +60,7 @@ impl ApiUsage {
         for (name, seen) in self.applications.lock().iter() {
             let versions =
                 VERSION_NAMES.iter().zip(seen).filter(|(_, seen)| is_recent(**seen, now));
-            let versions: Vec<&str> = versions.map(|(shown, _)| *shown).collect();
+            let versions: Vec<&str> = versions.map(|(report, _)| *report).collect();
             if versions.is_empty() {
                 continue;
             }
@@ -95,7 +95,7 @@ mod tests {
         client
     }
 
-    fn shown(usage: &ApiUsage, now: i64) -> Document {
+    fn report(usage: &ApiUsage, now: i64) -> Document {
         let mut b = DocBuilder::new();
         usage.append(&mut b, now);
         b.finish().as_raw().to_document()
@@ -114,9 +114,9 @@ mod tests {
         usage.note(&named("a"), &first_version(), HOUR);
         usage.note(&named("a"), &ApiParameters::default(), 3 * HOUR);
         usage.note(&named("zero\0byte"), &ApiParameters::default(), 3 * HOUR);
-        assert_eq!(shown(&usage, 4 * HOUR), doc! {"a": ["default", "1"]});
-        assert_eq!(shown(&usage, 26 * HOUR), doc! {"a": ["default"]});
-        assert_eq!(shown(&usage, 28 * HOUR), doc! {});
+        assert_eq!(report(&usage, 4 * HOUR), doc! {"a": ["default", "1"]});
+        assert_eq!(report(&usage, 26 * HOUR), doc! {"a": ["default"]});
+        assert_eq!(report(&usage, 28 * HOUR), doc! {});
     }
 
     #[test]
@@ -125,9 +125,9 @@ mod tests {
         for n in 0..1_001 {
             usage.note(&named(&format!("app{n}")), &first_version(), 1);
         }
-        assert_eq!(shown(&usage, 2).len(), 1_000);
+        assert_eq!(report(&usage, 2).len(), 1_000);
         let tomorrow = 25 * 3_600_000;
         usage.note(&named("late"), &first_version(), tomorrow);
-        assert_eq!(shown(&usage, tomorrow), doc! {"late": ["1"]});
+        assert_eq!(report(&usage, tomorrow), doc! {"late": ["1"]});
     }
 }

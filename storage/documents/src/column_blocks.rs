@@ -54,5 +54,7 @@ fn block_layer(block_layers: &BlockLayers, space: Space, key: &[u8]) -> Option<K
 }
 
 fn corrupt_block(key: &[u8], why: MalformedRecord) -> EngineError {
-    EngineError::Corruption(format!("corrupt block of columnar data ending at key {key:02x?}: {why}"))
+    EngineError::Corruption(format!(
+        "corrupt block of columnar data ending at key {key:02x?}: {why}"
+    ))
 }

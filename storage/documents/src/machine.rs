@@ -335,7 +335,8 @@ impl Documents {
             // snapshot, because a restart before then would discard them.
             return Err(retryable_error(
                 "cannot apply log entries: the Raft log has not yet been reset to continue after \
-                 the installed snapshot".to_owned(),
+                 the installed snapshot"
+                    .to_owned(),
             ));
         }
         if store_state.no_data && mode == ApplyMode::Apply {

@@ -78,8 +78,10 @@ impl ReadView {
             let walked = report.counts;
             report.add(
                 None,
-                format!("the collection's stored counts {counted:?} do not match the counts from a \
-                     full scan {walked:?}"),
+                format!(
+                    "the collection's stored counts {counted:?} do not match the counts from a \
+                     full scan {walked:?}"
+                ),
             );
         }
         for index in &collection.indexes {
@@ -232,7 +234,9 @@ impl ReadView {
                 };
                 let finding = match row {
                     None => "index entry refers to a missing row (stored document)",
-                    Some(row) if !has_key(row.doc) => "index entry matches no key of the row (stored document) that it refers to",
+                    Some(row) if !has_key(row.doc) => {
+                        "index entry matches no key of the row (stored document) that it refers to"
+                    }
                     Some(row) if is_wanted(index, row.doc, partial_test) == Some(false) => {
                         "index entry refers to a document that does not match the partial filter"
                     }
@@ -262,7 +266,10 @@ fn check_row(
     expected: &mut ExpectedEntries,
 ) {
     let Some(row) = Row::decode(value) else {
-        report.add(None, format!("the document with storage key {} cannot be read", abbreviated(row_key)));
+        report.add(
+            None,
+            format!("the document with storage key {} cannot be read", abbreviated(row_key)),
+        );
         return;
     };
     report.counts.add(row.doc.as_bytes().len());
@@ -273,7 +280,10 @@ fn check_row(
     if by_id && collection.row_key(row.doc, row.revision) != row_key {
         report.add(
             None,
-            format!("the document with storage key {} has an _id that does not match its key", abbreviated(row_key)),
+            format!(
+                "the document with storage key {} has an _id that does not match its key",
+                abbreviated(row_key)
+            ),
         );
     }
     if !expected.add_insertion_entry(collection, row_key, row) {

@@ -282,7 +282,7 @@ impl Leader {
         let revision = Timestamp(self.clock);
         let Some(collection) = self.catalog.collection(id) else { return };
         let bytes = DocBuf::from(&doc);
-        let wanting = collection.indexes.iter().filter(|index| wants(index, &doc));
+        let wanting = collection.indexes.iter().filter(|index| matches_partial_filter(index, &doc));
         let partial: Vec<IndexId> = wanting.map(|index| index.id).collect();
         let key = row_key.clone().unwrap_or_else(|| collection.row_key(bytes.as_raw(), revision));
         let rows = self.rows.entry(id).or_default();
@@ -312,7 +312,7 @@ impl Leader {
             }
             1 => {
                 let (bytes, inserted_at) = (old.as_bytes().len(), before.inserted_at);
-                UpdatedRow::Whole { doc: doc.into(), before: PriorRow { bytes, inserted_at } }
+                UpdatedRow::Full { doc: doc.into(), before: PriorRow { bytes, inserted_at } }
             }
             _ => {
                 let (seen, bytes) = (before.revision, doc.as_bytes().len());
@@ -404,7 +404,7 @@ impl Leader {
     }
 }
 
-fn wants(index: &Index, doc: &Document) -> bool {
+fn matches_partial_filter(index: &Index, doc: &Document) -> bool {
     index.spec.partial_filter.is_some() && doc.contains_key("p")
 }
 

@@ -173,22 +173,22 @@ impl SegmentLog {
             let ActiveSegment { segment, file, .. } = state.newest();
             (Arc::clone(file), segment.head.salt, segment.head.bytes)
         };
-        let (frame_bytes, mut offset, mut begun) = (frame_bytes(entries)?, writer.end, None);
+        let (frame_bytes, mut offset, mut new_segment) = (frame_bytes(entries)?, writer.end, None);
         if !has_capacity(writer.end, frame_bytes, bytes) {
             let next = self.begin_segment(writer, self.log_end(), frame_bytes)?;
             (file, salt, offset) = (Arc::clone(&next.file), next.segment.head.salt, SECTOR);
-            begun = Some(next);
+            new_segment = Some(next);
         }
         let at = build_frame((offset, salt), head, entries, frame)?;
         // Syncing the appended data also syncs the segment's header, if the segment is new.
         if let Err(error) = file.write_at(offset as u64, frame).and_then(|()| file.sync()) {
-            return Err(self.handle_write_error(writer, begun.as_ref(), error));
+            return Err(self.handle_write_error(writer, new_segment.as_ref(), error));
         }
         writer.end = offset + frame.len();
         writer.next_frame += 1;
         self.counts.bytes.fetch_add(frame.len() as u64, Ordering::Relaxed);
         let mut state = self.state.write();
-        let before = begun.map(|begun| state.roll_over(begun));
+        let before = new_segment.map(|new_segment| state.roll_over(new_segment));
         state.record_frame(
             entries.first().map_or(u64::MAX, |first| first.index.0),
             at,
@@ -224,10 +224,10 @@ impl SegmentLog {
             metadata,
             time,
         };
-        let begun = ActiveSegment::begun(head, file);
-        match begun.file.write_at(0, &head.write()) {
-            Ok(()) => Ok(begun),
-            Err(error) => Err(self.handle_write_error(writer, Some(&begun), error)),
+        let new_segment = ActiveSegment::header_only(head, file);
+        match new_segment.file.write_at(0, &head.write()) {
+            Ok(()) => Ok(new_segment),
+            Err(error) => Err(self.handle_write_error(writer, Some(&new_segment), error)),
         }
     }
 
@@ -236,24 +236,24 @@ impl SegmentLog {
     fn handle_write_error(
         &self,
         writer: &mut Writer,
-        begun: Option<&ActiveSegment>,
+        new_segment: Option<&ActiveSegment>,
         error: std::io::Error,
     ) -> LogError {
         writer.tail_unknown = true;
-        if let Some(begun) = begun {
-            self.preparer.remove_now(begun.segment.head.number);
+        if let Some(new_segment) = new_segment {
+            self.preparer.remove_now(new_segment.segment.head.number);
         }
         error.into()
     }
 
     /// Truncates or resets the log by starting a new segment whose header records `log_end`.
     fn start_segment_at(&self, writer: &mut Writer, log_end: SegmentEnd) -> Result<(), LogError> {
-        let begun = self.begin_segment(writer, log_end, 0)?;
-        if let Err(error) = begun.file.sync() {
-            return Err(self.handle_write_error(writer, Some(&begun), error));
+        let new_segment = self.begin_segment(writer, log_end, 0)?;
+        if let Err(error) = new_segment.file.sync() {
+            return Err(self.handle_write_error(writer, Some(&new_segment), error));
         }
         let mut state = self.state.write();
-        let before = state.roll_over(begun);
+        let before = state.roll_over(new_segment);
         state.set_log_end(log_end);
         drop(state);
         self.keep_open(Some(before));

@@ -14,7 +14,10 @@ pub(crate) const BATCH_DOCUMENTS: u16 = 1000;
 pub(crate) enum BenchAction {
     Find(i64),
     /// Reads a range of documents in `_id` order.
-    Range { from: i64, count: u16 },
+    Range {
+        from: i64,
+        count: u16,
+    },
     /// Finds all documents with a given value of the indexed field.
     Group(i64),
     /// A full-text search for either of two terms, which are derived from the seed.
@@ -23,11 +26,17 @@ pub(crate) enum BenchAction {
     SearchCircle(QueryCircle, GeoSurface),
     InsertOrder,
     /// Inserts `count` documents with the given kind of `_id`.
-    Insert { ids: Ids, count: u16 },
+    Insert {
+        ids: Ids,
+        count: u16,
+    },
     /// Increments the field `n` of a document.
     Increment(i64),
     /// Replaces one of a document's ten text fields.
-    SetText { id: i64, field: u8 },
+    SetText {
+        id: i64,
+        field: u8,
+    },
     /// One step of a transaction. The remaining steps follow immediately, in order.
     Transaction(TransactionStep),
     /// An analytical query over a whole collection.

@@ -14,15 +14,15 @@ use std::time::{Duration, SystemTime};
 
 const NOW_MILLIS: i64 = 1_767_225_600_000;
 
-pub(crate) struct StillHost;
+pub(crate) struct FrozenHost;
 
-impl Clock for StillHost {
+impl Clock for FrozenHost {
     fn now_millis(&self) -> i64 {
         NOW_MILLIS
     }
 }
 
-impl Host for StillHost {
+impl Host for FrozenHost {
     fn now(&self) -> SystemTime {
         SystemTime::UNIX_EPOCH + Duration::from_millis(NOW_MILLIS.unsigned_abs())
     }

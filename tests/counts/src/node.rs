@@ -2,7 +2,7 @@
 //!
 //! It follows the daemon's request path, from decoding the message to encoding the reply.
 
-use crate::host::StillHost;
+use crate::host::FrozenHost;
 use quire_bson::ObjectId;
 use quire_compat::emulated_version::EmulatedVersion;
 use quire_compat::parameters::Parameters;
@@ -45,13 +45,18 @@ impl CountedNode {
         let options =
             ReplicaOptions { inline_sync_max: Duration::MAX, ..ReplicaOptions::default() };
         let replica = Replica::open(Arc::new(log), machine, options).map_err(text)?;
-        let host = Arc::new(StillHost);
+        let host = Arc::new(FrozenHost);
         let sequencer = Sequencer::new(documents.clone(), Arc::new(replica), host.clone(), applied);
         let persona = EmulatedVersion::default();
         let group = RaftGroup { documents, sequencer: Arc::new(sequencer), history };
         let parameters = Parameters::of(persona);
-        let parts =
-            ServerParts::new(quire_dispatch::registry(), group, host, facts(persona), parameters);
+        let parts = ServerParts::new(
+            quire_dispatch::registry(),
+            group,
+            host,
+            server_info(persona),
+            parameters,
+        );
         let client = Arc::new(Client::new(1, None));
         Ok(CountedNode { server: Arc::new(Server::new(parts)), client, reply: Vec::new() })
     }
@@ -63,7 +68,7 @@ impl CountedNode {
         // Pin the future in place: it is large, and moving it would add a copy to the count.
         let response = drive(pin!(run(&self.server, &self.client, &request)));
         let Response::Answer(answer) = response else {
-            return Err("timed out waiting for a handshake reply".to_owned());
+            return Err("the request received no reply".to_owned());
         };
         self.reply.clear();
         let open = OpenReply::begin(&mut self.reply, request.reply_to(), 1, answer.more);
@@ -77,7 +82,7 @@ fn text(error: impl std::fmt::Display) -> String {
     error.to_string()
 }
 
-fn facts(emulated_version: EmulatedVersion) -> ServerInfo {
+fn server_info(emulated_version: EmulatedVersion) -> ServerInfo {
     ServerInfo {
         emulated_version,
         host: "localhost".to_owned(),

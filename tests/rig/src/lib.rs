@@ -335,13 +335,13 @@ fn parts(
     };
     let clock: Arc<dyn Clock> = host.clone();
     let sequencer = Sequencer::new(documents.clone(), Arc::new(replica), clock, applied);
-    let facts = ServerInfo { emulated_version, ..facts() };
+    let server_info = ServerInfo { emulated_version, ..server_info() };
     let group = RaftGroup { documents, sequencer: Arc::new(sequencer), history };
     let parts = ServerParts::new(
         quire_dispatch::registry(),
         group,
         host.clone(),
-        facts,
+        server_info,
         Parameters::of(emulated_version),
     );
     ServerParts { replica_set, ..parts }
@@ -352,7 +352,7 @@ fn parameters(values: &[(&str, &str)]) -> Parameters {
     Parameters::new(EmulatedVersion::default(), &owned.collect()).unwrap()
 }
 
-fn facts() -> ServerInfo {
+fn server_info() -> ServerInfo {
     ServerInfo {
         emulated_version: EmulatedVersion::default(),
         host: "localhost".to_owned(),

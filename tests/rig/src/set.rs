@@ -54,20 +54,21 @@ impl Rig {
     }
 
     fn uninitiated(
-        persona: EmulatedVersion,
+        emulated_version: EmulatedVersion,
         change: impl FnOnce(ServerParts) -> ServerParts,
     ) -> Rig {
-        Rig::uninitiated_on(Arc::new(FakeHost::default()), persona, change)
+        Rig::uninitiated_on(Arc::new(FakeHost::default()), emulated_version, change)
     }
 
     fn uninitiated_on(
         host: Arc<FakeHost>,
-        persona: EmulatedVersion,
+        emulated_version: EmulatedVersion,
         change: impl FnOnce(ServerParts) -> ServerParts,
     ) -> Rig {
         let set =
             Arc::new(ReplicaSet::new(founding(), Arc::new(IsolatedHost { host: host.clone() })));
-        let server = Arc::new(Server::new(change(super::parts(&host, persona, Some(set.clone())))));
+        let server =
+            Arc::new(Server::new(change(super::parts(&host, emulated_version, Some(set.clone())))));
         set.attach(
             server.groups().replicated().replica().clone(),
             server.groups().replicated().sequencer.clone(),
@@ -106,8 +107,8 @@ impl Rig {
 
     /// Creates a primary that emulates the given MongoDB version.
     pub fn primary_as(version: &str) -> Rig {
-        let persona = EmulatedVersion::named(version).expect("a version");
-        let rig = Rig::uninitiated(persona, |parts| parts);
+        let emulated_version = EmulatedVersion::named(version).expect("a version");
+        let rig = Rig::uninitiated(emulated_version, |parts| parts);
         rig.ok("admin", doc! {"replSetInitiate": {}});
         rig
     }
@@ -229,7 +230,7 @@ impl ReplicaSetListener for ServerListener {
 
     fn notice_received(&self, notice: PeerNotice) {
         if let Some(server) = self.0.upgrade() {
-            server.told(notice);
+            server.on_peer_notice(notice);
         }
     }
 }

@@ -71,7 +71,7 @@ impl Checks {
             let verdict = self.durable.started(node, before, &entries, log.hard_state());
             self.note(verdict);
         }
-        let verdict = self.matching.holds(node, term_before, &entries);
+        let verdict = self.matching.record_entries(node, term_before, &entries);
         self.note(verdict);
         self.durable.record_start(node, before, &entries, log.hard_state());
         self.monotonic.restarted(node);
@@ -122,7 +122,7 @@ impl Checks {
     }
 
     pub fn appended(&mut self, node: u64, before: Term, entries: &[Entry], hard: HardState) {
-        let verdict = self.matching.holds(node, before, entries);
+        let verdict = self.matching.record_entries(node, before, entries);
         self.note(verdict);
         self.durable.appended(node, entries, hard);
         if self.forced_from.is_some() && hard.commit == LogIndex::ZERO {

@@ -16,7 +16,7 @@ struct Operation {
     kind: ClientOperationKind,
     id: OperationId,
     key: i32,
-    begun: u64,
+    started: u64,
     /// The write as computed against a node's data, and the id of the node process that computed
     /// it.
     evaluated: Option<((u64, u64), Box<EvaluatedStatement>)>,
@@ -114,8 +114,8 @@ impl World {
             state.number += 1;
         }
         let id = OperationId(state.session, state.number);
-        let begun = self.checks.lock().history.begun(kind, id, key);
-        Operation { kind, id, key, begun, evaluated: None }
+        let started = self.checks.lock().history.started(kind, id, key);
+        Operation { kind, id, key, started, evaluated: None }
     }
 
     /// Sends the current operation to the node that the client assumes is the leader.
@@ -138,12 +138,12 @@ impl World {
             state.slot = usize::try_from(self.random.below(slots as u64)).unwrap_or_default();
             return;
         };
-        let Some(Operation { kind, key, begun, .. }) = &state.operation else { return };
+        let Some(Operation { kind, key, started, .. }) = &state.operation else { return };
         let ticket = match kind {
             ClientOperationKind::Read if self.planted == Some(Planted::ReadAtOnce) => {
                 let Ok(list) = read_list(&running.documents.view(), *key) else { return };
                 let seen = list.unwrap_or_default();
-                self.checks.lock().read(*key, *begun, seen, running.member.term());
+                self.checks.lock().read(*key, *started, seen, running.member.term());
                 return state.finish();
             }
             ClientOperationKind::Read => match running.member.read_barrier() {
@@ -228,7 +228,7 @@ impl World {
         seen: SeenLists,
     ) {
         let Some(operation) = &self.clients[client].operation else { return };
-        let Operation { kind, id, key, begun, .. } = *operation;
+        let Operation { kind, id, key, started, .. } = *operation;
         // If the proposal was lost, leave the operation pending so that the client retries it.
         let Ok(Committed { term, .. }) = outcome else { return };
         let Some(running) = &self.nodes[slot].running else { return };
@@ -236,7 +236,7 @@ impl World {
             ClientOperationKind::Append => self.checks.lock().acknowledged(id, term, seen),
             ClientOperationKind::Read => {
                 let Ok(list) = read_list(&running.documents.view(), key) else { return };
-                self.checks.lock().read(key, begun, list.unwrap_or_default(), term);
+                self.checks.lock().read(key, started, list.unwrap_or_default(), term);
             }
         }
         self.clients[client].finish();

@@ -157,9 +157,9 @@ impl World {
                 });
             }
             _ => {
-                let stands = self.random.chance(800);
+                let is_electable = self.random.chance(800);
                 let delay_ticks = u32::try_from(self.random.below(30)).unwrap_or_default();
-                let candidacy = Candidacy { stands, delay_ticks };
+                let candidacy = Candidacy { is_electable, delay_ticks };
                 self.nodes[slot].candidacy = candidacy;
                 self.admin_command(slot, "changes its election priority", |member| {
                     member.set_candidacy(candidacy);

@@ -85,7 +85,7 @@ impl Primary {
         // Keep each transaction in one log entry if the `SplitTransaction` bug is planted, because
         // that bug splits the entry itself.
         let sizes = match split_transactions && planted != Some(Planted::SplitTransaction) {
-            true => EntrySizes { whole_bytes_max: 0, part_bytes: 0 },
+            true => EntrySizes { unsplit_bytes_max: 0, part_bytes: 0 },
             false => EntrySizes::default(),
         };
         control.set_entry_sizes(sizes);
@@ -309,7 +309,7 @@ fn edited(
         (None, Some(doc)) => Some(RowChange::Insert { doc, partial }),
         (Some(seen), None) => Some(RowChange::Delete { row_key, seen }),
         (Some(seen), Some(doc)) => {
-            Some(RowChange::Update { row_key, seen, doc, partial, whole: None })
+            Some(RowChange::Update { row_key, seen, doc, partial, replaced_paths: None })
         }
     }
 }

@@ -88,7 +88,7 @@ found! {
     detects_double_vote: VoteTwice by "voted for", "leaders";
     detects_vote_for_stale_log: VoteForLess by "without", "voted for";
     detects_unsynced_append: UnsyncedIsEnough by "synced";
-    detects_overstated_acknowledgement: ClaimMore by "synced", "served";
+    detects_overstated_acknowledgement: OverstateAcknowledgement by "synced", "served";
     detects_lost_vote: ForgetVote by "voted for", "leaders";
     detects_lost_term: ForgetTerm by "term";
     detects_commit_of_earlier_term: CountOldTerms by "takes", "commits";

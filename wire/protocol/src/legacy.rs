@@ -88,7 +88,9 @@ pub(crate) fn translate(message: &[u8], header: Header, op_code: OpCode) -> Resu
         OpCode::Update => update(message, &mut cursor)?,
         OpCode::Delete => delete(message, &mut cursor)?,
         OpCode::Reply | OpCode::Compressed | OpCode::Msg => {
-            return Err(CommandError::internal("the message does not have a legacy op code such as OP_QUERY or OP_INSERT"));
+            return Err(CommandError::internal(
+                "the message does not have a legacy op code such as OP_QUERY or OP_INSERT",
+            ));
         }
     };
     Ok(encode(command, header.request_id))

@@ -46,7 +46,10 @@ fn x509_cluster_auth_requires_ca() {
     assert_eq!((security.cluster_auth, security.access), (ClusterAuth::X509, AccessMode::Enforced));
     for (more, fragment) in [
         (&["--clusterAuthMode", "x509"][..], "requires net.tls.CAFile"),
-        (&["--clusterAuthMode", "sendX509", "--tlsCAFile", "/a"], "this cluster authentication mode requires security.keyFile"),
+        (
+            &["--clusterAuthMode", "sendX509", "--tlsCAFile", "/a"],
+            "this cluster authentication mode requires security.keyFile",
+        ),
         (
             &["--clusterAuthMode", "x509", "--tlsCAFile", "/a", "--tlsAllowInvalidCertificates"],
             "X.509 cluster authentication cannot be used with net.tls.allowInvalidCertificates",

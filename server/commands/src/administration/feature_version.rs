@@ -27,7 +27,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     let confirmed = args.flag("confirm")?;
     args.ignore("fromConfigServer");
     args.finish()?;
-    check(context.server.facts().emulated_version, wanted, confirmed)?;
+    check(context.server.info().emulated_version, wanted, confirmed)?;
     Ok(Reply::ok())
 }
 

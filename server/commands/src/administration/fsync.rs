@@ -74,23 +74,23 @@ async fn fsync(context: &Context<'_>) -> Result<Reply> {
 pub(crate) struct FsyncLockGuard<'a> {
     context: &'a Context<'a>,
     count: u32,
-    kept: bool,
+    is_retained: bool,
 }
 
 impl<'a> FsyncLockGuard<'a> {
     pub(crate) fn take(context: &'a Context<'a>) -> FsyncLockGuard<'a> {
-        FsyncLockGuard { context, count: context.server.groups().fsync_lock(), kept: false }
+        FsyncLockGuard { context, count: context.server.groups().fsync_lock(), is_retained: false }
     }
 
     fn keep(mut self) -> u32 {
-        self.kept = true;
+        self.is_retained = true;
         self.count
     }
 }
 
 impl Drop for FsyncLockGuard<'_> {
     fn drop(&mut self) {
-        if !self.kept {
+        if !self.is_retained {
             release(self.context.server);
         }
     }

@@ -25,7 +25,7 @@ const LEGACY_GRACE_SECONDS: u64 = 10;
 fn run(context: &Context<'_>) -> Result<Reply> {
     let mut args = context.arguments()?;
     let force = args.optional_bool("force")?.unwrap_or(false);
-    let default_seconds = match context.server.facts().emulated_version.has(Behaviour::Quiesce) {
+    let default_seconds = match context.server.info().emulated_version.has(Behaviour::Quiesce) {
         true => GRACE_SECONDS,
         false => LEGACY_GRACE_SECONDS,
     };

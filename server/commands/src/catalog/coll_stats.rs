@@ -100,7 +100,7 @@ pub fn stage(
     let collection = described.collection.as_deref();
     let namespace = described.namespace.to_string();
     b.append_str("ns", &namespace);
-    b.append_str("host", &server.facts().address());
+    b.append_str("host", &server.info().address());
     b.append("localTime", RawValue::DateTime(server.now_millis()));
     let usage = server.counters().top.of(&namespace);
     if let Some(latencies) = latencies {

@@ -136,29 +136,29 @@ fn read(
     series: Option<&Collection>,
 ) -> Result<(Vec<IndexSpec>, Option<CommitQuorum>)> {
     let mut arguments = context.arguments()?;
-    let given = arguments.array("indexes")?;
+    let raw_spec = arguments.array("indexes")?;
     // `commitQuorum` does not apply to unreplicated databases.
     let is_unreplicated = context.server.groups().is_unreplicated(namespace.database());
     let quorum = arguments.take("commitQuorum").filter(|_| !is_unreplicated);
     let drop_unknown = arguments.flag("ignoreUnknownIndexOptions")?;
     arguments.finish()?;
     let quorum = CommitQuorum::read(context.server.replica_set().map(Arc::as_ref), quorum)?;
-    if given.is_empty() {
+    if raw_spec.is_empty() {
         return Err(CommandError::bad_value("Must specify at least one index to create"));
     }
     let constants = context.constants(None, quire_query::ValueOrder::BYTES)?;
     let inherited = crate::crud::order_of_collection(context, namespace);
     let mut specs: Vec<IndexSpec> = Vec::new();
-    for (n, element) in given.iter().enumerate() {
-        let given = document(n, element.value())?;
+    for (n, element) in raw_spec.iter().enumerate() {
+        let raw_spec = document(n, element.value())?;
         let own = match series.and_then(Collection::time_series) {
-            Some(series) => Some(buckets_spec::to_time_series_spec(series, given)?),
-            None => normalise_clustered_spec(context, namespace, given)?,
+            Some(series) => Some(buckets_spec::to_time_series_spec(series, raw_spec)?),
+            None => normalise_clustered_spec(context, namespace, raw_spec)?,
         };
-        let given = own.as_ref().map_or(given, DocBuf::as_raw);
-        let known = drop_unknown.then(|| index_spec::strip_unknown_options(given));
-        let given = known.as_ref().map_or(given, DocBuf::as_raw);
-        let spec = index_spec::parse(given, &inherited, &constants)?;
+        let raw_spec = own.as_ref().map_or(raw_spec, DocBuf::as_raw);
+        let known = drop_unknown.then(|| index_spec::strip_unknown_options(raw_spec));
+        let raw_spec = known.as_ref().map_or(raw_spec, DocBuf::as_raw);
+        let spec = index_spec::parse(raw_spec, &inherited, &constants)?;
         // The conflict check is quadratic, so skip it for a list that will be rejected as too long.
         if specs.len() <= INDEXES_MAX {
             check_request_conflicts(&specs, &spec)?;
@@ -173,9 +173,9 @@ fn read(
 fn normalise_clustered_spec(
     context: &Context<'_>,
     namespace: &Namespace,
-    given: RawDoc<'_>,
+    raw_spec: RawDoc<'_>,
 ) -> Result<Option<DocBuf>> {
-    let Some(option) = given.get("clustered") else { return Ok(None) };
+    let Some(option) = raw_spec.get("clustered") else { return Ok(None) };
     if !index_spec::is_true(option) {
         return Err(CommandError::location(
             6_492_800,
@@ -185,7 +185,7 @@ fn normalise_clustered_spec(
     let catalog = context.group().documents.catalog();
     let there = catalog.find(namespace);
     let is_clustered = there.is_some_and(|there| there.option("clusteredIndex").is_some());
-    let key = given.get("key").and_then(RawValue::as_document);
+    let key = raw_spec.get("key").and_then(RawValue::as_document);
     if !is_clustered || !key.is_some_and(index_spec::is_on_id) {
         return Err(CommandError::location(
             6_243_700,
@@ -193,7 +193,8 @@ fn normalise_clustered_spec(
         ));
     }
     let mut plain = DocBuilder::new();
-    for option in given.iter().filter(|option| !["clustered", "unique"].contains(&option.key())) {
+    for option in raw_spec.iter().filter(|option| !["clustered", "unique"].contains(&option.key()))
+    {
         plain.append_element(option);
     }
     Ok(Some(plain.finish()))
@@ -355,8 +356,11 @@ pub fn create_effects(
     let mut effects = Vec::with_capacity(specs.len());
     for spec in specs {
         let id = IndexId(next);
-        next =
-            next.checked_add(1).ok_or_else(|| CommandError::internal("cannot create the index: the server has used all available index ids"))?;
+        next = next.checked_add(1).ok_or_else(|| {
+            CommandError::internal(
+                "cannot create the index: the server has used all available index ids",
+            )
+        })?;
         effects.push((id, Effect::CreateIndex { collection, id, spec: spec.document.clone() }));
     }
     Ok(effects)

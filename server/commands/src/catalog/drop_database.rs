@@ -44,7 +44,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         .await?;
     context.server.counters().top.remove_database(database);
     Ok(Reply::with(|reply| {
-        if existed && context.server.facts().emulated_version.has(Behaviour::DropNamesDatabase) {
+        if existed && context.server.info().emulated_version.has(Behaviour::DropNamesDatabase) {
             reply.append_str("dropped", database);
         }
     }))

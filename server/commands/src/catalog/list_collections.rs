@@ -83,7 +83,7 @@ pub(super) fn entries(
     database: &str,
     name_only: bool,
 ) -> Vec<DocBuf> {
-    let persona = context.server.facts().emulated_version;
+    let persona = context.server.info().emulated_version;
     let mut entries = Vec::new();
     for collection in catalog.collections_of(database) {
         entries.push(listing::collection(persona, collection, name_only));

@@ -39,7 +39,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
         return first_batch::cursor_reply(context, namespace.to_string(), Vec::new(), batch_size);
     }
     let catalog = context.group().documents.catalog();
-    let persona = context.server.facts().emulated_version;
+    let persona = context.server.info().emulated_version;
     let collection =
         target::existing(&catalog, &namespace, || format!("ns does not exist: {namespace}"))?;
     let describe = |index: &Arc<Index>| {

@@ -52,7 +52,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         reply.append_i32("nIndexes", count(rebuilt.visible_indexes().len()));
         reply.append_array("indexes", |indexes| {
             for index in rebuilt.visible_indexes() {
-                let shown = listing::index(server.facts().emulated_version, rebuilt, index);
+                let shown = listing::index(server.info().emulated_version, rebuilt, index);
                 indexes.push_doc(shown.as_raw());
             }
         });

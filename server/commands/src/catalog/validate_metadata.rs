@@ -44,7 +44,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     if let Some(name) = collection {
         check_name(name)?;
     }
-    let vocabulary = context.server.facts().emulated_version.vocabulary();
+    let vocabulary = context.server.info().emulated_version.vocabulary();
     let catalog = context.group().documents.catalog();
     let is_selected = |found: &&std::sync::Arc<Collection>| {
         let namespace = &found.namespace;

@@ -46,13 +46,13 @@ pub const COMMAND: Command = Command::new(
 .in_api(Api::V1.without(UNSTABLE).with_nested_check(stable_stages));
 
 fn required_privileges(
-    asked: &AccessRequest<'_>,
+    access: &AccessRequest<'_>,
     privileges: &mut RequiredPrivileges,
 ) -> Result<()> {
-    let stages = asked.body().get("pipeline").and_then(RawValue::as_array);
+    let stages = access.body().get("pipeline").and_then(RawValue::as_array);
     stage_privileges::add_pipeline_privileges(
-        asked,
-        &asked.target(),
+        access,
+        &access.target(),
         stages.unwrap_or(RawDoc::EMPTY),
         privileges,
     )
@@ -228,8 +228,8 @@ pub async fn write(
     let PlannedAggregate { namespace, prepared, sink, constants } = planned;
     if let Some(sink) = sink {
         let bypass_validation = request.bypass_validation;
-        let asked = SinkContext { context, constants: &constants, bypass_validation };
-        sinks::fill(&asked, sink.as_ref(), prepared).await?;
+        let access = SinkContext { context, constants: &constants, bypass_validation };
+        sinks::fill(&access, sink.as_ref(), prepared).await?;
     }
     Ok(reply(context, ReplyBatch::begin("firstBatch"), 0, &namespace))
 }
@@ -244,10 +244,10 @@ pub fn prepare(
     if is_change_stream(request.pipeline) {
         return change_stream::prepare(context, target, request);
     }
-    let asked = request.collation.clone();
+    let access = request.collation.clone();
     let RawValue::String(name) = target else {
         check_database_target(target)?;
-        let order = asked.unwrap_or_default();
+        let order = access.unwrap_or_default();
         let constants = context.constants_with(request.variables, order, request.allow_disk_use)?;
         let pipeline = Pipeline::parse(request.pipeline, &constants)?;
         let sink = sink(context, &pipeline, &constants)?;
@@ -259,7 +259,7 @@ pub fn prepare(
     let shown = namespace.to_string();
     let of_sessions = list_sessions::open(context, &namespace, request.pipeline)?;
     if sources::starts_with_source(request.pipeline) {
-        let order = asked.unwrap_or_else(|| collation::of_collection(context, &namespace));
+        let order = access.unwrap_or_else(|| collation::of_collection(context, &namespace));
         let constants = context.constants_with(request.variables, order, request.allow_disk_use)?;
         let pipeline = Pipeline::parse(request.pipeline, &constants)?;
         let sink = sink(context, &pipeline, &constants)?;
@@ -272,7 +272,7 @@ pub fn prepare(
         None => (views::resolve(context, namespace)?, None),
     };
     let stages = rewritten.as_ref().map_or(request.pipeline, |stages| stages.as_raw());
-    let order = resolved.order(asked)?;
+    let order = resolved.order(access)?;
     let constants = context.constants_with(request.variables, order, request.allow_disk_use)?;
     let pipeline = resolved.parse(stages, &constants)?;
     let sink = sink(context, &pipeline, &constants)?;
@@ -287,8 +287,8 @@ fn sink(
 ) -> Result<Option<Box<dyn Sink>>> {
     // `bypass_validation` matters only when documents are written, not when `$out` or `$merge` is
     // parsed.
-    let asked = SinkContext { context, constants, bypass_validation: false };
-    pipeline.sink().map(|endpoint| sinks::parse(&asked, endpoint)).transpose()
+    let access = SinkContext { context, constants, bypass_validation: false };
+    pipeline.sink().map(|endpoint| sinks::parse(&access, endpoint)).transpose()
 }
 
 /// Checks that a database-level pipeline is requested as `aggregate: 1`.

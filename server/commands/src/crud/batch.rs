@@ -143,7 +143,7 @@ pub async fn fill(
         *held_back = Some(doc);
     }
     while batch.count() < wanted && held_back.is_none() {
-        match turn(context, query, held_back, &mut batch, wanted)? {
+        match run_slice(context, query, held_back, &mut batch, wanted)? {
             Stopped::Full => break,
             Stopped::Yield if began.is_some_and(|began| began.elapsed() > CHANGE_SCAN_TIME_MAX) => {
                 break;
@@ -162,7 +162,7 @@ pub async fn fill(
     Ok(batch)
 }
 
-fn turn(
+fn run_slice(
     context: &Context<'_>,
     query: &mut Query,
     held_back: &mut Option<DocBuf>,
@@ -181,8 +181,8 @@ fn turn(
         }
         Ok(if batch.count() >= wanted { Flow::Full } else { Flow::More })
     };
-    let turn = QueryStep { view: &view, watch, planner: &RequestForeignPlanner(context) };
-    query.run(turn, &mut TimeSlice::begin(), missing, &mut take)
+    let run_slice = QueryStep { view: &view, watch, planner: &RequestForeignPlanner(context) };
+    query.run(run_slice, &mut TimeSlice::begin(), missing, &mut take)
 }
 
 #[derive(Debug, Default)]
@@ -291,8 +291,9 @@ pub async fn each(
         let stopped = {
             let view = context.view()?;
             query.resume(&view)?;
-            let turn = QueryStep { view: &view, watch, planner: &RequestForeignPlanner(context) };
-            query.run(turn, &mut TimeSlice::begin(), u64::MAX, &mut take)?
+            let run_slice =
+                QueryStep { view: &view, watch, planner: &RequestForeignPlanner(context) };
+            query.run(run_slice, &mut TimeSlice::begin(), u64::MAX, &mut take)?
         };
         if stopped == Stopped::End {
             return Ok(());

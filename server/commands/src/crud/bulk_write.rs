@@ -170,8 +170,10 @@ impl<'a, 'c> Execution<'a, 'c> {
         let known = self.request.targets.get(target).zip(self.constants.get(target));
         // Parsing has already validated the namespace index.
         let (namespace, constants) = known.ok_or_else(|| {
-            CommandError::bad_value("bulkWrite operation has an invalid nsInfo index: it must be the position of an \
-                 entry in the nsInfo array")
+            CommandError::bad_value(
+                "bulkWrite operation has an invalid nsInfo index: it must be the position of an \
+                 entry in the nsInfo array",
+            )
         })?;
         let actions = match &step.operation.action {
             Action::Insert(_) => &[PrivilegeAction::Insert],

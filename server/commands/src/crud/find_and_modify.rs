@@ -142,10 +142,10 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     // by the first attempt.
     context.require_on(&namespace, &[PrivilegeAction::Find])?;
     let mut batch = StatementBatch::begin(context, 1, true).await?;
-    let shown = |result: &StatementResult| {
+    let result_builder = |result: &StatementResult| {
         retryable_writes::find_and_modify_reply(result, request.requested()).cloned()
     };
-    if let Some(earlier) = batch.earlier_result(0, shown)? {
+    if let Some(earlier) = batch.earlier_result(0, result_builder)? {
         return Ok(reply(&earlier, &batch.finish().await?));
     }
     let own = || collation::of_collection(context, &namespace);
@@ -161,8 +161,9 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     {
         filter = filter_for(collection, filter)?;
     }
-    let shown = Shown { request: &request, filter, projection, recorded: Mutex::default() };
-    let show = |found: &FoundAndModified| shown.result(found);
+    let result_builder =
+        ResultBuilder { request: &request, filter, projection, recorded: Mutex::default() };
+    let show = |found: &FoundAndModified| result_builder.result(found);
     let actions = match request.update {
         Some(_) => update_actions(request.upsert),
         None => &[PrivilegeAction::Remove],
@@ -171,7 +172,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let writer = batch.writer_with_result(writer, &show);
     let found = match request.update {
         Some(update) => {
-            dollar_names::check_update(context.server.facts().emulated_version, update)?;
+            dollar_names::check_update(context.server.info().emulated_version, update)?;
             let options = UpdateOptions { array_filters: request.array_filters, multi: false };
             let update = Update::parse(update, &constants, options)?;
             let upsert = request.upsert;
@@ -181,14 +182,14 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         None => writes::find_and_remove(&writer, &selection).await?,
     };
     record_metrics(context, &found);
-    let answer = match shown.take_recorded(&found) {
+    let answer = match result_builder.take_recorded(&found) {
         Some(recorded) => recorded,
-        None => shown.answer(&found)?,
+        None => result_builder.answer(&found)?,
     };
     Ok(reply(&answer, &batch.finish().await?))
 }
 
-struct Shown<'a> {
+struct ResultBuilder<'a> {
     request: &'a Request<'a>,
     filter: Arc<Filter>,
     projection: Option<Projection>,
@@ -196,7 +197,7 @@ struct Shown<'a> {
     recorded: Mutex<Option<DocBuf>>,
 }
 
-impl Shown<'_> {
+impl ResultBuilder<'_> {
     /// Returns the `findAndModify` result that was already built for retryable writes, to avoid
     /// building it again. Returns `None` if the command changed nothing, since no result is stored
     /// for a no-op.
@@ -241,8 +242,8 @@ impl Shown<'_> {
     }
 
     fn value(&self, found: &FoundAndModified) -> Result<Option<DocBuf>> {
-        let shown = if self.request.new { &found.after } else { &found.before };
-        let Some(doc) = shown else { return Ok(None) };
+        let result_builder = if self.request.new { &found.after } else { &found.before };
+        let Some(doc) = result_builder else { return Ok(None) };
         let Some(projection) = &self.projection else { return Ok(Some(doc.as_raw().into())) };
         let position = match projection.needs_position() {
             true => {

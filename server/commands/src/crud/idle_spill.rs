@@ -35,7 +35,7 @@ pub async fn spill_if_needed(context: &Context<'_>, query: &mut Query) -> Result
     let Ok(mut spill) = DocumentSpill::new(store.as_ref()) else { return Ok(()) };
     let bytes_max = (held as u64).saturating_mul(GROWTH_MAX);
     let outcome = loop {
-        match turn(context, query, &mut spill) {
+        match spill_slice(context, query, &mut spill) {
             Ok(Stopped::Full | Stopped::Yield) if spill.bytes() < bytes_max => yield_now().await,
             outcome => break outcome,
         }
@@ -46,7 +46,11 @@ pub async fn spill_if_needed(context: &Context<'_>, query: &mut Query) -> Result
     Ok(())
 }
 
-fn turn(context: &Context<'_>, query: &mut Query, spill: &mut DocumentSpill) -> Result<Stopped> {
+fn spill_slice(
+    context: &Context<'_>,
+    query: &mut Query,
+    spill: &mut DocumentSpill,
+) -> Result<Stopped> {
     let watch: &dyn Watch = context.operation.as_ref();
     let view = context.view()?;
     query.resume(&view)?;
@@ -55,6 +59,6 @@ fn turn(context: &Context<'_>, query: &mut Query, spill: &mut DocumentSpill) -> 
         spill.put(row.doc)?;
         Ok(if slice.is_over() { Flow::Full } else { Flow::More })
     };
-    let turn = QueryStep { view: &view, watch, planner: &RequestForeignPlanner(context) };
-    query.run(turn, &mut TimeSlice::begin(), u64::MAX, &mut put)
+    let spill_slice = QueryStep { view: &view, watch, planner: &RequestForeignPlanner(context) };
+    query.run(spill_slice, &mut TimeSlice::begin(), u64::MAX, &mut put)
 }

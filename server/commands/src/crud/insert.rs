@@ -50,7 +50,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let options = InsertOptions {
         ordered: is_ordered(context, arguments.optional_bool("ordered")?),
         keep_empty_timestamps: arguments.flag("bypassEmptyTsReplacement")?,
-        validate: dollar_names::insert_check(context.server.facts().emulated_version),
+        validate: dollar_names::insert_check(context.server.info().emulated_version),
     };
     let bypass_validation = arguments.flag("bypassDocumentValidation")?;
     arguments.finish()?;

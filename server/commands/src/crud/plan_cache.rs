@@ -78,7 +78,7 @@ fn collection(context: &Context<'_>) -> Result<Option<Arc<Collection>>> {
 
 struct RequestedShape {
     shape: PlanShape,
-    shown: DocBuilder,
+    description: DocBuilder,
 }
 
 /// Parses the query shape, or returns `None` if there is no `query`.
@@ -108,11 +108,11 @@ fn shape(context: &Context<'_>, collection: &Collection) -> Result<Option<Reques
     let order = collation::read(own)?.unwrap_or_else(|| collection.order());
     let constants = context.constants(None, order.clone())?;
     Projection::parse(projection, Some(query), &constants, ProjectionMode::Find)?;
-    let mut shown = DocBuilder::new();
-    shown.append_doc("query", query);
-    shown.append_doc("sort", sort).append_doc("projection", projection);
+    let mut description = DocBuilder::new();
+    description.append_doc("query", query);
+    description.append_doc("sort", sort).append_doc("projection", projection);
     if let Some(collation) = own {
-        shown.append_doc("collation", collation);
+        description.append_doc("collation", collation);
     }
     let shape = PlanShape {
         filter: Filter::parse_query(query, &constants)?.shape(),
@@ -120,7 +120,7 @@ fn shape(context: &Context<'_>, collection: &Collection) -> Result<Option<Reques
         order,
         projection: projection.into(),
     };
-    Ok(Some(RequestedShape { shape, shown }))
+    Ok(Some(RequestedShape { shape, description }))
 }
 
 fn object<'a>(what: &str, value: RawValue<'a>) -> Result<RawDoc<'a>> {
@@ -135,11 +135,11 @@ fn set_filter(context: &Context<'_>) -> Result<Reply> {
     let Some(collection) = collection(context)? else {
         return Err(CommandError::bad_value("no such collection"));
     };
-    let Some(RequestedShape { shape, mut shown }) = shape(context, &collection)? else {
+    let Some(RequestedShape { shape, mut description }) = shape(context, &collection)? else {
         return Err(CommandError::bad_value("required field query missing"));
     };
-    shown.append("indexes", RawValue::Array(indexes.as_raw()));
-    let filter = IndexFilter { shape, shown: shown.finish(), indexes };
+    description.append("indexes", RawValue::Array(indexes.as_raw()));
+    let filter = IndexFilter { shape, description: description.finish(), indexes };
     IndexFilters::of(&collection).set(filter)?;
     Ok(Reply::ok())
 }
@@ -290,10 +290,10 @@ mod tests {
         rig.ok("db", doc! {"dropIndexes": "c", "index": "a"});
         assert_eq!(plan(both(1)), (String::new(), true));
         let listed = rig.ok("db", doc! {"planCacheListFilters": "c"});
-        let shown = doc! {
+        let description = doc! {
             "query": both(5), "sort": {}, "projection": {}, "indexes": [{"a": 1.0}],
         };
-        assert_eq!(listed.get_array("filters").unwrap(), &vec![shown.into()]);
+        assert_eq!(listed.get_array("filters").unwrap(), &vec![description.into()]);
         rig.ok("db", doc! {"planCacheClearFilters": "c", "query": both(7)});
         assert_eq!(plan(both(1)), ("b".to_owned(), false));
         let nowhere = doc! {"planCacheSetFilter": "none", "query": {"a": 1}, "indexes": ["a"]};

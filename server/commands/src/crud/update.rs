@@ -168,7 +168,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     arguments.flag("bypassEmptyTsReplacement")?;
     let variables = arguments.optional_doc("let")?;
     arguments.finish()?;
-    let vocabulary = context.server.facts().emulated_version.vocabulary();
+    let vocabulary = context.server.info().emulated_version.vocabulary();
     let statements = documents.into_iter().map(|doc| UpdateArguments::read(vocabulary, doc));
     let statements: Vec<_> = statements.collect::<Result<_>>()?;
     let mut batch = StatementBatch::begin(context, statements.len(), ordered).await?;
@@ -223,7 +223,7 @@ async fn update(
     if statement.multi {
         retryable_writes::reject_multi(writer, "multi=true")?;
     }
-    dollar_names::check_update(context.server.facts().emulated_version, statement.update)?;
+    dollar_names::check_update(context.server.info().emulated_version, statement.update)?;
     let updated = writes::update(writer, &statement.parse(writer.constants)?).await;
     let updated = updated.map_err(|error| context.redact_error(writer.namespace, error))?;
     count(context, &updated);

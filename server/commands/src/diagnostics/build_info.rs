@@ -16,5 +16,5 @@ pub const COMMAND: Command = Command::new(
 
 fn run(context: &Context<'_>) -> Result<Reply> {
     context.arguments()?.finish()?;
-    Ok(Reply::of(&context.server.facts().build_info(context.server.script_engine().is_some())))
+    Ok(Reply::of(&context.server.info().build_info(context.server.script_engine().is_some())))
 }

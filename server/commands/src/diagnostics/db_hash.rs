@@ -112,7 +112,7 @@ fn reply(context: &Context<'_>, collections: &[Arc<Collection>], digests: &[Stri
     let took = context.operation.started.elapsed().as_millis();
     let name = |collection: &Arc<Collection>| collection.namespace.collection().to_owned();
     Reply::with(|reply| {
-        reply.append_str("host", &context.server.facts().address());
+        reply.append_str("host", &context.server.info().address());
         reply.append_with("collections", |b| {
             for (collection, digest) in collections.iter().zip(digests) {
                 b.append_str(&name(collection), digest);

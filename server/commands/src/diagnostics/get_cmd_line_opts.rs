@@ -17,7 +17,7 @@ pub const COMMAND: Command = Command::new(
 
 fn run(context: &Context<'_>) -> Result<Reply> {
     context.arguments()?.finish()?;
-    let facts = context.server.facts();
+    let facts = context.server.info();
     Ok(Reply::with(|b| {
         b.append_array("argv", |argv| {
             for argument in &facts.argv {

@@ -20,7 +20,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
         b.append_with("commands", |b| {
             let parameters = context.server.parameters();
             let all = context.server.commands().all().into_iter();
-            let persona = context.server.facts().emulated_version;
+            let persona = context.server.info().emulated_version;
             for command in all.filter(|command| command.is_offered(persona, parameters)) {
                 b.append_with(command.name, |b| describe(b, command));
             }

@@ -62,7 +62,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
 /// Appends all sections that the request does not exclude.
 pub(super) fn append_wanted(b: &mut DocBuilder, context: &Context<'_>) {
     append_process(b, context);
-    for section in SECTIONS.iter().filter(|section| is_shown(context, section.name)) {
+    for section in SECTIONS.iter().filter(|section| is_included(context, section.name)) {
         b.append_with(section.name, |b| (section.append)(b, context));
     }
 }
@@ -70,7 +70,7 @@ pub(super) fn append_wanted(b: &mut DocBuilder, context: &Context<'_>) {
 /// Returns whether to report a `serverStatus` section. The replication and TLS sections need those
 /// features enabled. `opcountersRepl` is not tracked, so it appears only on a server with no other
 /// members, where it is zero.
-fn is_shown(context: &Context<'_>, name: &str) -> bool {
+fn is_included(context: &Context<'_>, name: &str) -> bool {
     let set = context.server.replica_set();
     let applies = match name {
         replication::NAME | replication::OPLOG => set.is_some(),
@@ -99,7 +99,7 @@ fn is_true(value: RawValue<'_>) -> bool {
 }
 
 fn append_process(b: &mut DocBuilder, context: &Context<'_>) {
-    let facts = context.server.facts();
+    let facts = context.server.info();
     let uptime = facts.started.elapsed();
     b.append_str("host", &facts.address());
     b.append_str("version", &facts.emulated_version.version());

@@ -86,7 +86,7 @@ async fn hello(context: &Context<'_>) -> Result<Reply> {
         login.append(b);
     });
     let waits = hello.wait.is_some()
-        && context.server.facts().emulated_version.has(Behaviour::TopologyVersion);
+        && context.server.info().emulated_version.has(Behaviour::TopologyVersion);
     reply.more = waits && context.request.exhaust_allowed();
     context.client.note_streamed(reply.more.then_some(version));
     Ok(reply)
@@ -178,7 +178,7 @@ impl AuthReply {
 
 /// Returns the compressors that both sides support, in the client's order of preference.
 fn negotiate(context: &Context<'_>, offered: Option<RawDoc<'_>>) -> Vec<&'static str> {
-    let own = &context.server.facts().compressors;
+    let own = &context.server.info().compressors;
     let offered = offered.into_iter().flat_map(RawDoc::iter).filter_map(|e| e.value().as_str());
     offered.filter_map(|name| own.iter().find(|known| **known == name).copied()).collect()
 }
@@ -186,7 +186,7 @@ fn negotiate(context: &Context<'_>, offered: Option<RawDoc<'_>>) -> Vec<&'static
 /// Waits for a topology change, up to `maxAwaitTimeMS`, if the client's `topologyVersion` is
 /// current.
 async fn wait_for_change(context: &Context<'_>, hello: &Hello<'_>) {
-    if !context.server.facts().emulated_version.has(Behaviour::TopologyVersion) {
+    if !context.server.info().emulated_version.has(Behaviour::TopologyVersion) {
         return;
     }
     let (Some(known), Some(wait)) = (hello.known, hello.wait) else { return };
@@ -236,7 +236,7 @@ fn check_not_quiescing(server: &Server) -> Result<()> {
     let left = server
         .topology()
         .time_left()
-        .filter(|_| server.facts().emulated_version.has(Behaviour::Quiesce));
+        .filter(|_| server.info().emulated_version.has(Behaviour::Quiesce));
     let Some(left) = left else { return Ok(()) };
     let mut more = DocBuilder::new();
     let millis = i64::try_from(left.as_millis()).unwrap_or(i64::MAX);
@@ -298,7 +298,7 @@ fn describe(
     compressors: &[&'static str],
 ) {
     let server = context.server;
-    let persona = server.facts().emulated_version;
+    let persona = server.info().emulated_version;
     let requested = hello.hello_ok || context.request.kind() == RequestKind::Query;
     if requested && persona.has(Behaviour::HelloCommand) {
         b.append_bool("helloOk", true);
@@ -314,7 +314,7 @@ fn describe(
     b.append_i32("connectionId", i32::try_from(context.client.id).unwrap_or(i32::MAX));
     b.append_i32("minWireVersion", 0);
     b.append_i32("maxWireVersion", persona.wire_version());
-    b.append_bool("readOnly", server.facts().read_only);
+    b.append_bool("readOnly", server.info().read_only);
     if let Some(text) = server.parameters().automation_descriptor() {
         b.append_str("automationServiceDescriptor", &text);
     }

@@ -38,7 +38,7 @@ pub fn record_outcome(
     reply: RawDoc<'_>,
 ) {
     let is_asking = [GET.properties.name, "hello", "isMaster"].contains(&command.name);
-    if !is_asking && server.facts().emulated_version.has(Behaviour::LastError) {
+    if !is_asking && server.info().emulated_version.has(Behaviour::LastError) {
         client.note_outcome(LastOutcome::of(command.class, reply));
     }
 }

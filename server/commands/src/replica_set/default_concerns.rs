@@ -60,7 +60,7 @@ fn describe(context: &Context<'_>, set: &ReplicaSet, defaults: &Defaults) -> Res
         Some(write) => (write.clone(), Provenance::Global),
         None => (
             concerns::implicit_write_concern(
-                context.server.facts().emulated_version,
+                context.server.info().emulated_version,
                 &detail.config,
             ),
             Provenance::Implicit,

@@ -21,7 +21,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     let mut args = context.arguments()?;
     let commitment = args.flag("commitmentStatus")?;
     let newly_added = match args.flag("$_internalIncludeNewlyAdded")? {
-        true => NewlyAdded::Shown,
+        true => NewlyAdded::Visible,
         false => NewlyAdded::Hidden,
     };
     args.finish()?;

@@ -57,8 +57,10 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         *task_outcome.lock() = Some(resized);
     };
     context.server.host().spawn_blocking(Box::new(resize)).await;
-    let resized =
-        outcome.lock().take().unwrap_or_else(|| Err("the oplog resize task was interrupted".to_owned()));
+    let resized = outcome
+        .lock()
+        .take()
+        .unwrap_or_else(|| Err("the oplog resize task was interrupted".to_owned()));
     resized.map_err(|reason| {
         let message = format!("Failed to persist the oplog size: {reason}");
         CommandError::new(Code::InternalError, message)
@@ -69,11 +71,11 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
 fn changed(before: Retention, megabytes: Option<f64>, hours: Option<f64>) -> Retention {
     let (bytes, seconds) = match before {
         Retention::Size { bytes, seconds } => (bytes, seconds),
-        Retention::Entries(_) => (whole(MEGABYTES_MIN * MEGABYTE), 0),
+        Retention::Entries(_) => (to_u64(MEGABYTES_MIN * MEGABYTE), 0),
     };
     Retention::Size {
-        bytes: megabytes.map_or(bytes, |megabytes| whole(megabytes * MEGABYTE)),
-        seconds: hours.map_or(seconds, |hours| whole(hours.min(HOURS_MAX) * SECONDS_PER_HOUR)),
+        bytes: megabytes.map_or(bytes, |megabytes| to_u64(megabytes * MEGABYTE)),
+        seconds: hours.map_or(seconds, |hours| to_u64(hours.min(HOURS_MAX) * SECONDS_PER_HOUR)),
     }
 }
 
@@ -104,6 +106,6 @@ fn double(
 }
 
 #[allow(clippy::cast_possible_truncation, clippy::cast_sign_loss)]
-fn whole(number: f64) -> u64 {
+fn to_u64(number: f64) -> u64 {
     number as u64
 }

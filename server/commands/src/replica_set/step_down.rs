@@ -23,8 +23,7 @@ const CATCH_UP_SECONDS: u32 = 10;
 async fn run(context: &Context<'_>) -> Result<Reply> {
     let set = context.replica_set()?;
     set.step_down(parse(context)?).await?;
-    if hang(context).await
-        || context.server.facts().emulated_version.has(Behaviour::CloseOnStepDown)
+    if hang(context).await || context.server.info().emulated_version.has(Behaviour::CloseOnStepDown)
     {
         context.operation.hang_up();
         context.server.host().close_connections();

@@ -29,7 +29,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
     let point = context.server.failpoints().find(name)?;
     let mode = FailPointMode::parse(body.get("mode"))?;
     let data = data(body)?;
-    fail_point_data::check(context.server.facts().emulated_version, name, data)?;
+    fail_point_data::check(context.server.info().emulated_version, name, data)?;
     let entered = point.configure(mode, data)?;
     tracing::warn!(
         target: "COMMAND",

@@ -18,7 +18,7 @@ pub const COMMAND: Command = Command::new(
 
 fn run(context: &Context<'_>) -> Result<Reply> {
     context.arguments()?.finish()?;
-    let process = context.server.facts().process;
+    let process = context.server.info().process;
     Ok(Reply::with(|b| {
         b.append("id", RawValue::ObjectId(process));
     }))

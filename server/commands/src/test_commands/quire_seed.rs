@@ -29,7 +29,7 @@ fn run(context: &Context<'_>) -> Result<Reply> {
         },
     };
     args.finish()?;
-    context.server.chance().seed(seed);
+    context.server.query_randomness().seed(seed);
     if let Some(set) = context.server.replica_set() {
         set.seed_elections(seed);
     }

@@ -118,7 +118,7 @@ fn commands(rig: &Rig) -> String {
 /// sections; others are grouped by topic.
 fn section<'a>(rig: &Rig, of_family: &'a str, command: &CommandProperties) -> &'a str {
     let is_offered =
-        command.is_offered(rig.server.facts().emulated_version, rig.server.parameters());
+        command.is_offered(rig.server.info().emulated_version, rig.server.parameters());
     match command.audience {
         Audience::Tests => FOR_TESTS,
         Audience::Public if !is_offered => LEGACY,

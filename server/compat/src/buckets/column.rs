@@ -61,7 +61,7 @@ pub(super) fn decompress(column: &[u8], allowance: &mut UnpackBudget) -> Result<
             0 if tail.is_empty() => break,
             interleaved::PLAIN_ARRAYS..=interleaved::WHOLE_ARRAYS => {
                 rest = tail;
-                track = DeltaStream::behind(interleaved::read(control, &mut rest, &mut values)?);
+                track = DeltaStream::after(interleaved::read(control, &mut rest, &mut values)?);
             }
             _ => {
                 track.load(&mut rest)?;

@@ -48,20 +48,20 @@ pub(super) struct DeltaStream<'a> {
 
 impl<'a> DeltaStream<'a> {
     /// Creates a decoder whose deltas are relative to the given previous value.
-    pub(super) fn behind(last: Option<TrackedValue>) -> DeltaStream<'a> {
+    pub(super) fn after(last: Option<TrackedValue>) -> DeltaStream<'a> {
         let number = last.as_ref().map_or(0, |(tag, value)| number_of(*tag, value));
         DeltaStream { last, number, ..DeltaStream::default() }
     }
 
     /// Loads the next block from the column: a literal or Simple-8b deltas.
     pub(super) fn load(&mut self, rest: &mut &'a [u8]) -> Result<()> {
-        let (&control, behind) = rest.split_first().ok_or_else(invalid_column)?;
+        let (&control, after) = rest.split_first().ok_or_else(invalid_column)?;
         let scale = match control {
             0x00..=0x1F | 0x7F | 0xFF => {
-                let (value, behind) = RawElement::split_first(rest).ok_or_else(invalid_column)?;
+                let (value, after) = RawElement::split_first(rest).ok_or_else(invalid_column)?;
                 let value = (value.tag(), value.value_bytes().to_vec());
-                *self = DeltaStream { is_next: true, ..DeltaStream::behind(Some(value)) };
-                *rest = behind;
+                *self = DeltaStream { is_next: true, ..DeltaStream::after(Some(value)) };
+                *rest = after;
                 return Ok(());
             }
             0x80..=0x8F => None,
@@ -73,7 +73,7 @@ impl<'a> DeltaStream<'a> {
             _ => return Err(invalid_column()),
         };
         let words = 8 * (usize::from(control & 0x0F) + 1);
-        let (words, behind) = behind.split_at_checked(words).ok_or_else(invalid_column)?;
+        let (words, after) = after.split_at_checked(words).ok_or_else(invalid_column)?;
         match &self.last {
             Some((DOUBLE, value)) => {
                 let bits = u64::from_le_bytes(*value.first_chunk().ok_or_else(invalid_column)?);
@@ -87,7 +87,7 @@ impl<'a> DeltaStream<'a> {
         }
         self.scale = scale;
         self.steps.set_words(words);
-        *rest = behind;
+        *rest = after;
         Ok(())
     }
 

@@ -66,7 +66,7 @@ impl<'a> InterleavedDecoder<'a> {
                 true => self.begin(RawDoc::from_validated(field.value_bytes())),
                 false => {
                     let value = (field.tag(), field.value_bytes().to_vec());
-                    self.tracks.push(DeltaStream::behind(Some(value)));
+                    self.tracks.push(DeltaStream::after(Some(value)));
                 }
             }
         }

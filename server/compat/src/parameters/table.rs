@@ -95,11 +95,11 @@ impl Parameter {
         match self.kind {
             ParameterKind::Bool(_) => self.accept_bool(value),
             ParameterKind::Int { min, max, .. } => {
-                let whole = self.accept_whole(value, i64::from(min), i64::from(max))?;
+                let whole = self.accept_integer(value, i64::from(min), i64::from(max))?;
                 i32::try_from(whole).map(Bson::Int32).map_err(|_| self.no_number(value))
             }
             ParameterKind::Long { min, max, .. } => {
-                self.accept_whole(value, min, max).map(Bson::Int64)
+                self.accept_integer(value, min, max).map(Bson::Int64)
             }
             ParameterKind::Double { min, max, .. } => self.accept_double(value, min, max),
             ParameterKind::Text { bytes_max, .. } => self.accept_text(value, bytes_max),
@@ -111,7 +111,7 @@ impl Parameter {
         let flag = match value {
             Bson::Boolean(flag) => Some(*flag),
             Bson::String(text) => text.parse().ok(),
-            number => whole_number(number).map(|n| n != 0),
+            number => to_integer(number).map(|n| n != 0),
         };
         flag.map(Bson::Boolean).ok_or_else(|| {
             let name = self.name;
@@ -121,10 +121,15 @@ impl Parameter {
         })
     }
 
-    fn accept_whole(&self, value: &Bson, min: i64, max: i64) -> Result<i64, InvalidParameterValue> {
+    fn accept_integer(
+        &self,
+        value: &Bson,
+        min: i64,
+        max: i64,
+    ) -> Result<i64, InvalidParameterValue> {
         let whole = match value {
             Bson::Boolean(flag) => Some(i64::from(*flag)),
-            number => whole_number(number),
+            number => to_integer(number),
         };
         let whole = whole.ok_or_else(|| self.no_number(value))?;
         check_bounds(self.name, whole, min, max)?;
@@ -134,7 +139,7 @@ impl Parameter {
     fn accept_double(&self, value: &Bson, min: f64, max: f64) -> Accepted {
         let number = match value {
             Bson::Double(x) if !x.is_nan() => Some(*x),
-            other => whole_number(other).map(|whole| whole as f64),
+            other => to_integer(other).map(|whole| whole as f64),
         };
         let number = number.ok_or_else(|| self.no_number(value))?;
         check_bounds(self.name, number, min, max)?;
@@ -179,7 +184,7 @@ fn check_bounds<T: PartialOrd + fmt::Display>(
 }
 
 /// Converts a finite BSON number to an integer, truncating any fraction.
-pub(super) fn whole_number(value: &Bson) -> Option<i64> {
+pub(super) fn to_integer(value: &Bson) -> Option<i64> {
     match value {
         Bson::Int32(n) => Some(i64::from(*n)),
         Bson::Int64(n) => Some(*n),
@@ -483,7 +488,7 @@ pub(super) fn find(version: EmulatedVersion, name: &str) -> Option<&'static Para
 fn accept_umask(value: &Bson) -> Accepted {
     let text = match value {
         Bson::String(text) => text.clone(),
-        other => whole_number(other).map_or_else(String::new, |digits| digits.to_string()),
+        other => to_integer(other).map_or_else(String::new, |digits| digits.to_string()),
     };
     match i32::from_str_radix(&text, 8) {
         Ok(mask) if mask & UMASK_BITS == mask => Ok(Bson::Int32(mask)),
@@ -497,7 +502,7 @@ fn accept_umask(value: &Bson) -> Accepted {
 fn accept_mirroring(value: &Bson) -> Accepted {
     let rate = |options: &Document| match options.get("samplingRate") {
         None => Some(0.0),
-        Some(rate) => rate.as_f64().or_else(|| whole_number(rate).map(|whole| whole as f64)),
+        Some(rate) => rate.as_f64().or_else(|| to_integer(rate).map(|whole| whole as f64)),
     };
     let rate = value.as_document().and_then(rate).filter(|rate| (0.0..=1.0).contains(rate));
     rate.map(|rate| Bson::from(doc! { "samplingRate": rate })).ok_or_else(|| {
@@ -511,7 +516,7 @@ fn accept_mirroring(value: &Bson) -> Accepted {
 fn accept_table_scans(value: &Bson) -> Accepted {
     let forbids = match value {
         Bson::Boolean(flag) => *flag,
-        other => whole_number(other) != Some(0),
+        other => to_integer(other) != Some(0),
     };
     if forbids {
         return Err(InvalidParameterValue::new(

@@ -1,6 +1,6 @@
 //! The log verbosity parameters. `logLevel` is an alias of the root of `logComponentVerbosity`.
 
-use super::table::{InvalidParameterValue, whole_number};
+use super::table::{InvalidParameterValue, to_integer};
 use quire_bson::{Bson, Document, doc};
 use std::collections::BTreeMap;
 
@@ -87,7 +87,7 @@ fn accept_component(
 }
 
 fn accept_level(path: &str, value: &Bson) -> Result<i32, InvalidParameterValue> {
-    let level = whole_number(value).filter(|level| (-1..=i64::from(LEVEL_MAX)).contains(level));
+    let level = to_integer(value).filter(|level| (-1..=i64::from(LEVEL_MAX)).contains(level));
     level.and_then(|level| i32::try_from(level).ok()).ok_or_else(|| {
         InvalidParameterValue::new(format!(
             "Expected {path} to be a number between -1 and {LEVEL_MAX}, but found {value}"

@@ -33,11 +33,11 @@ impl Arbiters {
         let Some(own) = own else { return false };
         let is_new = own && !self.includes_self && machine.configuration().is_none();
         self.includes_self = own;
-        is_new || self.lacks_data(machine)
+        is_new || self.is_missing_data(machine)
     }
 
     /// Whether this member should hold data but has none, because it used to be an arbiter.
-    pub(super) fn lacks_data(&self, machine: &dyn StateMachine) -> bool {
+    pub(super) fn is_missing_data(&self, machine: &dyn StateMachine) -> bool {
         !self.includes_self && machine.has_no_data()
     }
 }

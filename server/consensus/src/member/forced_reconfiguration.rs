@@ -12,7 +12,7 @@ use quire_log::{Entry, HardState, LogError, LogIndex, LogStore, Term};
 use std::sync::Arc;
 
 /// The largest batch of entries passed to a [`DiscardedEntryArchive`], in bytes.
-const KEPT_BYTES_MAX: usize = 4 << 20;
+const ARCHIVE_BATCH_BYTES_MAX: usize = 4 << 20;
 
 /// Archives the log entries that a member discards. They arrive in log order, possibly in several
 /// batches.
@@ -35,7 +35,9 @@ impl DiscardArchive {
         let Some(keeper) = &self.keeper else { return };
         let mut next = first.max(log.first_index());
         while next <= log.last_index() {
-            let Ok(entries) = log.read(next.0..=log.last_index().0, KEPT_BYTES_MAX) else { return };
+            let Ok(entries) = log.read(next.0..=log.last_index().0, ARCHIVE_BATCH_BYTES_MAX) else {
+                return;
+            };
             let Some(last) = entries.last().map(|entry| entry.index) else { return };
             keeper.keep(&entries);
             next = last.next();

@@ -79,7 +79,7 @@ impl LostEntries {
         }
     }
 
-    pub(super) fn forget_claim(&mut self) {
+    pub(super) fn clear_claimed_gap(&mut self) {
         self.claimed = None;
     }
 }

@@ -31,7 +31,7 @@ struct InFlight {
 }
 
 impl Proposals {
-    pub(super) fn has_room(&self) -> bool {
+    pub(super) fn has_capacity(&self) -> bool {
         self.in_flight_bytes < IN_FLIGHT_BYTES_MAX
     }
 

@@ -193,7 +193,7 @@ impl Member {
     /// Restarts the log and the core at the position of an installed snapshot.
     fn adopt_snapshot(&mut self) -> Result<(), RecoveryError> {
         recovery::restart_log_after_snapshot(&*self.log, &*self.machine)?;
-        self.receiver.set_partial(self.arbiters.lacks_data(&*self.machine));
+        self.receiver.set_partial(self.arbiters.is_missing_data(&*self.machine));
         self.restart_core(Arc::new(recovery::membership(&*self.machine, self.start, self.node)?))
     }
 }
@@ -210,7 +210,7 @@ impl Member {
         }
         // Stop waiting for lost log entries, because no leader is left to resend them.
         self.log.set_gap(None)?;
-        self.lost_entries.forget_claim();
+        self.lost_entries.clear_claimed_gap();
         self.divergence.clear();
         self.restart_core(Arc::new(begin_incarnation(self.node, &*self.log, &self.core)?))?;
         self.core.campaign();

@@ -156,7 +156,7 @@ impl SnapshotReceiver {
         self.machine.finish_install().map_err(|fatal| self.fail("finish", &fatal)).ok()
     }
 
-    pub(super) fn refused(&mut self, from: u64, token: u64) {
+    pub(super) fn on_rejected(&mut self, from: u64, token: u64) {
         self.install
             .take_if(|install| token != 0 && (install.from, install.token) == (from, token));
     }

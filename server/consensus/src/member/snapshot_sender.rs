@@ -20,7 +20,7 @@ const OFFER_TIMEOUT: u32 = 10;
 
 #[derive(Default)]
 pub(super) struct SnapshotSender {
-    transfers_begun: u64,
+    transfers_started: u64,
     transfers: BTreeMap<u64, Transfer>,
     /// For each peer, the ticks for which an offer has been unanswered.
     offers: BTreeMap<u64, u32>,
@@ -60,8 +60,8 @@ impl SnapshotSender {
             through = export.applied().index.0,
             "Sending a snapshot to a peer"
         );
-        self.transfers_begun += 1;
-        let token = self.transfers_begun.wrapping_add(seed | 1).max(1);
+        self.transfers_started += 1;
+        let token = self.transfers_started.wrapping_add(seed | 1).max(1);
         self.transfers.insert(peer, Transfer { token, export, sent: None, idle_ticks: 0 });
         true
     }

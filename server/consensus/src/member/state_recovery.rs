@@ -21,12 +21,12 @@ pub(super) struct StateRecovery {
     /// restart.
     token: u64,
     ticks: usize,
-    heard: BTreeMap<u64, PeerLogPosition>,
+    peer_positions: BTreeMap<u64, PeerLogPosition>,
 }
 
 impl StateRecovery {
     pub(super) fn new(node: u64, token: u64) -> StateRecovery {
-        StateRecovery { node, token, ticks: 0, heard: BTreeMap::new() }
+        StateRecovery { node, token, ticks: 0, peer_positions: BTreeMap::new() }
     }
 
     pub(super) fn tick(&mut self, members: &Membership, outbox: &mut MemberOutbox) {
@@ -43,7 +43,7 @@ impl StateRecovery {
     pub(super) fn record(&mut self, from: u64, token: u64, here: PeerLogPosition) -> bool {
         let is_valid = token == self.token && !is_impossible_term(here.term);
         if is_valid {
-            self.heard.insert(from, here);
+            self.peer_positions.insert(from, here);
         }
         is_valid
     }
@@ -51,10 +51,10 @@ impl StateRecovery {
     pub(super) fn has_quorum(&self, members: &Membership) -> bool {
         let has_quorum = |voters: &BTreeSet<u64>| {
             let others = voters.iter().filter(|node| **node != self.node);
-            let heard: Vec<_> = others.map(|node| self.heard.get(node)).collect();
-            let sure = heard.iter().flatten().filter(|here| here.is_sure).count();
+            let peer_positions: Vec<_> = others.map(|node| self.peer_positions.get(node)).collect();
+            let sure = peer_positions.iter().flatten().filter(|here| here.is_sure).count();
             let majority = voters.len() / 2 + 1;
-            heard.iter().all(Option::is_some) || sure > voters.len() - majority
+            peer_positions.iter().all(Option::is_some) || sure > voters.len() - majority
         };
         has_quorum(&members.voters) && has_quorum(&members.outgoing)
     }
@@ -63,23 +63,25 @@ impl StateRecovery {
     /// peers are asked again.
     pub(super) fn conclude(&mut self, log: &dyn LogStore, core: &Core) -> Result<(), LogError> {
         self.ticks = 0;
-        let heard = std::mem::take(&mut self.heard);
+        let peer_positions = std::mem::take(&mut self.peer_positions);
         let own = core.hard_state();
         if let Some(term) =
-            heard.values().map(|here| here.term).max().filter(|term| *term >= own.term)
+            peer_positions.values().map(|here| here.term).max().filter(|term| *term >= own.term)
         {
             // This member may already have voted in the highest reported term, so record its vote
             // for that term as used.
             log.append(&[], Some(HardState { term, vote: self.node, ..own }))?;
         }
-        let furthest =
-            heard.values().map(|here| here.last).max_by_key(|(index, term)| (*term, *index));
+        let furthest = peer_positions
+            .values()
+            .map(|here| here.last)
+            .max_by_key(|(index, term)| (*term, *index));
         let gap = furthest.map(|(through, term)| Gap { through, term });
         log.set_gap(gap.filter(|gap| !gap.is_closed_by(core.end())))?;
         tracing::info!(
             target: "REPL",
             id = 7_200_085,
-            heard = heard.len(),
+            heard = peer_positions.len(),
             "Recovered the term and log position from peers; resuming participation in the \
              replica set"
         );

@@ -29,8 +29,8 @@ impl Member {
             && (self.view.writable || self.machine.applied().index == self.core.last())
     }
 
-    pub fn has_room(&self) -> bool {
-        self.proposals.has_room()
+    pub fn has_capacity(&self) -> bool {
+        self.proposals.has_capacity()
     }
 
     /// Whether proposals are waiting for other members to acknowledge them.
@@ -71,7 +71,7 @@ impl Member {
     }
 
     fn reject(&self, group: Vec<QueuedProposal>, settled: &mut ReadyOutcome) {
-        let lost = ProposalLost { cause: self.refusal() };
+        let lost = ProposalLost { cause: self.rejection_cause() };
         settled.lost.get_or_insert(lost.cause);
         settled.answers.extend(group.into_iter().map(|queued| (queued.waiter, Err(lost))));
     }
@@ -93,7 +93,7 @@ impl Member {
         next: &Membership,
     ) -> Result<Ticket, ProposalLost> {
         if !self.is_writable() {
-            return Err(ProposalLost { cause: self.refusal() });
+            return Err(ProposalLost { cause: self.rejection_cause() });
         }
         if timestamp <= self.core.newest_time() {
             return Err(ProposalLost { cause: LostCause::Superseded });
@@ -110,7 +110,7 @@ impl Member {
     /// this member.
     pub fn read_barrier(&mut self) -> Result<Ticket, ProposalLost> {
         if !self.is_writable() {
-            return Err(ProposalLost { cause: self.refusal() });
+            return Err(ProposalLost { cause: self.rejection_cause() });
         }
         let (waiter, ticket) = Waiter::pair();
         self.core.read_index(self.proposals.add_read(waiter));
@@ -118,7 +118,7 @@ impl Member {
     }
 
     /// Returns the reason to give for rejecting proposals while the member is not writable.
-    pub(crate) fn refusal(&self) -> LostCause {
+    pub(crate) fn rejection_cause(&self) -> LostCause {
         match self.start {
             _ if self.halted => LostCause::Failed,
             StartMode::Standalone if self.resync.is_needed() => LostCause::Corrupt,

@@ -29,30 +29,30 @@ fn log(count: u64) -> SegmentLog {
     log
 }
 
-fn kept(log: &SegmentLog, retention: Retention, now: u32) -> u64 {
+fn first_retained(log: &SegmentLog, retention: Retention, now: u32) -> u64 {
     retention.retain_from(log, now).unwrap().0
 }
 
 #[test]
 fn count_policy_retains_fixed_number() {
     let log = log(100);
-    assert_eq!(kept(&log, Retention::Entries(10), 100), 91);
-    assert_eq!(kept(&log, Retention::Entries(0), 100), 101);
-    assert_eq!(kept(&log, Retention::Entries(1_000), 100), 1);
+    assert_eq!(first_retained(&log, Retention::Entries(10), 100), 91);
+    assert_eq!(first_retained(&log, Retention::Entries(0), 100), 101);
+    assert_eq!(first_retained(&log, Retention::Entries(1_000), 100), 1);
 }
 
 #[test]
 fn size_policy_retains_entries_that_fit() {
     let log = log(100);
     let size = |bytes| Retention::Size { bytes, seconds: 0 };
-    assert_eq!(kept(&log, size(1 << 30), 100), 1, "all entries fit");
-    let from = kept(&log, size(20 * BYTES as u64), 100);
+    assert_eq!(first_retained(&log, size(1 << 30), 100), 1, "all entries fit");
+    let from = first_retained(&log, size(20 * BYTES as u64), 100);
     assert!((81..=83).contains(&from), "{from}");
     assert!(log.bytes_from(LogIndex(from)) <= 20 * BYTES as u64);
-    assert_eq!(kept(&log, size(0), 100), 100, "the last entry is always retained");
+    assert_eq!(first_retained(&log, size(0), 100), 100, "the last entry is always retained");
     log.compact(LogIndex(50)).unwrap();
     assert_eq!(
-        kept(&log, size(20 * BYTES as u64), 100),
+        first_retained(&log, size(20 * BYTES as u64), 100),
         from,
         "purged entries must not count towards the size"
     );
@@ -62,13 +62,17 @@ fn size_policy_retains_entries_that_fit() {
 fn recent_entries_are_retained_regardless_of_size() {
     let log = log(100);
     let young = |seconds| Retention::Size { bytes: 10 * BYTES as u64, seconds };
-    assert_eq!(kept(&log, young(39), 101), 62);
-    let at_the_start_of_a_term = kept(&log, young(40), 101);
+    assert_eq!(first_retained(&log, young(39), 101), 62);
+    let at_the_start_of_a_term = first_retained(&log, young(40), 101);
     assert_eq!(
         at_the_start_of_a_term, 60,
         "a term start is retained with the entries that follow it"
     );
-    assert_eq!(kept(&log, young(1_000), 101), 1);
-    let by_size = kept(&log, young(0), 101);
-    assert_eq!(kept(&log, young(5), 101), by_size, "the size limit already retains these entries");
+    assert_eq!(first_retained(&log, young(1_000), 101), 1);
+    let by_size = first_retained(&log, young(0), 101);
+    assert_eq!(
+        first_retained(&log, young(5), 101),
+        by_size,
+        "the size limit already retains these entries"
+    );
 }

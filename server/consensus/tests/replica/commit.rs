@@ -46,7 +46,7 @@ fn log_order_matches_proposal_order() {
 #[test]
 fn stale_candidacy_update_is_ignored() {
     let bench = ReplicaFixture::new(ReplicaOptions::default());
-    let (stands, never) = (Candidacy::default(), Candidacy { stands: false, delay_ticks: 0 });
+    let (stands, never) = (Candidacy::default(), Candidacy { is_electable: false, delay_ticks: 0 });
     let updates = [(2, never), (1, stands), (2, stands), (3, stands)];
     let taken = updates.map(|(number, candidacy)| bench.replica.set_candidacy(number, candidacy));
     assert_eq!(taken, [true, false, false, true]);

@@ -143,7 +143,7 @@ impl ThreeNodeCluster {
                 Member::open(log.clone(), counter.clone(), options, StartMode::ReplicaSetMember);
             let mut member = member.unwrap();
             // Elections happen only when a test triggers them.
-            member.set_candidacy(Candidacy { stands: false, delay_ticks: 0 });
+            member.set_candidacy(Candidacy { is_electable: false, delay_ticks: 0 });
             Node { member, log, counter }
         });
         ThreeNodeCluster {
@@ -213,7 +213,7 @@ impl ThreeNodeCluster {
         }
         let term = self.member(id).term();
         assert_eq!(term.0, before.0 + 1, "a single election must suffice");
-        self.member(id).set_candidacy(Candidacy { stands: false, delay_ticks: 0 });
+        self.member(id).set_candidacy(Candidacy { is_electable: false, delay_ticks: 0 });
     }
 
     pub fn heartbeat(&mut self, id: u64) {

@@ -10,7 +10,7 @@ use quire_errors::Result;
 use quire_execution::DocumentGenerator;
 
 pub fn open(context: &Context<'_>, _: &Namespace) -> Option<VirtualCollection> {
-    let emulated = context.server.facts().emulated_version;
+    let emulated = context.server.info().emulated_version;
     Some(VirtualCollection::from_makers(move || DataVersion { emulated, is_read: false }))
 }
 

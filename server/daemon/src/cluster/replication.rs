@@ -317,7 +317,7 @@ impl ReplicaSetListener for ServerListener {
 
     fn notice_received(&self, notice: PeerNotice) {
         if let Some(server) = self.server.upgrade() {
-            server.told(notice);
+            server.on_peer_notice(notice);
         }
     }
 }

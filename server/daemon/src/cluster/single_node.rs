@@ -32,16 +32,16 @@ const STARTUP_TIMEOUT: Duration = Duration::from_secs(1);
 /// they look like local clients.
 pub(crate) fn set(
     setting: &SingleNodeMode,
-    facts: &ServerInfo,
+    server_info: &ServerInfo,
     stores: &Stores,
     loopback: Option<SocketAddr>,
 ) -> Option<Arc<ReplicaSet>> {
     let own = match loopback {
         Some(address) => HostPort::new(address.ip().to_string(), address.port()),
-        None => HostPort::new(facts.host.clone(), facts.port),
+        None => HostPort::new(server_info.host.clone(), server_info.port),
     };
     let (advertised, address, name) = match setting {
-        _ if facts.read_only => return None,
+        _ if server_info.read_only => return None,
         SingleNodeMode::Standalone => return None,
         SingleNodeMode::Advertised { set, address } => {
             let address = HostPort::new(address.host.clone(), address.port);
@@ -54,10 +54,15 @@ pub(crate) fn set(
     };
     let replica = stores.group.replica().clone();
     let name = name.or_else(|| former_name(&replica.view().membership.detail));
-    let name = name.unwrap_or_else(|| default_name(advertised, &address, &facts.host));
-    tell(advertised, &address, &name);
-    let founding =
-        MemberStartup { name, seeds: Vec::new(), address, node: NODE, process: facts.process };
+    let name = name.unwrap_or_else(|| default_name(advertised, &address, &server_info.host));
+    log_topology(advertised, &address, &name);
+    let founding = MemberStartup {
+        name,
+        seeds: Vec::new(),
+        address,
+        node: NODE,
+        process: server_info.process,
+    };
     let sequencer = stores.group.sequencer.clone();
     let set = ReplicaSet::single_node(founding, advertised, Arc::new(NoPeers), replica, sequencer);
     Some(Arc::new(set))
@@ -85,14 +90,18 @@ fn former_name(configuration: &[u8]) -> Option<String> {
     BoundConfig::decode(configuration).ok().map(|bound| bound.config.name)
 }
 
-fn tell(advertised: AdvertisedAddress, address: &HostPort, name: &str) {
+fn log_topology(advertised: AdvertisedAddress, address: &HostPort, name: &str) {
     let shown = match advertised {
         AdvertisedAddress::AsReached => {
             "clients see a single-node replica set at the address they connected to; see \
              --advertise for tunnels and proxies"
         }
-        AdvertisedAddress::AsConfigured => "clients see a single-node replica set at the configured address",
-        AdvertisedAddress::Nowhere => "clients see a standalone server; use --advertise to appear as a replica set",
+        AdvertisedAddress::AsConfigured => {
+            "clients see a single-node replica set at the configured address"
+        }
+        AdvertisedAddress::Nowhere => {
+            "clients see a standalone server; use --advertise to appear as a replica set"
+        }
     };
     tracing::info!(
         target: "REPL",

@@ -41,7 +41,7 @@ pub(crate) fn open(
     let committed = log.hard_state().commit;
     let options = ReplicaOptions { node, retention: RETAIN_ALL, ..ReplicaOptions::default() };
     let replica = Replica::join(log, machine.clone(), options, ReplicaContext::default())?;
-    replica.set_candidacy(1, Candidacy { stands: false, delay_ticks: 0 });
+    replica.set_candidacy(1, Candidacy { is_electable: false, delay_ticks: 0 });
     // Wait for committed entries to be applied, since they may change the membership.
     wait_until(|| replica.applied().index >= committed || replica.view().corruption.is_some());
     if let Some(reason) = replica.view().corruption {
@@ -49,7 +49,7 @@ pub(crate) fn open(
     }
     let accepts_writes = is_only_voter(machine.as_ref(), node);
     if accepts_writes {
-        replica.set_candidacy(2, Candidacy { stands: true, delay_ticks: 0 });
+        replica.set_candidacy(2, Candidacy { is_electable: true, delay_ticks: 0 });
         replica.campaign();
         wait_until(|| replica.is_writable());
     }

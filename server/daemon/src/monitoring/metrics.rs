@@ -50,7 +50,7 @@ impl AdminSource for Metrics {
     fn page(&self) -> String {
         let set_stats = self.server.replica_set().map(|set| set.stats());
         let own = set_stats.iter().flat_map(|set| &set.members).find(|member| member.is_self);
-        let facts = self.server.facts();
+        let facts = self.server.info();
         let problem = self.ready().err();
         let data = self.server.groups().replicated().documents.engine_stats().disk_bytes;
         let log = self.server.groups().replicated().replica().stats().log.disk_bytes;
@@ -177,7 +177,11 @@ impl Metrics {
             ingress.connections_rejected(),
         );
         let name = "quire_requests_refused_total";
-        page.describe(name, "counter", "Requests rejected by admission control, labelled by the limit that was exceeded.");
+        page.describe(
+            name,
+            "counter",
+            "Requests rejected by admission control, labelled by the limit that was exceeded.",
+        );
         page.labelled(name, "limit", "rate", ingress.requests_rejected());
         page.labelled(name, "limit", "in_flight", ingress.requests_over_in_flight_limit());
         let network = self.server.host().network();
@@ -208,7 +212,11 @@ impl Metrics {
         let name = "quire_request_memory_max_bytes";
         page.gauge(name, "Memory limit for all requests together.", budget.bytes_max());
         let name = "quire_request_memory_bytes";
-        page.describe(name, "gauge", "Memory in use by requests, labelled by the component that uses it.");
+        page.describe(
+            name,
+            "gauge",
+            "Memory in use by requests, labelled by the component that uses it.",
+        );
         for share in budget.shares() {
             page.labelled(name, "user", share.user.name(), share.bytes as u64);
         }

@@ -49,7 +49,7 @@ const READ_AHEAD_MAX: usize = 64 << 10;
 const READ_STEP_MAX: usize = 1 << 20;
 
 /// Maximum size of the reply buffer retained between requests.
-const REPLY_BYTES_KEPT: usize = 64 << 10;
+const REPLY_BYTES_RETAINED: usize = 64 << 10;
 
 /// A reply body above this size is sent from its own buffer instead of being copied into the output
 /// buffer.
@@ -164,13 +164,13 @@ impl<S: Socket> ServedConnection<S> {
     /// connection from another member is served immediately.
     pub(crate) async fn serve_when_admitted(
         mut self,
-        turn: QueuedConnection,
+        queue_slot: QueuedConnection,
         begins: Instant,
     ) -> CloseReason {
         if let Some(links) = self.links.clone() {
             match tokio::time::timeout_at(begins, self.next_request()).await {
                 Ok(Ok(Ok(request))) if peers::opens_link(&request) => {
-                    drop(turn);
+                    drop(queue_slot);
                     return self.hand_over(&links, &request).await;
                 }
                 Ok(Ok(Ok(request))) => self.held = Some(request),
@@ -180,7 +180,7 @@ impl<S: Socket> ServedConnection<S> {
             }
         }
         tokio::time::sleep_until(begins).await;
-        drop(turn);
+        drop(queue_slot);
         self.serve().await
     }
 
@@ -285,7 +285,7 @@ impl<S: Socket> ServedConnection<S> {
 
     /// Returns the message formats that the emulated version accepts.
     fn limits(&self) -> DecodeLimits {
-        let persona = self.server.facts().emulated_version;
+        let persona = self.server.info().emulated_version;
         DecodeLimits {
             checksums: persona.has(Behaviour::Checksums),
             legacy_op_codes: persona.has(Behaviour::OldOpCodes),
@@ -425,7 +425,7 @@ impl<S: Socket> ServedConnection<S> {
         if has_secrets {
             buffer.zeroize();
         }
-        if buffer.capacity() <= self.buffer_bytes_kept() {
+        if buffer.capacity() <= self.retained_buffer_bytes() {
             self.frames.recycle(buffer);
         }
         next
@@ -492,7 +492,7 @@ impl<S: Socket> ServedConnection<S> {
         // take long and would otherwise delay other connections.
         let bytes = request.message_bytes();
         let mut work = poll_fn(|cx| work_on(bytes, || work.as_mut().poll(cx)));
-        let watches = self.server.facts().emulated_version.has(Behaviour::StopsForTheGone);
+        let watches = self.server.info().emulated_version.has(Behaviour::StopsForTheGone);
         // For an unauthenticated client, read only enough to detect a disconnect.
         let bounds = pre_auth_limits(self.server.security(), &self.client, true);
         let ahead_max = bounds.map_or(READ_AHEAD_MAX, |_| 1);
@@ -511,8 +511,8 @@ impl<S: Socket> ServedConnection<S> {
     }
 
     /// Returns the largest buffer size to retain for the next request.
-    fn buffer_bytes_kept(&self) -> usize {
-        if self.server.workspace().memory.is_tight() { SHORT_BYTES } else { REPLY_BYTES_KEPT }
+    fn retained_buffer_bytes(&self) -> usize {
+        if self.server.workspace().memory.is_tight() { SHORT_BYTES } else { REPLY_BYTES_RETAINED }
     }
 
     fn ends(&self) -> (&Server, &Client) {
@@ -594,7 +594,7 @@ impl<S: Socket> ServedConnection<S> {
     fn sent(&mut self, bytes: usize) {
         self.traffic.sent(bytes);
         self.out.clear();
-        if self.out.capacity() > self.buffer_bytes_kept() {
+        if self.out.capacity() > self.retained_buffer_bytes() {
             self.out = Vec::new();
         }
     }

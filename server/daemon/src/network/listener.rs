@@ -253,7 +253,7 @@ impl Acceptor {
         let id = traffic.created.fetch_add(1, Ordering::Relaxed) + 1;
         let client = Client::new(i64::try_from(id).unwrap_or(i64::MAX), remote);
         let client = Arc::new(client.with_local_address(ends.and_then(|ends| ends.reached)));
-        if self.server.facts().emulated_version.has(Behaviour::StopsForTheGone) {
+        if self.server.info().emulated_version.has(Behaviour::StopsForTheGone) {
             client.watch_remote_end(stream.remote_end());
         }
         if !self.is_quiet() {
@@ -371,8 +371,8 @@ impl Acceptor {
                 Err(ended) => ended,
             },
             // The future of a queued connection is boxed to keep every connection's task small.
-            ConnectionVerdict::Queued(turn) => {
-                Box::pin(self.admit_queued(stream, client, turn)).await
+            ConnectionVerdict::Queued(queue_slot) => {
+                Box::pin(self.admit_queued(stream, client, queue_slot)).await
             }
             ConnectionVerdict::Rejected => {
                 Box::pin(self.reject(stream, client)).await;
@@ -388,15 +388,15 @@ impl Acceptor {
         &self,
         stream: S,
         client: &Arc<Client>,
-        turn: QueuedConnection,
+        queue_slot: QueuedConnection,
     ) -> CloseReason {
-        let begins = Instant::now() + turn.after;
+        let begins = Instant::now() + queue_slot.after;
         let mut handshaking = pin!(self.handshake(stream, client));
         match timeout_at(begins, handshaking.as_mut()).await {
-            Ok(Ok(connection)) => connection.serve_when_admitted(turn, begins).await,
+            Ok(Ok(connection)) => connection.serve_when_admitted(queue_slot, begins).await,
             Ok(Err(ended)) => ended,
             Err(_) => {
-                drop(turn);
+                drop(queue_slot);
                 match handshaking.await {
                     Ok(connection) => connection.serve().await,
                     Err(ended) => ended,

@@ -38,21 +38,21 @@ struct Codec {
 
 #[derive(Debug, Default)]
 struct Flow {
-    given: AtomicU64,
-    made: AtomicU64,
+    input: AtomicU64,
+    output: AtomicU64,
 }
 
 impl Flow {
-    fn add(&self, given: usize, made: usize) {
-        self.given.fetch_add(given as u64, Ordering::Relaxed);
-        self.made.fetch_add(made as u64, Ordering::Relaxed);
+    fn add(&self, input: usize, output: usize) {
+        self.input.fetch_add(input as u64, Ordering::Relaxed);
+        self.output.fetch_add(output as u64, Ordering::Relaxed);
     }
 
     fn counts(&self) -> CodecBytes {
-        let (given, made) = (&self.given, &self.made);
+        let (input, output) = (&self.input, &self.output);
         CodecBytes {
-            bytes_in: given.load(Ordering::Relaxed),
-            bytes_out: made.load(Ordering::Relaxed),
+            bytes_in: input.load(Ordering::Relaxed),
+            bytes_out: output.load(Ordering::Relaxed),
         }
     }
 }
@@ -68,16 +68,20 @@ impl Traffic {
         self.requests.fetch_add(1, Ordering::Relaxed);
         self.received.on_the_wire.fetch_add(bytes as u64, Ordering::Relaxed);
         self.received.plain.fetch_add(plain_bytes(bytes, compression), Ordering::Relaxed);
-        if let Some((codec, made)) = compression.and_then(|made| Some((self.codec(made)?, made))) {
-            codec.decompressed.add(made.compressed_bytes, made.plain_bytes);
+        if let Some((codec, output)) =
+            compression.and_then(|output| Some((self.codec(output)?, output)))
+        {
+            codec.decompressed.add(output.compressed_bytes, output.plain_bytes);
         }
     }
 
     /// Counts a reply that has been encoded for sending.
     pub(crate) fn wrote(&self, bytes: usize, compression: Option<Compression>) {
         self.sent.plain.fetch_add(plain_bytes(bytes, compression), Ordering::Relaxed);
-        if let Some((codec, made)) = compression.and_then(|made| Some((self.codec(made)?, made))) {
-            codec.compressed.add(made.plain_bytes, made.compressed_bytes);
+        if let Some((codec, output)) =
+            compression.and_then(|output| Some((self.codec(output)?, output)))
+        {
+            codec.compressed.add(output.plain_bytes, output.compressed_bytes);
         }
     }
 
@@ -111,7 +115,7 @@ impl Traffic {
 
 /// Returns the uncompressed size of a message.
 fn plain_bytes(bytes: usize, compression: Option<Compression>) -> u64 {
-    compression.map_or(bytes, |made| made.plain_bytes.saturating_add(HEADER_BYTES)) as u64
+    compression.map_or(bytes, |output| output.plain_bytes.saturating_add(HEADER_BYTES)) as u64
 }
 
 pub(crate) struct Active(Arc<Traffic>);

@@ -81,13 +81,13 @@ struct Computation {
     since: u32,
     /// The semaphore permit to use a CPU. It is held only while the computation runs on a thread of
     /// the compute pool.
-    turn: Option<ComputePermit>,
+    cpu_permit: Option<ComputePermit>,
     thread_slot: Option<OwnedSemaphorePermit>,
 }
 
 thread_local! {
     static COMPUTATION: RefCell<Computation> =
-        const { RefCell::new(Computation { since: 0, turn: None, thread_slot: None }) };
+        const { RefCell::new(Computation { since: 0, cpu_permit: None, thread_slot: None }) };
 }
 
 impl ComputeThreads {
@@ -115,9 +115,9 @@ impl ComputeThreads {
     /// Blocks the current thread, which is no longer a Tokio worker, until the computation is
     /// granted a CPU.
     fn wait_for_permit(&self, check: &dyn Fn() -> Result<()>) -> Result<()> {
-        let turn = block_in_place(|| wait(self.permit(), check))?;
+        let cpu_permit = block_in_place(|| wait(self.permit(), check))?;
         COMPUTATION.with_borrow_mut(|own| {
-            own.turn = Some(turn);
+            own.cpu_permit = Some(cpu_permit);
             own.since = self.ticker.now();
         });
         Ok(())
@@ -134,14 +134,14 @@ impl Wake for Unpark {
 
 /// Blocks until the computation is granted a CPU, or until the interruption check fails.
 fn wait(
-    mut turn: BoxedFuture<'static, ComputePermit>,
+    mut cpu_permit: BoxedFuture<'static, ComputePermit>,
     check: &dyn Fn() -> Result<()>,
 ) -> Result<ComputePermit> {
     let waker = Waker::from(Arc::new(Unpark(thread::current())));
     let mut cx = Context::from_waker(&waker);
     loop {
-        if let Poll::Ready(turn) = turn.as_mut().poll(&mut cx) {
-            return Ok(turn);
+        if let Poll::Ready(cpu_permit) = cpu_permit.as_mut().poll(&mut cx) {
+            return Ok(cpu_permit);
         }
         thread::park_timeout(INTERRUPT_CHECK_EVERY);
         check()?;
@@ -156,14 +156,15 @@ impl ComputePool for ComputeThreads {
 
     fn on_tick(&self, check: &dyn Fn() -> Result<()>) -> Result<bool> {
         self.ticker.keep_running();
-        let (since, has_turn) = COMPUTATION.with_borrow(|own| (own.since, own.turn.is_some()));
+        let (since, has_permit) =
+            COMPUTATION.with_borrow(|own| (own.since, own.cpu_permit.is_some()));
         // Read the elapsed time from the timer's tick counter, because many ticks may have passed
         // since the computation last checked for interruption.
         let ticks = self.ticker.now().wrapping_sub(since);
-        if has_turn {
+        if has_permit {
             let others_wait = self.queued.load(Ordering::Relaxed) > 0;
             if ticks >= TICKS_PER_PERMIT && others_wait && self.holds_thread() {
-                let over = COMPUTATION.with_borrow_mut(|own| own.turn.take());
+                let over = COMPUTATION.with_borrow_mut(|own| own.cpu_permit.take());
                 drop(over);
                 self.wait_for_permit(check)?;
             }
@@ -182,7 +183,7 @@ impl ComputePool for ComputeThreads {
 
     fn blocked(&self) {
         let was_in_pool = COMPUTATION
-            .with_borrow_mut(|own| own.turn.take().is_some() || own.thread_slot.is_some());
+            .with_borrow_mut(|own| own.cpu_permit.take().is_some() || own.thread_slot.is_some());
         // If the limit on blocked threads is reached, do nothing: the request fails at its next
         // interruption check.
         if !self.holds_thread() {
@@ -201,15 +202,15 @@ impl ComputePool for ComputeThreads {
     fn permit(&self) -> BoxedFuture<'static, ComputePermit> {
         let (cpu_permits, queued) = (self.cpu_permits.clone(), Queued::among(&self.queued));
         Box::pin(async move {
-            let turn = cpu_permits.acquire_owned().await;
+            let cpu_permit = cpu_permits.acquire_owned().await;
             drop(queued);
-            Box::new(turn) as ComputePermit
+            Box::new(cpu_permit) as ComputePermit
         })
     }
 
-    fn run(&self, turn: ComputePermit, compute: &mut dyn FnMut()) {
+    fn run(&self, cpu_permit: ComputePermit, compute: &mut dyn FnMut()) {
         COMPUTATION.with_borrow_mut(|own| {
-            own.turn = Some(turn);
+            own.cpu_permit = Some(cpu_permit);
             own.since = self.ticker.now();
         });
         block_in_place(compute);

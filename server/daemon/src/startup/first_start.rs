@@ -15,7 +15,7 @@ use quire_context::Server;
 use quire_dispatch::Response;
 use quire_protocol::Request;
 use quire_request::client::Client;
-use quire_security::access::{expect_first_user, lacks_first_user};
+use quire_security::access::{expect_first_user, needs_first_user};
 use scripts::InitScripts;
 use std::fs::File;
 use std::path::Path;
@@ -109,7 +109,7 @@ impl Initialisation {
     }
 
     fn lacks_user(&self) -> bool {
-        self.user.is_some() && lacks_first_user(self.server.security()).unwrap_or(true)
+        self.user.is_some() && needs_first_user(self.server.security()).unwrap_or(true)
     }
 
     /// Returns whether there are init scripts and no user databases exist yet.

@@ -93,7 +93,12 @@ fn check_stores(storage: &Storage) -> Result<Vec<String>, FatalError> {
         }
     }
     let flushed = stores.group.replica().shut_down();
-    flushed.map_err(|fatal| FatalError::new(ABRUPT, format!("the final flush of data to disk after repair failed: {fatal}")))?;
+    flushed.map_err(|fatal| {
+        FatalError::new(
+            ABRUPT,
+            format!("the final flush of data to disk after repair failed: {fatal}"),
+        )
+    })?;
     Ok(damaged)
 }
 

@@ -92,8 +92,8 @@ async fn run(
     logging: Arc<Logging>,
     (started, umask): (Instant, InheritedUmask),
 ) -> Result<(), FatalError> {
-    let persona = persona(&settings)?;
-    startup_log::log_startup(&settings, persona);
+    let emulated_version = emulated_version(&settings)?;
+    startup_log::log_startup(&settings, emulated_version);
     if settings.storage.repair {
         // Run the repair before signal handlers are installed, so that a signal can abort it.
         return repair::run(&settings.storage);
@@ -106,7 +106,7 @@ async fn run(
             |error| FatalError::new(ABRUPT, format!("cannot watch standard input: {error}"));
         shutdown.watch_stdin().map_err(failed)?;
     }
-    let parameters = parameters(&settings, persona)?;
+    let parameters = parameters(&settings, emulated_version)?;
     umask.change(parameters.umask());
     let keys = key_file(&settings)?;
     let audit_log = audit_file::open(&settings)?;
@@ -114,22 +114,24 @@ async fn run(
     let tls = TlsContext::open(settings.net.tls.as_ref(), &parameters, cluster_auth)?;
     let listeners = Listeners::bind(&settings.net).await?;
     let admin = bind_admin(&settings.net, tls.clone()).await?;
-    let recorder = recorder(&settings, &parameters, persona, listeners.port)?;
-    let mut facts = facts(&settings, persona, listeners.port, started);
+    let recorder = recorder(&settings, &parameters, emulated_version, listeners.port)?;
+    let mut server_info = server_info(&settings, emulated_version, listeners.port, started);
     let member = (keys.as_ref(), tls.clone());
-    let (stores, replication) = open_stores(&settings, &parameters, &facts, member)?;
+    let (stores, replication) = open_stores(&settings, &parameters, &server_info, member)?;
     // A single-node server is writable from the start, unless its data belongs to a replica set.
-    facts.read_only = replication.is_none() && !stores.group.replica().is_writable();
+    server_info.read_only = replication.is_none() && !stores.group.replica().is_writable();
     let host =
         process_host(&settings, &stores, (&logging, &shutdown), (keys.as_ref(), tls.clone()));
     let (traffic, connections) = (host.traffic.clone(), host.connections.clone());
     let connections_max = host.connections_max;
     let set = match &replication {
         Some(replication) => Some(replication.set.clone()),
-        None => single_node::set(&settings.single_node, &facts, &stores, listeners.loopback()),
+        None => {
+            single_node::set(&settings.single_node, &server_info, &stores, listeners.loopback())
+        }
     };
     let workspace = workspace(&settings, &stores)?;
-    let parts = server_parts(&settings, parameters, &stores, host, facts, set, workspace)?;
+    let parts = server_parts(&settings, parameters, &stores, host, server_info, set, workspace)?;
     let access = access(&settings, keys.as_ref());
     let own_group = local_group::of_member(&settings.storage, replication.is_some())?;
     let server = Arc::new(Server::new(ServerParts { access, audit_log, own_group, ..parts }));
@@ -180,11 +182,11 @@ async fn run(
 fn recorder(
     settings: &Settings,
     parameters: &Parameters,
-    persona: EmulatedVersion,
+    emulated_version: EmulatedVersion,
     port: u16,
 ) -> Result<Option<Arc<Recorder>>, FatalError> {
     let Some(setting) = &settings.recording else { return Ok(None) };
-    let begins = (persona, port, WallClock.now_millis());
+    let begins = (emulated_version, port, WallClock.now_millis());
     Ok(Some(Arc::new(Recorder::begin(setting, parameters, begins)?)))
 }
 
@@ -203,7 +205,7 @@ async fn bind_admin(
 fn open_stores(
     settings: &Settings,
     parameters: &Parameters,
-    facts: &ServerInfo,
+    server_info: &ServerInfo,
     (keys, tls): (Option<&KeyFile>, Option<Arc<TlsContext>>),
 ) -> Result<(Stores, Option<Replication>), FatalError> {
     let mut replication = None;
@@ -226,8 +228,8 @@ fn open_stores(
             return standalone::open(log, machine, retention);
         };
         let node = stores::node_id(log.as_ref())?;
-        let address = HostPort::new(facts.host.clone(), facts.port);
-        let process = facts.process;
+        let address = HostPort::new(server_info.host.clone(), server_info.port);
+        let process = server_info.process;
         let member = Replication::new(setting, keys, tls, address, process, node, points.clone());
         let retention = match parameters.retained_entries() {
             Some(count) => Retention::Entries(count),
@@ -339,7 +341,7 @@ async fn shut_down(
     }
     let since = Instant::now();
     server.topology().shut_down(shutdown.grace_period());
-    if !(replication.is_some() && server.facts().emulated_version.has(Behaviour::Quiesce)) {
+    if !(replication.is_some() && server.info().emulated_version.has(Behaviour::Quiesce)) {
         shutdown.stop_accepting();
     }
     while server.operations().count_active() > 0 && since.elapsed() < shutdown.grace_period() {
@@ -387,7 +389,7 @@ fn server_parts(
     parameters: Parameters,
     stores: &Stores,
     host: ProcessHost,
-    facts: ServerInfo,
+    server_info: ServerInfo,
     replica_set: Option<Arc<ReplicaSet>>,
     workspace: Workspace,
 ) -> Result<ServerParts, FatalError> {
@@ -401,7 +403,7 @@ fn server_parts(
         workspace,
         script_engine,
         replica_set,
-        ..ServerParts::new(commands, stores.group.clone(), Arc::new(host), facts, parameters)
+        ..ServerParts::new(commands, stores.group.clone(), Arc::new(host), server_info, parameters)
     })
 }
 
@@ -420,7 +422,10 @@ const HIDE_CLIENT_DATA: &str = "redactClientLogData";
 
 /// Parses the server parameters. Runs before anything is opened, so an invalid value has no side
 /// effects.
-fn parameters(settings: &Settings, persona: EmulatedVersion) -> Result<Parameters, FatalError> {
+fn parameters(
+    settings: &Settings,
+    emulated_version: EmulatedVersion,
+) -> Result<Parameters, FatalError> {
     let mut values = settings.parameters.clone();
     if !settings.net.connections_override.is_empty() {
         let ranges = serde_json::json!({ "ranges": settings.net.connections_override });
@@ -429,7 +434,7 @@ fn parameters(settings: &Settings, persona: EmulatedVersion) -> Result<Parameter
     if settings.security.redacts_client_data {
         values.entry(HIDE_CLIENT_DATA.to_owned()).or_insert_with(|| true.to_string());
     }
-    let parameters = Parameters::new(persona, &values)
+    let parameters = Parameters::new(emulated_version, &values)
         .map_err(|error| FatalError::new(BAD_OPTIONS, error.message().to_owned()))?;
     for warning in parameters.warnings() {
         tracing::warn!(
@@ -466,7 +471,7 @@ fn profiling(settings: &Settings) -> Profiling {
     Profiling::starting(slow_millis, level, settings.profiling.sample_rate)
 }
 
-fn persona(settings: &Settings) -> Result<EmulatedVersion, FatalError> {
+fn emulated_version(settings: &Settings) -> Result<EmulatedVersion, FatalError> {
     let asked = &settings.emulate_version;
     EmulatedVersion::named(asked).ok_or_else(|| {
         let known = EmulatedVersion::names();
@@ -477,7 +482,7 @@ fn persona(settings: &Settings) -> Result<EmulatedVersion, FatalError> {
     })
 }
 
-fn facts(
+fn server_info(
     settings: &Settings,
     emulated_version: EmulatedVersion,
     port: u16,

@@ -56,7 +56,7 @@ impl Quota {
         }
     }
 
-    fn give_back(&self, bytes: u64) {
+    fn release(&self, bytes: u64) {
         self.used.fetch_sub(bytes, Ordering::Relaxed);
     }
 }
@@ -120,7 +120,7 @@ impl SpillFile for NamedFile {
         let file = OpenOptions::new().write(true).open(&self.path);
         if file.is_ok_and(|file| fallocate(&file, flags, range.start, bytes).is_ok()) {
             self.bytes -= bytes;
-            self.quota.give_back(bytes);
+            self.quota.release(bytes);
         }
     }
 }
@@ -128,7 +128,7 @@ impl SpillFile for NamedFile {
 impl Drop for NamedFile {
     fn drop(&mut self) {
         let _ = fs::remove_file(&self.path);
-        self.quota.give_back(self.bytes);
+        self.quota.release(self.bytes);
     }
 }
 

@@ -49,7 +49,10 @@ pub(super) fn open(path: &Path) -> Result<OpenRecording, FatalError> {
 /// Prints a warning if a replayed recording was incomplete.
 pub(super) fn report_gaps(recording: &OpenRecording) {
     if recording.skipped > 0 {
-        exit::print(&format!("{} recorded request/reply pairs could not be read.\n", recording.skipped));
+        exit::print(&format!(
+            "{} recorded request/reply pairs could not be read.\n",
+            recording.skipped
+        ));
     }
     if recording.is_full {
         exit::print(

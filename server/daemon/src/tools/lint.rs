@@ -19,7 +19,10 @@ pub(super) fn run(recordings: &[PathBuf], requested: &[String]) -> Result<(), Fa
     }
     match differ {
         0 => Ok(()),
-        _ => Err(FatalError::new(FAILURE, format!("{differ} replies differ between the emulated MongoDB versions"))),
+        _ => Err(FatalError::new(
+            FAILURE,
+            format!("{differ} replies differ between the emulated MongoDB versions"),
+        )),
     }
 }
 
@@ -38,7 +41,7 @@ pub(super) fn compare(path: &Path, first: &str, others: &[String]) -> Result<usi
     let mut differ = 0;
     for (version, findings) in others.iter().zip(&compared) {
         differ += findings.found().len();
-        if findings.asked > 0 {
+        if findings.request_count > 0 {
             exit::print(&format!("{}: {}", path.display(), findings.report(first, version)));
         }
     }

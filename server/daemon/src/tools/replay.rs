@@ -5,12 +5,12 @@ use super::child_server::ChildServer;
 use super::files;
 use crate::process::exit::{self, FatalError};
 use crate::process::random;
-use quire_config::ReplayTarget;
+use quire_config::ReplayDestination;
 use quire_config::exit::FAILURE;
 use quire_recordings::{Findings, Player, SocketServer, replay};
 use std::path::{Path, PathBuf};
 
-pub(super) fn run(recordings: &[PathBuf], against: &ReplayTarget) -> Result<(), FatalError> {
+pub(super) fn run(recordings: &[PathBuf], against: &ReplayDestination) -> Result<(), FatalError> {
     let mut differ = 0;
     for path in files::list(recordings)? {
         differ += play(&path, against)?.found().len();
@@ -21,16 +21,16 @@ pub(super) fn run(recordings: &[PathBuf], against: &ReplayTarget) -> Result<(), 
     }
 }
 
-fn play(path: &Path, against: &ReplayTarget) -> Result<Findings, FatalError> {
+fn play(path: &Path, against: &ReplayDestination) -> Result<Findings, FatalError> {
     let mut recording = files::open(path)?;
     let recorded = recording.start.version.clone();
     let (found, name) = match against {
-        ReplayTarget::Server(address) => {
+        ReplayDestination::Server(address) => {
             let server = SocketServer::at(address.clone());
             let found = replay(&mut recording, &mut Player::new(server, random::bits()));
             (found, address.clone())
         }
-        ReplayTarget::ThisProgram { version } => {
+        ReplayDestination::ThisProgram { version } => {
             let version = version.as_ref().unwrap_or(&recorded);
             let server = ChildServer::of_version(version)?;
             let found = replay(&mut recording, &mut server.player());

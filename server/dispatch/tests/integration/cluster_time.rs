@@ -16,22 +16,25 @@ fn find_after(time: Timestamp) -> Document {
 }
 
 /// Returns a root connection to a secured replica set, its cluster time, and a future time.
-fn guarded() -> (Rig, Timestamp, Timestamp) {
+fn secured_server() -> (Rig, Timestamp, Timestamp) {
     let rig = Rig::secured_primary(KEY);
     rig.ok("admin", doc! {"createUser": "root", "pwd": "secret", "roles": ["root"]});
     let root = rig.connect_as("root", "secret");
-    let now = told(&root.ok("db", doc! {"ping": 1}));
+    let now = reported_cluster_time(&root.ok("db", doc! {"ping": 1}));
     (root, now, Timestamp { time: now.time + 500, increment: 1 })
 }
 
-fn told(reply: &Document) -> Timestamp {
+fn reported_cluster_time(reply: &Document) -> Timestamp {
     reply.get_document("$clusterTime").unwrap().get_timestamp("clusterTime").unwrap()
 }
 
 #[test]
 fn ordinary_user_cannot_advance_cluster_time() {
-    let (root, now, later) = guarded();
-    assert_eq!(told(&root.ok("db", with_cluster_time(later, doc! {"ping": 1}))), now);
+    let (root, now, later) = secured_server();
+    assert_eq!(
+        reported_cluster_time(&root.ok("db", with_cluster_time(later, doc! {"ping": 1}))),
+        now
+    );
     // A read with an `afterClusterTime` in the future fails too, because the primary knows that no
     // write has such a timestamp.
     assert_eq!(root.rejected("db", find_after(later)).0, 72);
@@ -42,13 +45,16 @@ fn ordinary_user_cannot_advance_cluster_time() {
     let member = root.connect();
     let known = member.log_in(ScramMechanism::Sha256, "local", ("__system", KEY));
     assert_eq!(known, Ok(()));
-    assert_eq!(told(&member.ok("db", with_cluster_time(later, doc! {"ping": 1}))), later);
+    assert_eq!(
+        reported_cluster_time(&member.ok("db", with_cluster_time(later, doc! {"ping": 1}))),
+        later
+    );
     root.ok("db", find_after(later));
 }
 
 #[test]
 fn secondary_waits_for_unverified_cluster_time() {
-    let (root, _, later) = guarded();
+    let (root, _, later) = secured_server();
     root.step_down();
     let mut find = find_after(later);
     find.insert("$readPreference", doc! {"mode": "secondary"});

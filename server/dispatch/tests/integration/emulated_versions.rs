@@ -167,7 +167,7 @@ fn dropping_missing_collection_succeeds_since_7_0() {
 #[test]
 fn set_fcv_requires_confirm_since_7_0() {
     let set = |rig: &Rig| {
-        let own = rig.server.facts().emulated_version.feature_compatibility_version();
+        let own = rig.server.info().emulated_version.feature_compatibility_version();
         rig.run("admin", doc! {"setFeatureCompatibilityVersion": own})
     };
     let [before, since] = before_and_since(["6.0", "7.0"], set);

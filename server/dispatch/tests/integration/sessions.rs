@@ -133,7 +133,7 @@ fn refresh_stores_sessions_of_other_members() {
     let seen = rig.server.sessions().remote_reported.generation();
     let at_millis = rig.server.now_millis();
     let used = vec![SessionUse { session: key(2), at_millis }];
-    rig.server.told(PeerNotice::Sessions(SessionUses { used, ended: vec![key(1)] }));
+    rig.server.on_peer_notice(PeerNotice::Sessions(SessionUses { used, ended: vec![key(1)] }));
     block_on(rig.server.sessions().remote_reported.changed_since(seen));
     refresh(&rig);
     assert_eq!(stored(&rig), [2]);
@@ -228,7 +228,7 @@ fn remote_session_use_keeps_cursors_open() {
     rig.host.advance(29 * MINUTE);
     let at_millis = rig.server.now_millis();
     let used = vec![SessionUse { session: key(1), at_millis }];
-    rig.server.told(PeerNotice::Sessions(SessionUses { used, ended: Vec::new() }));
+    rig.server.on_peer_notice(PeerNotice::Sessions(SessionUses { used, ended: Vec::new() }));
     refresh(&rig);
     rig.host.advance(2 * MINUTE);
     rig.server.expire_idle();

@@ -32,7 +32,7 @@ pub enum RowChange {
         partial: Vec<IndexId>,
         /// For updates with operators such as `$set`, the paths whose new values the oplog reports
         /// in full rather than as a diff.
-        whole: Option<ReplacedPaths>,
+        replaced_paths: Option<ReplacedPaths>,
     },
     Replace {
         row_key: Vec<u8>,

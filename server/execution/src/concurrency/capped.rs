@@ -57,7 +57,7 @@ impl Excess {
         let bytes = |effect: &Effect| match effect {
             Effect::InsertRow { doc, .. }
             | Effect::ReplaceRow { doc, .. }
-            | Effect::UpdateRow { row: UpdatedRow::Whole { doc, .. }, .. } => doc.as_bytes().len(),
+            | Effect::UpdateRow { row: UpdatedRow::Full { doc, .. }, .. } => doc.as_bytes().len(),
             _ => 0,
         };
         let added_bytes = effects.iter().map(bytes).fold(0, usize::saturating_add);

@@ -70,10 +70,10 @@ fn prepare_one(
     left_out_from: DiffOnlyThreshold,
 ) -> Result<PreparedChange> {
     let difference = match &change {
-        RowChange::Update { seen, doc, whole, .. } => Some(RowDifference::between(
+        RowChange::Update { seen, doc, replaced_paths, .. } => Some(RowDifference::between(
             seen.doc.as_raw(),
             doc.as_raw(),
-            whole.as_ref(),
+            replaced_paths.as_ref(),
             left_out_from,
         )),
         _ => None,
@@ -268,7 +268,7 @@ impl PreparedChange {
                         let result = Some((doc.into(), before));
                         UpdatedRow::Patched { seen: seen.revision, bytes, id, result }
                     }
-                    None => UpdatedRow::Whole { doc: doc.into(), before },
+                    None => UpdatedRow::Full { doc: doc.into(), before },
                 };
                 let (row_key, difference) = (row_key.to_vec(), difference.document);
                 Effect::UpdateRow { collection, row_key, revision, difference, partial, row }

@@ -218,13 +218,13 @@ impl ExplainablePlan {
             return PlanNode { stage: FAST_COUNT, role, details, inputs: Vec::new() };
         }
         let is_covered = matches!(self.entry_use, EntryUse::Fields(_));
-        let shown =
+        let explained =
             match is_covered && self.plan.is_exact_index_scan(filter, &self.indexes.descriptions) {
                 // Show no filter in `explain`, because the index bounds already express all of it.
                 true => DocBuf::new(),
                 false => filter.to_bson(),
             };
-        let mut tree = node(&self.plan.access, &self.indexes, shown.as_raw(), self.entry_use);
+        let mut tree = node(&self.plan.access, &self.indexes, explained.as_raw(), self.entry_use);
         if let Some(planner_input) = &self.key_filter
             && let Some(keys) = tree.inputs.first_mut()
         {
@@ -251,7 +251,7 @@ impl ExplainablePlan {
 }
 
 /// Builds the `explain` stage tree for a candidate plan.
-pub(super) fn shown(planned: &Planned, indexes: &UsableIndexes, filter: &Filter) -> PlanNode {
+pub(super) fn explained(planned: &Planned, indexes: &UsableIndexes, filter: &Filter) -> PlanNode {
     node(planned, indexes, filter.to_bson().as_raw(), EntryUse::Documents)
 }
 
@@ -399,13 +399,13 @@ fn fetch(keys: PlanNode, filter: RawDoc<'_>) -> PlanNode {
 
 fn covered(keys: PlanNode, index: &Index, covered_fields: CoveredFields) -> PlanNode {
     PlanNode::above(COVERED, keys, |details| {
-        details.append_with("transformBy", |shown| {
+        details.append_with("transformBy", |explained| {
             for (_, field) in
                 index.spec.fields.iter().enumerate().filter(|(n, _)| covered_fields.has(*n))
             {
-                shown.append_bool(&field.path, true);
+                explained.append_bool(&field.path, true);
             }
-            shown.append_bool("_id", covered_fields.has_id());
+            explained.append_bool("_id", covered_fields.has_id());
         });
     })
 }

@@ -17,14 +17,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 const FILTERS_MAX: usize = 200;
 /// Maximum total size of a collection's index filters, which must fit into one
 /// `planCacheListFilters` reply.
-const SHOWN_BYTES_MAX: usize = 1 << 20;
+const DESCRIPTION_BYTES_MAX: usize = 1 << 20;
 
 /// Restricts the indexes that queries of one shape may use.
 #[derive(Clone, Debug)]
 pub struct IndexFilter {
     pub shape: PlanShape,
     /// The filter as reported by `planCacheListFilters`.
-    pub shown: DocBuf,
+    pub description: DocBuf,
     /// The allowed indexes, as an array of names and key patterns.
     pub indexes: DocBuf,
 }
@@ -47,9 +47,9 @@ impl IndexFilters {
     pub fn set(&self, filter: IndexFilter) -> Result<()> {
         let mut filters = self.filters.lock();
         let others = || filters.iter().filter(|other| other.shape != filter.shape);
-        let length = |filter: &IndexFilter| filter.shown.as_bytes().len();
+        let length = |filter: &IndexFilter| filter.description.as_bytes().len();
         let bytes = others().map(length).sum::<usize>() + length(&filter);
-        if others().count() >= FILTERS_MAX || bytes > SHOWN_BYTES_MAX {
+        if others().count() >= FILTERS_MAX || bytes > DESCRIPTION_BYTES_MAX {
             return Err(CommandError::bad_value(format!(
                 "A collection can have at most {FILTERS_MAX} index filters, with a total size of \
                  {SHOWN_BYTES_MAX} bytes"
@@ -69,7 +69,7 @@ impl IndexFilters {
     }
 
     pub fn list(&self) -> Vec<DocBuf> {
-        self.filters.lock().iter().map(|filter| filter.shown.clone()).collect()
+        self.filters.lock().iter().map(|filter| filter.description.clone()).collect()
     }
 
     /// Returns the indexes that the query may use, or `None` if no index filter matches its shape.

@@ -17,7 +17,7 @@ use std::sync::Arc;
 const SHAPES_MAX: usize = 100;
 
 /// Maximum size of a query, sort or plan that the plan cache retains for `$planCacheStats`.
-const SHOWN_BYTES_MAX: usize = 4 << 10;
+const DESCRIPTION_BYTES_MAX: usize = 4 << 10;
 
 #[derive(Debug, Default)]
 pub struct PlanCache {
@@ -40,7 +40,7 @@ pub struct PlanCacheEntry {
 struct CachedPlan {
     /// The plan summary, used to detect a change of plan.
     summary: String,
-    shown: DocBuf,
+    description: DocBuf,
     has_index_filter: bool,
 }
 
@@ -96,42 +96,43 @@ impl PlanCacheEntry {
     ) {
         let mut plan = self.plan.lock();
         if plan.summary != summary {
-            let (summary, shown) = (summary.to_owned(), size_limited(tree().to_bson()));
-            *plan = CachedPlan { summary, shown, has_index_filter };
+            let (summary, description) = (summary.to_owned(), size_limited(tree().to_bson()));
+            *plan = CachedPlan { summary, description, has_index_filter };
         }
         plan.has_index_filter = has_index_filter;
     }
 
     /// Appends the `$planCacheStats` fields. `version` is the collection's catalog version.
-    pub fn show(&self, shown: &mut DocBuilder, version: u64) {
+    pub fn show(&self, description: &mut DocBuilder, version: u64) {
         let (works, plan) = (self.work.average(), self.plan.lock());
-        shown.append_str("version", "1");
+        description.append_str("version", "1");
         for name in ["queryHash", "planCacheShapeHash"] {
-            shown.append_str(name, &self.hash.text());
+            description.append_str(name, &self.hash.text());
         }
-        shown.append_str("planCacheKey", &self.hash.with_version(version).text());
-        shown.append_bool("isActive", works.is_some());
-        shown.append_bool("indexFilterSet", plan.has_index_filter);
-        shown.append_i64("works", i64::try_from(works.unwrap_or(0)).unwrap_or(i64::MAX));
-        shown.append("timeOfCreation", RawValue::DateTime(self.created_at.timestamp_millis()));
-        shown.append_with("createdFromQuery", |query| {
+        description.append_str("planCacheKey", &self.hash.with_version(version).text());
+        description.append_bool("isActive", works.is_some());
+        description.append_bool("indexFilterSet", plan.has_index_filter);
+        description.append_i64("works", i64::try_from(works.unwrap_or(0)).unwrap_or(i64::MAX));
+        description
+            .append("timeOfCreation", RawValue::DateTime(self.created_at.timestamp_millis()));
+        description.append_with("createdFromQuery", |query| {
             query.append_doc("query", self.query.as_raw()).append_doc("sort", self.sort.as_raw());
             query.append_doc("projection", RawDoc::EMPTY);
         });
-        shown.append_doc("cachedPlan", plan.shown.as_raw());
+        description.append_doc("cachedPlan", plan.description.as_raw());
         // The plan cache does not retain the results of candidate plans' trial runs, so there are
         // no statistics or scores to report.
-        shown.append_array("creationExecStats", |_| {});
-        shown.append_array("candidatePlanScores", |_| {});
-        let kept = [&self.query, &self.sort, &plan.shown].map(|doc| doc.as_bytes().len());
+        description.append_array("creationExecStats", |_| {});
+        description.append_array("candidatePlanScores", |_| {});
+        let kept = [&self.query, &self.sort, &plan.description].map(|doc| doc.as_bytes().len());
         let bytes = kept.into_iter().fold(size_of::<PlanCacheEntry>(), usize::saturating_add);
-        shown.append_i64("estimatedSizeBytes", i64::try_from(bytes).unwrap_or(i64::MAX));
+        description.append_i64("estimatedSizeBytes", i64::try_from(bytes).unwrap_or(i64::MAX));
     }
 }
 
 /// Returns the document, or an empty one if it is too large to retain.
 fn size_limited(document: DocBuf) -> DocBuf {
-    if document.as_bytes().len() <= SHOWN_BYTES_MAX { document } else { DocBuf::new() }
+    if document.as_bytes().len() <= DESCRIPTION_BYTES_MAX { document } else { DocBuf::new() }
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Rejected plans for `explain`, recomputed on demand so that ordinary queries do not pay for them.
 
-use super::explain::{shown, sorted_above};
+use super::explain::{explained, sorted_above};
 use super::{ExplainablePlan, PlanNode, PlanShape, PlanShapeHash, access};
 use crate::ScanAccess;
 use quire_documents::{Collection, Layout};
@@ -68,10 +68,10 @@ impl ExplainablePlan {
         // Planning already succeeded for this filter, so an error here is an interruption, which is
         // reported elsewhere.
         let plans = candidates(filter, sort, &self.indexes.descriptions, &options);
-        let mut seen = vec![shown(&self.plan.access, &self.indexes, filter)];
+        let mut seen = vec![explained(&self.plan.access, &self.indexes, filter)];
         let mut rejected = Vec::new();
         for plan in plans.unwrap_or_default() {
-            let tree = shown(&plan.access, &self.indexes, filter);
+            let tree = explained(&plan.access, &self.indexes, filter);
             if seen.contains(&tree) {
                 continue;
             }

@@ -10,15 +10,20 @@ use std::sync::Arc;
 /// The access path of a query.
 #[derive(Clone, Debug)]
 pub enum ScanAccess {
-    Rows { ranges: Vec<Range>, direction: Direction },
+    Rows {
+        ranges: Vec<Range>,
+        direction: Direction,
+    },
     /// Scans all rows in `$natural` order, using the internal index on insertion time.
     Natural {
-        arrivals: InsertionOrderState,
+        insertion_order: InsertionOrderState,
         order: Index,
         direction: Direction,
         limit: Option<NaturalOrderLimit>,
     },
-    Lookups { row_keys: Vec<Vec<u8>> },
+    Lookups {
+        row_keys: Vec<Vec<u8>>,
+    },
     /// Scans an index and fetches the rows. `repeats` is true if a document can appear more than
     /// once.
     Index {
@@ -37,7 +42,11 @@ pub enum ScanAccess {
         pins_snapshot: bool,
     },
     /// Sort-merge of index ranges whose keys share a sort order after each range's prefix.
-    Merged { parts: Vec<SortedPart>, direction: Direction, repeats: bool },
+    Merged {
+        parts: Vec<SortedPart>,
+        direction: Direction,
+        repeats: bool,
+    },
     /// Index intersection: the rows present in all of these ranges, each of which covers a single
     /// index key.
     Intersection(Vec<SortedPart>),
@@ -73,13 +82,13 @@ pub(super) enum ScanLeaf {
     Unindexed {
         range: Range,
         direction: Direction,
-        arrivals: Arc<InsertionOrderState>,
+        insertion_order: Arc<InsertionOrderState>,
     },
     InsertionOrder(InsertionOrderScan),
     /// Scans the remaining rows in key order, after a large scan has abandoned insertion order.
     Rest {
         direction: Direction,
-        arrivals: Arc<InsertionOrderState>,
+        insertion_order: Arc<InsertionOrderState>,
     },
     Lookups {
         row_keys: Arc<[Vec<u8>]>,
@@ -162,8 +171,8 @@ impl ScanAccess {
     /// Scans all rows in natural (insertion) order.
     pub fn natural(collection: &Collection, direction: Direction) -> ScanAccess {
         match collection.insertion_order.clone().zip(collection.insertion_order_index()) {
-            Some((arrivals, order)) => {
-                ScanAccess::Natural { arrivals, order, direction, limit: None }
+            Some((insertion_order, order)) => {
+                ScanAccess::Natural { insertion_order, order, direction, limit: None }
             }
             None => ScanAccess::everything(direction),
         }
@@ -185,16 +194,17 @@ impl ScanAccess {
             ScanAccess::Rows { ranges, direction } => {
                 (vec![ScanLeaf::Rows { ranges: ranges.into(), direction }], false)
             }
-            ScanAccess::Natural { arrivals, order, direction, limit } => {
-                let arrivals = Arc::new(arrivals);
-                let unindexed = arrivals.unindexed_range().map(|range| {
-                    let arrivals = Arc::clone(&arrivals);
-                    ScanLeaf::Unindexed { range, direction, arrivals }
+            ScanAccess::Natural { insertion_order, order, direction, limit } => {
+                let insertion_order = Arc::new(insertion_order);
+                let unindexed = insertion_order.unindexed_range().map(|range| {
+                    let insertion_order = Arc::clone(&insertion_order);
+                    ScanLeaf::Unindexed { range, direction, insertion_order }
                 });
-                let rest = ScanLeaf::Rest { direction, arrivals: Arc::clone(&arrivals) };
+                let rest =
+                    ScanLeaf::Rest { direction, insertion_order: Arc::clone(&insertion_order) };
                 let order = Arc::new(order);
                 let mut leaves = vec![ScanLeaf::InsertionOrder(InsertionOrderScan {
-                    arrivals,
+                    insertion_order,
                     order,
                     direction,
                     limit,

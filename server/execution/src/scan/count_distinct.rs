@@ -26,7 +26,10 @@ pub enum EntryUse {
     /// A distinct scan: returns one document for each distinct value of the index's first `fields`
     /// fields. If `covered` is set, the document is built from the index entry instead of being
     /// fetched.
-    Distinct { fields: usize, covered: Option<CoveredFields> },
+    Distinct {
+        fields: usize,
+        covered: Option<CoveredFields>,
+    },
 }
 
 /// Number of duplicate index entries that a distinct scan steps over before it seeks to the next

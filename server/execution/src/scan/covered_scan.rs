@@ -191,7 +191,7 @@ impl ScanContext<'_> {
             return stopped;
         };
         let row = Row { revision: Timestamp::ZERO, inserted_at: Timestamp::ZERO, doc };
-        let shows = is_match || self.matches(doc)?;
-        self.emit_if(shows, Hit { row_key: entry.row_key, row }, visit)
+        let is_result = is_match || self.matches(doc)?;
+        self.emit_if(is_result, Hit { row_key: entry.row_key, row }, visit)
     }
 }

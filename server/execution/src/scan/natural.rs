@@ -23,7 +23,7 @@ use std::sync::Arc;
 pub(super) struct InsertionOrderScan {
     /// Which rows the index on insertion time covered when the query was planned. Rows added to it
     /// later by backfill are still treated as unindexed.
-    pub(super) arrivals: Arc<InsertionOrderState>,
+    pub(super) insertion_order: Arc<InsertionOrderState>,
     pub(super) order: Arc<Index>,
     pub(super) direction: Direction,
     pub(super) limit: Option<NaturalOrderLimit>,
@@ -40,7 +40,7 @@ const SWEEP_SELECTIVITY: u64 = 8;
 
 /// The maximum number of matching rows that a sequential collection scan buffers for sorting into
 /// insertion order. It keeps those that are to be returned first.
-const KEPT_MAX: usize = 4096;
+const SWEEP_MATCHES_MAX: usize = 4096;
 
 #[derive(Default)]
 pub(super) struct NaturalScanState {
@@ -119,7 +119,7 @@ impl NaturalScanState {
         let expected = self.found.saturating_mul(all) / self.examined;
         Ok(self.examined >= all / WALKED_PART
             && self.examined < all / 2
-            && expected < 4 * KEPT_MAX as u64)
+            && expected < 4 * SWEEP_MATCHES_MAX as u64)
     }
 }
 
@@ -137,8 +137,8 @@ struct Sweep {
     until: Timestamp,
     /// The key of the last row that the sequential collection scan read.
     after: Option<Vec<u8>>,
-    kept: BinaryHeap<Match>,
-    /// True if matches were dropped because more than `KEPT_MAX` were found.
+    earliest: BinaryHeap<Match>,
+    /// True if matches were dropped because more than `SWEEP_MATCHES_MAX` were found.
     is_truncated: bool,
     /// The row keys to return, and how many have been returned.
     results: Option<(Vec<Vec<u8>>, usize)>,
@@ -153,10 +153,10 @@ struct Match {
 }
 
 /// Maps an insertion timestamp to its rank in scan order. Lower ranks come first.
-pub(super) fn rank(arrival: Timestamp, direction: Direction) -> u64 {
+pub(super) fn rank(inserted_at: Timestamp, direction: Direction) -> u64 {
     match direction {
-        Direction::Forward => arrival.0,
-        Direction::Backward => !arrival.0,
+        Direction::Forward => inserted_at.0,
+        Direction::Backward => !inserted_at.0,
     }
 }
 
@@ -167,8 +167,8 @@ impl Sweep {
             Direction::Forward => walk.view.applied().map_err(local_failure)?.timestamp,
             Direction::Backward => from.unwrap_or(Timestamp(u64::MAX)),
         };
-        let (after, kept, is_truncated) = (None, BinaryHeap::new(), false);
-        Ok(Sweep { from, until, after, kept, is_truncated, results: None, last: None })
+        let (after, earliest, is_truncated) = (None, BinaryHeap::new(), false);
+        Ok(Sweep { from, until, after, earliest, is_truncated, results: None, last: None })
     }
 
     fn run(
@@ -181,12 +181,12 @@ impl Sweep {
             if let Some(stopped) = self.collect(index_scan, walk)? {
                 return Ok(Some(stopped));
             }
-            let kept = std::mem::take(&mut self.kept).into_sorted_vec();
+            let earliest = std::mem::take(&mut self.earliest).into_sorted_vec();
             // `rank` is its own inverse, so applying it again recovers the insertion timestamp.
-            let arrival =
+            let inserted_at =
                 |last: &Match| Timestamp(rank(Timestamp(last.rank), index_scan.direction));
-            self.last = kept.last().map(arrival);
-            self.results = Some((kept.into_iter().map(|found| found.row_key).collect(), 0));
+            self.last = earliest.last().map(inserted_at);
+            self.results = Some((earliest.into_iter().map(|found| found.row_key).collect(), 0));
         }
         let Some((row_keys, shown)) = &mut self.results else { return Ok(None) };
         let until = self.until;
@@ -215,7 +215,7 @@ impl Sweep {
             let rank = rank(row.inserted_at, index_scan.direction);
             let is_ahead = from.is_none_or(|from| rank > from) && row.inserted_at <= self.until;
             if is_ahead
-                && index_scan.arrivals.is_indexed(row.inserted_at, key)
+                && index_scan.insertion_order.is_indexed(row.inserted_at, key)
                 && self.has_capacity(rank)
             {
                 match filter.matches(row.doc) {
@@ -240,10 +240,10 @@ impl Sweep {
     }
 
     /// Returns true if a matching row at this position in the output order should be buffered,
-    /// because it is among the first `KEPT_MAX`.
+    /// because it is among the first `SWEEP_MATCHES_MAX`.
     fn has_capacity(&mut self, rank: u64) -> bool {
-        let is_later = self.kept.peek().is_some_and(|last| last.rank < rank);
-        if self.kept.len() >= KEPT_MAX && is_later {
+        let is_later = self.earliest.peek().is_some_and(|last| last.rank < rank);
+        if self.earliest.len() >= SWEEP_MATCHES_MAX && is_later {
             self.is_truncated = true;
             return false;
         }
@@ -251,9 +251,9 @@ impl Sweep {
     }
 
     fn keep(&mut self, rank: u64, row_key: &[u8]) {
-        self.kept.push(Match { rank, row_key: row_key.to_vec() });
-        if self.kept.len() > KEPT_MAX {
-            self.kept.pop();
+        self.earliest.push(Match { rank, row_key: row_key.to_vec() });
+        if self.earliest.len() > SWEEP_MATCHES_MAX {
+            self.earliest.pop();
             self.is_truncated = true;
         }
     }

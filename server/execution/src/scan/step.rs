@@ -83,11 +83,11 @@ impl<'w> RowSubset<'w> {
     /// insertion order to key order, `left_at` is the insertion time that it had reached.
     pub(super) fn of(leaf: &'w ScanLeaf, left_at: Option<Timestamp>) -> RowSubset<'w> {
         match leaf {
-            ScanLeaf::Rest { direction, arrivals } => {
+            ScanLeaf::Rest { direction, insertion_order: arrivals } => {
                 left_at.map_or(RowSubset::All, |at| RowSubset::After(arrivals, at, *direction))
             }
-            ScanLeaf::InsertionOrder(index_scan) => RowSubset::Indexed(&index_scan.arrivals),
-            ScanLeaf::Unindexed { arrivals, .. } => RowSubset::Unindexed(arrivals),
+            ScanLeaf::InsertionOrder(index_scan) => RowSubset::Indexed(&index_scan.insertion_order),
+            ScanLeaf::Unindexed { insertion_order, .. } => RowSubset::Unindexed(insertion_order),
             ScanLeaf::Rows { .. }
             | ScanLeaf::Lookups { .. }
             | ScanLeaf::Index { .. }
@@ -331,8 +331,9 @@ impl ScanContext<'_> {
     /// Passes a document from a collection scan to the consumer if it matches and is not a
     /// duplicate. The filter runs first, so that only matching documents need to be remembered.
     fn offer_row(&mut self, hit: Hit<'_>, show: &mut VisitHit<'_>) -> Result<Option<Stopped>> {
-        let shows = self.part.has(hit) && self.matches(hit.row.doc)? && self.is_new(hit.row_key)?;
-        self.emit_if(shows, hit, show)
+        let is_result =
+            self.part.has(hit) && self.matches(hit.row.doc)? && self.is_new(hit.row_key)?;
+        self.emit_if(is_result, hit, show)
     }
 
     /// Emits a row found through an index if it matches the filter. A row with several index
@@ -342,8 +343,9 @@ impl ScanContext<'_> {
         hit: Hit<'_>,
         show: &mut VisitHit<'_>,
     ) -> Result<Option<Stopped>> {
-        let shows = self.part.has(hit) && self.is_new(hit.row_key)? && self.matches(hit.row.doc)?;
-        self.emit_if(shows, hit, show)
+        let is_result =
+            self.part.has(hit) && self.is_new(hit.row_key)? && self.matches(hit.row.doc)?;
+        self.emit_if(is_result, hit, show)
     }
 
     pub(super) fn matches(&self, doc: RawDoc<'_>) -> Result<bool> {
@@ -364,11 +366,11 @@ impl ScanContext<'_> {
     #[inline]
     pub(super) fn emit_if(
         &mut self,
-        shows: bool,
+        is_result: bool,
         hit: Hit<'_>,
         show: &mut VisitHit<'_>,
     ) -> Result<Option<Stopped>> {
-        let stopped = if shows { offer(hit, show)? } else { None };
+        let stopped = if is_result { offer(hit, show)? } else { None };
         Ok(stopped.or_else(|| self.slice.is_over().then_some(Stopped::Yield)))
     }
 

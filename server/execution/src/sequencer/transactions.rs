@@ -18,11 +18,15 @@ const SHORT_BYTES_MAX: usize = 2 << 20;
 pub(crate) enum LockRejection {
     /// A catalog change is in progress. The caller should retry after more log entries are applied,
     /// when their notification count exceeds `generation`.
-    Busy { generation: u64 },
+    Busy {
+        generation: u64,
+    },
     /// A catalog change is waiting for one of the transaction's collections. The caller should
     /// retry after more log entries are applied, when their notification count exceeds
     /// `generation`.
-    Closed { generation: u64 },
+    Closed {
+        generation: u64,
+    },
     Error(CommandError),
 }
 

@@ -94,7 +94,7 @@ fn nothing_is_retained_before_first_snapshot_read() {
 fn every_state_is_retained_after_snapshot_read() {
     let mut log = Log::new();
     log.write(&[at(10, 1)]);
-    log.history().is_read().unwrap();
+    log.history().note_read().unwrap();
     log.write(&[at(10, 2), at(10, 5), at(11, 1)]);
     log.write(&[at(11, 7)]);
     let table = [
@@ -146,7 +146,7 @@ fn pinned_snapshot_lasts_for_window() {
 #[test]
 fn remote_pins_work_for_past_and_future() {
     let mut log = Log::new();
-    log.history().is_read().unwrap();
+    log.history().note_read().unwrap();
     log.write(&[at(10, 1), at(10, 2), at(10, 3)]);
     log.history().pin_remote(at(10, 2)).unwrap();
     log.history().pin_remote(at(100, 2)).unwrap();
@@ -159,7 +159,7 @@ fn remote_pins_work_for_past_and_future() {
 #[test]
 fn unpinned_snapshots_retain_bounded_bytes() {
     let mut log = Log::new();
-    log.history().is_read().unwrap();
+    log.history().note_read().unwrap();
     let padding = "x".repeat(usize::try_from(RECENT_BYTES_MAX / 4).unwrap());
     let times: Vec<_> = (1..=10).map(|n| at(10, n)).collect();
     log.write_padded(&times, &padding);
@@ -176,7 +176,7 @@ fn window_expires_held_snapshots() {
     log.write(&[at(11, 1)]);
     // A later read of the newest state does not extend the old snapshot's life.
     log.write(&[at(25, 1)]);
-    log.history().is_read().unwrap();
+    log.history().note_read().unwrap();
     log.write(&[at(31, 1)]);
     assert!(held.view().is_some());
     log.write(&[at(32, 1)]);
@@ -190,7 +190,7 @@ fn retention_stops_after_idle_window() {
     let mut log = Log::new();
     log.history().set_window(20);
     log.write(&[at(10, 1)]);
-    log.history().is_read().unwrap();
+    log.history().note_read().unwrap();
     log.write(&[at(29, 1)]);
     log.write(&[at(49, 1)]);
     assert!(log.history().states.lock().read_at.is_some());
@@ -202,7 +202,7 @@ fn retention_stops_after_idle_window() {
 #[test]
 fn recent_snapshot_count_is_bounded() {
     let mut log = Log::new();
-    log.history().is_read().unwrap();
+    log.history().note_read().unwrap();
     let many = u32::try_from(RECENT_MAX).unwrap() + 100;
     let times: Vec<_> = (1..=many).map(|n| at(10, n)).collect();
     log.write(&times);
@@ -214,7 +214,7 @@ fn recent_snapshot_count_is_bounded() {
 #[test]
 fn reapplied_batch_skips_applied_entries() {
     let mut log = Log::new();
-    log.history().is_read().unwrap();
+    log.history().note_read().unwrap();
     let doc = |n: i32| DocBuf::from(&doc! {"_id": n});
     let insert = |n: i32, revision: Timestamp| Effect::InsertRow {
         collection: COLLECTION,

@@ -42,7 +42,7 @@ pub(super) enum WriteKind {
     /// A partial update. `whole` lists the paths whose new values the oplog reports in full rather
     /// than as a diff.
     Updated {
-        whole: Option<ReplacedPaths>,
+        replaced_paths: Option<ReplacedPaths>,
     },
 }
 
@@ -178,7 +178,7 @@ async fn attempt_found(
     found: scan::OwnedHit,
     editor: &dyn Editor,
 ) -> Result<Attempt> {
-    let row = CurrentRow::found(found.revision, found.arrival, Arc::new(found.doc));
+    let row = CurrentRow::found(found.revision, found.inserted_at, Arc::new(found.doc));
     let applied = Lookup { row: Some(row), depends_on: Timestamp::ZERO };
     attempt(writer, collection, found.row_key, applied, true, editor).await
 }
@@ -249,7 +249,9 @@ fn write(
 ) -> Result<RowChange> {
     let partial = rules.partial_of(doc.as_raw())?;
     Ok(match kind {
-        WriteKind::Updated { whole } => RowChange::Update { row_key, seen, doc, partial, whole },
+        WriteKind::Updated { replaced_paths } => {
+            RowChange::Update { row_key, seen, doc, partial, replaced_paths }
+        }
         WriteKind::Replaced => RowChange::Replace { row_key, seen, doc, partial },
     })
 }
@@ -292,7 +294,7 @@ async fn next_chunk(search: &mut Search, writer: &WriteContext<'_>) -> Result<Ve
     while chunk.len() < CHUNK_ROWS_MAX && bytes < CHUNK_BYTES_MAX {
         let Some(found) = search.next(writer.watch).await? else { break };
         bytes = bytes.saturating_add(found.doc.as_bytes().len());
-        let row = CurrentRow::found(found.revision, found.arrival, Arc::new(found.doc));
+        let row = CurrentRow::found(found.revision, found.inserted_at, Arc::new(found.doc));
         chunk.push_back(Candidate { row_key: found.row_key, row, matched: true });
     }
     Ok(chunk)

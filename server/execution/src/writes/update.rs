@@ -50,7 +50,7 @@ impl Editor for UpdateEditor<'_> {
             return Ok(Edit::Unmatched);
         }
         let outcome = update.apply_to_match(before, &selection.filter)?;
-        let UpdateOutcome::Changed { doc, whole } = outcome else {
+        let UpdateOutcome::Changed { doc, replaced_paths } = outcome else {
             return Ok(Edit::Unchanged);
         };
         if !self.writer.bypass_validation {
@@ -61,7 +61,7 @@ impl Editor for UpdateEditor<'_> {
             UpdateKind::Pipeline if is_logged_as_replacement(before, doc.as_raw()) => {
                 WriteKind::Replaced
             }
-            UpdateKind::Operators | UpdateKind::Pipeline => WriteKind::Updated { whole },
+            UpdateKind::Operators | UpdateKind::Pipeline => WriteKind::Updated { replaced_paths },
         };
         Ok(Edit::Write { doc, kind })
     }

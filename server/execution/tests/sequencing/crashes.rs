@@ -361,8 +361,13 @@ impl NodeRun<'_> {
                 self.submit("c", vec![change], vec![BatchStep::Put(id, doc)], unique_holds);
             }
             seen => {
-                let holds = unique_holds && seen.is_none();
-                self.submit("c", vec![insert(&doc)], vec![BatchStep::Put(id, doc)], holds);
+                let expect_accepted = unique_holds && seen.is_none();
+                self.submit(
+                    "c",
+                    vec![insert(&doc)],
+                    vec![BatchStep::Put(id, doc)],
+                    expect_accepted,
+                );
             }
         }
     }
@@ -380,7 +385,7 @@ impl NodeRun<'_> {
         name: &str,
         changes: Vec<RowChange>,
         mut steps: Vec<BatchStep>,
-        holds: bool,
+        expect_accepted: bool,
     ) {
         let sequenced = match self.node.sequence(name, changes) {
             Ok(sequenced) => sequenced,
@@ -404,8 +409,13 @@ impl NodeRun<'_> {
         let duplicates =
             sequenced.verdicts.iter().filter(|v| matches!(v, ChangeVerdict::Duplicate(_))).count();
         if self.all_are_known() {
-            assert_eq!(accepted == steps.len(), holds, "{:?} of {steps:?}", sequenced.verdicts);
-            assert_eq!(duplicates > 0, !holds, "{:?} of {steps:?}", sequenced.verdicts);
+            assert_eq!(
+                accepted == steps.len(),
+                expect_accepted,
+                "{:?} of {steps:?}",
+                sequenced.verdicts
+            );
+            assert_eq!(duplicates > 0, !expect_accepted, "{:?} of {steps:?}", sequenced.verdicts);
         }
         let waiting = self.node.wait_for(sequenced);
         if accepted < steps.len() && accepted > 0 {

@@ -13,7 +13,7 @@ struct Number(i64);
 
 impl FailPointData for Number {
     fn read(fields: &mut PointFields<'_>) -> Result<Number> {
-        Ok(Number(fields.whole_number("n")?.unwrap_or(0)))
+        Ok(Number(fields.integer("n")?.unwrap_or(0)))
     }
 }
 

@@ -65,7 +65,7 @@ impl FailPointData for FailCommand {
 
 fn read_block(fields: &mut PointFields<'_>) -> Result<Option<Duration>> {
     let blocks = fields.flag("blockConnection")?;
-    let millis = fields.whole_number("blockTimeMS")?;
+    let millis = fields.integer("blockTimeMS")?;
     if !blocks {
         return Ok(None);
     }

@@ -42,7 +42,7 @@ pub struct ClientMessage<'a> {
 impl FailPointData for ClientBytes {
     fn read(fields: &mut PointFields<'_>) -> Result<ClientBytes> {
         let delay = fields.millis("delayMS")?;
-        let drop_after = match fields.whole_number("dropAfterBytes")?.map(usize::try_from) {
+        let drop_after = match fields.integer("dropAfterBytes")?.map(usize::try_from) {
             None => None,
             Some(Ok(bytes)) => Some(bytes),
             Some(Err(_)) => {

@@ -63,7 +63,7 @@ impl FailPointData for Disk {
                 ));
             }
         };
-        let nth = match fields.whole_number("nth")?.map(u64::try_from) {
+        let nth = match fields.integer("nth")?.map(u64::try_from) {
             None => 1,
             Some(Ok(nth)) if nth > 0 => nth,
             Some(_) => return Err(CommandError::bad_value("'nth' must be positive")),

@@ -16,7 +16,7 @@ fn outcome(source: &str) -> (Result<bool, CommandError>, Duration) {
     let started = Instant::now();
     let document = DocBuf::from(&doc! {"a": 1});
     let compiled = JavaScript::unsandboxed().begin(limited(LIMIT), Duration::MAX).compile(source);
-    let held = compiled.and_then(|script| script.holds(document.as_raw()));
+    let held = compiled.and_then(|script| script.is_truthy_for(document.as_raw()));
     (held, started.elapsed())
 }
 
@@ -86,5 +86,5 @@ fn memory_and_stack_exhaustion_fail_only_script() {
         assert!(took < STOP_DEADLINE, "{source} took {took:?}");
     }
     let script = session().compile("this.a == 1").unwrap();
-    assert!(script.holds(DocBuf::from(&doc! {"a": 1}).as_raw()).unwrap());
+    assert!(script.is_truthy_for(DocBuf::from(&doc! {"a": 1}).as_raw()).unwrap());
 }

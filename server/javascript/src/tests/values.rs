@@ -1,6 +1,6 @@
 //! Tests of value conversion between BSON and JavaScript.
 
-use super::{call, holds};
+use super::{call, is_truthy_for};
 use quire_bson::{
     Binary, BinarySubtype, Bson, DateTime, Document, JavaScriptCodeWithScope, ObjectId, RawValue,
     Timestamp, bson, doc,
@@ -133,7 +133,7 @@ fn wrapper_types_behave_as_in_mongodb() {
         "JSON.stringify({a: this.int}) == '{\"a\":5}'",
         "new Date().getTime() > 1600000000000",
     ] {
-        let held = holds(source, document.clone());
+        let held = is_truthy_for(source, document.clone());
         assert_eq!(held.as_ref().ok(), Some(&true), "{source}: {held:?}");
     }
 }

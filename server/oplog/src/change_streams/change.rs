@@ -99,7 +99,7 @@ impl<'a> LoggedChange<'a> {
         let ChangeKind::Update { difference, row, .. } = self.kind else { return None };
         let before = self.image?;
         match row {
-            UpdatedRow::Whole { doc, .. } => Some(doc.as_raw().into()),
+            UpdatedRow::Full { doc, .. } => Some(doc.as_raw().into()),
             UpdatedRow::Patched { .. } => difference::apply(before, difference).ok(),
         }
     }
@@ -280,7 +280,7 @@ impl<'a> ChangeKind<'a> {
     pub(super) fn document_key(&self) -> Option<DocBuf> {
         let doc = match self {
             ChangeKind::Insert(doc) | ChangeKind::Replace(doc) | ChangeKind::Delete(doc) => *doc,
-            ChangeKind::Update { row: UpdatedRow::Whole { doc, .. }, .. } => doc.as_raw(),
+            ChangeKind::Update { row: UpdatedRow::Full { doc, .. }, .. } => doc.as_raw(),
             ChangeKind::Update { row: UpdatedRow::Patched { id, .. }, .. } => id.as_raw(),
             ChangeKind::Drop
             | ChangeKind::DropDatabase(_)

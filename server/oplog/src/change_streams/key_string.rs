@@ -173,23 +173,23 @@ fn length(bytes: usize) -> [u8; 4] {
 fn append_integer(out: &mut Vec<u8>, n: i64) {
     match n.checked_abs() {
         Some(0) => out.push(tag::ZERO),
-        Some(magnitude) => append_whole(out, magnitude.cast_unsigned(), n < 0),
+        Some(magnitude) => append_magnitude(out, magnitude.cast_unsigned(), n < 0),
         None => append_large(out, INTEGERS_END, true),
     }
 }
 
 /// Appends a non-zero integer in as few bytes as possible. The lowest bit is clear, meaning that no
 /// fraction follows.
-fn append_whole(out: &mut Vec<u8>, magnitude: u64, is_negative: bool) {
+fn append_magnitude(out: &mut Vec<u8>, magnitude: u64, is_negative: bool) {
     let shifted = magnitude << 1;
     let left_out = shifted.leading_zeros() as u8 / 8;
     let bytes = apply_sign(shifted, is_negative).to_be_bytes();
-    out.push(whole_tag(left_out, is_negative));
+    out.push(magnitude_tag(left_out, is_negative));
     out.extend_from_slice(bytes.get(usize::from(left_out)..).unwrap_or_default());
 }
 
 /// Returns the tag for a number whose integer part takes `8 - left_out` bytes.
-fn whole_tag(left_out: u8, is_negative: bool) -> u8 {
+fn magnitude_tag(left_out: u8, is_negative: bool) -> u8 {
     match is_negative {
         true => tag::NEGATIVE_OF_8_BYTES + left_out,
         false => tag::POSITIVE_OF_8_BYTES - left_out,
@@ -212,7 +212,7 @@ fn append_double(out: &mut Vec<u8>, x: f64) {
     } else if magnitude >= INTEGERS_END {
         append_large(out, magnitude, is_negative);
     } else if magnitude.fract() == 0.0 {
-        append_whole(out, magnitude as u64, is_negative);
+        append_magnitude(out, magnitude as u64, is_negative);
     } else {
         append_mixed(out, magnitude, is_negative);
     }
@@ -244,7 +244,7 @@ fn append_mixed(out: &mut Vec<u8>, magnitude: f64, is_negative: bool) {
     let scale = (1_u64 << (u32::from(left) * 8)) as f64;
     let marked = (whole + 1) << (u32::from(left) * 8);
     let bits = ((magnitude * scale) as u64).wrapping_add(marked);
-    out.push(whole_tag(left, is_negative));
+    out.push(magnitude_tag(left, is_negative));
     out.extend_from_slice(&apply_sign(bits, is_negative).to_be_bytes());
 }
 

@@ -56,8 +56,10 @@ impl LargeEvents {
         };
         Err(CommandError::new(
             Code::ChangeStreamFatalError,
-            format!("cannot resume the change stream after a fragment of a split event: the pipeline \
-                 {lacks}"),
+            format!(
+                "cannot resume the change stream after a fragment of a split event: the pipeline \
+                 {lacks}"
+            ),
         ))
     }
 
@@ -202,7 +204,7 @@ mod tests {
             StageStep::NoRow(flow) => flow,
         };
         while flow == Flow::Full {
-            flow = stage.go_on(&mut full, &mut NoCollections)?;
+            flow = stage.resume_output(&mut full, &mut NoCollections)?;
         }
         Ok(found)
     }
@@ -249,7 +251,7 @@ mod tests {
         assert!(budget.used() > EVENT_BYTES_MAX / 2);
         let mut other = LargeEvents::new(true, &StreamStart::Now, &budget);
         assert_eq!(other.push(row).unwrap_err().code().number(), 462);
-        assert_eq!(stage.go_on(&mut full, &mut NoCollections).unwrap(), Flow::Full);
+        assert_eq!(stage.resume_output(&mut full, &mut NoCollections).unwrap(), Flow::Full);
         assert_eq!(budget.used(), 0);
     }
 }

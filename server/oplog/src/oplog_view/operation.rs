@@ -106,7 +106,7 @@ pub(crate) fn effects_of(entry: &Entry) -> Result<Effects> {
 
 fn of_effects(entry: &Entry, content: &Effects) -> Result<Vec<OplogOperation>> {
     if let Some(name) = content.commits() {
-        return Ok(OplogTransaction::whole(entry, name).operations(entry, content));
+        return Ok(OplogTransaction::single_entry(entry, name).operations(entry, content));
     }
     if content.part().is_some() {
         // An entry of a multi-entry transaction stays hidden from the oplog until the transaction
@@ -166,7 +166,7 @@ fn operation<'a>(
         }
         Effect::UpdateRow { collection, difference, row, .. } => {
             let doc = match row {
-                UpdatedRow::Whole { doc, .. } => doc.as_raw(),
+                UpdatedRow::Full { doc, .. } => doc.as_raw(),
                 UpdatedRow::Patched { id, .. } => id.as_raw(),
             };
             let (difference, id) = (difference.as_raw(), doc.get("_id"));

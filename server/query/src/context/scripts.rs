@@ -37,7 +37,7 @@ pub trait Scripts: fmt::Debug + Send + Sync {
 pub trait Script: fmt::Debug + Send + Sync {
     /// Calls the function with `document` bound to `this` and `obj`, and returns whether the result
     /// is truthy.
-    fn holds(&self, document: RawDoc<'_>) -> Result<bool>;
+    fn is_truthy_for(&self, document: RawDoc<'_>) -> Result<bool>;
 
     fn call(&self, arguments: &[Bson]) -> Result<Bson>;
 }

@@ -51,7 +51,7 @@ fn add(hash: &mut Md5, element: RawElement<'_>, name: &[&[u8]]) {
             add_elements(hash, scope);
         }
         _ => match Number::from_raw(value) {
-            Some(number) => hash.update(whole(number).to_le_bytes()),
+            Some(number) => hash.update(truncate_to_i64(number).to_le_bytes()),
             None => hash.update(element.value_bytes()),
         },
     }
@@ -75,6 +75,6 @@ fn canonical_type(tag: u8) -> i32 {
 }
 
 /// Truncates a number to an `i64`, saturating on overflow. NaN becomes zero.
-fn whole(number: Number) -> i64 {
+fn truncate_to_i64(number: Number) -> i64 {
     number.to_i64_truncating().unwrap_or_else(|| number.to_f64() as i64)
 }

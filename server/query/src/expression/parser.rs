@@ -211,7 +211,11 @@ impl<'c> Parser<'c> {
             Syntax::VariadicBy(function) => {
                 ExpressionNode::VariadicBy(function, order, self.list(operands)?)
             }
-            _ => return Err(CommandError::internal("the expression parser expected an operator that compares values using a collation")),
+            _ => {
+                return Err(CommandError::internal(
+                    "the expression parser expected an operator that compares values using a collation",
+                ));
+            }
         })
     }
 

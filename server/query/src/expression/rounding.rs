@@ -8,15 +8,21 @@ use quire_bson::{Bson, Decimal, Number};
 use quire_errors::{CommandError, Result};
 
 pub(super) const TABLE: Family = &[
-    ("$ceil", Syntax::Unary(|value| to_whole(value, "$ceil", f64::ceil, Rounding::Ceiling))),
-    ("$floor", Syntax::Unary(|value| to_whole(value, "$floor", f64::floor, Rounding::Floor))),
+    (
+        "$ceil",
+        Syntax::Unary(|value| round_to_integer(value, "$ceil", f64::ceil, Rounding::Ceiling)),
+    ),
+    (
+        "$floor",
+        Syntax::Unary(|value| round_to_integer(value, "$floor", f64::floor, Rounding::Floor)),
+    ),
     ("$round", Syntax::Between(1, 2, |operands| to_places(operands, "$round", Mode::HalfToEven))),
     ("$trunc", Syntax::Between(1, 2, |operands| to_places(operands, "$trunc", Mode::TowardZero))),
 ];
 
 /// Rounds to an integer. As in MongoDB, an infinite decimal or one that needs more than 34 digits
 /// yields NaN.
-fn to_whole(
+fn round_to_integer(
     value: Value,
     name: &str,
     of_double: fn(f64) -> f64,

@@ -50,8 +50,11 @@ impl<T: Clone> OperandSetting<T> {
     }
 
     pub(crate) fn fixed(operator: &'static str, value: T) -> OperandSetting<T> {
-        let read =
-            |_: &Bson, _: &str| Err(CommandError::internal("attempted to parse an expression option that already has a constant value"));
+        let read = |_: &Bson, _: &str| {
+            Err(CommandError::internal(
+                "attempted to parse an expression option that already has a constant value",
+            ))
+        };
         OperandSetting { operator, read, source: Source::Fixed(Some(value)) }
     }
 

@@ -45,7 +45,7 @@ const FAMILIES: &[Family] = &[
 ];
 
 /// Operators added after MongoDB 8.0, with the release that introduced them.
-const LATER: &[(Vocabulary, Family)] = &[
+const NEWER_OPERATORS: &[(Vocabulary, Family)] = &[
     (Vocabulary::V8_1, super::power::SINCE_8_1),
     (Vocabulary::V8_2, super::current_date::TABLE),
     (Vocabulary::V8_3, super::convert::SINCE_8_3),
@@ -57,7 +57,9 @@ const LATER: &[(Vocabulary, Family)] = &[
 /// Returns every operator with the release that introduced it.
 fn all() -> impl Iterator<Item = (Vocabulary, &'static OperatorEntry)> {
     let first = FAMILIES.iter().copied().flatten().map(|entry| (Vocabulary::V8_0, entry));
-    let later = LATER.iter().flat_map(|(since, family)| family.iter().map(|entry| (*since, entry)));
+    let later = NEWER_OPERATORS
+        .iter()
+        .flat_map(|(since, family)| family.iter().map(|entry| (*since, entry)));
     first.chain(later)
 }
 

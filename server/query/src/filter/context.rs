@@ -58,7 +58,7 @@ impl<'c> FilterContext<'c> {
 
     /// Rejects an operator that needs the whole document, such as `$expr`, in a filter on array
     /// elements.
-    pub(crate) fn check_whole(&self, operator: &str) -> Result<()> {
+    pub(crate) fn require_top_level(&self, operator: &str) -> Result<()> {
         match self.of_element {
             true => Err(CommandError::new(
                 Code::QueryFeatureNotAllowed,

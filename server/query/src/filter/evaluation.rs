@@ -16,7 +16,7 @@ pub(super) fn expr(
     if context.in_elem_match {
         return Err(CommandError::bad_value("$expr can only be applied to the top-level document"));
     }
-    context.check_whole("$expr")?;
+    context.require_top_level("$expr")?;
     let expression = Expression::parse(element.value(), context.constants)?;
     Ok(Some(FilterNode::Expr(Box::new(ExprNode { expression, source: Operand::from(element) }))))
 }
@@ -25,7 +25,7 @@ pub(super) fn json_schema(
     element: RawElement<'_>,
     context: &FilterContext<'_>,
 ) -> Result<Option<FilterNode>> {
-    context.check_whole("$jsonSchema")?;
+    context.require_top_level("$jsonSchema")?;
     let RawValue::Document(schema) = element.value() else {
         return Err(CommandError::type_mismatch("$jsonSchema must be an object"));
     };

@@ -44,15 +44,15 @@ pub(super) fn modulo(operator: &FieldOperator<'_>) -> Result<Modulo> {
     if items.next().is_some() {
         return Err(CommandError::bad_value("malformed mod, too many elements"));
     }
-    let divisor = whole("divisor", divisor)?;
-    let remainder = whole("remainder", remainder)?;
+    let divisor = integer_operand("divisor", divisor)?;
+    let remainder = integer_operand("remainder", remainder)?;
     if divisor == 0 {
         return Err(CommandError::bad_value("divisor cannot be 0"));
     }
     Ok(Modulo { divisor, remainder })
 }
 
-fn whole(role: &str, number: Result<i64, IntegerConversionError>) -> Result<i64> {
+fn integer_operand(role: &str, number: Result<i64, IntegerConversionError>) -> Result<i64> {
     number.map_err(|why| {
         let why = match why {
             IntegerConversionError::NanOrInfinity => "Unable to coerce NaN/Inf to integral type",

@@ -23,7 +23,7 @@ pub(crate) struct NearCondition {
     /// `query` field is a placeholder.
     deferred_point: Option<Arc<PointInVariables>>,
     /// The operators as the client wrote them.
-    shown: DocBuf,
+    raw_operators: DocBuf,
 }
 
 /// A `$geoNear` centre point computed from an outer pipeline's variables.
@@ -72,9 +72,9 @@ fn around(point: RawValue<'_>, on_sphere: bool) -> Result<Option<NearQuery>> {
 const OPERATORS: [&str; 3] = ["$geoNear", "$near", "$nearSphere"];
 
 impl NearCondition {
-    pub(crate) fn new(path: Option<&str>, query: NearQuery, shown: RawDoc<'_>) -> Self {
+    pub(crate) fn new(path: Option<&str>, query: NearQuery, raw_operators: RawDoc<'_>) -> Self {
         let path = path.map(FieldPath::new);
-        NearCondition { path, query, deferred_point: None, shown: shown.into() }
+        NearCondition { path, query, deferred_point: None, raw_operators: raw_operators.into() }
     }
 
     /// Sets a centre point that is computed once variables are bound.
@@ -137,7 +137,7 @@ impl NearCondition {
 
     pub(super) fn show(&self, out: &mut DocBuilder) {
         let path = self.path.as_ref().map_or("", FieldPath::as_str);
-        out.append_doc(path, self.shown.as_raw());
+        out.append_doc(path, self.raw_operators.as_raw());
     }
 }
 

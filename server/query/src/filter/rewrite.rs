@@ -127,7 +127,7 @@ mod tests {
         Filter::parse(DocBuf::from(filter).as_raw(), &Arc::new(Constants::default())).unwrap()
     }
 
-    fn shown(filter: &Filter) -> Document {
+    fn to_document(filter: &Filter) -> Document {
         filter.to_bson().as_raw().to_document()
     }
 
@@ -145,7 +145,7 @@ mod tests {
             let conditions = parsed.conditions();
             assert_eq!(conditions.len(), count, "{filter}");
             let again = Filter::all_of(conditions).unwrap();
-            assert_eq!(shown(&again), shown(&parsed));
+            assert_eq!(to_document(&again), to_document(&parsed));
         }
     }
 
@@ -163,8 +163,8 @@ mod tests {
             (doc! { "$expr": "$x.a" }, None),
         ] {
             let renamed = parse(&filter).renamed(&rename).unwrap();
-            let expected = expected.map(|expected| shown(&parse(&expected)));
-            assert_eq!(renamed.as_ref().map(shown), expected, "{filter}");
+            let expected = expected.map(|expected| to_document(&parse(&expected)));
+            assert_eq!(renamed.as_ref().map(to_document), expected, "{filter}");
         }
     }
 

@@ -18,7 +18,7 @@ pub(crate) struct WhereClause {
 
 impl WhereClause {
     pub(super) fn matches(&self, doc: RawDoc<'_>) -> Result<bool> {
-        self.script.holds(doc)
+        self.script.is_truthy_for(doc)
     }
 
     pub(super) fn source(&self) -> &str {

@@ -155,7 +155,7 @@ mod tests {
 
     #[derive(Default)]
     struct CountingSupervisor {
-        begun: AtomicU32,
+        started: AtomicU32,
         ticks: AtomicU32,
         ended: AtomicU32,
         interrupts: AtomicBool,
@@ -163,7 +163,7 @@ mod tests {
 
     impl Supervisor for CountingSupervisor {
         fn on_start(&self) -> Result<()> {
-            self.begun.fetch_add(1, Ordering::Relaxed);
+            self.started.fetch_add(1, Ordering::Relaxed);
             Ok(())
         }
 
@@ -181,7 +181,7 @@ mod tests {
     }
 
     fn counts(counting: &CountingSupervisor) -> (u32, u32) {
-        (counting.begun.load(Ordering::Relaxed), counting.ended.load(Ordering::Relaxed))
+        (counting.started.load(Ordering::Relaxed), counting.ended.load(Ordering::Relaxed))
     }
 
     #[test]

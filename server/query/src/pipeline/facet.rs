@@ -94,7 +94,11 @@ impl Stage for Running {
         Ok(StageStep::NoRow(flow))
     }
 
-    fn go_on(&mut self, _: &mut dyn Output, foreign: &mut dyn ForeignCollections) -> Result<Flow> {
+    fn resume_output(
+        &mut self,
+        _: &mut dyn Output,
+        foreign: &mut dyn ForeignCollections,
+    ) -> Result<Flow> {
         for branch in &mut self.branches {
             let flow = branch.run(&mut self.memory, |chain, keep| chain.resume(keep, foreign))?;
             if flow == Flow::Pause {

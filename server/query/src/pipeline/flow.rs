@@ -70,7 +70,7 @@ pub trait Stage: Send {
 
     /// Emits rows that the stage held back because its output was full or it was reading another
     /// collection. Called before it receives more input.
-    fn go_on(
+    fn resume_output(
         &mut self,
         output: &mut dyn Output,
         _foreign: &mut dyn ForeignCollections,

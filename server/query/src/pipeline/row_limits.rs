@@ -69,12 +69,12 @@ impl Stage for LimitedStage {
         self.step(|stage| stage.resume())
     }
 
-    fn go_on(
+    fn resume_output(
         &mut self,
         output: &mut dyn Output,
         foreign: &mut dyn ForeignCollections,
     ) -> Result<Flow> {
-        self.call(output, |stage, output| stage.go_on(output, foreign))
+        self.call(output, |stage, output| stage.resume_output(output, foreign))
     }
 
     fn finish(

@@ -100,7 +100,7 @@ impl StageChain {
         foreign: &mut dyn ForeignCollections,
     ) -> Result<Flow> {
         for at in (self.finished..self.stages.len()).rev() {
-            match self.at(at, output, |stage, output| stage.go_on(output, foreign))? {
+            match self.at(at, output, |stage, output| stage.resume_output(output, foreign))? {
                 Flow::More => {}
                 flow @ (Flow::Full | Flow::Pause) => return Ok(flow),
                 Flow::End => {

@@ -78,7 +78,7 @@ impl Stage for Sort {
         }
         self.key.clear();
         self.pattern.write_key(row, &mut self.key)?;
-        if self.sorter.wants(&self.key) {
+        if self.sorter.would_retain(&self.key) {
             self.sorter.add(&self.key, row.with(self.retained.pick(row.doc)))?;
             self.bound = self.sorter.cutoff_key().and_then(|last| self.pattern.bound(last));
         }

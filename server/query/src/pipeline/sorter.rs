@@ -103,7 +103,7 @@ impl Sorter {
     }
 
     /// Returns whether a row with this key would be among the top k so far.
-    pub(super) fn wants(&self, key: &[u8]) -> bool {
+    pub(super) fn would_retain(&self, key: &[u8]) -> bool {
         !self.is_full() || self.heap.peek().is_some_and(|last| key < last.key.as_slice())
     }
 

@@ -31,9 +31,9 @@ pub(super) enum PlanRank {
     /// An unbounded scan in sort order, without a limit.
     Sorted,
     /// A full scan of a sparse or partial index, which is smaller than the collection.
-    WholePartialIndex,
+    FullPartialIndex,
     /// A full scan of an index that covers the query.
-    WholeCoveringIndex,
+    FullCoveringIndex,
     Collection,
 }
 
@@ -331,7 +331,7 @@ impl QueryPlan {
             }
             AccessPath::Rows { backwards, .. } => {
                 let backwards = *backwards;
-                let bounds = explain_bounds(&ROWS, scan::whole(&ROWS), backwards);
+                let bounds = explain_bounds(&ROWS, scan::unbounded(&ROWS), backwards);
                 self.access = AccessPath::RowRanges { ranges: vec![range], backwards, bounds };
             }
             _ => {}

@@ -330,10 +330,10 @@ impl<'q> PlannerInput<'q> {
                 rank: PlanRank::Collection,
                 provides_sort: self.sort.is_empty(),
                 backwards: false,
-                target: PlanTarget::Rows { scan: scan::whole(&ROWS), by_id: false },
+                target: PlanTarget::Rows { scan: scan::unbounded(&ROWS), by_id: false },
             };
         }
-        let scan = scan::of_index(conditions, &ROWS).unwrap_or_else(|| scan::whole(&ROWS));
+        let scan = scan::of_index(conditions, &ROWS).unwrap_or_else(|| scan::unbounded(&ROWS));
         let direction = self.direction(&scan, &ROWS, ScanOrdering::default());
         let sorted = direction.is_some() && !self.sort.is_empty();
         let rank = match (scan.equal_fields, scan.has_range, sorted) {
@@ -370,9 +370,9 @@ impl<'q> PlannerInput<'q> {
             (0, true, false) => PlanRank::Range,
             (0, false, true) if self.wanted.is_some() => PlanRank::SortedEarly,
             (0, false, true) => PlanRank::Sorted,
-            (0, false, false) if index.is_incomplete() => PlanRank::WholePartialIndex,
+            (0, false, false) if index.is_incomplete() => PlanRank::FullPartialIndex,
             (0, false, false) if covered_fields.is_some() && self.ignores_order => {
-                PlanRank::WholeCoveringIndex
+                PlanRank::FullCoveringIndex
             }
             (0, false, false) => return None,
         };

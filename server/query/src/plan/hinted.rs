@@ -23,7 +23,7 @@ impl PlannerInput<'_> {
             if has_ends {
                 return Err(hint::hint_required());
             }
-            let order = self.direction(&scan::whole(&ROWS), &ROWS, ScanOrdering::default());
+            let order = self.direction(&scan::unbounded(&ROWS), &ROWS, ScanOrdering::default());
             let natural = matches!(self.sort, [(path, _)] if path == "$natural");
             let by_rows = self.natural_by_id && order == Some(*backwards);
             let provides_sort = self.sort.is_empty() || natural || by_rows;
@@ -44,7 +44,7 @@ impl PlannerInput<'_> {
                     conditions.near.and_then(|near| geospatial::near_scan(conditions, index, near));
                 (Cow::Borrowed(index), near.ok_or_else(unusable)?)
             }
-            IndexKind::Plain if has_ends => (Cow::Borrowed(index), scan::whole(index)),
+            IndexKind::Plain if has_ends => (Cow::Borrowed(index), scan::unbounded(index)),
             IndexKind::Plain | IndexKind::Sphere | IndexKind::Plane(_) => {
                 (Cow::Borrowed(index), scan::of_hinted_index(conditions, index))
             }

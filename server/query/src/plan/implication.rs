@@ -13,25 +13,25 @@ const BRANCHES_MAX: usize = 1000;
 
 /// Returns whether every document that satisfies `conditions` matches `wanted`.
 pub(crate) fn implies(conditions: &PlannerPredicates<'_>, wanted: &FilterNode) -> bool {
-    if holds_directly(conditions, wanted) {
+    if is_implied_directly(conditions, wanted) {
         return true;
     }
     // If the query's top-level predicates do not imply the partial index filter, it is implied only
     // if every branch of some `$or` implies it.
     let mut unions = conditions.unions.iter().filter(|branches| branches.len() <= BRANCHES_MAX);
     unions.any(|branches| {
-        branches.iter().all(|branch| holds_directly(&conditions.with_branch(branch), wanted))
+        branches.iter().all(|branch| is_implied_directly(&conditions.with_branch(branch), wanted))
     })
 }
 
-fn holds_directly(conditions: &PlannerPredicates<'_>, wanted: &FilterNode) -> bool {
+fn is_implied_directly(conditions: &PlannerPredicates<'_>, wanted: &FilterNode) -> bool {
     match wanted {
         FilterNode::And(conjunction) => {
             conjunction.fields().iter().all(|field| field_implied(conditions, field))
-                && conjunction.others().iter().all(|node| holds_directly(conditions, node))
+                && conjunction.others().iter().all(|node| is_implied_directly(conditions, node))
         }
         FilterNode::Or(branches) => {
-            branches.iter().any(|branch| holds_directly(conditions, branch))
+            branches.iter().any(|branch| is_implied_directly(conditions, branch))
         }
         FilterNode::Field(field) => field_implied(conditions, field),
         FilterNode::Constant(flag) => *flag,

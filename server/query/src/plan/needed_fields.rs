@@ -36,15 +36,15 @@ impl NeededFields {
         filter: &Filter,
     ) -> Option<NeededFields> {
         let filtered = filter.reads();
-        let (FieldSet::Of(shown), FieldSet::Of(filtered)) = (fields, &filtered) else {
+        let (FieldSet::Of(describe), FieldSet::Of(filtered)) = (fields, &filtered) else {
             return None;
         };
-        if shown.len().max(filtered.len()) > FIELDS_MAX {
+        if describe.len().max(filtered.len()) > FIELDS_MAX {
             return None;
         }
         let mut paths = BTreeSet::new();
-        for name in shown | filtered {
-            let mut inner = if shown.contains(&name) { below(&name) } else { FieldSet::NONE };
+        for name in describe | filtered {
+            let mut inner = if describe.contains(&name) { below(&name) } else { FieldSet::NONE };
             inner.extend(&filter.reads_below(&name));
             match inner {
                 FieldSet::Of(inner)
@@ -57,7 +57,7 @@ impl NeededFields {
                 _ => _ = paths.insert(name),
             }
         }
-        let others = shown.iter().filter(|name| ***name != *"_id");
+        let others = describe.iter().filter(|name| ***name != *"_id");
         Some(NeededFields { paths, exposes_field_order: others.count() > 1 })
     }
 
@@ -122,7 +122,7 @@ mod tests {
     use quire_bson::{Bson, DocBuf, RawValue, doc};
     use std::sync::Arc;
 
-    fn shown(needed: Option<NeededFields>) -> String {
+    fn describe(needed: Option<NeededFields>) -> String {
         needed.map_or("all".to_owned(), |needed| needed.paths().collect::<Vec<_>>().join(" "))
     }
 
@@ -148,7 +148,7 @@ mod tests {
             let order = DocBuf::from(&sort);
             let order = SortPattern::parse(order.as_raw(), &ValueOrder::BYTES).unwrap();
             let needed = NeededFields::of_find(&parsed, &filter, &order);
-            assert_eq!(shown(needed), expected, "{filter:?} {projection} {sort}");
+            assert_eq!(describe(needed), expected, "{filter:?} {projection} {sort}");
         }
     }
 
@@ -170,8 +170,8 @@ mod tests {
             let (front, rest) =
                 Pipeline::parse(list, &constants).unwrap().split_pushdown_prefix().unwrap();
             let filter = front.filter().map_or_else(Filter::everything, |it| Filter::clone(it));
-            let shown = shown(front.needed_fields(&filter, &rest));
-            assert_eq!(shown, expected, "{stages:?}");
+            let describe = describe(front.needed_fields(&filter, &rest));
+            assert_eq!(describe, expected, "{stages:?}");
         }
     }
 }

@@ -83,12 +83,12 @@ pub(crate) fn of_hinted_index(
 ) -> ScanBounds {
     match has_all_matches(conditions, index) {
         true => bounded(conditions, index, None),
-        false => whole(index),
+        false => unbounded(index),
     }
 }
 
 /// Returns the bounds of a full index scan.
-pub(crate) fn whole(index: &IndexDescription) -> ScanBounds {
+pub(crate) fn unbounded(index: &IndexDescription) -> ScanBounds {
     ScanBounds {
         bounds: vec![Intervals::all(); index.spec.fields.len()],
         equal_fields: 0,

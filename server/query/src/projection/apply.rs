@@ -153,7 +153,7 @@ impl ProjectionRun<'_> {
                         });
                     }
                 }
-                Node::Nested(below) if below.computes && !holds_fields(doc.get(name)) => {
+                Node::Nested(below) if below.computes && !is_container(doc.get(name)) => {
                     let mut outcome = Ok(());
                     out.append_with(name, |out| {
                         outcome = self.added_fields(below, RawDoc::EMPTY, out);
@@ -182,7 +182,7 @@ fn item_at(array: RawDoc<'_>, position: Option<usize>) -> Result<RawElement<'_>>
 
 /// Returns whether a value is a document or array, into which computed subfields have already been
 /// written.
-fn holds_fields(value: Option<RawValue<'_>>) -> bool {
+fn is_container(value: Option<RawValue<'_>>) -> bool {
     matches!(value, Some(RawValue::Document(_) | RawValue::Array(_)))
 }
 

@@ -109,7 +109,7 @@ impl Parser<'_> {
                 None => self.inclusion(element.key(), depth, fields),
             },
             Some(false) => self.exclusion(element.key(), depth, fields),
-            None if positional.is_some() => Err(positional_beside(value)),
+            None if positional.is_some() => Err(positional_conflict_error(value)),
             None => match value {
                 RawValue::Document(doc) => self.sub_document(element, doc, depth, fields),
                 _ => self.literal(element, fields),
@@ -233,7 +233,7 @@ impl Parser<'_> {
         &mut self,
         path: &str,
         operator: RawElement<'_>,
-        whole: RawValue<'_>,
+        operator_doc: RawValue<'_>,
         depth: usize,
         fields: &mut Fields,
     ) -> Result<()> {
@@ -247,8 +247,8 @@ impl Parser<'_> {
                     }
                     // If it is not a valid `find` `$slice`, try the aggregation expression of the
                     // same name.
-                    Err(find_error) => self.computed(operator, whole).map_err(|error| {
-                        let text = slice_error_message(whole, &find_error, &error);
+                    Err(find_error) => self.computed(operator, operator_doc).map_err(|error| {
+                        let text = slice_error_message(operator_doc, &find_error, &error);
                         error.with_message(text)
                     })?,
                 }
@@ -262,8 +262,8 @@ impl Parser<'_> {
                     "Cannot use $elemMatch in this context",
                 ));
             }
-            ("$meta", _) => self.metadata(whole)?,
-            _ => self.computed(operator, whole)?,
+            ("$meta", _) => self.metadata(operator_doc)?,
+            _ => self.computed(operator, operator_doc)?,
         };
         add_at(fields, path, node)
     }
@@ -275,14 +275,14 @@ impl Parser<'_> {
         }
     }
 
-    fn computed(&mut self, operator: RawElement<'_>, whole: RawValue<'_>) -> Result<Node> {
+    fn computed(&mut self, operator: RawElement<'_>, operator_doc: RawValue<'_>) -> Result<Node> {
         if self.seen.kind == Some(ProjectionKind::Exclusion) {
             return Err(CommandError::location(
                 31252,
                 "Cannot use expression other than $meta in exclusion projection",
             ));
         }
-        let expression = self.expression(whole).map_err(|error| {
+        let expression = self.expression(operator_doc).map_err(|error| {
             let name = operator.key();
             if error.message() == format!("Unrecognized expression '{name}'") {
                 CommandError::location(31325, format!("Unknown expression {name}"))
@@ -296,11 +296,11 @@ impl Parser<'_> {
 
     /// Parses `$meta`, which is valid in both inclusions and exclusions. On its own it keeps the
     /// whole document in `find`, and only `_id` in `$project`.
-    fn metadata(&mut self, whole: RawValue<'_>) -> Result<Node> {
+    fn metadata(&mut self, operator_doc: RawValue<'_>) -> Result<Node> {
         if self.mode == ProjectionMode::Aggregate {
             self.seen.kind.get_or_insert(ProjectionKind::Inclusion);
         }
-        Ok(Node::Computed(Box::new(self.expression(whole)?)))
+        Ok(Node::Computed(Box::new(self.expression(operator_doc)?)))
     }
 
     fn elem_match(&mut self, path: &str, value: RawValue<'_>, depth: usize) -> Result<Node> {
@@ -397,7 +397,7 @@ fn positional_part(path: &str) -> Option<Positional<'_>> {
     path.strip_suffix(".$").map(|before| Positional { before, after: "" })
 }
 
-fn positional_beside(value: RawValue<'_>) -> CommandError {
+fn positional_conflict_error(value: RawValue<'_>) -> CommandError {
     if let RawValue::Document(_) = value {
         let message = "positional projection cannot be used with an expression or sub object";
         CommandError::location(31271, message)
@@ -414,14 +414,14 @@ fn positional_in_the_middle() -> String {
 }
 
 fn slice_error_message(
-    whole: RawValue<'_>,
+    operator_doc: RawValue<'_>,
     find: &CommandError,
     expression: &CommandError,
 ) -> String {
     format!(
         "Invalid $slice syntax. The given syntax {} did not match the find() syntax because :: \
          {}: {} :: The given syntax did not match the expression $slice syntax. :: caused by :: {}",
-        crate::document::render::value(whole),
+        crate::document::render::value(operator_doc),
         find.code().name(),
         find.message(),
         expression.message()

@@ -38,7 +38,7 @@ pub(super) struct UpdateRun<'r> {
     /// `$[identifier]`, which can write one value many times. `None` until then.
     pub(super) repeated: Option<usize>,
     /// The paths of the subdocuments and arrays that update operators overwrote entirely.
-    pub(super) whole: ReplacedPaths,
+    pub(super) replaced_paths: ReplacedPaths,
 }
 
 impl UpdateRun<'_> {
@@ -106,7 +106,7 @@ impl UpdateRun<'_> {
                     return Ok(OperatorChange::Changed);
                 }
                 if change == OperatorChange::Changed && tree.is_nested() {
-                    self.whole.add(&self.path);
+                    self.replaced_paths.add(&self.path);
                 }
                 Ok(change)
             }

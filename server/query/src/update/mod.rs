@@ -53,7 +53,7 @@ pub enum UpdateOutcome {
         doc: DocBuf,
         /// The paths of the subdocuments and arrays that update operators overwrote entirely.
         /// `None` for replacement and pipeline updates.
-        whole: Option<ReplacedPaths>,
+        replaced_paths: Option<ReplacedPaths>,
     },
 }
 
@@ -169,7 +169,7 @@ impl Update {
     /// Applies the update to a stored document. `position` is the array position that the filter
     /// matched.
     pub fn apply(&self, doc: RawDoc<'_>, position: Option<usize>) -> Result<UpdateOutcome> {
-        let Some((after, whole)) = self.changed(doc, position, false)? else {
+        let Some((after, replaced_paths)) = self.changed(doc, position, false)? else {
             return Ok(UpdateOutcome::NoChange);
         };
         let after = with_id_first(after);
@@ -183,7 +183,7 @@ impl Update {
             return Ok(UpdateOutcome::NoChange);
         }
         check_document(after.as_raw())?;
-        Ok(UpdateOutcome::Changed { doc: after, whole })
+        Ok(UpdateOutcome::Changed { doc: after, replaced_paths })
     }
 
     /// Builds the document that an upsert inserts when nothing matches `filter`. If neither the
@@ -224,13 +224,13 @@ impl Update {
                     path: String::new(),
                     padding: 0,
                     repeated: None,
-                    whole: ReplacedPaths::default(),
+                    replaced_paths: ReplacedPaths::default(),
                 };
                 if !run.document(plan, &mut tree)? {
                     return Ok(None);
                 }
                 let after = tree.into_document(doc.as_bytes().len() + 64);
-                return Ok(Some((after, Some(run.whole))));
+                return Ok(Some((after, Some(run.replaced_paths))));
             }
             Form::Replacement(new) => {
                 // Reject `$`-prefixed field names only when replacing an existing document. An

@@ -83,7 +83,7 @@ fn replay_translates_generated_ids() {
     let file = sample_recording();
     let mut recording = RecordingReader::open(file.as_slice()).unwrap();
     let findings = replay(&mut recording, &mut Player::new(&mut server, 1)).unwrap();
-    assert_eq!((findings.asked, findings.found()), (3, &[][..]));
+    assert_eq!((findings.request_count, findings.found()), (3, &[][..]));
     assert_eq!(server.received[0], doc! { "make": "c", "readConcern": {} });
     assert_eq!(server.received[1], find(doc! { "_id": server.id() }));
 }
@@ -100,7 +100,7 @@ fn version_differences_are_reported() {
     let [same, newer]: [Findings; 2] = findings.unwrap().try_into().unwrap();
     assert_eq!(same.found(), []);
     let reported: Vec<&str> =
-        newer.found().iter().map(|finding| finding.question.as_str()).collect();
+        newer.found().iter().map(|finding| finding.request_text.as_str()).collect();
     assert_eq!(reported, ["shop.c find { filter: { a: null } }"]);
     assert_eq!(newer.found()[0].difference.location, "found");
 }

@@ -144,7 +144,7 @@ impl MemberConfig {
         }
         doc.insert("secondaryDelaySecs", self.delay_secs);
         doc.insert("votes", i32::from(self.has_vote));
-        if self.newly_added && newly_added == NewlyAdded::Shown {
+        if self.newly_added && newly_added == NewlyAdded::Visible {
             doc.insert("newlyAdded", true);
         }
         doc

@@ -94,7 +94,7 @@ impl super::Inner {
 impl ReplicaSet {
     /// Returns whether this member would decline a leadership transfer.
     fn is_ineligible(&self, inner: &super::Inner) -> bool {
-        self.is_kept_from_standing(inner) || inner.maintenance > 0
+        self.is_barred_from_election(inner) || inner.maintenance > 0
     }
 
     fn gossip_of(&self, wants_reply: bool) -> Option<Gossip> {

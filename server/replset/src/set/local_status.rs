@@ -274,13 +274,13 @@ impl ReplicaSet {
 
     /// Returns whether `replSetFreeze`, a recent step-down or the host process prevents this member
     /// from standing for election.
-    pub(super) fn is_kept_from_standing(&self, inner: &Inner) -> bool {
+    pub(super) fn is_barred_from_election(&self, inner: &Inner) -> bool {
         inner.is_frozen() || !self.host_env.allows_standing()
     }
 
     fn candidacy(&self, inner: &Inner) -> Candidacy {
         let node = self.startup.node;
-        let never = Candidacy { stands: false, delay_ticks: 0 };
+        let never = Candidacy { is_electable: false, delay_ticks: 0 };
         let Some(own) = inner.own_member(node) else { return never };
         let state = inner.local_status(node).state;
         let local_status = election::CandidateStatus {
@@ -288,7 +288,7 @@ impl ReplicaSet {
             // Evaluate a primary's eligibility for election as if it were a secondary, because
             // eligibility matters only after it loses leadership.
             state: if state == MemberState::Primary { MemberState::Secondary } else { state },
-            is_frozen: self.is_kept_from_standing(inner) || inner.stepping_down,
+            is_frozen: self.is_barred_from_election(inner) || inner.stepping_down,
             in_maintenance: inner.maintenance > 0,
             failed_elections: inner.failed_elections,
         };
@@ -306,7 +306,7 @@ impl ReplicaSet {
                 // Add a quarter of the election timeout for each member that should campaign before
                 // this one.
                 let delay_ticks = ticks.saturating_mul(rank) / 4;
-                Candidacy { stands: true, delay_ticks }
+                Candidacy { is_electable: true, delay_ticks }
             }
             Err(_) => never,
         }

@@ -31,8 +31,8 @@ impl ReplicaSet {
                 });
             }
             let node = detail.node_of(member.id);
-            let heard = node.and_then(|node| inner.peer_gossip.get(&node));
-            let mut peer_status = inner.last_heard_status(member, heard);
+            let latest_gossip = node.and_then(|node| inner.peer_gossip.get(&node));
+            let mut peer_status = inner.last_known_status(member, latest_gossip);
             let connection_error = node.and_then(|node| self.host_env.connection_error(node));
             peer_status.message = connection_error.unwrap_or_default();
             MemberStatus::Other(peer_status)
@@ -91,21 +91,21 @@ impl Inner {
         Some(Timestamp { time, increment: 1 })
     }
 
-    fn last_heard_status<'a>(
+    fn last_known_status<'a>(
         &self,
         member: &'a MemberConfig,
-        heard: Option<&PeerGossip>,
-    ) -> status::LastHeard<'a> {
-        let mut peer_status = status::LastHeard::unreachable_peer(member);
-        let Some(heard) = heard else { return peer_status };
-        let gossip = &heard.gossip;
+        latest_gossip: Option<&PeerGossip>,
+    ) -> status::LastKnownStatus<'a> {
+        let mut peer_status = status::LastKnownStatus::unreachable_peer(member);
+        let Some(latest_gossip) = latest_gossip else { return peer_status };
+        let gossip = &latest_gossip.gossip;
         peer_status.is_up = self.is_up(member.id);
         peer_status.state = gossip.state;
-        peer_status.uptime_secs = seconds(heard.since.elapsed());
+        peer_status.uptime_secs = seconds(latest_gossip.since.elapsed());
         peer_status.applied = point(gossip.applied);
         peer_status.durable = point(gossip.applied);
-        peer_status.last_heartbeat_millis = Some(heard.at_millis);
-        peer_status.last_heartbeat_recv_millis = Some(heard.at_millis);
+        peer_status.last_heartbeat_millis = Some(latest_gossip.at_millis);
+        peer_status.last_heartbeat_recv_millis = Some(latest_gossip.at_millis);
         peer_status.config_version = gossip.config_version;
         peer_status.config_term = gossip.config_term;
         if gossip.state == MemberState::Primary {

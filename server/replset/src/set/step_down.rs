@@ -154,7 +154,7 @@ impl ReplicaSet {
             return Err(crate::status::not_initialized());
         }
         let electable = local_status.own_member().is_some_and(crate::MemberConfig::is_electable);
-        let is_blocked = self.is_kept_from_standing(&self.inner.lock());
+        let is_blocked = self.is_barred_from_election(&self.inner.lock());
         if local_status.state != MemberState::Secondary || !electable || is_blocked {
             return Err(failed(
                 "Election failed. This member is not currently eligible to stand for election.",

@@ -8,7 +8,7 @@ use quire_bson::{Bson, Document, Timestamp, doc};
 #[derive(Clone, Debug)]
 pub enum MemberStatus<'a> {
     SelfStatus(SelfStatus<'a>),
-    Other(LastHeard<'a>),
+    Other(LastKnownStatus<'a>),
 }
 
 /// Status fields specific to the local member.
@@ -24,7 +24,7 @@ pub struct SelfStatus<'a> {
 
 /// The last known status of a peer.
 #[derive(Clone, Debug)]
-pub struct LastHeard<'a> {
+pub struct LastKnownStatus<'a> {
     pub member: &'a MemberConfig,
     pub is_up: bool,
     /// The peer's last reported state. Not shown while it is unreachable.
@@ -107,10 +107,10 @@ impl SelfStatus<'_> {
     }
 }
 
-impl<'a> LastHeard<'a> {
+impl<'a> LastKnownStatus<'a> {
     /// Returns the status of a peer that has never responded.
-    pub fn unreachable_peer(member: &'a MemberConfig) -> LastHeard<'a> {
-        LastHeard {
+    pub fn unreachable_peer(member: &'a MemberConfig) -> LastKnownStatus<'a> {
+        LastKnownStatus {
             member,
             is_up: false,
             state: MemberState::Unknown,

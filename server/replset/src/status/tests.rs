@@ -1,5 +1,5 @@
 use super::{
-    Attempt, CandidateMetrics, InitialSync, LastHeard, MemberPositions, MemberStatus,
+    Attempt, CandidateMetrics, InitialSync, LastKnownStatus, MemberPositions, MemberStatus,
     ParticipantMetrics, SelfStatus, Status, TimedPosition, not_a_member, not_initialized,
     not_replicated,
 };
@@ -34,7 +34,7 @@ fn status(config: &ReplicaSetConfig) -> Status<'_> {
     };
     let members = vec![
         MemberStatus::SelfStatus(own),
-        MemberStatus::Other(LastHeard {
+        MemberStatus::Other(LastKnownStatus {
             is_up: true,
             state: MemberState::Secondary,
             uptime_secs: 60,
@@ -46,12 +46,12 @@ fn status(config: &ReplicaSetConfig) -> Status<'_> {
             source: config.members.first(),
             config_version: 1,
             config_term: 2,
-            ..LastHeard::unreachable_peer(&config.members[1])
+            ..LastKnownStatus::unreachable_peer(&config.members[1])
         }),
-        MemberStatus::Other(LastHeard {
+        MemberStatus::Other(LastKnownStatus {
             message: "Connection refused".to_owned(),
             applied: at(30),
-            ..LastHeard::unreachable_peer(&config.members[2])
+            ..LastKnownStatus::unreachable_peer(&config.members[2])
         }),
     ];
     let points = MemberPositions {
@@ -181,14 +181,14 @@ fn reachable_peer_shows_reported_state() {
 fn unreachable_peer_is_reported_down() {
     let config = config();
     let mut status = status(&config);
-    status.members[1] = MemberStatus::Other(LastHeard {
+    status.members[1] = MemberStatus::Other(LastKnownStatus {
         state: MemberState::Primary,
         applied: at(30),
         uptime_secs: 5,
         elected: Some(Timestamp { time: 1, increment: 1 }),
         source: config.members.first(),
         message: "Connection refused".to_owned(),
-        ..LastHeard::unreachable_peer(&config.members[1])
+        ..LastKnownStatus::unreachable_peer(&config.members[1])
     });
     let reply = status.to_document();
     let reply = member(&reply, 1);

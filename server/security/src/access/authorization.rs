@@ -1,6 +1,6 @@
 //! Authorisation of requests against their client's privileges.
 
-use super::first_user::{current_rights, lacks_first_user};
+use super::first_user::{current_rights, needs_first_user};
 use super::sasl::peer_addresses;
 use crate::SecurityState;
 use quire_access::{
@@ -43,7 +43,7 @@ pub fn authorize(security: &SecurityState, operation: &Operation, request: &Requ
     if rights.is_expected {
         // Determine whether this member must store the initial user (given at startup) now, before
         // that user can create other users.
-        lacks_first_user(security)?;
+        needs_first_user(security)?;
     }
     let login = client.login.current();
     let user = login.as_ref().map(|login| &login.name);

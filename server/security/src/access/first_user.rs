@@ -39,7 +39,7 @@ pub fn expect_first_user(security: &SecurityState, name: &str, password: &str) -
 
 /// Returns whether the initial user's document has yet to be written; once false, it stays false.
 /// Also records whether this member must write it.
-pub fn lacks_first_user(security: &SecurityState) -> Result<bool> {
+pub fn needs_first_user(security: &SecurityState) -> Result<bool> {
     let (documents, expected) = (&security.groups.metadata().documents, &security.access.expected);
     // Check whether this member is primary before looking for users, because a primary has applied
     // all existing users.
@@ -67,7 +67,7 @@ pub(super) fn expected_record(
     let Some(record) = security.access.expected.record.lock().clone() else { return Ok(None) };
     let is_initial_user = record.name == *name
         && security.groups.metadata().documents.completeness() == Completeness::Complete
-        && lacks_first_user(security)?;
+        && needs_first_user(security)?;
     Ok(is_initial_user.then_some(record))
 }
 

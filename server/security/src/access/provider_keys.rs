@@ -218,7 +218,8 @@ async fn fetch_keys(host: &dyn Host, issuer: &str) -> Result<TokenKeys, String> 
     let discovery: Value = serde_json::from_slice(&discovery).map_err(|error| error.to_string())?;
     let text = |name: &str| discovery.get(name).and_then(Value::as_str);
     if text("issuer") != Some(issuer) {
-        return Err("the OIDC discovery document names a different issuer than the configured one".to_owned());
+        return Err("the OIDC discovery document names a different issuer than the configured one"
+            .to_owned());
     }
     let location = text("jwks_uri").ok_or("the OIDC discovery document has no jwks_uri")?;
     if issuer.starts_with("https://") && !location.starts_with("https://") {

@@ -46,7 +46,7 @@ async fn pin_at(
     at: Timestamp,
 ) -> Result<Arc<ReadSnapshot>> {
     // Enable snapshot retention first, so that a future timestamp is retained when it is applied.
-    manager.groups.replicated().history.is_read().map_err(local_failure)?;
+    manager.groups.replicated().history.note_read().map_err(local_failure)?;
     set.await_time("atClusterTime", at).await?;
     let wanted = quire_log::Timestamp::new(at.time, at.increment);
     manager.groups.replicated().history.at(wanted).map_err(|unavailable| match unavailable {

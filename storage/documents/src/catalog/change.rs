@@ -28,8 +28,10 @@ pub enum CatalogError {
     Taken,
     #[error("invalid index specification")]
     Spec,
-    #[error("the index that keeps documents in insertion order already exists or does not apply to \
-         this collection")]
+    #[error(
+        "the index that keeps documents in insertion order already exists or does not apply to \
+         this collection"
+    )]
     InsertionOrder,
     #[error("named snapshot not found")]
     NoSnapshot,

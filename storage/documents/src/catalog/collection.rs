@@ -116,8 +116,8 @@ impl Collection {
 
     pub fn capped(&self) -> Option<Capped> {
         self.option("capped").and_then(RawValue::as_bool).filter(|capped| *capped)?;
-        let bytes_max = self.option("size").and_then(whole_number).unwrap_or(i64::MAX);
-        let documents_max = self.option("max").and_then(whole_number).filter(|max| *max > 0);
+        let bytes_max = self.option("size").and_then(integer_option).unwrap_or(i64::MAX);
+        let documents_max = self.option("max").and_then(integer_option).filter(|max| *max > 0);
         Some(Capped { bytes_max, documents_max })
     }
 
@@ -178,7 +178,7 @@ pub fn id_row_key(id: RawValue<'_>) -> Vec<u8> {
 }
 
 /// Reads an integer option, which drivers may send as an int32, int64 or double.
-fn whole_number(value: RawValue<'_>) -> Option<i64> {
+fn integer_option(value: RawValue<'_>) -> Option<i64> {
     match value {
         RawValue::Int32(n) => Some(i64::from(n)),
         RawValue::Int64(n) => Some(n),

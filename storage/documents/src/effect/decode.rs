@@ -188,7 +188,7 @@ fn read_updated(
     }
     let doc = read_shared(input, payload)?;
     let before = PriorRow { bytes: input.len()?, inserted_at: input.revision()? };
-    Ok(UpdatedRow::Whole { doc, before })
+    Ok(UpdatedRow::Full { doc, before })
 }
 
 fn read_prior(input: &mut BinaryReader<'_>) -> Result<Option<PriorRow>, MalformedRecord> {

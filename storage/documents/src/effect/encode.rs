@@ -98,7 +98,7 @@ impl Effect {
             }
             Effect::UpdateRow { row_key, difference, partial, row, .. } => {
                 let document = match row {
-                    UpdatedRow::Whole { doc, .. } => doc.as_bytes(),
+                    UpdatedRow::Full { doc, .. } => doc.as_bytes(),
                     UpdatedRow::Patched { id, .. } => id.as_bytes(),
                 };
                 let documents = difference.as_bytes().len() + document.len();
@@ -297,7 +297,7 @@ fn write_part(out: &mut BinaryWriter, part: &TransactionPart) {
 /// or the data needed to rebuild it from a diff.
 fn write_updated(out: &mut BinaryWriter, row: &UpdatedRow) {
     match row {
-        UpdatedRow::Whole { doc, before } => {
+        UpdatedRow::Full { doc, before } => {
             out.flag(true);
             out.raw(doc.as_bytes());
             write_prior(out, *before);

@@ -27,7 +27,7 @@ impl DiffOnlyThreshold {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum UpdatedRow {
     /// The entry contains the full document and the old row's metadata.
-    Whole { doc: SharedDoc, before: PriorRow },
+    Full { doc: SharedDoc, before: PriorRow },
     /// Only a diff is logged. Applying it to the document version written at timestamp `seen`
     /// yields a document of `bytes` bytes. `id` holds the `_id` for oplog readers. `result` is the
     /// updated document; it is not logged, and lets the member that proposed the write skip
@@ -50,11 +50,11 @@ impl RowDifference {
     pub fn between(
         before: RawDoc<'_>,
         after: RawDoc<'_>,
-        whole: Option<&ReplacedPaths>,
+        replaced_paths: Option<&ReplacedPaths>,
         threshold: DiffOnlyThreshold,
     ) -> RowDifference {
-        let document = match whole {
-            Some(whole) => difference::by_operators(before, after, whole),
+        let document = match replaced_paths {
+            Some(replaced_paths) => difference::by_operators(before, after, replaced_paths),
             None => difference::between(before, after),
         };
         let may_omit = after.as_bytes().len() >= threshold.0;

@@ -61,7 +61,7 @@ fn updated_row() -> impl Strategy<Value = UpdatedRow> {
     let before = (0..20_000_usize, revision());
     prop_oneof![
         (shared(), before).prop_map(|(doc, (bytes, inserted_at))| {
-            UpdatedRow::Whole { doc, before: PriorRow { bytes, inserted_at } }
+            UpdatedRow::Full { doc, before: PriorRow { bytes, inserted_at } }
         }),
         (revision(), 0..20_000_usize, document())
             .prop_map(|(seen, bytes, id)| UpdatedRow::Patched { seen, bytes, id, result: None }),

@@ -33,7 +33,7 @@ struct ReachedArray<'d, 'p> {
     fields: u32,
     /// Whether a path with a numeric position reached a nested array, which is indexed as a single
     /// value.
-    whole: bool,
+    is_single_value: bool,
 }
 
 /// An index key to search for, and where to store the field values that produce it.
@@ -129,14 +129,14 @@ impl<'d, 's> Expansion<'s, '_> {
                             array,
                             name,
                             fields: 0,
-                            whole: false,
+                            is_single_value: false,
                         });
                         if reached.array.as_bytes().as_ptr() != array.as_bytes().as_ptr() {
                             let (first, second) = (reached.name.to_owned(), name.to_owned());
                             return Err(KeyError::ParallelArrays { first, second });
                         }
                         reached.fields |= bit;
-                        reached.whole |= nested;
+                        reached.is_single_value |= nested;
                     }
                     Some(PathEnd { value, .. }) => *slot = Slot::Value(value),
                 }
@@ -184,8 +184,11 @@ impl<'d, 's> Expansion<'s, '_> {
             return self.element(RawValue::Null, slots, &positions, missing);
         }
         for element in reached.array {
-            let value =
-                if reached.whole { RawValue::Array(reached.array) } else { element.value() };
+            let value = if reached.is_single_value {
+                RawValue::Array(reached.array)
+            } else {
+                element.value()
+            };
             let inside = element.value().as_document().unwrap_or(RawDoc::EMPTY);
             self.within(value, inside, slots, &positions, missing)?;
         }

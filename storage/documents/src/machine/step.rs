@@ -127,7 +127,7 @@ impl<'a> Step<'a> {
             }
             Effect::UpdateRow { collection, row_key, revision, difference, partial, row } => {
                 match row {
-                    UpdatedRow::Whole { doc, before }
+                    UpdatedRow::Full { doc, before }
                     | UpdatedRow::Patched { result: Some((doc, before)), .. } => {
                         let new = new_row(*revision, doc);
                         self.replace(*collection, row_key, new, partial, Some(*before))

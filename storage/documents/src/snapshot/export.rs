@@ -24,7 +24,8 @@ impl Documents {
         // the live store, since an installation can start at any time.
         if read_mark(reader.as_ref()).map_err(fatal)? == Completeness::Partial {
             return Err(retryable_error(
-                "cannot export a Raft snapshot while this member is installing another snapshot".to_owned(),
+                "cannot export a Raft snapshot while this member is installing another snapshot"
+                    .to_owned(),
             ));
         }
         let applied = read_applied(reader.as_ref()).map_err(fatal)?;
@@ -40,7 +41,8 @@ impl Documents {
         let reader = self.engine().snapshot();
         if read_mark(reader.as_ref()).map_err(fatal)? == Completeness::Partial {
             return Err(retryable_error(
-                "cannot export a Raft snapshot while this member is installing another snapshot".to_owned(),
+                "cannot export a Raft snapshot while this member is installing another snapshot"
+                    .to_owned(),
             ));
         }
         let applied = read_applied(reader.as_ref()).map_err(fatal)?;

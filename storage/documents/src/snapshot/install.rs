@@ -78,7 +78,10 @@ impl SnapshotInstallState {
             let number = key_space.number();
             let describe_key = || format!("{} {key:02x?}", key_space.name());
             if self.last.as_ref().is_some_and(|(space, last)| (*space, &**last) >= (number, key)) {
-                return Err(format!("snapshot key {} is out of order; keys must be strictly ascending", describe_key()));
+                return Err(format!(
+                    "snapshot key {} is out of order; keys must be strictly ascending",
+                    describe_key()
+                ));
             }
             if Key::decode(key_space, key).is_none() || !is_snapshot_key(key_space, key) {
                 return Err(format!("key {} is not allowed in a snapshot", describe_key()));

@@ -83,7 +83,8 @@ pub(super) fn reconcile(
     if has_identity && identity != 0 && identity != found.mark.identity {
         return Err(corruption(
             "the Raft log belongs to a different node than its acknowledgement file \
-             'log.acknowledged'".to_owned(),
+             'log.acknowledged'"
+                .to_owned(),
         ));
     }
     if !has_identity {

@@ -34,18 +34,18 @@ pub(super) struct RecoveredLog {
 pub(super) fn open(files: &dyn SegmentFiles, segment_bytes: u64) -> Result<RecoveredLog, LogError> {
     let numbers = files.list()?;
     let next_number = numbers.iter().max().map_or(1, |newest| newest.saturating_add(1));
-    let (mut begun, mut blank) = (BTreeMap::new(), BTreeSet::new());
+    let (mut headers, mut blank) = (BTreeMap::new(), BTreeSet::new());
     for number in &numbers {
         match read_header(*number, files.open(*number)?.as_ref())? {
-            Some(head) => drop(begun.insert(*number, head)),
+            Some(head) => drop(headers.insert(*number, head)),
             None => drop(blank.insert(*number)),
         }
     }
-    let newest_number = begun.keys().last().copied().unwrap_or(0);
+    let newest_number = headers.keys().last().copied().unwrap_or(0);
     let spare = select_spare(files, blank, newest_number, segment_bytes)?;
     // Make deletions durable, so that an abandoned segment cannot reappear as the newest one.
     files.sync_directory()?;
-    let Some((number, head)) = begun.pop_last() else {
+    let Some((number, head)) = headers.pop_last() else {
         let first = begin(files, spare, next_number, segment_bytes)?;
         return Ok(RecoveredLog { next_number: next_number.saturating_add(1), ..first });
     };
@@ -54,8 +54,8 @@ pub(super) fn open(files: &dyn SegmentFiles, segment_bytes: u64) -> Result<Recov
     persist_recovered_tail(file.as_ref(), &head, &found)?;
     let (end, next_frame, log_end) = (found.end, found.frame, found.log_end);
     let newest = ActiveSegment::found(head, file, found);
-    let older = chain(&newest.segment, &mut begun, &log_end)?;
-    for number in begun.into_keys() {
+    let older = chain(&newest.segment, &mut headers, &log_end)?;
+    for number in headers.into_keys() {
         files.remove(number)?;
     }
     Ok(RecoveredLog { older, newest, end, next_frame, next_number, spare, log_end })
@@ -65,7 +65,7 @@ pub(super) fn open(files: &dyn SegmentFiles, segment_bytes: u64) -> Result<Recov
 /// that hold entries still in the log, oldest first.
 fn chain(
     newest: &Segment,
-    begun: &mut BTreeMap<u64, SegmentHeader>,
+    headers: &mut BTreeMap<u64, SegmentHeader>,
     log_end: &SegmentEnd,
 ) -> Result<Vec<Segment>, LogError> {
     let mut next = newest.head;
@@ -79,8 +79,8 @@ fn chain(
             break;
         }
         let missing = || corruption(format!("{} is missing", file_name(next.previous)));
-        let head = begun.remove(&next.previous).ok_or_else(missing)?;
-        let segment = Segment::begun(head).closed(&next, end);
+        let head = headers.remove(&next.previous).ok_or_else(missing)?;
+        let segment = Segment::header_only(head).closed(&next, end);
         end = end.min(segment.first);
         next = head;
         segments.push(segment);
@@ -107,7 +107,9 @@ fn select_spare(
                 scan_trailing_bytes(&mut ChunkReader::new(file.as_ref(), bytes), 0)?;
             if frames.len() > 1 {
                 let name = file_name(number);
-                return Err(corruption(format!("log segment {name} contains data frames but no segment header")));
+                return Err(corruption(format!(
+                    "log segment {name} contains data frames but no segment header"
+                )));
             }
             if end.is_none() && bytes == segment_bytes {
                 obsolete = spare.replace((number, file)).map(|(before, _)| before);
@@ -139,7 +141,7 @@ fn begin(
     file.sync()?;
     Ok(RecoveredLog {
         older: Vec::new(),
-        newest: ActiveSegment::begun(head, file),
+        newest: ActiveSegment::header_only(head, file),
         end: SECTOR,
         next_frame: 1,
         next_number,
@@ -159,9 +161,11 @@ fn read_header(number: u64, file: &dyn SegmentFile) -> Result<Option<SegmentHead
     let what = || format!("the header of {}", file_name(number));
     let head = SegmentHeader::read(&sector).map_err(|why| decode_error(&what(), why))?;
     match head {
-        Some(head) if head.number != number => {
-            Err(corruption(format!("{} identifies the file as a different log segment, {}", what(), file_name(head.number))))
-        }
+        Some(head) if head.number != number => Err(corruption(format!(
+            "{} identifies the file as a different log segment, {}",
+            what(),
+            file_name(head.number)
+        ))),
         Some(head) if head.bytes != bytes => {
             let name = file_name(number);
             Err(corruption(format!("{name} has {bytes} bytes instead of {}", head.bytes)))

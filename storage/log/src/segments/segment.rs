@@ -65,7 +65,7 @@ pub(super) struct ActiveSegment {
 
 impl Segment {
     /// Returns a segment that contains only its header.
-    pub(super) fn begun(head: SegmentHeader) -> Segment {
+    pub(super) fn header_only(head: SegmentHeader) -> Segment {
         Segment { head, first: u64::MAX, end: u64::MAX, end_frame: head.frame }
     }
 
@@ -75,7 +75,7 @@ impl Segment {
         Segment { first: next.previous_first, end, end_frame: next.frame, ..self }
     }
 
-    pub(super) fn holds(&self, index: u64) -> bool {
+    pub(super) fn contains(&self, index: u64) -> bool {
         self.first <= index && index < self.end
     }
 
@@ -109,8 +109,12 @@ impl Segment {
 }
 
 impl ActiveSegment {
-    pub(super) fn begun(head: SegmentHeader, file: Arc<dyn SegmentFile>) -> ActiveSegment {
-        ActiveSegment { segment: Segment::begun(head), file, contents: SegmentIndex::default() }
+    pub(super) fn header_only(head: SegmentHeader, file: Arc<dyn SegmentFile>) -> ActiveSegment {
+        ActiveSegment {
+            segment: Segment::header_only(head),
+            file,
+            contents: SegmentIndex::default(),
+        }
     }
 
     /// Builds the active segment from a recovery scan.
@@ -120,7 +124,7 @@ impl ActiveSegment {
         scan: SegmentScan,
     ) -> ActiveSegment {
         let first = scan.contents.first().unwrap_or(u64::MAX);
-        let segment = Segment { first, end_frame: scan.frame, ..Segment::begun(head) };
+        let segment = Segment { first, end_frame: scan.frame, ..Segment::header_only(head) };
         ActiveSegment { segment, file, contents: scan.contents }
     }
 

@@ -189,11 +189,11 @@ impl SegmentsState {
         index: u64,
         loaded: &'a LoadedIndexes,
     ) -> Result<SegmentView<'a>, LogError> {
-        if self.newest.segment.holds(index) {
+        if self.newest.segment.contains(index) {
             return Ok(self.view_newest());
         }
         let position = self.closed.partition_point(|closed| closed.segment.end <= index);
-        let found = self.closed.get(position).filter(|closed| closed.segment.holds(index));
+        let found = self.closed.get(position).filter(|closed| closed.segment.contains(index));
         let found = found.ok_or_else(|| corruption(format!("entry {index} is missing")))?;
         Ok(self.view_closed(found, loaded))
     }

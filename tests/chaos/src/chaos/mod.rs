@@ -80,7 +80,7 @@ impl Chaos {
         if report.findings.is_empty() {
             scratch.mark_passed();
         } else {
-            report.kept_at = Some(scratch.path().to_owned());
+            report.retained_directory = Some(scratch.path().to_owned());
         }
         Ok(report)
     }

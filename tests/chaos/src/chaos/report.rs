@@ -24,7 +24,7 @@ pub struct ChaosReport {
     /// For each healed fault, the time until the next acknowledged write.
     pub(super) recoveries: Vec<Duration>,
     /// The directory of the data and logs, if they were kept for inspection.
-    pub(super) kept_at: Option<PathBuf>,
+    pub(super) retained_directory: Option<PathBuf>,
 }
 
 impl ChaosReport {
@@ -39,7 +39,7 @@ impl ChaosReport {
             hash: String::new(),
             longest_outage: Duration::ZERO,
             recoveries: Vec::new(),
-            kept_at: None,
+            retained_directory: None,
         }
     }
 
@@ -102,7 +102,7 @@ impl fmt::Display for ChaosReport {
         for finding in &self.findings {
             writeln!(f, "FOUND: {finding}")?;
         }
-        if let Some(path) = &self.kept_at {
+        if let Some(path) = &self.retained_directory {
             writeln!(f, "data and logs are kept in {}", path.display())?;
         }
         let verdict = if self.findings.is_empty() { "passed" } else { "FAILED" };

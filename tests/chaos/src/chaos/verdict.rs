@@ -13,7 +13,7 @@ use quire_tests::{TestFailure, TestResult};
 use std::time::{Duration, Instant};
 
 /// Maximum number of findings to report per check.
-const SHOWN_MAX: usize = 20;
+const REPORTED_MAX: usize = 20;
 
 /// How long to retry comparing hashes. The primary may apply a no-op entry between two `dbHash`
 /// calls.
@@ -41,12 +41,12 @@ pub(super) async fn check_final_state(
     let states = states_are_equal(&cluster.members, report).await?;
     if let Some(state) = states.first() {
         for result in results {
-            let found = (result.checker)(state).into_iter().take(SHOWN_MAX);
+            let found = (result.checker)(state).into_iter().take(REPORTED_MAX);
             report.findings.extend(found.map(|what| format!("{}: {what}", result.workload)));
         }
     }
     for node in &cluster.nodes {
-        report.findings.extend(node.unexpected_errors()?.into_iter().take(SHOWN_MAX));
+        report.findings.extend(node.unexpected_errors()?.into_iter().take(REPORTED_MAX));
     }
     Ok(())
 }

@@ -43,7 +43,7 @@ pub(crate) async fn inject(
         ChaosFault::Isolate(target) => isolate(&links, node_of(target)),
         ChaosFault::IsolateCompletely(target) => {
             isolate(&links, node_of(target));
-            links.set_both_ways(Party::Node(node_of(target)), Party::Clients, ProxyLink::CUT);
+            links.set_bidirectional(Party::Node(node_of(target)), Party::Clients, ProxyLink::CUT);
         }
         ChaosFault::PartitionPrimaryFromOne => partition(&links, primary, secondary),
         ChaosFault::PartitionSecondaries => {
@@ -64,7 +64,7 @@ pub(crate) async fn inject(
             let delay = random.between(Duration::from_millis(20), Duration::from_millis(250));
             for other in others(node_of(target)) {
                 let slow = ProxyLink { open: true, delay };
-                links.set_both_ways(Party::Node(node_of(target)), Party::Node(other), slow);
+                links.set_bidirectional(Party::Node(node_of(target)), Party::Node(other), slow);
             }
         }
         ChaosFault::StepDown => step_down(cluster, primary, random).await,
@@ -88,7 +88,7 @@ fn others(node: usize) -> [usize; NODES - 1] {
 }
 
 fn partition(links: &ProxyLinks, one: usize, other: usize) {
-    links.set_both_ways(Party::Node(one), Party::Node(other), ProxyLink::CUT);
+    links.set_bidirectional(Party::Node(one), Party::Node(other), ProxyLink::CUT);
 }
 
 fn isolate(links: &ProxyLinks, node: usize) {

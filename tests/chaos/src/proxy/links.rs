@@ -53,7 +53,7 @@ impl ProxyLinks {
         self.table.send_modify(|table| table[from.index()][to.index()] = link);
     }
 
-    pub(crate) fn set_both_ways(&self, one: Party, other: Party, link: ProxyLink) {
+    pub(crate) fn set_bidirectional(&self, one: Party, other: Party, link: ProxyLink) {
         self.set(one, other, link);
         self.set(other, one, link);
     }

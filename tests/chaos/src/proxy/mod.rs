@@ -46,7 +46,7 @@ async fn connect(near: TcpStream, from: Party, node: usize, node_port: u16, link
     match TcpStream::connect((Ipv4Addr::LOCALHOST, node_port)).await {
         Ok(far) => {
             let _ = (near.set_nodelay(true), far.set_nodelay(true));
-            pump::both_ways(near, far, forward, back).await;
+            pump::forward_bidirectional(near, far, forward, back).await;
         }
         Err(_) => {
             back.until_open().await;
@@ -108,7 +108,7 @@ mod tests {
     #[tokio::test]
     async fn cut_affects_only_its_link() {
         let (links, mut stream) = echo().await;
-        links.set_both_ways(Party::Node(0), Party::Node(1), ProxyLink::CUT);
+        links.set_bidirectional(Party::Node(0), Party::Node(1), ProxyLink::CUT);
         stream.write_u8(1).await.unwrap();
         assert_eq!(read_byte(&mut stream).await, Some(1));
     }

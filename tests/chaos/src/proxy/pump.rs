@@ -18,7 +18,7 @@ const CHUNK_BYTES: usize = 16 << 10;
 const CHUNKS_IN_FLIGHT: usize = 64;
 
 /// Forwards until both directions have ended or one fails.
-pub(super) async fn both_ways(
+pub(super) async fn forward_bidirectional(
     near: TcpStream,
     far: TcpStream,
     upstream: DirectedLink,

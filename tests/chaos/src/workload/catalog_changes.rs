@@ -27,21 +27,21 @@ pub(crate) enum NameChange {
     Create {
         at: usize,
         mark: i64,
-        made: Option<bool>,
+        took_effect: Option<bool>,
     },
     Modify {
         at: usize,
         mark: i64,
-        made: Option<bool>,
+        took_effect: Option<bool>,
     },
     Drop {
         at: usize,
-        made: Option<bool>,
+        took_effect: Option<bool>,
     },
     /// Renames the collection to the other name.
     Rename {
         at: usize,
-        made: Option<bool>,
+        took_effect: Option<bool>,
     },
     /// The collections found under the two names at the end of the run.
     Found(Pair),
@@ -65,26 +65,26 @@ impl Model for TwoNames {
 
     fn step(&self, state: &Pair, change: &NameChange) -> Option<Pair> {
         let mut after = *state;
-        let (is_possible, made) = match *change {
-            NameChange::Create { at, mark, made } => {
+        let (is_possible, took_effect) = match *change {
+            NameChange::Create { at, mark, took_effect } => {
                 after[at] = Some(mark);
-                (state[at].is_none(), made)
+                (state[at].is_none(), took_effect)
             }
-            NameChange::Modify { at, mark, made } => {
+            NameChange::Modify { at, mark, took_effect } => {
                 after[at] = Some(mark);
-                (state[at].is_some(), made)
+                (state[at].is_some(), took_effect)
             }
-            NameChange::Drop { at, made } => {
+            NameChange::Drop { at, took_effect } => {
                 after[at] = None;
-                (state[at].is_some(), made)
+                (state[at].is_some(), took_effect)
             }
-            NameChange::Rename { at, made } => {
+            NameChange::Rename { at, took_effect } => {
                 after.swap(at, 1 - at);
-                (state[at].is_some() && state[1 - at].is_none(), made)
+                (state[at].is_some() && state[1 - at].is_none(), took_effect)
             }
             NameChange::Found(found) => (found == *state, Some(true)),
         };
-        match (is_possible, made) {
+        match (is_possible, took_effect) {
             (true, Some(true) | None) => Some(after),
             (false, Some(false)) => Some(*state),
             (true, Some(false)) | (false, Some(true) | None) => None,
@@ -92,38 +92,38 @@ impl Model for TwoNames {
     }
 
     fn is_read_only(&self, change: &NameChange) -> bool {
-        change.made() == Some(false) || matches!(change, NameChange::Found(_))
+        change.took_effect() == Some(false) || matches!(change, NameChange::Found(_))
     }
 }
 
 impl NameChange {
-    fn made(&self) -> Option<bool> {
+    fn took_effect(&self) -> Option<bool> {
         match self {
-            NameChange::Create { made, .. }
-            | NameChange::Modify { made, .. }
-            | NameChange::Drop { made, .. }
-            | NameChange::Rename { made, .. } => *made,
+            NameChange::Create { took_effect, .. }
+            | NameChange::Modify { took_effect, .. }
+            | NameChange::Drop { took_effect, .. }
+            | NameChange::Rename { took_effect, .. } => *took_effect,
             NameChange::Found(_) => Some(true),
         }
     }
 
-    fn set_made(&mut self, answer: bool) {
+    fn set_took_effect(&mut self, answer: bool) {
         match self {
-            NameChange::Create { made, .. }
-            | NameChange::Modify { made, .. }
-            | NameChange::Drop { made, .. }
-            | NameChange::Rename { made, .. } => *made = Some(answer),
+            NameChange::Create { took_effect, .. }
+            | NameChange::Modify { took_effect, .. }
+            | NameChange::Drop { took_effect, .. }
+            | NameChange::Rename { took_effect, .. } => *took_effect = Some(answer),
             NameChange::Found(_) => {}
         }
     }
 
     fn any(worker: &mut Worker) -> NameChange {
-        let (at, mark, made) = (worker.random.below(2), worker.shared.new_value(), None);
+        let (at, mark, took_effect) = (worker.random.below(2), worker.shared.new_value(), None);
         match worker.random.below(7) {
-            0..=2 => NameChange::Create { at, mark, made },
-            3 => NameChange::Modify { at, mark, made },
-            4 => NameChange::Drop { at, made },
-            _ => NameChange::Rename { at, made },
+            0..=2 => NameChange::Create { at, mark, took_effect },
+            3 => NameChange::Modify { at, mark, took_effect },
+            4 => NameChange::Drop { at, took_effect },
+            _ => NameChange::Rename { at, took_effect },
         }
     }
 
@@ -227,11 +227,11 @@ async fn make(
     };
     let (span, outcome) = worker.timed_write(name, making).await;
     match outcome {
-        WorkloadOutcome::Ok(made) => {
-            if !made {
+        WorkloadOutcome::Ok(took_effect) => {
+            if !took_effect {
                 worker.saw("change rejected");
             }
-            change.set_made(made);
+            change.set_took_effect(took_effect);
             Some(ObservedOperation::completed(worker.number, span.called, span.returned, change))
         }
         WorkloadOutcome::Failed(_) => None,
@@ -257,7 +257,7 @@ mod tests {
             .zip(changes)
             .map(|(time, change)| {
                 let (called, change) = (2 * time, change.clone());
-                let operation = match change.made() {
+                let operation = match change.took_effect() {
                     Some(_) => ObservedOperation::completed(1, called, called + 1, change),
                     None => ObservedOperation::unknown(1, called, change),
                 };
@@ -272,22 +272,22 @@ mod tests {
         Names::findings(&history, &FinalState { collections: present.collect() }).len()
     }
 
-    fn create(at: usize, mark: i64, made: bool) -> NameChange {
-        NameChange::Create { at, mark, made: Some(made) }
+    fn create(at: usize, mark: i64, took_effect: bool) -> NameChange {
+        NameChange::Create { at, mark, took_effect: Some(took_effect) }
     }
 
-    fn rename(at: usize, made: bool) -> NameChange {
-        NameChange::Rename { at, made: Some(made) }
+    fn rename(at: usize, took_effect: bool) -> NameChange {
+        NameChange::Rename { at, took_effect: Some(took_effect) }
     }
 
     #[test]
     fn sequential_catalog_changes_pass() {
-        let modify = NameChange::Modify { at: 1, mark: 6, made: Some(true) };
-        let drop = |made| NameChange::Drop { at: 0, made: Some(made) };
+        let modify = NameChange::Modify { at: 1, mark: 6, took_effect: Some(true) };
+        let drop = |took_effect| NameChange::Drop { at: 0, took_effect: Some(took_effect) };
         let history = [create(0, 5, true), create(0, 7, false), rename(0, true), modify];
         assert_eq!(findings(&history, [None, Some(6)]), 0);
         assert_eq!(findings(&[create(0, 5, true), drop(true), drop(false)], [None, None]), 0);
-        let uncertain = NameChange::Rename { at: 0, made: None };
+        let uncertain = NameChange::Rename { at: 0, took_effect: None };
         for present in [[Some(5), None], [None, Some(5)]] {
             assert_eq!(findings(&[create(0, 5, true), uncertain.clone()], present), 0);
         }
@@ -295,8 +295,9 @@ mod tests {
 
     #[test]
     fn non_linearizable_catalog_histories_are_detected() {
-        let modify = |made| NameChange::Modify { at: 0, mark: 6, made: Some(made) };
-        let drop = |made| NameChange::Drop { at: 0, made: Some(made) };
+        let modify =
+            |took_effect| NameChange::Modify { at: 0, mark: 6, took_effect: Some(took_effect) };
+        let drop = |took_effect| NameChange::Drop { at: 0, took_effect: Some(took_effect) };
         for (case, history, present) in [
             ("created twice", vec![create(0, 5, true), create(0, 6, true)], [Some(6), None]),
             ("lost", vec![create(0, 5, true)], [None, None]),

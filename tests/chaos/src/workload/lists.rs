@@ -154,7 +154,7 @@ impl ListClient {
         }
         // Dropping the previous session aborts any transaction that it left open.
         let session = self.session.insert(session);
-        let begun = self.worker.shared.now();
+        let started = self.worker.shared.now();
         let ListAttempt { actions, status: reported } =
             plan.execute(&mut self.worker, session).await;
         let ended = self.worker.shared.now();
@@ -164,7 +164,7 @@ impl ListClient {
             ClientWriteStatus::Unknown => CommitOutcome::Unknown,
         };
         let (client, recency) = (self.number, Recency::Session(self.number));
-        let done = ObservedTransaction { client, recency, begun, ended, outcome, actions };
+        let done = ObservedTransaction { client, recency, started, ended, outcome, actions };
         (!done.actions.is_empty()).then_some(done)
     }
 }
@@ -180,7 +180,7 @@ mod tests {
             ListEvent::Done(ObservedTransaction {
                 client: 0,
                 recency: Recency::Session(0),
-                begun: 1_000_000,
+                started: 1_000_000,
                 ended: 2_500_000,
                 outcome: CommitOutcome::Committed,
                 actions: vec![ListAction::Append { key: 7, value }],

@@ -23,7 +23,7 @@ const PERIOD_NANOS: u64 = 4_000_000_000;
 /// The state shared by all workers of a run.
 #[derive(Clone)]
 pub(crate) struct SharedRunState {
-    begun: Instant,
+    started_at: Instant,
     stopping: Arc<AtomicBool>,
     next_value: Arc<AtomicI64>,
     /// When the most recent write was acknowledged, in nanoseconds since the start of the test run.
@@ -37,7 +37,7 @@ pub(crate) struct SharedRunState {
 impl SharedRunState {
     pub(crate) fn new() -> SharedRunState {
         SharedRunState {
-            begun: Instant::now(),
+            started_at: Instant::now(),
             stopping: Arc::default(),
             next_value: Arc::new(AtomicI64::new(1)),
             last_acknowledged: Arc::default(),
@@ -66,7 +66,7 @@ impl SharedRunState {
 
     /// Returns the nanoseconds since the start of the run.
     pub(crate) fn now(&self) -> u64 {
-        u64::try_from(self.begun.elapsed().as_nanos()).unwrap_or(u64::MAX)
+        u64::try_from(self.started_at.elapsed().as_nanos()).unwrap_or(u64::MAX)
     }
 
     /// Returns the number of the current time interval. Workers move to a new set of shared

@@ -75,13 +75,13 @@ impl fmt::Display for AnomalyKind {
 pub struct Anomaly {
     pub kind: AnomalyKind,
     /// A description. `T7` denotes the transaction at index 7 of the history.
-    pub what: String,
+    pub description: String,
     /// The indexes of the transactions involved.
     pub transactions: Vec<usize>,
 }
 
-const TRANSACTIONS_SHOWN: usize = 20;
-const VALUES_SHOWN: usize = 8;
+const PRINTED_TRANSACTIONS_MAX: usize = 20;
+const PRINTED_VALUES_MAX: usize = 8;
 
 impl Anomaly {
     /// Formats the anomaly and the transactions involved, in order of their start time.
@@ -91,21 +91,21 @@ impl Anomaly {
         clock: impl Fn(u64) -> String,
     ) -> String {
         let mut indexes = self.transactions.clone();
-        indexes.sort_unstable_by_key(|index| (history.get(*index).map(|one| one.begun), *index));
+        indexes.sort_unstable_by_key(|index| (history.get(*index).map(|one| one.started), *index));
         indexes.dedup();
         let known = indexes.iter().filter_map(|index| Some((index, history.get(*index)?)));
-        let lines = known.take(TRANSACTIONS_SHOWN).map(|(index, transaction)| {
-            let ObservedTransaction { client, begun, ended, outcome, .. } = transaction;
+        let lines = known.take(PRINTED_TRANSACTIONS_MAX).map(|(index, transaction)| {
+            let ObservedTransaction { client, started, ended, outcome, .. } = transaction;
             let outcome = match outcome {
                 CommitOutcome::Committed => "committed",
                 CommitOutcome::Aborted => "aborted",
                 CommitOutcome::Unknown => "unknown",
             };
             let done: Vec<String> = transaction.actions.iter().map(format_action).collect();
-            let (begun, ended, done) = (clock(*begun), clock(*ended), done.join(", "));
+            let (begun, ended, done) = (clock(*started), clock(*ended), done.join(", "));
             format!("\n  T{index} client {client} {begun} .. {ended} {outcome}: {done}")
         });
-        format!("{}: {}{}", self.kind, self.what, lines.collect::<String>())
+        format!("{}: {}{}", self.kind, self.description, lines.collect::<String>())
     }
 }
 
@@ -118,7 +118,7 @@ fn format_action(action: &ListAction) -> String {
 
 /// Formats the end of a list, which holds its most recent writes.
 pub(super) fn format_list(list: &[i64]) -> String {
-    let left_out = list.len().saturating_sub(VALUES_SHOWN);
+    let left_out = list.len().saturating_sub(PRINTED_VALUES_MAX);
     let values: Vec<String> = list.iter().skip(left_out).map(i64::to_string).collect();
     let before = if left_out > 0 { format!("{left_out} others, ") } else { String::new() };
     format!("[{before}{}]", values.join(" "))

@@ -9,7 +9,7 @@ pub(super) fn anomaly_of(cycle: &[LabelledEdge<Reason>]) -> Anomaly {
     let sentences: Vec<String> = cycle.iter().map(sentence).collect();
     Anomaly {
         kind: kind_of(cycle),
-        what: sentences.join("; "),
+        description: sentences.join("; "),
         transactions: cycle.iter().map(|(first, _, _)| *first).collect(),
     }
 }

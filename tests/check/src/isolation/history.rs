@@ -9,7 +9,7 @@ pub struct ObservedTransaction {
     /// The client's number, used only in reports.
     pub client: u32,
     pub recency: Recency,
-    pub begun: u64,
+    pub started: u64,
     /// When the client learned the outcome or gave up.
     pub ended: u64,
     pub outcome: CommitOutcome,

@@ -73,7 +73,7 @@ impl<'h> EventOrderGraph<'h> {
             order.add_read(versions, *one);
         }
         let mut by_time: Vec<usize> = (0..history.len()).collect();
-        by_time.sort_by_key(|transaction| history[*transaction].begun);
+        by_time.sort_by_key(|transaction| history[*transaction].started);
         order.add_sessions(&by_time);
         order.add_clock(versions);
         order
@@ -134,7 +134,7 @@ impl<'h> EventOrderGraph<'h> {
         for (index, transaction) in history.iter().enumerate() {
             // If one transaction starts at the same time as another ends, the start sorts first, so
             // that the two count as concurrent.
-            events.extend(has_to_see(transaction).then_some((transaction.begun, false, index)));
+            events.extend(has_to_see(transaction).then_some((transaction.started, false, index)));
             let is_acknowledged = transaction.outcome == CommitOutcome::Committed;
             events.extend(is_acknowledged.then_some((transaction.ended, true, index)));
         }
@@ -143,7 +143,7 @@ impl<'h> EventOrderGraph<'h> {
         for (_, is_end, index) in events {
             if is_end {
                 if has_to_see(&history[index]) {
-                    latest.retain(|before| history[*before].ended >= history[index].begun);
+                    latest.retain(|before| history[*before].ended >= history[index].started);
                 }
                 latest.push(index);
             } else {

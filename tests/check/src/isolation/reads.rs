@@ -60,8 +60,8 @@ pub(super) fn seen_versions(
                 }
                 Ok(Some(below)) => anomalies.push(invalid_read(reader, key, below, versions)),
                 Err(kind) => {
-                    let what = format!("T{reader} saw {} in {key}", format_list(found));
-                    anomalies.push(Anomaly { kind, what, transactions: vec![reader] });
+                    let description = format!("T{reader} saw {} in {key}", format_list(found));
+                    anomalies.push(Anomaly { kind, description, transactions: vec![reader] });
                 }
             }
         }
@@ -78,14 +78,14 @@ fn invalid_read(reader: usize, key: i64, below: &[i64], versions: &Versions<'_>)
     match uncommitted {
         Some((value, writer)) => Anomaly {
             kind: AnomalyKind::AbortedRead,
-            what: format!(
+            description: format!(
                 "T{reader} saw {value} of T{writer} in {key}, which is not in the final list"
             ),
             transactions: vec![reader, writer],
         },
         None => Anomaly {
             kind: AnomalyKind::UnknownVersion,
-            what: format!(
+            description: format!(
                 "T{reader} saw {} in {key}, a version that never existed",
                 format_list(below)
             ),

@@ -51,8 +51,12 @@ pub(super) fn reported_transactions(
     (transactions, missing)
 }
 
-fn anomaly(what: String, writer: Option<usize>) -> Anomaly {
-    Anomaly { kind: AnomalyKind::WrongStream, what, transactions: writer.into_iter().collect() }
+fn anomaly(description: String, writer: Option<usize>) -> Anomaly {
+    Anomaly {
+        kind: AnomalyKind::WrongStream,
+        description,
+        transactions: writer.into_iter().collect(),
+    }
 }
 
 /// Checks that the change stream's next events are all the values that one transaction appended,

@@ -18,7 +18,7 @@ fn transaction(actions: &[ListAction]) -> ObservedTransaction {
     ObservedTransaction {
         client: 0,
         recency: Recency::Any,
-        begun: 0,
+        started: 0,
         ended: 100,
         outcome: CommitOutcome::Committed,
         actions: actions.to_vec(),
@@ -29,6 +29,6 @@ fn with_outcome(outcome: CommitOutcome, actions: &[ListAction]) -> ObservedTrans
     ObservedTransaction { outcome, ..transaction(actions) }
 }
 
-fn at(begun: u64, recency: Recency, actions: &[ListAction]) -> ObservedTransaction {
-    ObservedTransaction { begun, ended: begun + 1, recency, ..transaction(actions) }
+fn at(started: u64, recency: Recency, actions: &[ListAction]) -> ObservedTransaction {
+    ObservedTransaction { started, ended: started + 1, recency, ..transaction(actions) }
 }

@@ -88,7 +88,7 @@ impl<'e> Versions<'e> {
 
     fn misplaced(&self, key: i64, position: usize, value: i64) -> Option<Anomaly> {
         let known = self.value(value);
-        let (kind, what) = match known.filter(|known| known.key == key) {
+        let (kind, description) = match known.filter(|known| known.key == key) {
             Some(known) if known.position == Some(position) => return None,
             Some(_) => {
                 (AnomalyKind::DuplicateWrite, format!("{value} was appended twice to list {key}"))
@@ -100,7 +100,7 @@ impl<'e> Versions<'e> {
         };
         Some(Anomaly {
             kind,
-            what,
+            description,
             transactions: known.map(|known| known.writer).into_iter().collect(),
         })
     }
@@ -113,7 +113,7 @@ impl<'e> Versions<'e> {
     ) -> Option<Anomaly> {
         let (there, missing): (Vec<_>, Vec<_>) =
             transaction.appended().partition(|(_, value)| self.is_present(*value));
-        let (kind, what) = match (there.first(), missing.first(), transaction.outcome) {
+        let (kind, description) = match (there.first(), missing.first(), transaction.outcome) {
             (Some((_, there)), Some((_, missing)), _) => {
                 let what = format!(
                     "T{writer} committed partially: {there} took effect but {missing} did not"
@@ -133,7 +133,11 @@ impl<'e> Versions<'e> {
             _ => return None,
         };
         let instead = missing.first().and_then(|(key, _)| self.overwriter(*key, transaction));
-        Some(Anomaly { kind, what, transactions: [writer].into_iter().chain(instead).collect() })
+        Some(Anomaly {
+            kind,
+            description,
+            transactions: [writer].into_iter().chain(instead).collect(),
+        })
     }
 
     /// Returns the writer of the value that follows the list prefix read by `transaction`. That

@@ -184,7 +184,7 @@ fn updated_row(choices: &mut Choices<'_>) -> UpdatedRow {
         return UpdatedRow::Patched { seen, bytes, id: doc, result: None };
     }
     let (bytes, inserted_at) = (choices.pick(&[10, 0, usize::MAX]), revision(choices));
-    UpdatedRow::Whole { doc: doc.into(), before: PriorRow { bytes, inserted_at } }
+    UpdatedRow::Full { doc: doc.into(), before: PriorRow { bytes, inserted_at } }
 }
 
 fn document(choices: &mut Choices<'_>) -> DocBuf {

@@ -32,7 +32,7 @@ pub type SeenLists = Vec<(i32, Vec<i64>)>;
 
 struct Append {
     key: i32,
-    begun: u64,
+    started: u64,
     acknowledged: Option<u64>,
     /// Whether the append was acknowledged after a forced reconfiguration.
     forced: bool,
@@ -43,7 +43,7 @@ struct Append {
 
 struct Read {
     key: i32,
-    begun: u64,
+    started: u64,
     ended: u64,
     seen: Vec<i64>,
     forced: bool,
@@ -52,7 +52,7 @@ struct Read {
 #[derive(Default)]
 pub struct ClientHistory {
     /// The operations that survived the forced reconfiguration, if there was one.
-    kept: Option<BTreeSet<i64>>,
+    surviving: Option<BTreeSet<i64>>,
     clock: u64,
     appends: BTreeMap<i64, Append>,
     reads: Vec<Read>,
@@ -64,24 +64,24 @@ impl ClientHistory {
         self.clock
     }
 
-    pub fn begun(&mut self, kind: ClientOperationKind, id: OperationId, key: i32) -> u64 {
-        let begun = self.now();
+    pub fn started(&mut self, kind: ClientOperationKind, id: OperationId, key: i32) -> u64 {
+        let started = self.now();
         if kind == ClientOperationKind::Append {
             let (acknowledged, forced, seen) = (None, false, SeenLists::new());
-            let append = Append { key, begun, acknowledged, forced, seen };
+            let append = Append { key, started, acknowledged, forced, seen };
             self.appends.insert(id.to_number(), append);
         }
-        begun
+        started
     }
 
     /// Records the operations that survive a forced reconfiguration. Any other write acknowledged
     /// by the old configuration may be lost.
-    pub fn forced(&mut self, kept: BTreeSet<i64>) {
-        self.kept = Some(kept);
+    pub fn forced(&mut self, surviving: BTreeSet<i64>) {
+        self.surviving = Some(surviving);
     }
 
     fn is_lost_by_force(&self, id: i64, append: &Append) -> bool {
-        let is_kept = self.kept.as_ref().is_none_or(|kept| kept.contains(&id));
+        let is_kept = self.surviving.as_ref().is_none_or(|surviving| surviving.contains(&id));
         append.acknowledged.is_some() && !append.forced && !is_kept
     }
 
@@ -96,9 +96,9 @@ impl ClientHistory {
         }
     }
 
-    pub fn read(&mut self, key: i32, begun: u64, seen: Vec<i64>, forced: bool) {
+    pub fn read(&mut self, key: i32, started: u64, seen: Vec<i64>, forced: bool) {
         let ended = self.now();
-        self.reads.push(Read { key, begun, ended, seen, forced });
+        self.reads.push(Read { key, started, ended, seen, forced });
     }
 
     pub fn acknowledged_count(&self) -> usize {
@@ -125,11 +125,11 @@ impl ClientHistory {
     /// Returns whether a read can be checked against the final data. If a reconfiguration was
     /// forced, only the reads made after it can be checked.
     fn is_checkable(&self, forced: bool) -> bool {
-        forced || self.kept.is_none()
+        forced || self.surviving.is_none()
     }
 
     fn observed_append(&self, id: i64, append: &Append) -> ObservedTransaction {
-        let Append { key, begun, acknowledged, forced, .. } = *append;
+        let Append { key, started, acknowledged, forced, .. } = *append;
         let is_promised = acknowledged.is_some() && !self.is_lost_by_force(id, append);
         let seen = append.seen.iter().filter(|_| self.is_checkable(forced));
         let seen = seen.map(|(key, list)| observed(*key, list));
@@ -137,8 +137,8 @@ impl ClientHistory {
         ObservedTransaction {
             client: OperationId::session_of(id),
             recency: Recency::Newest,
-            begun,
-            ended: acknowledged.unwrap_or(begun),
+            started,
+            ended: acknowledged.unwrap_or(started),
             outcome: if is_promised { CommitOutcome::Committed } else { CommitOutcome::Unknown },
             actions: seen.chain([own]).collect(),
         }
@@ -149,7 +149,7 @@ fn observed_read(read: &Read) -> ObservedTransaction {
     ObservedTransaction {
         client: 0,
         recency: Recency::Newest,
-        begun: read.begun,
+        started: read.started,
         ended: read.ended,
         outcome: CommitOutcome::Committed,
         actions: vec![observed(read.key, &read.seen)],

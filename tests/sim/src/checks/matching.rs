@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 pub struct LogMatching(BTreeMap<(u64, Term), (u64, Term)>);
 
 impl LogMatching {
-    pub fn holds(&mut self, node: u64, before: Term, entries: &[Entry]) -> RuleVerdict {
+    pub fn record_entries(&mut self, node: u64, before: Term, entries: &[Entry]) -> RuleVerdict {
         let mut before = before;
         for entry in entries {
             let seen = (digest_of(entry), before);

@@ -31,7 +31,7 @@ impl MessageRewriter {
             Planted::CountOldTerms => self.old_terms.rewrite(message, voters, last),
             Planted::VoteTwice => self.votes.rewrite(message),
             Planted::VoteForLess => self.lesser.rewrite(message),
-            Planted::ClaimMore => {
+            Planted::OverstateAcknowledgement => {
                 if let Message::Consensus(message) = message
                     && message.kind == ConsensusKind::AppendResponse
                     && !message.reject

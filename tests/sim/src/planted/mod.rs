@@ -27,7 +27,7 @@ pub enum Planted {
     /// The log acknowledges a write before syncing it.
     UnsyncedIsEnough,
     /// A member acknowledges one more entry than it has.
-    ClaimMore,
+    OverstateAcknowledgement,
     /// A restart loses the vote.
     ForgetVote,
     /// A restart loses the term.

@@ -28,7 +28,7 @@ pub(super) struct OpenTransfer {
     id: OperationId,
     key: i32,
     /// The node's clock time at the start of the transaction.
-    begun: u32,
+    started_at: u32,
     into: WorkloadCollections,
     transaction: Transaction,
     steps: u32,
@@ -73,7 +73,8 @@ impl Primary {
     pub(super) fn abort_expired(&mut self, seconds: u32) {
         let epoch = self.control.progress().epoch;
         let is_over = |open: &OpenTransfer| {
-            open.transaction.epoch() != epoch || seconds.abs_diff(open.begun) > LIFETIME_SECONDS
+            open.transaction.epoch() != epoch
+                || seconds.abs_diff(open.started_at) > LIFETIME_SECONDS
         };
         let over: Vec<u32> = self
             .open
@@ -105,7 +106,8 @@ impl Primary {
         let transaction =
             self.control.begin_transaction(state, statement.name(), left_out_from(id.0));
         let seen = SeenLists::new();
-        let mut open = OpenTransfer { id, key, begun: seconds, into, transaction, steps: 0, seen };
+        let mut open =
+            OpenTransfer { id, key, started_at: seconds, into, transaction, steps: 0, seen };
         self.record_reads(&mut open, sibling_keys(key).chain([key]));
         self.open.insert(id.0, open);
         Ok(TransferStep::More)

@@ -4,7 +4,7 @@
 //! preferred exponent of IEEE 754-2008 (`1.10 + 1.1 = 2.20`, `1.20 * 2 = 2.40`) if 34 digits allow
 //! it.
 
-use super::rounding::fit;
+use super::rounding::round_to_nearest;
 use super::wide::{WIDE_DIGITS_MAX, Wide};
 use super::{DIGITS_MAX, Decimal, DecimalKind, digit_count, pow10};
 use std::cmp::Ordering;
@@ -61,16 +61,16 @@ fn add_finite((high_sign, high, exponent): Parts, (low_sign, low, low_exponent):
         // The sum has the sign of the operand with the smaller exponent, except that a zero sum is
         // negative only if both operands are.
         let negative = low_sign && (low != 0 || high_sign);
-        return fit(negative, low.into(), low_exponent.into());
+        return round_to_nearest(negative, low.into(), low_exponent.into());
     }
     let digits = digit_count(high);
     if digits + shift < WIDE_DIGITS_MAX {
         let sum = signed_sum(high_sign, Wide::from(high).scaled_up(shift), low_sign, low.into());
-        return fit(sum.0, sum.1, low_exponent.into());
+        return round_to_nearest(sum.0, sum.1, low_exponent.into());
     }
     if low == 0 {
         let spare_digits = DIGITS_MAX - digits;
-        return fit(
+        return round_to_nearest(
             high_sign,
             Wide::from(high).scaled_up(spare_digits),
             i64::from(exponent) - i64::from(spare_digits),
@@ -81,7 +81,7 @@ fn add_finite((high_sign, high, exponent): Parts, (low_sign, low, low_exponent):
     let spare_digits = WIDE_DIGITS_MAX - 1 - digits;
     let scaled = Wide::from(high).scaled_up(spare_digits);
     let sum = signed_sum(high_sign, scaled, low_sign, 1.into());
-    fit(sum.0, sum.1, i64::from(exponent) - i64::from(spare_digits))
+    round_to_nearest(sum.0, sum.1, i64::from(exponent) - i64::from(spare_digits))
 }
 
 fn signed_sum(a_sign: bool, a: Wide, b_sign: bool, b: Wide) -> (bool, Wide) {
@@ -111,7 +111,7 @@ impl Mul for Decimal {
             (
                 DecimalKind::Finite { coefficient: a, exponent: i },
                 DecimalKind::Finite { coefficient: b, exponent: j },
-            ) => fit(negative, Wide::product(a, b), i64::from(i) + i64::from(j)),
+            ) => round_to_nearest(negative, Wide::product(a, b), i64::from(i) + i64::from(j)),
         }
     }
 }
@@ -126,7 +126,7 @@ impl Div for Decimal {
             | (_, DecimalKind::Nan)
             | (DecimalKind::Infinity, DecimalKind::Infinity) => Decimal::NAN,
             (DecimalKind::Infinity, _) => Decimal::infinity(negative),
-            (_, DecimalKind::Infinity) => fit(negative, 0.into(), i64::MIN),
+            (_, DecimalKind::Infinity) => round_to_nearest(negative, 0.into(), i64::MIN),
             (
                 DecimalKind::Finite { coefficient: 0, .. },
                 DecimalKind::Finite { coefficient: 0, .. },
@@ -147,7 +147,7 @@ fn divide(negative: bool, a: u128, b: u128, preferred: i64) -> Decimal {
     let mut exponent = preferred - i64::from(scale);
     if remainder != 0 {
         // Append a sticky digit to represent the non-zero remainder.
-        return fit(negative, quotient.scaled_up(1).add(1.into()), exponent - 1);
+        return round_to_nearest(negative, quotient.scaled_up(1).add(1.into()), exponent - 1);
     }
     let mut exact = quotient;
     while exponent < preferred && !exact.is_zero() {
@@ -158,7 +158,11 @@ fn divide(negative: bool, a: u128, b: u128, preferred: i64) -> Decimal {
         exact = shorter;
         exponent += 1;
     }
-    if exact.is_zero() { fit(negative, exact, preferred) } else { fit(negative, exact, exponent) }
+    if exact.is_zero() {
+        round_to_nearest(negative, exact, preferred)
+    } else {
+        round_to_nearest(negative, exact, exponent)
+    }
 }
 
 impl Rem for Decimal {
@@ -176,7 +180,7 @@ impl Rem for Decimal {
                 DecimalKind::Finite { coefficient: b, exponent: j },
             ) => {
                 let rest = remainder(a, b, i.saturating_sub(j));
-                fit(self.negative, rest.into(), i.min(j).into())
+                round_to_nearest(self.negative, rest.into(), i.min(j).into())
             }
         }
     }

@@ -48,7 +48,7 @@ fn drop_digits(coefficient: Wide, count: u32, negative: bool, rounding: Rounding
 
 /// Returns the decimal nearest to `coefficient * 10^exponent` (ties to even), keeping the exponent
 /// if possible.
-pub(super) fn fit(negative: bool, coefficient: Wide, exponent: i64) -> Decimal {
+pub(super) fn round_to_nearest(negative: bool, coefficient: Wide, exponent: i64) -> Decimal {
     if coefficient.is_zero() {
         let range = i64::from(EXPONENT_MIN)..=i64::from(EXPONENT_MAX);
         let exponent = exponent.clamp(*range.start(), *range.end());

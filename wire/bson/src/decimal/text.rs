@@ -1,6 +1,6 @@
 //! Decimal128 parsing and formatting.
 
-use super::rounding::fit;
+use super::rounding::round_to_nearest;
 use super::{Decimal, DecimalKind};
 use std::fmt;
 use std::str::FromStr;
@@ -69,7 +69,7 @@ fn parse_digits(negative: bool, text: &[u8], exponent: i64) -> Result<Decimal, P
         coefficient = coefficient * 10 + 1;
         shift -= 1;
     }
-    Ok(fit(negative, coefficient.into(), exponent.saturating_add(shift)))
+    Ok(round_to_nearest(negative, coefficient.into(), exponent.saturating_add(shift)))
 }
 
 fn parse_exponent(text: &[u8]) -> Result<i64, ParseDecimalError> {

@@ -22,7 +22,7 @@ pub fn between(before: RawDoc<'_>, after: RawDoc<'_>) -> DocBuf {
 /// Returns the diff of an operator update in the shape of MongoDB's oplog. Assigned values are
 /// recorded in full, because oplog consumers look for them and not all support array truncation.
 pub fn by_operators(before: RawDoc<'_>, after: RawDoc<'_>, whole: &ReplacedPaths) -> DocBuf {
-    encode_diff(before, after, DiffMode::Whole(whole))
+    encode_diff(before, after, DiffMode::Replaced(whole))
 }
 
 fn encode_diff(before: RawDoc<'_>, after: RawDoc<'_>, mode: DiffMode<'_>) -> DocBuf {
@@ -37,7 +37,7 @@ enum DiffMode<'w> {
     /// Record a value in full only if nothing of the old value remains.
     Minimal,
     /// Record exactly the values at these paths in full.
-    Whole(&'w ReplacedPaths),
+    Replaced(&'w ReplacedPaths),
 }
 
 impl<'w> DiffMode<'w> {
@@ -46,7 +46,7 @@ impl<'w> DiffMode<'w> {
     fn within(self, name: &str) -> Option<DiffMode<'w>> {
         match self {
             DiffMode::Minimal => Some(self),
-            DiffMode::Whole(values) => values.below(name).map(DiffMode::Whole),
+            DiffMode::Replaced(values) => values.below(name).map(DiffMode::Replaced),
         }
     }
 

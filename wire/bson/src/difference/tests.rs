@@ -109,10 +109,10 @@ fn diff_records_innermost_changes() {
     }
 }
 
-fn whole<'a>(paths: impl IntoIterator<Item = &'a str>) -> ReplacedPaths {
-    let mut whole = ReplacedPaths::default();
-    paths.into_iter().for_each(|path| whole.add(path));
-    whole
+fn replaced_paths<'a>(paths: impl IntoIterator<Item = &'a str>) -> ReplacedPaths {
+    let mut replaced_paths = ReplacedPaths::default();
+    paths.into_iter().for_each(|path| replaced_paths.add(path));
+    replaced_paths
 }
 
 #[test]
@@ -136,7 +136,8 @@ fn operator_diff_records_replaced_values_in_full() {
     ];
     for ((before, after), paths, expected) in table {
         let (old, new) = (DocBuf::from(&before), DocBuf::from(&after));
-        let found = by_operators(old.as_raw(), new.as_raw(), &whole(paths.iter().copied()));
+        let found =
+            by_operators(old.as_raw(), new.as_raw(), &replaced_paths(paths.iter().copied()));
         assert_eq!(found.as_raw().to_document(), expected, "{before} to {after}, {paths:?}");
     }
 }
@@ -149,8 +150,8 @@ fn excess_nested_diffs_become_full_values() {
     };
     let (before, after) = (of_value(1), of_value(2));
     let difference = between(before.as_raw(), after.as_raw());
-    let whole = difference.as_raw().get("u").and_then(RawValue::as_document);
-    assert_eq!(whole.map(RawDoc::count), Some(5));
+    let replaced_paths = difference.as_raw().get("u").and_then(RawValue::as_document);
+    assert_eq!(replaced_paths.map(RawDoc::count), Some(5));
     assert_eq!(apply(before.as_raw(), difference.as_raw()), Ok(after));
 }
 
@@ -158,10 +159,10 @@ fn excess_nested_diffs_become_full_values() {
 fn replaced_path_components_are_limited() {
     let below = ".a".repeat(149);
     let paths: Vec<String> = (0..201).map(|n| format!("{n}{below}")).collect();
-    let whole = whole(paths.iter().map(String::as_str));
+    let replaced_paths = replaced_paths(paths.iter().map(String::as_str));
     let nothing = ReplacedPaths::default();
-    assert!(whole.below("199").is_some_and(|values| *values != nothing));
-    assert_eq!(whole.below("200"), Some(&nothing));
+    assert!(replaced_paths.below("199").is_some_and(|values| *values != nothing));
+    assert_eq!(replaced_paths.below("200"), Some(&nothing));
 }
 
 fn value() -> impl Strategy<Value = Bson> {
@@ -194,10 +195,10 @@ proptest! {
         paths in proptest::collection::vec("[a-f](\\.[a-e0-2]){0,2}", 0..4),
     ) {
         let (before, after) = (DocBuf::from(&before), DocBuf::from(&after));
-        let whole = whole(paths.iter().map(String::as_str));
+        let replaced_paths = replaced_paths(paths.iter().map(String::as_str));
         for difference in [
             between(before.as_raw(), after.as_raw()),
-            by_operators(before.as_raw(), after.as_raw(), &whole),
+            by_operators(before.as_raw(), after.as_raw(), &replaced_paths),
         ] {
             let made = apply(before.as_raw(), difference.as_raw());
             prop_assert_eq!(made.as_ref(), Ok(&after));

@@ -45,7 +45,7 @@ fn null_counts_as_absent() {
     assert!(args.optional_doc("filter").unwrap().is_none());
 }
 
-fn refusal(
+fn rejection(
     body: crate::Document,
     read: impl FnOnce(&mut FieldReader<'_>) -> quire_errors::Result<()>,
 ) -> (i32, String) {
@@ -58,23 +58,23 @@ fn refusal(
 #[test]
 fn errors_name_document_and_field() {
     assert_eq!(
-        refusal(doc! {"a": 1}, |_| Ok(())),
+        rejection(doc! {"a": 1}, |_| Ok(())),
         (40415, "BSON field 'C.a' is an unknown field.".to_owned())
     );
     assert_eq!(
-        refusal(doc! {}, |f| f.str("a").map(drop)),
+        rejection(doc! {}, |f| f.str("a").map(drop)),
         (40414, "BSON field 'C.a' is missing but a required field".to_owned())
     );
     assert_eq!(
-        refusal(doc! {"a": 1}, |f| f.optional_str("a").map(drop)),
+        rejection(doc! {"a": 1}, |f| f.optional_str("a").map(drop)),
         (14, "BSON field 'C.a' is the wrong type 'int', expected type 'string'".to_owned())
     );
     assert_eq!(
-        refusal(doc! {"a": 2}, |f| f.optional_i64_in("a", 0..=1).map(drop)),
+        rejection(doc! {"a": 2}, |f| f.optional_i64_in("a", 0..=1).map(drop)),
         (2, "BSON field 'a' value must be <= 1, actual value '2'".to_owned())
     );
     assert_eq!(
-        refusal(doc! {"a": -1}, |f| f.optional_i64_in("a", 0..=1).map(drop)),
+        rejection(doc! {"a": -1}, |f| f.optional_i64_in("a", 0..=1).map(drop)),
         (2, "BSON field 'a' value must be >= 0, actual value '-1'".to_owned())
     );
 }

@@ -22,7 +22,7 @@ fn unauthenticated_client_runs_only_public_commands() {
         let is_open = matches!(command.authorization, Authorization::Anyone);
         if is_open
             || !command.is_offered(
-                unauthenticated.server.facts().emulated_version,
+                unauthenticated.server.info().emulated_version,
                 unauthenticated.server.parameters(),
             )
         {

@@ -138,8 +138,10 @@ fn check_no_overlap(projection: RawDoc<'_>, regular_fields: &[&str]) -> Result<(
     let has_more = excluded.iter().any(|path| path.split('.').gt(name.split('.')));
     Err(CommandError::location(
         if has_more { 7_246_209 } else { 7_246_210 },
-        format!("The wildcardProjection must exclude the regular index field '{name}' (a non-wildcard \
-             field of the compound index)"),
+        format!(
+            "The wildcardProjection must exclude the regular index field '{name}' (a non-wildcard \
+             field of the compound index)"
+        ),
     ))
 }
 

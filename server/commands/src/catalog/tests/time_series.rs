@@ -19,7 +19,7 @@ fn rig() -> Rig {
     rig
 }
 
-fn shown(rig: &Rig, name: &str) -> Document {
+fn listed_entry(rig: &Rig, name: &str) -> Document {
     let listed = rig.ok("db", doc! {"listCollections": 1, "filter": {"name": name}});
     first_batch(&listed)[0].clone()
 }
@@ -47,7 +47,7 @@ fn measurements_allow_duplicate_ids_and_require_time() {
 #[test]
 fn time_series_is_listed_with_buckets() {
     let rig = rig();
-    let series = shown(&rig, "s");
+    let series = listed_entry(&rig, "s");
     assert_eq!(series.get_str("type").unwrap(), "timeseries");
     let options = doc! {
         "timeField": "at", "metaField": "of", "granularity": "seconds", "bucketMaxSpanSeconds": 3600,
@@ -55,7 +55,7 @@ fn time_series_is_listed_with_buckets() {
     assert_eq!(series.get_document("options").unwrap(), &doc! {"timeseries": options});
     assert_eq!(series.get_document("info").unwrap(), &doc! {"readOnly": false});
     assert_eq!(series.get("idIndex"), None);
-    let buckets = shown(&rig, "system.buckets.s");
+    let buckets = listed_entry(&rig, "system.buckets.s");
     assert!(buckets.get_document("options").unwrap().get_bool("clusteredIndex").unwrap());
     assert!(!first_batch(&rig.ok("db", doc! {"find": "system.buckets.s"})).is_empty());
     let (namespace, options) = ("system.buckets.s", buckets.get_document("options").unwrap());
@@ -63,7 +63,7 @@ fn time_series_is_listed_with_buckets() {
     copied.extend(options.clone());
     let copy = Rig::new();
     copy.ok("db", copied);
-    assert_eq!(shown(&copy, namespace).get_document("options").unwrap(), options);
+    assert_eq!(listed_entry(&copy, namespace).get_document("options").unwrap(), options);
     let indexes = first_batch(&rig.ok("db", doc! {"listIndexes": "s"}));
     assert_eq!(indexes, [doc! {"v": 2, "key": {"of": 1, "at": 1}, "name": "of_1_at_1"}]);
     assert_eq!(rig.ok("db", doc! {"collStats": "s"}).get_i32("nindexes").unwrap(), 1);
@@ -168,31 +168,24 @@ fn coll_mod_changes_granularity_and_expiry() {
         ]},
     );
     rig.ok("db", doc! {"collMod": "s", "expireAfterSeconds": 3600});
-    let options = shown(&rig, "s").get_document("options").unwrap().clone();
+    let options = listed_entry(&rig, "s").get_document("options").unwrap().clone();
     assert_eq!(options.get_i64("expireAfterSeconds").unwrap(), 3600);
     let series = options.get_document("timeseries").unwrap();
     assert_eq!(series.get_str("granularity").unwrap(), "hours");
     assert_eq!(series.get_i32("bucketMaxSpanSeconds").unwrap(), 2_592_000);
     rig.ok("db", doc! {"collMod": "s", "expireAfterSeconds": "off"});
-    assert_eq!(shown(&rig, "s").get_document("options").unwrap().get("expireAfterSeconds"), None);
+    assert_eq!(
+        listed_entry(&rig, "s").get_document("options").unwrap().get("expireAfterSeconds"),
+        None
+    );
 }
 
 /// A generated write to a time series. `of` is the value of the meta field.
 #[derive(Clone, Debug)]
 enum Change {
-    Insert {
-        of: i32,
-        from: i64,
-        count: i32,
-    },
-    UpdateMeta {
-        of: i32,
-        to: i32,
-    },
-    Delete {
-        of: i32,
-        before: i64,
-    },
+    Insert { of: i32, from: i64, count: i32 },
+    UpdateMeta { of: i32, to: i32 },
+    Delete { of: i32, before: i64 },
 }
 
 fn change() -> impl Strategy<Value = Change> {

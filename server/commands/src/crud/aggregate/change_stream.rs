@@ -97,7 +97,7 @@ fn scope(
 /// stream resume after its history was truncated: it returns the current version of each changed
 /// document instead of the individual changes.
 fn check_catch_up(scope: &StreamScope, options: &StreamOptions, pipeline: &Pipeline) -> Result<()> {
-    let refused = if options.catch_up.is_none() {
+    let reason = if options.catch_up.is_none() {
         return Ok(());
     } else if !matches!(scope, StreamScope::Collection(_)) {
         "may only be opened on a collection"
@@ -108,7 +108,7 @@ fn check_catch_up(scope: &StreamScope, options: &StreamOptions, pipeline: &Pipel
     } else {
         return Ok(());
     };
-    Err(CommandError::invalid_options(format!("A {STAGE} with 'catchUp' {refused}")))
+    Err(CommandError::invalid_options(format!("A {STAGE} with 'catchUp' {reason}")))
 }
 
 fn check_collection(context: &Context<'_>, collection: &Namespace) -> Result<()> {

@@ -49,13 +49,15 @@ const SINKS: &[(&str, Parse)] = &[("$merge", merge::parse), ("$out", out::parse)
 /// Parses the final `$out` or `$merge` stage of a pipeline.
 pub(super) fn parse(sink_context: &SinkContext<'_>, endpoint: &Endpoint) -> Result<Box<dyn Sink>> {
     let name = endpoint.name();
-    let persona = sink_context.context.server.facts().emulated_version;
+    let persona = sink_context.context.server.info().emulated_version;
     if name == spec::STAGE && !persona.has(Behaviour::MergeStage) {
         let message = format!("Unrecognized pipeline stage name: '{name}'");
         return Err(CommandError::location(40324, message));
     }
     let Some((_, parse)) = SINKS.iter().find(|(known, _)| *known == name) else {
-        return Err(CommandError::internal(format!("no output writer is registered for the aggregation stage {name}")));
+        return Err(CommandError::internal(format!(
+            "no output writer is registered for the aggregation stage {name}"
+        )));
     };
     parse(sink_context, endpoint.options())
 }

@@ -326,7 +326,7 @@ fn plan_cache_stats(source_context: &SourceContext<'_>) -> Result<Vec<DocBuf>> {
         let why = "$planCacheStats was sent to a collection that does not exist";
         return Err(CommandError::location(50933, why));
     };
-    let host = source_context.context.server.facts().address();
+    let host = source_context.context.server.info().address();
     let shown = |entry: &Arc<PlanCacheEntry>| {
         let mut shown = DocBuilder::new();
         entry.show(&mut shown, collection.version);
@@ -344,7 +344,7 @@ fn index_stats(source_context: &SourceContext<'_>) -> Result<Vec<DocBuf>> {
             "The $indexStats stage specification must be an empty object",
         ));
     }
-    let facts = source_context.context.server.facts();
+    let facts = source_context.context.server.info();
     let start = DateTime::from_system_time(facts.started_at);
     let since = |uses: &IndexUses| {
         let made = uses.since_seconds();

@@ -46,12 +46,12 @@ impl BulkCounts {
             ("nUpserted", self.upserted),
             ("nDeleted", self.deleted),
         ] {
-            reply.append_i32(name, shown(n));
+            reply.append_i32(name, saturating_i32(n));
         }
     }
 }
 
-fn shown(n: u64) -> i32 {
+fn saturating_i32(n: u64) -> i32 {
     i32::try_from(n).unwrap_or(i32::MAX)
 }
 
@@ -95,8 +95,8 @@ impl Results {
         counts.modified = counts.modified.saturating_add(updated.modified);
         counts.upserted = counts.upserted.saturating_add(upserted);
         self.succeeded(position, |result| {
-            result.append_i32("n", shown(updated.matched.saturating_add(upserted)));
-            result.append_i32("nModified", shown(updated.modified));
+            result.append_i32("n", saturating_i32(updated.matched.saturating_add(upserted)));
+            result.append_i32("nModified", saturating_i32(updated.modified));
             if let Some(id) = &updated.upserted {
                 result.append_with("upserted", |upserted| _ = upserted.append_bson("_id", id));
             }
@@ -105,7 +105,7 @@ impl Results {
 
     pub fn deleted(&mut self, position: usize, n: u64) {
         self.counts.deleted = self.counts.deleted.saturating_add(n);
-        self.succeeded(position, |result| _ = result.append_i32("n", shown(n)));
+        self.succeeded(position, |result| _ = result.append_i32("n", saturating_i32(n)));
     }
 
     pub fn failed(&mut self, position: usize, operation: &BulkOperation<'_>, error: &CommandError) {
@@ -135,7 +135,7 @@ impl Results {
     fn add(&mut self, ok: f64, position: usize, fill: impl FnOnce(&mut DocBuilder)) {
         let mut result = DocBuilder::new();
         result.append_f64("ok", ok);
-        result.append_i32("idx", shown(position as u64));
+        result.append_i32("idx", saturating_i32(position as u64));
         fill(&mut result);
         let result = result.finish();
         self.bytes = self.bytes.saturating_add(result.as_bytes().len());

@@ -98,7 +98,7 @@ pub fn append(
             shown.append_str("$db", context.database());
         }
     });
-    let facts = context.server.facts();
+    let facts = context.server.info();
     reply.append_with("serverInfo", |info| {
         info.append_str("host", &facts.host).append_i32("port", i32::from(facts.port));
         info.append_str("version", &facts.emulated_version.version())

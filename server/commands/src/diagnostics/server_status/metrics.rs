@@ -103,7 +103,7 @@ fn commands(b: &mut DocBuilder, context: &Context<'_>) {
     let server = context.server;
     let counted = server.counters().by_command.lock().clone();
     let offered = |command: &CommandProperties| {
-        command.is_offered(server.facts().emulated_version, server.parameters())
+        command.is_offered(server.info().emulated_version, server.parameters())
     };
     for command in server.commands().all().into_iter().filter(|command| offered(command)) {
         let (total, failed) = counted.get(command.name).copied().unwrap_or_default();

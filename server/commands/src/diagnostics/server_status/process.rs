@@ -80,7 +80,7 @@ pub(super) fn extra_info(b: &mut DocBuilder, context: &Context<'_>) {
 }
 
 pub(super) fn feature_version(b: &mut DocBuilder, context: &Context<'_>) {
-    let [major, minor, ..] = context.server.facts().emulated_version.version_array();
+    let [major, minor, ..] = context.server.info().emulated_version.version_array();
     b.append_i32("major", major);
     b.append_i32("minor", minor);
     b.append_bool("transitioning", false);
@@ -89,7 +89,7 @@ pub(super) fn feature_version(b: &mut DocBuilder, context: &Context<'_>) {
 /// Appends `globalLock`. Quire has no global lock, so the fields report active and queued
 /// operations.
 pub(super) fn global_lock(b: &mut DocBuilder, context: &Context<'_>) {
-    let uptime = context.server.facts().started.elapsed().as_micros();
+    let uptime = context.server.info().started.elapsed().as_micros();
     let (mut readers, mut writers) = (0, 0);
     for operation in context.server.operations().list() {
         match operation.command.data_use.latency() {
@@ -156,7 +156,7 @@ pub(super) fn network(b: &mut DocBuilder, context: &Context<'_>) {
     b.append_i64("physicalBytesIn", saturating_i64(counts.physical_bytes_in));
     b.append_i64("physicalBytesOut", saturating_i64(counts.physical_bytes_out));
     b.append_i64("numRequests", saturating_i64(counts.requests));
-    let compressors = &context.server.facts().compressors;
+    let compressors = &context.server.info().compressors;
     if !compressors.is_empty() {
         b.append_with("compression", |b| {
             for name in compressors {
@@ -180,14 +180,14 @@ fn compression(b: &mut DocBuilder, context: &Context<'_>, name: &str) {
 }
 
 pub(super) fn storage_engine(b: &mut DocBuilder, context: &Context<'_>) {
-    let name = context.server.facts().storage_engine;
+    let name = context.server.info().storage_engine;
     b.append_str("name", name);
     b.append_bool("supportsCommittedReads", true);
     b.append_bool("supportsPendingDrops", false);
     // A standalone does not support snapshot read concern, because it has no cluster time to
     // identify a snapshot.
     b.append_bool("supportsSnapshotReadConcern", context.server.replica_set().is_some());
-    b.append_bool("readOnly", context.server.facts().read_only);
+    b.append_bool("readOnly", context.server.info().read_only);
     b.append_bool("persistent", !matches!(name, "inMemory" | "ephemeralForTest"));
     b.append_bool("backupCursorOpen", false);
 }

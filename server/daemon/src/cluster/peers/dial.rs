@@ -91,7 +91,7 @@ impl HostResolver {
                     Err(error) => error.to_string(),
                 }
             }
-            Err(_) => "timed out waiting for a handshake reply".to_owned(),
+            Err(_) => "the DNS lookup timed out".to_owned(),
         };
         Err(DialError::Unreachable(format!("cannot resolve {}: {why}", self.host)))
     }
@@ -116,7 +116,8 @@ pub(super) async fn connect_back(
     let mut resolved = name.addresses(timing.connect_max).await?;
     resolved.retain(|address| caller.is_some_and(|caller| is_same_host(address.ip(), caller)));
     if resolved.is_empty() {
-        let text = "the peer's source IP address does not match the host name it claims in its handshake";
+        let text =
+            "the peer's source IP address does not match the host name it claims in its handshake";
         return Err(DialError::Unverified(text.to_owned()));
     }
     connect_any(resolved, timing).await

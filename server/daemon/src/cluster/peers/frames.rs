@@ -9,7 +9,7 @@ const LENGTH_BYTES: usize = 4;
 /// Minimum free buffer space for a read.
 const READ_BYTES_MIN: usize = 16 << 10;
 /// Maximum buffer size retained between frames.
-const KEPT_BYTES_MAX: usize = 1 << 20;
+const RETAINED_BYTES_MAX: usize = 1 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct TooLong(pub(super) usize);
@@ -65,7 +65,7 @@ impl Frames {
             self.bytes.drain(..self.start);
             self.start = 0;
         }
-        if self.bytes.is_empty() && self.bytes.capacity() > KEPT_BYTES_MAX {
+        if self.bytes.is_empty() && self.bytes.capacity() > RETAINED_BYTES_MAX {
             self.bytes = Vec::new();
         }
         if self.bytes.capacity().saturating_sub(self.bytes.len()) < READ_BYTES_MIN {

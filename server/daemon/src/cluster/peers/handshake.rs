@@ -66,7 +66,7 @@ pub(super) async fn initiate<S: AsyncRead + AsyncWrite + Unpin>(
     let set_name = identity.set_name.clone();
     let opening = Opening { purpose, set_name, node: identity.node, host, nonce, about };
     let mut asking = OpenerConnection { stream, frames: FrameBuffer::new(), timing, request_id: 0 };
-    let answer = asking.ask(&opening.command()).await?;
+    let answer = asking.run_command(&opening.command()).await?;
     let challenge = Challenge::parse(answer.body()).map_err(invalid_reply)?;
     if expected.is_some_and(|expected| expected != challenge.node) {
         let text = "the host has a different node id than the configured member; its data directory may \
@@ -85,7 +85,7 @@ pub(super) async fn initiate<S: AsyncRead + AsyncWrite + Unpin>(
         acceptor_nonce: challenge.nonce,
     };
     let proof = identity.keys.prove(Side::Opener, &transcript);
-    let answer = asking.ask(&hello::proof_command(proof)).await?;
+    let answer = asking.run_command(&hello::proof_command(proof)).await?;
     let proven = hello::proof(answer.body());
     if !identity.keys.verify(Side::Acceptor, &transcript, proven) {
         return Err(DialError::Unverified("the peer failed key file authentication".to_owned()));
@@ -105,7 +105,7 @@ struct OpenerConnection<'a, S> {
 }
 
 impl<S: AsyncRead + AsyncWrite + Unpin> OpenerConnection<'_, S> {
-    async fn ask(&mut self, command: &DocBuf) -> Result<ClientReply, DialError> {
+    async fn run_command(&mut self, command: &DocBuf) -> Result<ClientReply, DialError> {
         let reply_timeout = self.timing.answer_max;
         let answer = match timeout(reply_timeout, self.exchange(command)).await {
             Ok(Ok(answer)) => answer,

@@ -49,7 +49,9 @@ impl fmt::Display for LinkEndReason {
         match self {
             LinkEndReason::Broken(error) => f.write_str(&dial::describe_error(error)),
             LinkEndReason::InvalidMessage => f.write_str("the member sent an invalid message"),
-            LinkEndReason::Superseded => f.write_str("the member opened a newer replication connection"),
+            LinkEndReason::Superseded => {
+                f.write_str("the member opened a newer replication connection")
+            }
             LinkEndReason::Closing => f.write_str("this server is shutting down"),
             LinkEndReason::Cut => f.write_str("cut off by a fail point"),
         }

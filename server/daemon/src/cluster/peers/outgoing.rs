@@ -181,7 +181,10 @@ pub(super) async fn transmit(
 async fn wait_for_close(reader: &mut (impl AsyncRead + Unpin)) -> io::Error {
     match reader.read(&mut [0]).await {
         Ok(0) => io::ErrorKind::UnexpectedEof.into(),
-        Ok(_) => io::Error::new(io::ErrorKind::InvalidData, "received unexpected data on a send-only replication connection"),
+        Ok(_) => io::Error::new(
+            io::ErrorKind::InvalidData,
+            "received unexpected data on a send-only replication connection",
+        ),
         Err(error) => error,
     }
 }
@@ -251,7 +254,12 @@ async fn write_out(
     while !out.is_empty() {
         let written = match timeout(silence_max, writer.write(out)).await {
             Ok(written) => written?,
-            Err(_) => return Err(io::Error::new(io::ErrorKind::TimedOut, "a write to the replication connection timed out")),
+            Err(_) => {
+                return Err(io::Error::new(
+                    io::ErrorKind::TimedOut,
+                    "a write to the replication connection timed out",
+                ));
+            }
         };
         if written == 0 {
             return Err(io::ErrorKind::WriteZero.into());

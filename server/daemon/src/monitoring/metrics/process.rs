@@ -7,7 +7,7 @@ use quire_context::Server;
 use std::time::UNIX_EPOCH;
 
 pub(super) fn write_metrics(page: &mut MetricsPage<'_>, server: &Server) {
-    let facts = server.facts();
+    let facts = server.info();
     page.info(
         "quire_build_info",
         "Quire version, git revision and emulated MongoDB version.",

@@ -96,7 +96,7 @@ fn row_in(transaction: &mut Transaction, name: &str, id: i32) -> Option<CurrentR
 
 fn update(id: i32, seen: CurrentRow, doc: Document) -> RowChange {
     let doc = std::sync::Arc::new(DocBuf::from(&doc));
-    RowChange::Update { row_key: key(id), seen, doc, partial: Vec::new(), whole: None }
+    RowChange::Update { row_key: key(id), seen, doc, partial: Vec::new(), replaced_paths: None }
 }
 
 fn code<T>(outcome: Result<T, BatchRejection>) -> Code {
@@ -215,7 +215,7 @@ fn transaction_estimates_its_entry_size() {
 #[test]
 fn split_transaction_is_pending_until_last_entry() {
     let mut primary = Primary::with_rows();
-    primary.control.set_entry_sizes(EntrySizes { whole_bytes_max: 0, part_bytes: 1 });
+    primary.control.set_entry_sizes(EntrySizes { unsplit_bytes_max: 0, part_bytes: 1 });
     let mut transaction = primary.begin();
     for n in 1..=2 {
         assert_eq!(primary.set_in(&mut transaction, 1, n).unwrap(), "accepted");
@@ -433,7 +433,7 @@ fn commit_replaces_provisional_row_keys() {
             None => insert(doc! { "_id": "a", "n": n }),
             Some((row_key, seen)) => {
                 let doc = std::sync::Arc::new(DocBuf::from(&doc! { "_id": "a", "n": n }));
-                RowChange::Update { row_key, seen, doc, partial: Vec::new(), whole: None }
+                RowChange::Update { row_key, seen, doc, partial: Vec::new(), replaced_paths: None }
             }
         };
         assert_eq!(primary.write_in(&mut transaction, "collated", change).unwrap(), "accepted");
@@ -454,7 +454,8 @@ fn provisional_row_keys_do_not_conflict() {
         assert_eq!(primary.write_in(transaction, "collated", new).unwrap(), "accepted");
         let (row_key, seen) = only_row(&transaction.view().unwrap(), transaction).unwrap();
         let doc = std::sync::Arc::new(DocBuf::from(&doc! { "_id": id, "n": 1 }));
-        let change = RowChange::Update { row_key, seen, doc, partial: Vec::new(), whole: None };
+        let change =
+            RowChange::Update { row_key, seen, doc, partial: Vec::new(), replaced_paths: None };
         assert_eq!(primary.write_in(transaction, "collated", change).unwrap(), "accepted");
     }
     for transaction in &mut both {

@@ -15,7 +15,7 @@ use quire_log::Timestamp;
 #[derive(Clone, Copy, Debug)]
 pub struct EntrySizes {
     /// Transactions up to this size are logged as one entry.
-    pub whole_bytes_max: usize,
+    pub unsplit_bytes_max: usize,
     /// Target size of each part of a split transaction. A single large row may exceed it.
     pub part_bytes: usize,
 }
@@ -24,7 +24,7 @@ impl Default for EntrySizes {
     /// By default, each part of a split transaction fits into one replication message, so several
     /// can be in flight at once.
     fn default() -> EntrySizes {
-        EntrySizes { whole_bytes_max: 16 << 20, part_bytes: 960 << 10 }
+        EntrySizes { unsplit_bytes_max: 16 << 20, part_bytes: 960 << 10 }
     }
 }
 
@@ -35,7 +35,7 @@ impl ConcurrencyControl {
 
     /// Returns true if the transaction's commit needs several log entries.
     pub fn needs_split(&self, transaction: &Transaction) -> bool {
-        transaction.pending_bytes() > self.entry_sizes.whole_bytes_max
+        transaction.pending_bytes() > self.entry_sizes.unsplit_bytes_max
     }
 
     /// Reserves timestamps for the log entries of a transaction that is too large for one entry.
@@ -47,7 +47,7 @@ impl ConcurrencyControl {
         (bytes, changes): (usize, usize),
         now_millis: i64,
     ) -> Option<Timestamp> {
-        if bytes <= self.entry_sizes.whole_bytes_max {
+        if bytes <= self.entry_sizes.unsplit_bytes_max {
             return None;
         }
         let first = self.next_timestamp(now_millis);

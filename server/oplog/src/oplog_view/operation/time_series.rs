@@ -37,7 +37,7 @@ pub(super) fn operation(
             Some(write("i", &revision.0.to_be_bytes(), doc.as_raw())?)
         }
         Effect::ReplaceRow { row_key, doc, .. } => Some(write("u", row_key, doc.as_raw())?),
-        Effect::UpdateRow { row_key, row: UpdatedRow::Whole { doc, .. }, .. } => {
+        Effect::UpdateRow { row_key, row: UpdatedRow::Full { doc, .. }, .. } => {
             Some(write("u", row_key, doc.as_raw())?)
         }
         Effect::UpdateRow { row_key, difference, .. } => {

@@ -28,7 +28,7 @@ pub(super) struct OplogTransaction<'a> {
 
 impl<'a> OplogTransaction<'a> {
     /// Describes a transaction that fits in one log entry.
-    pub(super) fn whole(
+    pub(super) fn single_entry(
         entry: &Entry,
         (session, number): (&'a SessionKey, i64),
     ) -> OplogTransaction<'a> {
@@ -78,7 +78,7 @@ impl<'a> OplogTransaction<'a> {
         }
         let (time, end) = match (self.is_last, is_begun || !commands.is_empty()) {
             (false, _) => (last_time, CommandEnd::More),
-            (true, false) => (self.commit, CommandEnd::Whole),
+            (true, false) => (self.commit, CommandEnd::Unsplit),
             (true, true) => (self.commit, CommandEnd::Last { count }),
         };
         commands.push(command(&part, time, end));
@@ -100,7 +100,7 @@ impl<'a> OplogTransaction<'a> {
                 part.iter().for_each(|operation| _ = list.push_doc(operation.as_raw()));
             });
             match end {
-                CommandEnd::Whole => {}
+                CommandEnd::Unsplit => {}
                 CommandEnd::More => _ = o.append_bool("partialTxn", true),
                 CommandEnd::Last { count } => {
                     o.append_i64("count", i64::try_from(count).unwrap_or(i64::MAX));
@@ -117,7 +117,7 @@ impl<'a> OplogTransaction<'a> {
 
 /// The position of an `applyOps` command in its transaction's chain.
 enum CommandEnd {
-    Whole,
+    Unsplit,
     /// More `applyOps` commands of the same transaction follow (`partialTxn`).
     More,
     /// The last `applyOps` command of a transaction, with the transaction's total number of

@@ -24,7 +24,10 @@ pub(super) fn to_array(data: &Binary, order: ByteOrder) -> Result<Vec<Bson>> {
         ));
     }
     let [kind, padding, elements @ ..] = data.bytes.as_slice() else {
-        return reject(10_506_601, "BinData vector must be at least 2 bytes long (element type and padding)");
+        return reject(
+            10_506_601,
+            "BinData vector must be at least 2 bytes long (element type and padding)",
+        );
     };
     let bits = if *kind == BITS { 8 } else { 1 };
     check_elements(elements.len().saturating_mul(bits), "$convert")?;
@@ -51,8 +54,11 @@ pub(super) fn to_array(data: &Binary, order: ByteOrder) -> Result<Vec<Bson>> {
             };
             Ok(floats.iter().map(|bytes| Bson::Double(read(bytes).into())).collect())
         }
-        _ => reject(10_506_600, "BinData vector has an unknown element type; expected 0x03 (int8), 0x10 (packed bit) \
-             or 0x27 (float32)"),
+        _ => reject(
+            10_506_600,
+            "BinData vector has an unknown element type; expected 0x03 (int8), 0x10 (packed bit) \
+             or 0x27 (float32)",
+        ),
     }
 }
 

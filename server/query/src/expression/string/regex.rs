@@ -194,7 +194,7 @@ impl CharacterCount {
 
 /// The byte ranges of a match and its capture groups.
 struct Hit {
-    whole: Range<usize>,
+    span: Range<usize>,
     groups: Vec<Option<Range<usize>>>,
 }
 
@@ -202,24 +202,24 @@ impl Hit {
     fn find(pattern: &RegexPattern, input: &str, from: usize) -> Result<Option<Hit>> {
         let Some(captured) = pattern.captures_at(input, from)? else { return Ok(None) };
         let mut groups = captured.into_iter();
-        let whole = groups.next().flatten().unwrap_or(from..from);
-        Ok(Some(Hit { whole, groups: groups.collect() }))
+        let span = groups.next().flatten().unwrap_or(from..from);
+        Ok(Some(Hit { span, groups: groups.collect() }))
     }
 
     /// Estimates the size of the result document, including a copy of each capture group.
     fn bytes(&self) -> usize {
         let text: usize = self.groups.iter().flatten().map(Range::len).sum();
-        (8 + self.groups.len()) * size_of::<Bson>() + self.whole.len() + text
+        (8 + self.groups.len()) * size_of::<Bson>() + self.span.len() + text
     }
 
     fn describe(&self, input: &str, count: &mut CharacterCount) -> Value {
-        let before = count.advance(input, self.whole.start);
+        let before = count.advance(input, self.span.start);
         let part = |range: &Range<usize>| {
             Bson::String(input.get(range.clone()).unwrap_or_default().to_owned())
         };
         let groups = self.groups.iter().map(|group| group.as_ref().map_or(Bson::Null, part));
         let mut found = Document::new();
-        found.insert("match", part(&self.whole));
+        found.insert("match", part(&self.span));
         found.insert("idx", int(before).unwrap_or(Bson::Null));
         found.insert("captures", Bson::Array(groups.collect()));
         Some(Bson::Document(found))
@@ -228,8 +228,8 @@ impl Hit {
     /// Returns the offset for the next search: the end of the match, or one character later if it
     /// is empty.
     fn next_start(&self, input: &str) -> usize {
-        let end = self.whole.end;
-        if !self.whole.is_empty() {
+        let end = self.span.end;
+        if !self.span.is_empty() {
             return end;
         }
         let width = input.get(end..).and_then(|rest| rest.chars().next());

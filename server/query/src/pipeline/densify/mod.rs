@@ -55,7 +55,7 @@ impl StageDefinition for Densify {
             partition: spec.initial_partition(),
             lookahead: None,
             input_exhausted: false,
-            made: 0,
+            generated: 0,
             scratch: ScratchBuffer::default(),
             spec,
         })
@@ -105,7 +105,7 @@ struct Running {
     partition: Option<DensePartition>,
     lookahead: Option<SortedRow>,
     input_exhausted: bool,
-    made: usize,
+    generated: usize,
     scratch: ScratchBuffer,
 }
 
@@ -249,14 +249,14 @@ impl Running {
             (DenseBounds::Partition, None) => None,
         };
         while until.is_some_and(|until| until.reaches(partition.next)) {
-            self.made += 1;
-            if self.made > GENERATED_MAX {
-                return Err(too_many(self.made));
+            self.generated += 1;
+            if self.generated > GENERATED_MAX {
+                return Err(too_many(self.generated));
             }
             let (fields, value) = (partition.fields.as_raw(), partition.next.to_bson());
-            let made = with_value(&mut self.scratch, fields, &self.spec.field, &value);
+            let generated = with_value(&mut self.scratch, fields, &self.spec.field, &value);
             partition.next = self.spec.range.next(partition.next)?;
-            let flow = output.push(made.into())?;
+            let flow = output.push(generated.into())?;
             if flow != Flow::More {
                 return Ok(flow);
             }
@@ -268,7 +268,7 @@ impl Running {
     }
 }
 
-fn too_many(made: usize) -> CommandError {
+fn too_many(generated: usize) -> CommandError {
     CommandError::location(
         5_897_900,
         format!(

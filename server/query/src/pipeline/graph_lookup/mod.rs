@@ -99,7 +99,7 @@ impl Stage for Running {
         Ok(StageStep::NoRow(self.waiting.flow()))
     }
 
-    fn go_on(
+    fn resume_output(
         &mut self,
         output: &mut dyn Output,
         foreign: &mut dyn ForeignCollections,

@@ -102,7 +102,7 @@ impl Stage for Running {
         Ok(StageStep::NoRow(self.waiting.flow()))
     }
 
-    fn go_on(
+    fn resume_output(
         &mut self,
         output: &mut dyn Output,
         foreign: &mut dyn ForeignCollections,
@@ -235,8 +235,10 @@ impl Running {
             }
             (Some(unwound), _) => unwound.emit_matches(row, joined, self.table.as_ref(), output),
             (None, RowMatches::InTable(_) | RowMatches::Streamed(_)) => {
-                Err(CommandError::internal("$lookup expected its matching documents in an array, but they were not \
-                     collected into one"))
+                Err(CommandError::internal(
+                    "$lookup expected its matching documents in an array, but they were not \
+                     collected into one",
+                ))
             }
             (None, RowMatches::Array(joined)) => {
                 let value = Some((ARRAY, joined.as_bytes()));
@@ -390,8 +392,10 @@ impl Running {
             TableProgress::Paused => return Ok(None),
             TableProgress::Full(full) => full,
             TableProgress::Sparse => {
-                return Err(CommandError::internal("$lookup did not abandon a range scan of the foreign collection in which too \
-                     few keys matched"));
+                return Err(CommandError::internal(
+                    "$lookup did not abandon a range scan of the foreign collection in which too \
+                     few keys matched",
+                ));
             }
         };
         // The matching documents exceed the memory limit, but a sub-pipeline may reduce them, so

@@ -150,7 +150,7 @@ impl StageDefinition for LookupStage {
     fn with_needed_fields(
         &self,
         wanted: &WantedFields,
-        behind: &[StageSpec],
+        later_stages: &[StageSpec],
     ) -> Option<Arc<dyn StageDefinition>> {
         // A nested `as` path replaces only part of its top-level field.
         let replaced = self.written().filter(|path| path.len() == 1).flatten();
@@ -160,7 +160,7 @@ impl StageDefinition for LookupStage {
             local_fields.add(path.first());
         }
         let foreign_fields = match self.spec.into.as_slice() {
-            [into] if self.spec.stages.is_empty() => needed_below(behind, into),
+            [into] if self.spec.stages.is_empty() => needed_below(later_stages, into),
             _ => self.foreign_fields.clone(),
         };
         let (spec, stages, unwound) =

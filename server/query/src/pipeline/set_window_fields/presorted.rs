@@ -101,7 +101,7 @@ impl Stage for PresortedWindowStage {
         if let Some(partition) = &mut self.partition {
             partition.end();
         }
-        self.go_on(output, foreign)
+        self.resume_output(output, foreign)
     }
 
     fn on_idle(&mut self) -> usize {

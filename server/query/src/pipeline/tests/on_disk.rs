@@ -33,7 +33,7 @@ impl Scripts for EchoScripts {
 }
 
 impl Script for EchoScripts {
-    fn holds(&self, _: RawDoc<'_>) -> Result<bool> {
+    fn is_truthy_for(&self, _: RawDoc<'_>) -> Result<bool> {
         Ok(true)
     }
 

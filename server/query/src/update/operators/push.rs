@@ -47,8 +47,8 @@ fn with_modifiers(spec: RawDoc<'_>, order: &ValueOrder) -> Result<Push> {
                 };
                 push.values = items.iter().map(TreeValue::of_element).collect();
             }
-            "$position" => push.position = Some(whole_number("$position", value)?),
-            "$slice" => push.slice = Some(whole_number("$slice", value)?),
+            "$position" => push.position = Some(integer_argument("$position", value)?),
+            "$slice" => push.slice = Some(integer_argument("$slice", value)?),
             "$sort" => push.sort = Some(ItemSort::parse(value, order)?),
             other => {
                 return Err(CommandError::bad_value(format!(
@@ -60,7 +60,7 @@ fn with_modifiers(spec: RawDoc<'_>, order: &ValueOrder) -> Result<Push> {
     Ok(push)
 }
 
-fn whole_number(name: &str, value: RawValue<'_>) -> Result<i64> {
+fn integer_argument(name: &str, value: RawValue<'_>) -> Result<i64> {
     exact_integer(value).ok_or_else(|| {
         let found = value.type_name();
         CommandError::bad_value(if name == "$slice" {

@@ -7,10 +7,12 @@ use quire_bson::{Bson, DocBuf, Document, difference, doc};
 fn difference_of(before: &Document, change: &Document) -> Document {
     let before = DocBuf::from(before);
     let update = parse(change.clone(), &[]).unwrap();
-    let UpdateOutcome::Changed { doc, whole } = update.apply(before.as_raw(), None).unwrap() else {
+    let UpdateOutcome::Changed { doc, replaced_paths } =
+        update.apply(before.as_raw(), None).unwrap()
+    else {
         panic!("{change} changes nothing");
     };
-    let whole = whole.expect("an operator update");
+    let whole = replaced_paths.expect("an operator update");
     difference::by_operators(before.as_raw(), doc.as_raw(), &whole).as_raw().to_document()
 }
 

@@ -84,9 +84,9 @@ proptest! {
         let Ok(update) = parse(change, &[]) else { return Ok(()) };
         let before = DocBuf::from(&before);
         let Ok(applied) = update.apply(before.as_raw(), position) else { return Ok(()) };
-        if let UpdateOutcome::Changed { doc: after, whole } = applied {
+        if let UpdateOutcome::Changed { doc: after, replaced_paths } = applied {
             let difference =
-                difference::by_operators(before.as_raw(), after.as_raw(), &whole.unwrap());
+                difference::by_operators(before.as_raw(), after.as_raw(), &replaced_paths.unwrap());
             let replayed = difference::apply(before.as_raw(), difference.as_raw());
             prop_assert_eq!(replayed.as_ref(), Ok(&after));
             let after = validate(after.as_bytes(), DocumentLimits::default()).unwrap();

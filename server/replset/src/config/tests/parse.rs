@@ -98,7 +98,7 @@ fn newly_added_is_stored_but_hidden() {
     assert!(config.members[1].newly_added && !config.members[1].is_voter());
     let formatted = config.to_document(NewlyAdded::Hidden);
     assert!(!formatted.to_string().contains("newlyAdded"));
-    assert_eq!(parsed(config.to_document(NewlyAdded::Shown)), config);
+    assert_eq!(parsed(config.to_document(NewlyAdded::Visible)), config);
 }
 
 #[test]

@@ -33,8 +33,10 @@ impl Step<'_> {
         // abort, so delete its stored parts.
         self.drop_staged(waiting);
         if parts.is_some() && whole.is_none() {
-            return Err(mismatch("the earlier log entries of a committed multi-entry transaction are missing from \
-                 storage"));
+            return Err(mismatch(
+                "the earlier log entries of a committed multi-entry transaction are missing from \
+                 storage",
+            ));
         }
         content.effects.iter().try_for_each(|effect| self.apply(effect))
     }
@@ -50,7 +52,9 @@ impl Step<'_> {
         if is_first {
             self.drop_staged(waiting);
         } else if waiting.is_none() {
-            return Err(mismatch("a log entry continues a multi-entry transaction whose first part is missing"));
+            return Err(mismatch(
+                "a log entry continues a multi-entry transaction whose first part is missing",
+            ));
         }
         let key = Key::StagedEntry { index: entry.index.0 }.encode();
         self.batch.put(space(KeySpace::Meta), &key, &entry.payload);

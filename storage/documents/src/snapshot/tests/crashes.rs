@@ -8,7 +8,7 @@ use quire_engine::FailedCallEffect as Done;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Stage {
     Old,
-    Begun,
+    Started,
     Finished,
     InUse,
 }
@@ -30,7 +30,7 @@ impl States {
                 assert_eq!(found.applied(), AppliedPosition::default());
                 assert_eq!(found.configuration(), None);
                 assert!(names(&found).is_empty());
-                Stage::Begun
+                Stage::Started
             }
             Completeness::Installed => {
                 assert_eq!((hash(&found), found.applied()), (self.new, self.applied));
@@ -78,9 +78,9 @@ impl Receiver<'_> {
     }
 
     fn receive(&mut self, chunks: &[Vec<u8>]) {
-        self.call(Stage::Begun, StateMachine::begin_install);
+        self.call(Stage::Started, StateMachine::begin_install);
         for chunk in chunks {
-            self.call(Stage::Begun, |documents| documents.install_chunk(chunk));
+            self.call(Stage::Started, |documents| documents.install_chunk(chunk));
         }
         self.call(Stage::Finished, |documents| documents.finish_install().map(|_| ()));
         self.call(Stage::InUse, StateMachine::log_restarted);
@@ -118,7 +118,7 @@ fn installation_is_crash_safe_at_every_call() {
             }
         }
     }
-    for stage in [Stage::Old, Stage::Begun, Stage::Finished, Stage::InUse] {
+    for stage in [Stage::Old, Stage::Started, Stage::Finished, Stage::InUse] {
         assert!(found.contains(&stage), "{stage:?} was never found");
     }
 }

@@ -419,7 +419,7 @@ struct SteppedWrites<'e> {
 }
 
 impl SteppedWrites<'_> {
-    fn go_to(&mut self, position: usize) {
+    fn advance_to(&mut self, position: usize) {
         while self.done < position {
             let writer = (self.order >> self.done) & 1;
             let (batch, paged, steps) = &mut self.writes[writer as usize];
@@ -462,17 +462,17 @@ fn scan_during_writes(
     [taken, looks, ends]: [usize; 3],
 ) {
     let (from, to) = (key(IDS[0], &[]), key(IDS[0] + 1, &[]));
-    writes.go_to(taken);
+    writes.advance_to(taken);
     let snapshot = engine.snapshot();
-    writes.go_to(looks);
+    writes.advance_to(looks);
     let mut go_on = |_: &[u8], _: &[u8]| {
-        writes.go_to(ends);
+        writes.advance_to(ends);
         ControlFlow::Continue(())
     };
     let range = KeyRange::between(&from, &to);
     snapshot.scan(ROWS, range, Direction::Forward, &mut go_on).unwrap();
     for position in ends..=STEPS {
-        writes.go_to(position);
+        writes.advance_to(position);
         check_against_store(&*engine.snapshot());
         check_against_store(&*snapshot);
     }

@@ -253,7 +253,7 @@ fn stream_anomalies(reported: &[i64]) -> Vec<String> {
     let stream = ObservedStream { name: "the stream", reported: reported.to_vec() };
     let found = anomalies(&history, &lists([&[10, 11], &[20, 21]]), &[stream]);
     assert!(found.iter().all(|anomaly| anomaly.kind == WrongStream), "{found:?}");
-    found.into_iter().map(|anomaly| anomaly.what).collect()
+    found.into_iter().map(|anomaly| anomaly.description).collect()
 }
 
 #[test]
@@ -290,7 +290,7 @@ fn anomaly_report_lists_transactions_by_start() {
         at(0, Any, &writes),
     ];
     for (index, transaction) in history.iter_mut().enumerate().take(2) {
-        (transaction.client, transaction.begun) = (4, 30 - index as u64);
+        (transaction.client, transaction.started) = (4, 30 - index as u64);
     }
     let end = Lists::from([(7, (0..10).chain([11, 12]).collect())]);
     let found = anomalies(&history, &end, &[]);

@@ -143,8 +143,8 @@ fn simulate(clients: &[Vec<SimulatedPlan>]) -> (Vec<ObservedTransaction>, Lists,
     for (client, own) in (0..).zip(clients) {
         let mut now = 0_u64;
         for (actions, (pause, until_snapshot, until_commit, until_answer), _) in own {
-            let begun = now + pause;
-            let snapshot = begun + until_snapshot;
+            let started = now + pause;
+            let snapshot = started + until_snapshot;
             let commit = snapshot + until_commit;
             events.extend([(snapshot, history.len(), false), (commit, history.len(), true)]);
             now = commit + until_answer;
@@ -152,7 +152,7 @@ fn simulate(clients: &[Vec<SimulatedPlan>]) -> (Vec<ObservedTransaction>, Lists,
             history.push(ObservedTransaction {
                 client,
                 recency,
-                begun,
+                started,
                 ended: now,
                 ..transaction(&[])
             });

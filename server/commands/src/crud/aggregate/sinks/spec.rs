@@ -186,11 +186,11 @@ fn invalid_mode(field: &str, value: &str) -> CommandError {
 /// Parses the `let` variables and adds `new` if it is missing.
 fn read_variables(
     sink_context: &SinkContext<'_>,
-    given: RawDoc<'_>,
+    let_spec: RawDoc<'_>,
 ) -> Result<Vec<(String, Expression)>> {
     let whole = RawValue::String("$$ROOT");
     let mut variables = Vec::new();
-    for element in given {
+    for element in let_spec {
         let (name, value) = (element.key(), element.value());
         check_variable_name(name)?;
         if name == NEW && value.as_str() != Some("$$ROOT") {

@@ -40,7 +40,7 @@ async fn answer(stream: &mut TcpStream, frames: &mut FrameBuffer) -> Option<Docu
     }
 }
 
-async fn ask(stream: &mut TcpStream, command: &DocBuf) -> Option<Document> {
+async fn run_command(stream: &mut TcpStream, command: &DocBuf) -> Option<Document> {
     send(stream, command).await;
     answer(stream, &mut FrameBuffer::new()).await
 }
@@ -81,7 +81,7 @@ async fn invalid_opening_gets_error_and_close() {
     ];
     for (command, code, words) in cases {
         let mut stream = TcpStream::connect(&node.host).await.expect("connected");
-        let answer = ask(&mut stream, &command).await.expect("an answer");
+        let answer = run_command(&mut stream, &command).await.expect("an answer");
         assert_eq!(answer.get_f64("ok").ok(), Some(0.0), "{words}");
         assert_eq!(answer.get_i32("code").ok(), Some(code), "{words}");
         assert!(answer.get_str("errmsg").is_ok_and(|text| text.contains(words)), "{answer}");
@@ -95,13 +95,13 @@ async fn missing_or_wrong_proof_fails_authentication() {
     let node = Setup { keys: &["secret"], ..Setup::of(5) }.start().await;
     for proof in [None, Some([0; 32])] {
         let mut stream = TcpStream::connect(&node.host).await.expect("connected");
-        let challenge = ask(&mut stream, &opening(7).command()).await.expect("a challenge");
+        let challenge = run_command(&mut stream, &opening(7).command()).await.expect("a challenge");
         assert_eq!(challenge.get_bool("keyed").ok(), Some(true));
         assert!(
             !challenge.contains_key("proof"),
             "the acceptor must not send a proof before the opener does"
         );
-        let refusal = ask(&mut stream, &proof_command(proof)).await.expect("an answer");
+        let refusal = run_command(&mut stream, &proof_command(proof)).await.expect("an answer");
         assert_eq!(refusal.get_i32("code").ok(), Some(18));
         assert_eq!(refusal.get_str("codeName").ok(), Some("AuthenticationFailed"));
         assert!(!refusal.contains_key("setName"));
@@ -181,7 +181,7 @@ async fn invalid_frame_closes_only_its_link() {
 async fn frames_pipelined_after_proof_are_delivered() {
     let node = HarnessNode::start(5).await;
     let mut stream = TcpStream::connect(&node.host).await.expect("connected");
-    ask(&mut stream, &opening(7).command()).await.expect("a challenge");
+    run_command(&mut stream, &opening(7).command()).await.expect("a challenge");
     let proof = proof_command(None);
     let body = proof.as_raw();
     let request = MsgRequest { request_id: 2, flags: MessageFlags::NONE, body, sequences: &[] };
@@ -196,15 +196,15 @@ async fn frames_pipelined_after_proof_are_delivered() {
 async fn stalled_handshake_times_out() {
     let node = HarnessNode::start(5).await;
     let mut stream = TcpStream::connect(&node.host).await.expect("connected");
-    ask(&mut stream, &opening(7).command()).await.expect("a challenge");
+    run_command(&mut stream, &opening(7).command()).await.expect("a challenge");
     assert!(is_closed(&mut stream).await);
     // The handshake also fails if its second command is the wrong one or is too large.
     let mut stream = TcpStream::connect(&node.host).await.expect("connected");
-    ask(&mut stream, &opening(7).command()).await.expect("a challenge");
-    let refusal = ask(&mut stream, &opening(7).command()).await.expect("an answer");
+    run_command(&mut stream, &opening(7).command()).await.expect("a challenge");
+    let refusal = run_command(&mut stream, &opening(7).command()).await.expect("an answer");
     assert_eq!(refusal.get_i32("code").ok(), Some(17));
     let mut stream = TcpStream::connect(&node.host).await.expect("connected");
-    ask(&mut stream, &opening(7).command()).await.expect("a challenge");
+    run_command(&mut stream, &opening(7).command()).await.expect("a challenge");
     stream.write_all(&(1_i32 << 20).to_le_bytes()).await.expect("sent");
     stream.write_all(&[0; 12]).await.expect("sent");
     assert!(is_closed(&mut stream).await);

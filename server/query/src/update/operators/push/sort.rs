@@ -18,7 +18,7 @@ pub(super) struct ItemSort {
 
 #[derive(Debug)]
 enum By {
-    Whole(ItemOrder),
+    ByValue(ItemOrder),
     Fields(Vec<(String, ItemOrder)>),
 }
 
@@ -51,7 +51,7 @@ impl ItemSort {
     fn compare(&self, a: &Tree<'_>, b: &Tree<'_>) -> Ordering {
         a.with_value(|a| {
             b.with_value(|b| match &self.by {
-                By::Whole(direction) => direction.of(self.order.compare(a, b)),
+                By::ByValue(direction) => direction.of(self.order.compare(a, b)),
                 By::Fields(fields) => fields
                     .iter()
                     .map(|(path, direction)| {
@@ -76,7 +76,7 @@ impl By {
             ));
         }
         let invalid = || CommandError::bad_value("The $sort element value must be either 1 or -1");
-        direction(value).map(By::Whole).ok_or_else(invalid)
+        direction(value).map(By::ByValue).ok_or_else(invalid)
     }
 }
 
