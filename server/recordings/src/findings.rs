@@ -49,10 +49,10 @@ impl Findings {
         let request_count = self.request_count;
         let differ: u64 = self.found.iter().map(|finding| finding.times).sum();
         if differ == 0 {
-            return format!("{found} matches {expected} on all {asked} requests.\n");
+            return format!("{found} matches {expected} on all {request_count} requests.\n");
         }
         let mut text =
-            format!("{found} differs from {expected} on {differ} of {asked} requests:\n");
+            format!("{found} differs from {expected} on {differ} of {request_count} requests:\n");
         for Finding { request_text, times, difference } in &self.found {
             let often = if *times == 1 { String::new() } else { format!("  ({times} times)") };
             let place = match difference.location.as_str() {

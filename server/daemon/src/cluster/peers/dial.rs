@@ -158,7 +158,7 @@ pub(super) async fn connect_address(
             Err(DialError::Refused)
         }
         Ok(Err(error)) => Err(DialError::Unreachable(error.to_string())),
-        Err(_) => Err(DialError::Unreachable("timed out waiting for a handshake reply".to_owned())),
+        Err(_) => Err(DialError::Unreachable("the connection timed out".to_owned())),
     }
 }
 
@@ -180,7 +180,7 @@ pub(super) async fn encrypt(
             Err(DialError::Unverified(format!("TLS handshake with {host} failed: {error}")))
         }
         Ok(Err(error)) => Err(DialError::Broken(error.to_string())),
-        Err(_) => Err(DialError::Unreachable("timed out waiting for a handshake reply".to_owned())),
+        Err(_) => Err(DialError::Unreachable("the TLS handshake timed out".to_owned())),
     }
 }
 

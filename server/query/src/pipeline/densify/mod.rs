@@ -272,7 +272,7 @@ fn too_many(generated: usize) -> CommandError {
     CommandError::location(
         5_897_900,
         format!(
-            "Generated {made} documents in $densify, which is over the limit of {GENERATED_MAX}"
+            "Generated {generated} documents in $densify, which is over the limit of {GENERATED_MAX}"
         ),
     )
 }
