@@ -36,8 +36,8 @@ pub enum SingleNodeMode {
     /// Appear as a standalone, but still support replica set features. Clients keep using the
     /// address they connected to.
     Unadvertised,
-    /// Appear as a single-node replica set at the given address, optionally with the given set
-    /// name.
+    /// The server presents itself to clients as a single-node replica set at `address`, named `set`
+    /// if given.
     Advertised { set: Option<String>, address: SeedAddress },
 }
 

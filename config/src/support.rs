@@ -21,7 +21,7 @@ pub(crate) fn check(explicit: &Config) -> Result<Vec<Warning>, InvalidConfig> {
         let Ok(value) = explicit.get_string(setting.key) else { continue };
         let name = name(setting, &value);
         if is_tls_option(setting) && !encrypts && value != "false" {
-            // TLS options are harmless if TLS was explicitly disabled.
+            // If TLS was explicitly disabled, a TLS option is harmless and causes only a warning.
             if tls_is_off {
                 warnings.push(no_effect(&name, "TLS is disabled"));
                 continue;

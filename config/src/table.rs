@@ -730,7 +730,8 @@ pub(crate) fn by_key(key: &str) -> Option<&'static Setting> {
     SETTINGS.iter().find(|setting| setting.key == key)
 }
 
-/// Looks up a setting by its key or an alias. Also returns the alias's value translations.
+/// Looks up a setting by its key or an alias. For an alias, also returns the table that maps the
+/// alias's values to the setting's values.
 pub(crate) fn by_path(
     path: &str,
 ) -> Option<(&'static Setting, &'static [(&'static str, &'static str)])> {

@@ -31,7 +31,8 @@ pub enum ReplayDestination {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MatrixSetting {
-    /// The MongoDB versions to test; empty means all. The others are compared with the first.
+    /// The MongoDB versions to test; empty means all. The results for the first version are the
+    /// baseline for the others.
     pub versions: Vec<String>,
     /// Run the test suite against all versions concurrently.
     pub concurrent: bool,

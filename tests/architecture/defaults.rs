@@ -18,7 +18,7 @@ const CHECKED_PATHS: &[&str] = &[
     "server/execution/src/writes",
 ];
 
-/// Test support that is not under a `tests` path.
+/// Path fragments of tests and test helpers, which this check skips.
 const EXEMPT: &[&str] = &["tests", "conformance", "storage/log/src/segments/memory"];
 
 const PATTERNS: &[&str] = &["unwrap_or_default()", "unwrap_or(0", "let _ ="];

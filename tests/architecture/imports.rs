@@ -40,8 +40,8 @@ const RESTRICTED_IMPORTERS: &[(&str, &[&str])] = &[
     ("quire-engine", &["quire-documents", "quired"]),
 ];
 
-/// Crates that must never import the listed ones: the query language does no storage I/O, and Raft,
-/// the log and the engine handle opaque bytes.
+/// Pairs of a crate and the crates that it must never import. The query language does no storage
+/// I/O. Raft, the log and the storage engine handle only opaque bytes.
 const FORBIDDEN_IMPORTS: &[(&str, &[&str])] = &[
     ("quire-query", &["quire-documents", "quire-log", "quire-protocol"]),
     ("quire-consensus", &["quire-documents", "quire-bson", "quire-protocol"]),
@@ -53,8 +53,8 @@ const FORBIDDEN_IMPORTS: &[(&str, &[&str])] = &[
 const LAYERS: &[(&str, &[&str])] =
     &[("wire", &[]), ("storage", &["wire"]), ("server", &["storage", "wire"]), ("config", &[])];
 
-/// Heavy external dependencies and the only crates that may use them. Tests may also use the
-/// dependencies allowed for the daemon.
+/// Heavy external dependencies, each with the only crates that may use it. Tests may also use any
+/// dependency that the daemon may use.
 const HEAVY_DEPENDENCIES: &[(&str, &[&str])] = &[
     ("rocksdb", &["quire-engine"]),
     ("librocksdb-sys", &["quire-engine"]),
@@ -142,8 +142,9 @@ fn crate_dependencies_follow_order() {
             let allowed = row_of(import).is_some_and(|target_row| target_row < row)
                 && listed(RESTRICTED_IMPORTERS, import).is_none_or(|only| only.contains(&&**name))
                 && listed(FORBIDDEN_IMPORTS, name).is_none_or(|never| !never.contains(&&**import));
-            // Tests may import crates from their own top-level directory and those it depends on.
-            // Tests under `server` may also import the helpers under `tests`.
+            // Tests may import crates from their own top-level directory, and from the top-level
+            // directories that it depends on. Tests under `server` may also import the helpers
+            // under `tests`.
             let allowed_in_tests = target.layer == *layer
                 || below.contains(&&*target.layer)
                 || layer == "server" && target.layer == "tests";

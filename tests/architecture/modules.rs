@@ -54,8 +54,8 @@ impl Crate {
         found
     }
 
-    /// Returns each module's dependencies. A name is attributed to its defining module, through
-    /// re-exports; a re-export alone is not a dependency.
+    /// Returns each module's dependencies. A name used through a re-export counts as a dependency
+    /// on the module that defines it. A re-export alone is not a dependency.
     pub(crate) fn dependencies(&self) -> BTreeMap<ModulePath, ModuleDependencies> {
         self.modules
             .iter()
@@ -71,14 +71,15 @@ impl Crate {
         let written = module.paths.iter().filter_map(|path| self.resolve_path(own, path));
         let mut dependencies = ModuleDependencies::new();
         for (from, name) in imported.chain(written) {
-            // Importing only a module is not a dependency; paths through it are counted instead.
+            // Importing a module by itself does not count as a dependency. Using one of its items
+            // does.
             let Some(name) = name.filter(|_| from != *own) else { continue };
             dependencies.entry(from).or_default().insert(name);
         }
         dependencies
     }
 
-    /// Resolves a path in code that starts with a name in scope.
+    /// Resolves a path written outside a `use` declaration to the module that defines the item.
     fn resolve_path(
         &self,
         own: &ModulePath,

@@ -12,7 +12,8 @@ const KINDS: [&str; 5] = ["struct", "enum", "trait", "type", "union"];
 #[test]
 fn public_type_names_are_unique() {
     let mut definitions: BTreeMap<String, Vec<String>> = BTreeMap::new();
-    // Published helper packages have their own namespaces.
+    // Skip the packages under `deploy/packages/`, which are published separately and may reuse type
+    // names.
     let ours = files("rs").into_iter().filter(|(path, _)| !path.starts_with("deploy/packages/"));
     for (path, text) in ours {
         for name in text.lines().filter_map(shared_type) {

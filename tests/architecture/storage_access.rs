@@ -45,16 +45,17 @@ const RESTRICTED: &[(&[&str], &[&str])] = &[
             "diagnostics/current_op.rs",
             "test_commands/quire_expire.rs",
             "test_commands/sleep.rs",
-            // This file maintains an internal collection about time series buckets, after the write
-            // privilege on those buckets was checked.
+            // This file writes an internal collection that tracks restored time series buckets. The
+            // privilege to write those buckets has already been checked.
             "crud/restored_buckets/records.rs",
-            // These commands require privileges on all databases.
+            // These commands require privileges on all databases, so they may access storage
+            // directly.
             "test_commands/quire_fork.rs",
             "test_commands/quire_restore.rs",
             "test_commands/quire_snapshot.rs",
         ],
     ),
-    // These calls decide which privileges an operation has.
+    // Commands must not make these calls, which set an operation's privileges.
     (
         &[
             "rights.set(",
@@ -66,7 +67,8 @@ const RESTRICTED: &[(&[&str], &[&str])] = &[
         ],
         &[],
     ),
-    // Constructing a writer could target a namespace other than the authorised one.
+    // A command that constructs its own `WriteContext` could write to a namespace for which it was
+    // not authorised.
     (
         &["WriteContext{namespace", "WriteContext{sequencer"],
         &["crud/restored_buckets.rs", "crud/restored_buckets/records.rs"],

@@ -302,8 +302,8 @@ impl TestReplicaSet {
         self.primary()
     }
 
-    /// Waits until every running member reports that all voting members in the configuration have
-    /// become Raft voters, so that all members agree on the majority.
+    /// Waits until every running member sees as many Raft voters as the configuration has voting
+    /// members, so that all agree on the size of a majority.
     pub fn wait_until_all_vote(&self) {
         let ask = |set: &TestReplicaSet, slot: usize, command: &str| {
             let command = doc! { command: 1 };

@@ -180,8 +180,8 @@ fn bit_flip_in_log_tail_is_reported() {
     for trial in 0..TRIALS {
         let damaged = directory();
         copy(pristine.path(), damaged.path());
-        // The first two trials corrupt the last append; later trials corrupt earlier entries,
-        // progressively closer to it.
+        // The first two trials corrupt the last append. The others corrupt older entries, moving
+        // towards the start of the log.
         let from = (end - 1_000) >> (TRIALS.saturating_sub(trial + 2));
         let at = if trial < 2 { end - 1 - random.below(900) } else { end - 1_000 - from / 2 };
         flip_a_bit(&damaged.path().join("log").join(&name), at, random.below(8));

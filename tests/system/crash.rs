@@ -123,7 +123,8 @@ fn create_toggled_index() -> Document {
     doc! { "createIndexes": COLLECTION, "indexes": [index] }
 }
 
-/// Verifies the data against the acknowledged writes and resolves writes that were in flight.
+/// Checks that every acknowledged write survived the crash, and records whether each unacknowledged
+/// write took effect.
 fn check(daemon: &Daemon, ledgers: &mut [WriteLedger], switched: &mut ToggledIndex, when: &str) {
     let mut connection = daemon.connect();
     let all = connection.documents(DATABASE, doc! { "find": COLLECTION, "sort": { "_id": 1 } });

@@ -28,7 +28,7 @@ fn put(store: &Path, column_family: u8, key: &[u8], value: &[u8]) {
     fs::write(store.join("900000.log"), record).expect("written");
 }
 
-/// RocksDB's CRC masking.
+/// Masks a CRC in the way that RocksDB does before storing it.
 fn masked(crc: u32) -> u32 {
     crc.rotate_right(15).wrapping_add(0xa282_ead8)
 }
@@ -44,7 +44,7 @@ fn crc32c(bytes: &[u8]) -> u32 {
     !crc
 }
 
-/// The first column family after the unused default one.
+/// The id of the metadata column family. Id 0 is RocksDB's default column family, which is unused.
 const META: u8 = 1;
 const FORMAT_VERSION: &[u8] = &[0];
 

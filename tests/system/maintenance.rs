@@ -38,7 +38,7 @@ fn member_data_is_read_only_without_repl_set() {
     assert_eq!((finished.code, finished.stderr.as_str()), (Some(0), ""), "{finished:#?}");
     assert!(finished.stdout.contains("\"test.kept\""), "{finished:#?}");
 
-    // The member rejoins its replica set unaffected.
+    // After the maintenance, the member rejoins its replica set and replicates as usual.
     set.start(member);
     set.insert(set.wait_until_healthy(), 5..7, 3);
     assert_eq!(set.count_on(member), 7);
@@ -48,7 +48,7 @@ fn member_data_is_read_only_without_repl_set() {
 fn sole_member_accepts_writes_without_repl_set() {
     let mut set = TestReplicaSet::started(1);
     set.insert(0, 0..1, 1);
-    // After a crash, the last commit exists only in the log.
+    // Kill the member, so that its last commit exists only in the log.
     set.kill(0);
     let daemon = DaemonLaunch::on(set.data(0)).start();
     assert_eq!(count(&mut daemon.connect()), 1);

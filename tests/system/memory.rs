@@ -18,7 +18,8 @@ fn small_server() -> FreshServer {
     FreshServer::with(SMALL)
 }
 
-/// Inserts documents with shuffled numbers, each padded with `bytes` bytes.
+/// Inserts documents whose `n` values are in shuffled order. Each document has `bytes` bytes of
+/// padding.
 fn fill(connection: &mut Connection, documents: i32, bytes: usize) {
     let padding = Binary { subtype: BinarySubtype::Generic, bytes: vec![7; bytes] };
     for n in 0..documents {

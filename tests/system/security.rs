@@ -225,8 +225,8 @@ fn root_user_is_created_from_environment() {
     assert_eq!(daemon.connect().log_in(first), Ok(()));
 }
 
-/// Testcontainers and many Compose files log in as the root user from the environment and then
-/// initiate the replica set, so that login must stay valid.
+/// Testcontainers and many Docker Compose files log in as the root user set by
+/// `MONGO_INITDB_ROOT_*`, then initiate the replica set. The login must stay valid afterwards.
 #[test]
 fn root_user_stays_authenticated_after_initiate() {
     let (data, keys) = (directory(), directory());
@@ -251,7 +251,8 @@ fn root_user_stays_authenticated_after_initiate() {
             .then_some(())
             .ok_or(reply.to_string())
     });
-    // Create another user now, probably before the server has stored the root user's document.
+    // Create another user immediately, so that this probably happens before the server has stored
+    // the root user's document.
     root.ok("admin", doc! { "createUser": "other", "pwd": "another", "roles": ["root"] });
     eventually("the root user's document", || {
         let reply = root.ok("admin", doc! { "usersInfo": "root" });
@@ -291,8 +292,8 @@ fn init_scripts_run_once_on_first_start() {
         assert_eq!(found, [doc! { "_id": 1, "n": 1 }, doc! { "_id": 2, "n": 3 }]);
         assert_eq!(daemon.stop(), Some(0));
     }
-    // A failed script fails this start and the next, so that a half-initialised server never
-    // serves.
+    // If an init script fails, both this startup and the next one fail, so that a half-initialised
+    // server never accepts clients.
     let elsewhere = directory();
     write("3.js", "db.runCommand({ nonesuch: 1 })");
     let launch =

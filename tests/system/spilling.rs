@@ -7,8 +7,8 @@ use quire_tests::{Connection, DaemonLaunch};
 /// Arguments that set both the storage cache and the request memory to their minimum.
 const SMALL: &[&str] = &["--wiredTigerCacheSizeGB", "0.25", "--requestMemoryGB", "0.25"];
 
-/// Maximum growth in the server's peak resident memory: the storage cache plus the request memory,
-/// plus 50% for allocator overhead.
+/// Maximum growth in the server's peak resident memory: the storage cache size plus the memory
+/// limit for requests, plus 50% for allocator overhead.
 const GROWTH_MAX: u64 = 768 << 20;
 
 const NUMBERS: i32 = 800_000;

@@ -46,8 +46,8 @@ fn test_clock_drives_ttl_transactions_and_timestamps() {
 fn seed_determines_election_winner() {
     let args = ["--httpPort", "0", "--setParameter", "enableTestCommands=1"];
     let mut set = TestReplicaSet::started_with(3, &args, |config| {
-        // Members start elections at offsets proportional to the election timeout, so use a long
-        // timeout to keep their order on a loaded machine.
+        // Members start elections at staggered times, with gaps proportional to the election
+        // timeout. A long timeout keeps them in order on a loaded machine.
         config.insert("settings", doc! { "electionTimeoutMillis": 10_000 });
     });
     for (seed, chosen) in [(2, 2), (0, 0), (1, 1)] {

@@ -122,8 +122,8 @@ fn documented_procedure_recovers_set_from_unappliable_entry() {
     for member in [primary, others[0]] {
         set.stop(member);
     }
-    // The faulty log entry could be discarded on either stopped member. Choose the one that did not
-    // write it.
+    // Either of the two stopped members could discard the faulty log entry. Choose the member that
+    // did not write the entry.
     let chosen = others[0];
     let finished = discard(set.data(chosen), poisoned);
     assert_eq!(finished.code, Some(0), "{finished:#?}");

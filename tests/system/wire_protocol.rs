@@ -154,7 +154,7 @@ fn unacknowledged_write_executes_without_reply() {
         "writeConcern": { "w": 0 },
     };
     connection.send("test", twice, MessageFlags::MORE_TO_COME, None).expect("taken");
-    // The next reply belongs to the next request, which sees the earlier writes.
+    // The next reply must answer this `find`, which must see the unacknowledged writes.
     let found = connection.documents("test", doc! { "find": "quiet" });
     assert_eq!(found.len(), 10);
 }

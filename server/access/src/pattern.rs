@@ -12,7 +12,7 @@ pub enum AccessTarget {
     Collection(String, String),
     /// All databases except `local` and `config`.
     AnyNormal,
-    /// Every resource, which requires a privilege on `anyResource`.
+    /// Every resource. Access to this target requires a privilege on `anyResource`.
     Everything,
 }
 

@@ -22,7 +22,8 @@ pub struct Privileges {
 }
 
 impl Privileges {
-    /// Returns all privileges, as held by replica set members.
+    /// Returns every action on every resource. Replica set members authenticate to each other with
+    /// these privileges.
     pub fn all() -> Privileges {
         let mut all = Privileges::default();
         all.grant(ResourcePattern::Anything, ActionSet::ANY);

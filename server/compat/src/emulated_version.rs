@@ -18,8 +18,8 @@ pub type ServerVersion = (u8, u8);
 #[derive(Debug, PartialEq, Eq)]
 struct Release {
     version: ServerVersion,
-    /// The reported patch version. A late patch release is chosen because drivers check for fixes
-    /// made in them.
+    /// The reported patch version. It is a late one, because drivers check the patch version to
+    /// detect server bug fixes.
     patch: u8,
     wire_version: i32,
 }

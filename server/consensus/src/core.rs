@@ -108,7 +108,7 @@ struct Agreement {
 /// The I/O that one Raft `Ready` requires. The fields are listed in the order in which they must be
 /// processed.
 pub(crate) struct CoreWork {
-    /// Set if timestamps could not be assigned to the entries, which must then not be written.
+    /// Set if assigning timestamps to `entries` failed. The entries must then not be written.
     pub(crate) timestamp_error: Option<LogError>,
     pub(crate) send_first: Vec<Consensus>,
     pub(crate) entries: Vec<Entry>,
@@ -239,8 +239,8 @@ impl Core {
         }
     }
 
-    /// Returns the prefix of this member's log that will be known to match the leader's log if the
-    /// append message is accepted.
+    /// Returns how far this member's log will be known to match the leader's once the append
+    /// message is processed, or `None` if the message will be rejected.
     fn agreement(&self, message: &Consensus) -> Option<Agreement> {
         let raft = &self.raw.raft;
         let log = &raft.raft_log;
@@ -248,8 +248,8 @@ impl Core {
             && message.term.0 >= raft.term
             && log.match_term(message.index.0, message.log_term.0);
         let end = message.index.0.saturating_add(message.entries.len() as u64);
-        // If the append starts below the commit index, the `raft` crate does not write its entries
-        // past that index.
+        // If an append message starts below the commit index, the `raft` crate ignores the
+        // message's entries beyond the commit index.
         let through = if message.index.0 < log.committed { end.min(log.committed) } else { end };
         let known = self.agreed_with(message.from, message.term).0;
         let agreed =

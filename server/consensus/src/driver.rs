@@ -94,8 +94,8 @@ pub(crate) struct ReplicaShared {
     pub(crate) options: ReplicaOptions,
     tick_micros: AtomicU64,
     /// The moving average of the time to sync a batch of writes to the log. Proposing threads
-    /// commit their own writes only while it is low. The replica thread updates it too, so that it
-    /// can fall again after a period of slow syncs.
+    /// commit their own writes only while this average is low. The replica thread also updates the
+    /// average, so that it can recover after a period of slow syncs.
     average_batch_nanos: AtomicU64,
     has_capacity: AtomicBool,
     /// True if so few log entries are waiting to be applied that a client or network thread can
@@ -132,8 +132,8 @@ impl Submitted {
         Submitted { state: Pending::Queued(ticket) }
     }
 
-    /// Commits the proposal on the calling thread if the node was idle. Returns a handle (`Ticket`)
-    /// with which the caller awaits the outcome.
+    /// If the Raft member was idle when the proposal was submitted, commits the proposal on the
+    /// calling thread. In either case, returns a handle with which the caller awaits the outcome.
     pub fn commit(mut self) -> Ticket {
         match std::mem::replace(&mut self.state, Pending::Taken) {
             Pending::Inline(shared, proposal) => shared.commit_inline(proposal),
@@ -144,7 +144,8 @@ impl Submitted {
 }
 
 impl Drop for Submitted {
-    /// A submitted proposal is committed even if the proposer drops it.
+    /// Commits the proposal even though its submitter dropped this handle without waiting for the
+    /// result.
     fn drop(&mut self) {
         if let Pending::Inline(shared, proposal) =
             std::mem::replace(&mut self.state, Pending::Taken)
@@ -276,7 +277,8 @@ impl ReplicaShared {
         self.release();
     }
 
-    /// Starts another batch if queued proposals are ready to be committed on the calling thread.
+    /// Starts another batch if queued proposals are ready and the calling thread should process
+    /// them itself, instead of the replica thread.
     fn next_inline_batch(&self) -> Option<DriverBatch> {
         let mut queue = self.queue.lock();
         let takes = !queue.waiting.is_empty() && self.batching_delay(&queue).is_none();
@@ -291,9 +293,9 @@ impl ReplicaShared {
         waits.then(|| queue.replication_delay(Instant::now())).flatten()
     }
 
-    /// Returns whether the calling thread should run the Raft member itself instead of waking the
-    /// replica thread. Doing so blocks it for one disk sync, which is worthwhile only while syncs
-    /// are fast.
+    /// Returns whether the calling thread should drive the Raft state machine itself instead of
+    /// waking the replica thread. This blocks the caller for one disk sync, so it is worthwhile
+    /// only while syncs are fast.
     pub(crate) fn should_run_inline(&self) -> bool {
         let usual = Duration::from_nanos(self.average_batch_nanos.load(Ordering::Relaxed));
         usual <= self.options.inline_sync_max
@@ -369,8 +371,8 @@ impl ReplicaShared {
             queue.reject_unless(writable, rejection);
         }
         let (changed, progressed, more) = (ready.changed, ready.progressed, ready.more);
-        // Publish the status change before answering proposers, so that a proposer whose write was
-        // lost already sees the new leader and the updated count of such losses.
+        // Publish the status change before replying to pending writes. A caller whose write was
+        // lost must already see the new leader and the updated count of lost proposals.
         if changed {
             self.observer.changed();
         }
@@ -433,8 +435,8 @@ impl ReplicaShared {
             more = self.run_batch(batch);
             self.release();
         }
-        // The outcome of entries still in flight is decided after the next restart or by the next
-        // leader.
+        // Abort the proposals still in flight. Whether they commit is decided after a restart or by
+        // the next leader.
         let mut ready = ReadyOutcome::default();
         self.member.lock().abort_in_flight(&mut ready);
         if ready.has_answers() {
@@ -540,8 +542,8 @@ impl ReplicaShared {
         more
     }
 
-    /// Counts a loss of uncommitted proposals. Returns the proposals that are still queued, which
-    /// must fail too because they may depend on the lost ones.
+    /// Records that uncommitted proposals were lost, by incrementing the epoch. Removes and returns
+    /// the queued proposals, which must fail too because they may depend on the lost ones.
     fn note(&self, lost: ProposalLost) -> VecDeque<QueuedProposal> {
         let mut queue = self.queue.lock();
         self.epoch.fetch_add(1, Ordering::AcqRel);

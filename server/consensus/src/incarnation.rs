@@ -5,9 +5,8 @@
 
 use quire_log::Term;
 
-/// The number of Raft terms reserved for each incarnation (period between forced reconfigurations).
-/// It is more than a replica set will ever use, so leaders of different incarnations never share a
-/// term.
+/// The number of Raft terms reserved for each incarnation. No replica set will use this many, so
+/// leaders of different incarnations never share a term.
 const INCARNATION_TERMS: u64 = 1 << 24;
 
 /// Upper bound on the elections that a member can miss while offline: one every 30 seconds for a
@@ -33,8 +32,8 @@ pub(crate) fn is_plausible_term(own: Term, heard: Term) -> bool {
 }
 
 /// Returns whether a Raft term is too large to result from elections, and so must be forged or
-/// corrupt. Adopting it could overflow the term, or run into the range reserved for a forced
-/// reconfiguration that never happened.
+/// corrupt. Adopting such a term could cause an overflow, or use up terms that are reserved for the
+/// next forced reconfiguration.
 pub(crate) fn is_impossible_term(term: Term) -> bool {
     let elections = term.0 % INCARNATION_TERMS;
     incarnation_of(term) >= INCARNATIONS_MAX

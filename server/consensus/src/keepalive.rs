@@ -66,8 +66,8 @@ impl ReplicaShared {
         }
     }
 
-    /// Returns whether the current batch has run longer than a heartbeat interval and is still
-    /// making progress.
+    /// Returns whether the Raft member has been busy with one batch of work for longer than a
+    /// heartbeat interval, and is still making progress.
     pub(crate) fn is_busy_with_progress(&self, queue: &ProposalQueue) -> bool {
         let Some(since) = queue.busy_since else { return false };
         since.elapsed() >= self.heartbeat_pause()

@@ -77,8 +77,8 @@ pub struct Member {
     meter: Arc<WorkMeter>,
     core: Core,
     core_restarts: u64,
-    /// The configured settings for standing for election. The member stands only if
-    /// [`Member::may_stand`] also allows it.
+    /// The configured election settings. The member runs for election only if [`Member::may_stand`]
+    /// also allows it.
     candidacy: Candidacy,
     wall_seconds: u32,
     halted: bool,
@@ -212,7 +212,8 @@ impl Member {
         self.progress.tick();
         if self.writer.is_open() {
             self.core.broadcast_commit();
-            // Messages since the last tick may have made this member ineligible for election.
+            // Messages received since the last tick may have made this member ineligible for
+            // election.
             self.set_candidacy(self.candidacy);
             self.core.tick();
         }
@@ -376,7 +377,7 @@ impl Member {
         self.archive = DiscardArchive::new(archive);
     }
 
-    /// Transfers leadership to a voter once it has caught up.
+    /// Transfers leadership to the voter `to`, once that voter has caught up.
     pub fn transfer(&mut self, to: u64) {
         if self.writer.is_open() {
             self.core.transfer(to);
@@ -444,8 +445,8 @@ impl Member {
         }
         self.refresh_view(&mut ready);
         if ready.lost.is_some() {
-            // Return and report the lost proposals before applying more entries, so that a client
-            // whose write was lost cannot first see later writes.
+            // Return now, so that lost proposals are reported before more entries are applied. A
+            // client must learn that its write was lost before it can see any later write.
             ready.more = true;
             return ready;
         }
@@ -498,8 +499,8 @@ impl Member {
         &self.meter
     }
 
-    /// Returns whether the entries that are not yet applied, or not yet written to the data store,
-    /// are small enough to be processed quickly.
+    /// Returns whether the backlog is small enough to process quickly. The backlog consists of the
+    /// entries not yet applied or not yet written to the data store.
     pub(crate) fn has_small_backlog(&self) -> bool {
         self.writer.unapplied_bytes().saturating_add(self.machine.staged_bytes())
             <= SMALL_BACKLOG_BYTES

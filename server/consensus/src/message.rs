@@ -39,8 +39,8 @@ pub enum Message {
     ResyncRequest {
         through: LogIndex,
     },
-    /// Permits a corrupt member to resync: the leader has applied the entries up to `through` and
-    /// can send a snapshot.
+    /// The leader allows a member with corrupt data to resync. The leader has applied the entries
+    /// up to `through` and can send a snapshot.
     ResyncGrant {
         through: LogIndex,
     },
@@ -103,8 +103,8 @@ impl Message {
         matches!(self, Message::Consensus(Consensus { kind: Heartbeat | HeartbeatResponse, .. }))
     }
 
-    /// Returns whether a message takes time proportional to its size to process. Snapshot messages
-    /// do not: even a small one can cause much I/O.
+    /// Returns whether the cost of processing this message is bounded by its size. False for
+    /// snapshot messages, since even a small one can cause much I/O.
     pub(crate) fn is_cheap_to_process(&self) -> bool {
         match self {
             Message::Consensus(consensus) => consensus.kind != ConsensusKind::SnapshotOffer,

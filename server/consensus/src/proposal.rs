@@ -104,7 +104,7 @@ impl Future for Ticket {
     }
 }
 
-/// A log entry's payload, and the amount of memory that it counts as using until it is applied.
+/// A log entry's payload, and the memory that is charged for it until it is applied.
 #[derive(Clone, Debug)]
 pub struct Payload {
     pub(crate) bytes: Bytes,
@@ -115,7 +115,7 @@ pub struct Payload {
 }
 
 impl Payload {
-    /// Creates a payload whose accounted memory is its own size plus `more` bytes.
+    /// Creates a payload that is charged for its own size plus `more` bytes of memory.
     pub fn with_extra_weight(bytes: Bytes, more: usize) -> Payload {
         let weight = bytes.len().saturating_add(more);
         Payload { bytes, weight, is_exempt: false }

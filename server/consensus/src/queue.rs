@@ -30,8 +30,8 @@ pub(crate) struct ProposalQueue {
     /// The total size of the queued proposals that are exempt from the queue's size limit.
     exempt_bytes: usize,
     pub(crate) messages: VecDeque<(u64, Message)>,
-    /// Whether the Raft member may have work to process because it was called directly rather than
-    /// through this queue.
+    /// Set when a direct call on the Raft member, bypassing this queue, may have left work to
+    /// process.
     pub(crate) has_pending_work: bool,
     /// When the current batch of work started, or `None` if no thread is running the Raft member.
     pub(crate) busy_since: Option<Instant>,
@@ -96,7 +96,8 @@ impl ProposalQueue {
             && taken.saturating_add(bytes) <= options.queue_bytes_max
     }
 
-    /// Returns whether any queued proposal is exempt from the size limit.
+    /// Returns whether any queued proposal has bytes that do not count towards the queue's size
+    /// limit.
     pub(crate) fn has_exempt(&self) -> bool {
         self.exempt_bytes > 0
     }

@@ -18,7 +18,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::JoinHandle;
 use std::time::{Duration, SystemTime};
 
-/// Largest payload that a proposer commits on its own thread, which also serves other clients.
+/// Largest payload that the proposing thread commits itself. The limit exists because that thread
+/// also serves other clients.
 const INLINE_BYTES_MAX: usize = 2 << 20;
 
 /// Receives notifications about a Raft member. Methods run on the member's own thread, so they must
@@ -292,8 +293,8 @@ impl Replica {
         self.shared.with_member(|member| member.set_witnesses(witnesses, own));
     }
 
-    /// Updates the log retention policy with `change`, unless that fails. Updates are serialised,
-    /// so `change` may write to disk.
+    /// Replaces the log retention policy with the result of `change`. If `change` fails, the policy
+    /// stays as it is. Calls are serialised, so `change` may safely write the policy to disk.
     pub fn change_retention<Failure>(
         &self,
         change: impl FnOnce(Retention) -> Result<Retention, Failure>,

@@ -41,9 +41,9 @@ impl Retention {
                 }
                 let seconds = u32::try_from(seconds).unwrap_or(u32::MAX);
                 let oldest = Timestamp::new(now_seconds.saturating_sub(seconds), 0);
-                // Estimate the first entry within the retention period instead of searching for it.
-                // That may retain a little more, but reads no entries, so a corrupt segment can
-                // still be purged.
+                // Use a lower bound for the first entry in the retention period instead of
+                // searching for the entry. This may retain a little more, but reads no entries, so
+                // even a corrupt segment can be purged.
                 Ok(log.first_since_lower_bound(oldest)?.min(by_size))
             }
         }

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 const STEP_MAX: Duration = Duration::from_secs(10);
 const BYTES_A_SECOND: u64 = 1 << 20;
 
-/// A counter of the member's log append and apply steps, and the size of the current one, readable
-/// from other threads.
+/// Lets other threads see how many log append and apply steps the member has started, and the size
+/// in bytes of the current step.
 #[derive(Debug, Default)]
 pub(crate) struct WorkMeter {
     steps: AtomicU64,

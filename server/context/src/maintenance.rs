@@ -54,7 +54,8 @@ impl Watch for BackgroundWork<'_> {
     }
 }
 
-/// The Raft groups that this member can write to, each with its interruption checks.
+/// The Raft groups that this member can write to, each paired with the `Watch` that interrupts its
+/// maintenance.
 type MaintainedGroups<'a> = Vec<(&'a RaftGroup, Box<dyn Watch + 'a>)>;
 
 impl Server {
@@ -214,8 +215,8 @@ impl Server {
         }
     }
 
-    /// Drops orphaned temporary collections. Called at startup and whenever one is orphaned or the
-    /// role changes. Returns false if it must be retried.
+    /// Drops orphaned temporary collections. Called at startup, when a collection is orphaned, and
+    /// when this member's replica set role changes. Returns false if the call must be retried.
     pub async fn drop_orphans(&self) -> bool {
         let mut is_done = true;
         for (group, watch) in self.maintained_groups() {
@@ -247,8 +248,9 @@ impl Server {
         is_done
     }
 
-    /// Completes the internal index that provides `$natural` (insertion) order, for collections in
-    /// which it already covers most documents. Called periodically.
+    /// Backfills the hidden index that provides `$natural` (insertion) order. Only indexes that
+    /// already cover at least half of their collection's documents are backfilled. Called
+    /// periodically.
     pub async fn backfill_insertion_order(&self) {
         for (group, watch) in self.maintained_groups() {
             let backfilled = backfill_insertion_order(&group.sequencer, watch.as_ref()).await;

@@ -91,8 +91,8 @@ impl<'a> Context<'a> {
         }
     }
 
-    /// Checks privileges on a namespace, and returns the write path through which its collection,
-    /// view or indexes are created, changed or dropped.
+    /// Checks privileges on a namespace, and returns the `Sequencer` to use for creating, changing
+    /// or dropping its collection, view or indexes.
     pub fn catalog_writer(
         &self,
         namespace: &Namespace,

@@ -323,8 +323,8 @@ impl Server {
                     );
                 }
             }
-            // Only the primary records sessions in use. If this member has stepped down, the peer
-            // reports them to the new primary at its next refresh.
+            // Only the primary records which sessions are in use. If this member has stepped down,
+            // the sender reports its sessions to the new primary at its next session refresh.
             PeerNotice::Sessions(uses) if self.groups.accepts_writes() => {
                 self.sessions
                     .merge_remote(&SessionChanges::from(uses), self.parameters.sessions_max());

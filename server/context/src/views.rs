@@ -27,7 +27,8 @@ pub struct ResolvedNamespace {
     pub namespace: Namespace,
     /// `None` if the collection does not exist, in which case it reads as empty.
     pub collection: Option<Arc<Collection>>,
-    /// The views that were followed, innermost first; empty for a collection.
+    /// The views that were resolved to reach the base collection, innermost first. Empty if the
+    /// name refers to a collection.
     views: Vec<Arc<Collection>>,
     /// Set if the name refers to a virtual collection (generated on demand, like the oplog), which
     /// is read like a view.
@@ -206,7 +207,8 @@ impl ResolvedNamespace {
         }
     }
 
-    /// Returns the base collection, for a view whose definition reads its statistics.
+    /// Returns the underlying collection, with access to its statistics only. Used when a view's
+    /// pipeline reads those statistics.
     pub fn described(&self) -> DescribedNamespace {
         DescribedNamespace {
             namespace: self.namespace.clone(),
@@ -219,7 +221,8 @@ impl ResolvedNamespace {
         self.settings.as_ref()?.allowed_indexes(&self.namespace)
     }
 
-    /// Returns the virtual collection if it behaves like a capped collection, as the oplog does.
+    /// Returns the virtual collection that the name resolved to, but only if that collection
+    /// behaves like a capped collection, as the oplog does.
     pub fn log(&self) -> Option<&VirtualCollection> {
         self.virtual_collection
             .as_ref()

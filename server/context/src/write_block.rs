@@ -48,11 +48,11 @@ pub(crate) fn admit(context: &Context<'_>, database: &str) -> Result<()> {
     }
 }
 
-/// Fails while user writes are blocked. An operation that has already passed this check may finish,
-/// and turning the block on waits for it.
+/// Fails while user writes are blocked. An operation that has already passed this check may finish;
+/// `setUserWriteBlockMode` waits for such operations when it enables the block.
 pub fn admit_user_write(context: &Context<'_>) -> Result<()> {
-    // Mark the operation as writing before reading the block, so that a concurrent
-    // `setUserWriteBlockMode` either waits for this write or rejects it.
+    // Mark the operation as writing before checking whether writes are blocked, so that a
+    // concurrent `setUserWriteBlockMode` either waits for this write or rejects it.
     let admitted = &context.operation.writes_user_data;
     if admitted.swap(true, Ordering::SeqCst) {
         return Ok(());
@@ -60,8 +60,8 @@ pub fn admit_user_write(context: &Context<'_>) -> Result<()> {
     check(context.server.groups()).inspect_err(|_| admitted.store(false, Ordering::SeqCst))
 }
 
-/// Fails while user writes are blocked. A standalone server ignores the block, because it could not
-/// turn it off.
+/// Fails while user writes are blocked. A standalone server ignores the block, because it has no
+/// way to lift it.
 pub fn check(groups: &GroupRouter) -> Result<()> {
     if groups.replica_set().is_none() {
         return Ok(());

@@ -200,7 +200,7 @@ fn admit(
     match injected.map(|injected| &injected.outcome) {
         None | Some(CommandOutcome::Run | CommandOutcome::WriteConcernError(_)) => {}
         Some(CommandOutcome::Fail(error)) => {
-            // An injected error ends a streaming `hello`.
+            // An error injected by `failCommand` also ends a stream of `hello` replies.
             operation.client.note_streamed(None);
             return Err(error.clone());
         }

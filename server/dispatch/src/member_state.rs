@@ -74,7 +74,7 @@ fn check_standalone(server: &Server, command: &CommandProperties, body: RawDoc<'
     ))
 }
 
-/// Returns which members may run a request. `explain` follows the command that it explains.
+/// Returns which members may run a request. For `explain`, the explained command decides.
 fn placement_of(
     server: &Server,
     command: &CommandProperties,

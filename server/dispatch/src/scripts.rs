@@ -42,8 +42,8 @@ fn explained_name(body: RawDoc<'_>) -> &str {
     command.and_then(|command| command.nth(0)).map_or("", |element| element.key())
 }
 
-/// Returns whether a command needs no authentication. These never run scripts, and some can wait
-/// indefinitely, so they must not be able to occupy the script threads.
+/// Returns whether a command needs no authentication. Such commands never run scripts, and some can
+/// wait indefinitely, so they must not occupy the script threads.
 fn is_public_command(server: &Server, name: &str) -> bool {
     let known = server.commands().find(name).map(|known| known.properties.authorization);
     matches!(known, Some(Authorization::Anyone))

@@ -69,7 +69,8 @@ impl<'a> Trailer<'a> {
 
     pub fn new(context: &'a Context<'a>, command: &CommandProperties) -> Trailer<'a> {
         let role = match TransactionRole::of(command, context.generic) {
-            // Writes to the `local` database keep no retry history, so a retry would execute twice.
+            // Do not treat a write to the `local` database as retryable: it keeps no retry history,
+            // so a retry would execute the write twice.
             TransactionRole::RetryableWrite
                 if context.server.groups().is_unreplicated(context.database()) =>
             {
@@ -209,8 +210,8 @@ impl<'a> Trailer<'a> {
 
     fn indicates_state_change(&self, failures: &ReplyFailures) -> bool {
         let is_ending = self.server.topology().is_shutting_down();
-        // On a standalone, omit `topologyVersion` from injected errors: a driver then marks the
-        // server unknown and rechecks it at once.
+        // On a standalone, omit `topologyVersion` from errors injected by `failCommand`. Without
+        // the field, a driver marks the server unknown and rechecks it at once.
         if self.server.replica_set().is_none() && self.injected().is_some_and(FailCommand::fails) {
             return false;
         }
@@ -220,8 +221,8 @@ impl<'a> Trailer<'a> {
             || failures.write_concern_code.is_some_and(is_state_change)
     }
 
-    /// Returns the `topologyVersion` for an error. An injected error keeps the current version,
-    /// since nothing has changed.
+    /// Returns the `topologyVersion` for an error reply. An error injected by `failCommand` reports
+    /// the current version, since the topology has not changed.
     fn version_for_error(&self) -> Bson {
         let topology = self.server.topology();
         match self.injected().is_some_and(FailCommand::fails) {

@@ -27,7 +27,7 @@ pub struct CommitDeadline {
 
 struct Limit {
     timeout: Duration,
-    /// Minimum total wait for steps that must commit before the write, such as creating the
+    /// The minimum timeout for commits that must precede the write, such as creating the
     /// collection.
     prerequisite_timeout: Duration,
     timer: Timer,
@@ -67,7 +67,7 @@ impl CommitDeadline {
         limit.wait(limit.left_with(more), work).await.ok_or_else(not_executed)
     }
 
-    /// Returns whether any wait timed out, so that the command's result is not confirmed.
+    /// Returns whether any wait for a commit timed out, leaving the command's writes unconfirmed.
     pub fn has_expired(&self) -> bool {
         self.limit.as_ref().is_some_and(|limit| limit.over.load(Ordering::Relaxed))
     }

@@ -82,16 +82,17 @@ pub(crate) const ENTRY_BYTES_TARGET: usize = 4 << 20;
 /// this bounds the memory and time needed to apply an entry.
 pub(crate) const ENTRY_KEY_COST_TARGET: usize = 4 << 20;
 
-/// Threshold on the cost of generating a log entry's index keys, above which applying even a small
-/// entry takes milliseconds.
+/// If the cost of generating a log entry's index keys exceeds this, applying the entry takes
+/// milliseconds even if it is small.
 pub(crate) const EXPENSIVE_KEY_COST: usize = 1 << 20;
 
-/// The number of past losses of proposed log entries (as in a leader change) whose timestamp ranges
-/// are remembered. No write stays in progress across more losses than this.
+/// How many timestamp ranges of lost proposals are remembered. Each loss, such as a leader change,
+/// adds one range. No write stays in progress across more losses than this.
 const LOST_RANGES_MAX: usize = 16;
 
-/// How far the log has been applied. Read the fields in declaration order, so that a concurrent
-/// change is either seen or leaves `generation` greater than the value read.
+/// How far the log has been applied. When building this value, read `generation`, then `epoch`,
+/// then `applied`. A concurrent change is then either included, or advances the live counter past
+/// this `generation`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Progress {
     /// A counter that is incremented whenever log entries are applied or lost. Waiting writers
@@ -119,7 +120,7 @@ pub struct ConcurrencyControl {
     /// For each capped collection, the key up to which all rows have been evicted.
     evicted: HashMap<CollectionId, Vec<u8>>,
     locks: WriteLocks,
-    /// Collection and index ids below these values are reserved for open transactions.
+    /// The next free collection and index ids. Lower ids may be reserved by open transactions.
     reserved: NextIds,
     entry_sizes: EntrySizes,
 }
@@ -149,8 +150,8 @@ impl ConcurrencyControl {
         }
         self.progress = progress;
         if progress.applied > self.proposed {
-            // This member has applied entries proposed by another leader, or proposed before
-            // entries were last lost.
+            // This member has applied entries that are not tracked as pending. They were proposed
+            // by another leader, or before the pending writes were last discarded.
             self.pending.note_external_writes(progress.applied);
         }
         self.pending.discard_through(progress.applied);
@@ -163,10 +164,11 @@ impl ConcurrencyControl {
         // that depend on them must read again anyway.
         self.lost_ranges.push_back((self.progress.applied, self.last));
         self.proposed = applied;
-        // Another leader's clock may have been ahead of ours.
+        // Never assign a timestamp below the applied one, which may come from another leader with a
+        // faster clock.
         self.last = self.last.max(applied);
-        // A row read from a lost write must not pass validation, so restart write tracking after
-        // the last timestamp ever assigned.
+        // A write based on a row version that never committed must fail conflict checking. So
+        // restart the tracking of writes from just after the last timestamp ever assigned.
         self.pending = Pending::over(self.last.next());
         self.greatest = GreatestKeys::default();
         if self.lost_ranges.len() > LOST_RANGES_MAX {
@@ -333,7 +335,8 @@ impl ConcurrencyControl {
         }
     }
 
-    /// Rolls back the pending state of an entry that could not be proposed.
+    /// Removes a log entry's changes from the pending writes, after the entry could not be proposed
+    /// to Raft.
     pub fn withdraw_entry(&mut self, entry: &PlannedEntry) {
         let parts = entry.parts.iter().map(|(_, part)| part);
         self.withdraw(parts.chain([&entry.effects]).flat_map(|content| &content.effects));
@@ -351,7 +354,8 @@ impl ConcurrencyControl {
         }
     }
 
-    /// Records that a membership change was proposed at `timestamp`, the last timestamp assigned.
+    /// Records that a membership change was proposed. `timestamp` must be the most recently
+    /// assigned timestamp.
     pub fn note_membership(&mut self, timestamp: Timestamp) {
         self.proposed = timestamp;
     }

@@ -39,8 +39,8 @@ pub trait DocumentGenerator: Send {
         None
     }
 
-    /// Returns true if more documents may be available. May return false only if the source's
-    /// signal fires when that changes.
+    /// Returns true if more documents may be available. An implementation may return false only if
+    /// its `wake_signal` fires when more become available.
     fn may_have_more(&self) -> bool {
         true
     }

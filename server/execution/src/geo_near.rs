@@ -18,8 +18,8 @@ use std::sync::Arc;
 
 /// A geospatial proximity search in progress.
 pub struct NearestDocuments {
-    /// A scan over the whole search area. It never runs, but detects catalog changes and is the
-    /// template for the scan of each distance band (ring).
+    /// A scan of the whole search area that is never executed. It is used to detect catalog
+    /// changes, and as the template for the scan of each distance band (ring).
     base_scan: Scan,
     rings: NearRings,
     /// The pipeline that sorts the documents of one ring by distance.

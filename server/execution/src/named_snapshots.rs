@@ -45,7 +45,7 @@ impl NamedSnapshotSize {
 pub struct DatabaseFork<'a> {
     pub from: &'a str,
     pub to: &'a str,
-    /// The named snapshot to copy the database from, or `None` to copy its current state.
+    /// The named snapshot to copy from, or `None` to copy the live database.
     pub state: Option<&'a str>,
     /// Whether to drop the target database if it exists.
     pub drop_target: bool,
@@ -101,8 +101,8 @@ pub async fn restore_snapshot(
             let restored = saved.iter().map(|saved| saved.collection.namespace.database());
             let restored: BTreeSet<&str> = restored.collect();
             for database in &restored {
-                // An existing database whose name differs only in case does not conflict with the
-                // restored one if the restore drops it.
+                // Database names that differ only in case normally conflict. There is no conflict
+                // if this restore drops the existing database.
                 let other = catalog.database_in_other_case(database);
                 if other.is_some_and(|other| !is_selected(other)) {
                     check_case(catalog, database)?;
@@ -167,7 +167,7 @@ struct Origin<'c> {
     /// The catalog change that saves a temporary snapshot, needed when copying a database's current
     /// state.
     save_effect: Option<Effect>,
-    /// The next unused collection and index ids, after any temporary snapshot is saved.
+    /// The next unused collection and index ids, allowing for the ids that `save_effect` uses.
     free: NextIds,
 }
 
@@ -271,8 +271,8 @@ fn forks<'c>(
     effects
 }
 
-/// Returns the next unused ids after assigning one to each of the given collections and their
-/// indexes.
+/// Returns the next free collection and index ids, after allocating ids from `free` for the given
+/// collections and their indexes.
 fn ids_after<'c>(free: NextIds, collections: impl Iterator<Item = &'c Collection>) -> NextIds {
     collections.fold(free, |NextIds { collection, index }, next| {
         let indexes = u32::try_from(next.indexes.len()).unwrap_or(u32::MAX);

@@ -26,7 +26,8 @@ use quire_memory::MemoryCharge;
 use std::pin::pin;
 use std::sync::Arc;
 
-/// A transaction may write at most the server's memory budget for requests divided by this number.
+/// A transaction's writes are limited to `1 / MEMORY_PARTS` of the server's memory budget for
+/// requests.
 const MEMORY_PARTS: usize = 4;
 
 /// Absolute transaction size limit, which bounds how long a commit blocks other writers.
@@ -231,8 +232,8 @@ impl OpenTransaction {
         if !self.has_written() {
             return Ok(());
         }
-        // Free the transaction's in-memory copies of its written documents before taking the lock
-        // that orders all writes: freeing may be slow, and the log entry needs the memory.
+        // Free the transaction's copies of its written documents now, before taking the sequencer's
+        // lock. Freeing may be slow, and it makes room for building the log entry.
         self.inner.lock().release_rows();
         let mut sequenced = loop {
             let proposed = self.sequencer.commit_transaction(&mut self.inner.lock());

@@ -1,7 +1,7 @@
-//! Query planning glue: converts the planner's choice into the ranges that a scan reads.
+//! Converts the query planner's chosen plan into the key ranges that a scan reads.
 //!
-//! Used for both reads and writes. Selects the indexes offered to the planner, and produces the
-//! plan summary for logs and the stage tree for `explain`.
+//! Used for both reads and writes. Also selects the indexes offered to the planner, and produces
+//! the plan summary for logs and the stage tree for `explain`.
 
 mod explain;
 mod index_filters;
@@ -46,8 +46,8 @@ pub struct PlanRequest<'a> {
     pub max: Option<RawDoc<'a>>,
     /// The number of documents after which the query stops, if limited.
     pub wanted: Option<u64>,
-    /// The storage in which the planner counts index keys, to choose between candidate plans by
-    /// cost.
+    /// The document store, which the planner uses to count index keys and so compare the costs of
+    /// candidate plans.
     pub documents: Option<&'a Documents>,
     /// The fields that the query reads, if it does not need whole documents.
     pub needed: Option<&'a NeededFields>,
@@ -235,9 +235,9 @@ pub fn choose_with(
         &mut access
     {
         planner_input.clone_from(&key_filter);
-        // A covered index scan keeps one snapshot throughout only if the query ignores document
-        // order. Such a query reads all its input before replying, so an idle cursor never holds
-        // the snapshot.
+        // A covered index scan holds one storage snapshot from start to end only if the query
+        // ignores document order. Such a query reads all its input before replying, so an idle
+        // cursor never holds the snapshot.
         let sees_order = !plan_request.any_order || !order.is_empty();
         *pins_snapshot = !sees_order && matches!(entry_use, EntryUse::Fields(_));
     }

@@ -73,7 +73,7 @@ struct SpilledResults {
     failure: Option<CommandError>,
 }
 
-/// What a query needs while it runs until its next yield, such as the snapshot to read.
+/// The resources that a query uses between two yields, such as the snapshot to read.
 #[derive(Clone, Copy)]
 pub struct QueryStep<'a> {
     pub view: &'a ReadView,
@@ -156,7 +156,8 @@ pub struct Query {
     foreign: ForeignQueries,
 }
 
-/// A document source together with what it needs to run until the query next yields.
+/// A document source, together with the state that it needs to produce rows until the query next
+/// yields.
 struct SourceStep<'a> {
     source: &'a mut DocumentSource,
     record_id: bool,
@@ -427,8 +428,8 @@ impl Query {
         self.chain.is_input_ended() && self.spilled.is_none()
     }
 
-    /// Makes the query return results that were spilled to disk before any others. `outcome` says
-    /// what follows them: the end of the results, an error, or more output from the pipeline.
+    /// Makes the query return the spilled `documents` first. `outcome` says what follows them: the
+    /// end of the results, an error, or more output from the pipeline.
     pub fn resume_with_spilled(&mut self, documents: SpilledDocuments, outcome: Result<Stopped>) {
         if matches!(outcome, Ok(Stopped::End) | Err(_)) {
             self.chain = StageChain::ended();
@@ -479,8 +480,8 @@ impl Query {
         }
     }
 
-    /// Returns true if polling may find more results. Only a change stream that has returned all
-    /// its events returns false, until it is signalled that there are new ones.
+    /// Returns true if polling may find more results. Returns false only for a change stream that
+    /// has returned all its events and has not been notified of new ones.
     pub fn may_have_more(&self) -> bool {
         match &self.source {
             DocumentSource::Generated(generated) if self.is_drained && self.spilled.is_none() => {
@@ -550,7 +551,8 @@ fn append_keys(doc: RawDoc<'_>, fields: &[IndexKeyOutputField], builder: &mut Do
     }
 }
 
-/// Returns the value of an index field: the first element of an array, or null if missing.
+/// Returns the value at `path`, taking the first element of any array on the way. Returns null if
+/// the value is missing.
 fn first_value<'a>(doc: RawDoc<'a>, path: &str) -> RawValue<'a> {
     let mut value = RawValue::Document(doc);
     for name in path.split('.') {

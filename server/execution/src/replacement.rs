@@ -87,7 +87,7 @@ impl TargetDefinition {
 pub struct CollectionShape {
     pub options: DocBuf,
     pub layout: Layout,
-    /// Index specifications, excluding the index created with the collection.
+    /// The specifications of the secondary indexes.
     pub indexes: Vec<DocBuf>,
 }
 
@@ -118,8 +118,8 @@ pub struct Replacement<'a> {
 }
 
 impl<'a> Replacement<'a> {
-    /// Creates the empty temporary collection. `shape` derives its definition from the existing
-    /// target, or rejects the replacement.
+    /// Creates the empty temporary collection. The callback `shape` receives the existing target
+    /// collection, if any, and returns the new collection's definition or an error.
     pub async fn begin(
         sequencer: &Sequencer,
         identities: &dyn IdentitySource,
@@ -157,8 +157,8 @@ impl<'a> Replacement<'a> {
         documents: &[RawDoc<'_>],
         were_stored: bool,
     ) -> Result<()> {
-        // Require the UUID, so that the insert does not recreate a dropped temporary collection as
-        // an ordinary one that is never cleaned up.
+        // Require the collection's UUID. Otherwise, if the temporary collection was dropped, the
+        // insert would recreate it as an ordinary collection that is never cleaned up.
         let required_uuid = Some(self.temporary.uuid);
         let writer = WriteContext { namespace: &self.namespace, required_uuid, ..writer };
         let options =
@@ -269,7 +269,7 @@ pub async fn drop_orphans(
     // Wait for pending catalog changes: an operation may have ended before the creation of its
     // temporary collection was applied.
     sequencer.caught_up().await;
-    // Usually there are no abandoned temporary collections, and no catalog change is needed.
+    // Skip the catalog change in the usual case, where no temporary collection is orphaned.
     if orphans(&sequencer.documents().catalog()).is_empty() {
         return Ok(Vec::new());
     }

@@ -95,8 +95,8 @@ impl DocumentRules {
             .with_extra(extra.finish().into_bytes()))
     }
 
-    /// Counts the documents that fail the validator, which may predate it or have been accepted
-    /// with a warning. Stops without error at a corrupt row.
+    /// Counts the documents that fail the validator. They may be older than the validator, or may
+    /// have been accepted with a warning. The count stops at a corrupt row, without an error.
     pub fn count_invalid(
         &self,
         view: &ReadView,

@@ -60,12 +60,7 @@ pub struct OwnedHit {
 impl From<Hit<'_>> for OwnedHit {
     fn from(hit: Hit<'_>) -> OwnedHit {
         let Row { revision, inserted_at, doc } = hit.row;
-        OwnedHit {
-            row_key: hit.row_key.to_vec(),
-            revision,
-            inserted_at: inserted_at,
-            doc: DocBuf::from(doc),
-        }
+        OwnedHit { row_key: hit.row_key.to_vec(), revision, inserted_at, doc: DocBuf::from(doc) }
     }
 }
 
@@ -249,8 +244,8 @@ impl Scan {
         }
     }
 
-    /// Passes matching rows to `visit`, resuming where the last call ended. `wanted` is the minimum
-    /// number of rows that the caller will accept.
+    /// Passes matching rows to `visit`, resuming where the last call ended. The caller expects to
+    /// consume at least `wanted` rows.
     pub fn run(
         &mut self,
         view: &ReadView,

@@ -49,8 +49,8 @@ pub trait Clock: Send + Sync {
 pub struct BatchOptions {
     /// Stop at the first change that fails.
     pub ordered: bool,
-    /// True if the writer will submit more batches before it waits for this one, so this one can be
-    /// queued instead of being committed at once.
+    /// True if the caller will submit more batches before waiting for a commit. This batch can then
+    /// be queued instead of being committed at once.
     pub more_follows: bool,
 }
 
@@ -309,21 +309,22 @@ fn is_expensive(entry: &PlannedEntry) -> bool {
     entry.key_cost >= EXPENSIVE_KEY_COST
 }
 
-/// Builds the payload of a log entry. The size charged for it includes documents that the entry
-/// omits but that stay in memory until it is applied.
+/// Builds the payload of a log entry. Its accounted size includes documents that are not encoded in
+/// the entry but stay in memory until the entry is applied.
 fn payload_of(content: &Effects, bytes: Bytes) -> Payload {
     Payload::with_extra_weight(bytes, content.omitted_bytes())
 }
 
-/// Reads how far the Raft log has been applied, reading the values in the order that [`Progress`]
-/// requires.
+/// Returns a consistent pair of the applied timestamp and the replica's epoch (its count of
+/// lost-write events). The values are read in the order that [`Progress`] requires.
 fn progress(documents: &Documents, replica: &Replica, applied: &Signal) -> Progress {
     loop {
         let generation = applied.generation();
         let epoch = replica.epoch();
         let through = documents.applied().timestamp;
-        // Retry if uncommitted writes were lost during these reads, which increments the epoch
-        // counter. The applied timestamp could then be later than writes that never committed.
+        // A changed epoch means that uncommitted writes were lost during these reads. Retry,
+        // because the applied timestamp could then be later than the lost writes and make them look
+        // applied.
         if replica.epoch() == epoch {
             return Progress { generation, epoch, applied: through };
         }

@@ -22,8 +22,8 @@ use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 #[cfg(test)]
 mod tests;
 
-/// For this many seconds after a snapshot read, log entries are applied one at a time, so that this
-/// member has a state for every timestamp that another member may choose.
+/// For this many seconds after a snapshot read, log entries are applied one at a time. This member
+/// then has a snapshot for every timestamp that another member may choose for a read.
 const SINGLE_STEP_SECONDS: u32 = 10;
 
 /// A snapshot that no client has read is released after this many newer snapshots, or after this
@@ -106,7 +106,7 @@ struct States {
     /// The time, in seconds, of the first log entry after the last snapshot read. `None` while
     /// snapshot reads are not in use.
     read_at: Option<u32>,
-    /// Timestamp of the last entry whose application has started.
+    /// Timestamp of the last log entry that this member has started to apply.
     started: Timestamp,
     recent: VecDeque<RetainedSnapshot>,
     /// Older snapshots that are retained only because a client has read them.
@@ -217,8 +217,9 @@ impl SnapshotHistory {
         if let Some(newest) = states.newest().filter(|newest| newest.snapshot.at == at) {
             return Ok(Arc::clone(&newest.snapshot));
         }
-        // A snapshot taken while log entries were being applied has no known end time, so treat the
-        // previous snapshot as valid only at its own timestamp if it has none.
+        // If the previous snapshot was taken while log entries were being applied, the time until
+        // which it is valid may be unknown. In that case, treat it as valid only at its own
+        // timestamp.
         if let Some(previous) = states.recent.back_mut() {
             previous.until.get_or_insert(previous.snapshot.at.next());
         }
@@ -239,8 +240,8 @@ impl States {
         self.recent.back().or_else(|| self.old.back())
     }
 
-    /// Marks the snapshot that covers this timestamp, if there is one, to be retained for the whole
-    /// history window.
+    /// Returns the snapshot that can serve reads at `time`, if any, and pins it so that it is kept
+    /// for the whole snapshot history window.
     fn pin(&mut self, time: Timestamp) -> Option<Arc<ReadSnapshot>> {
         let pin_in = |states: &mut VecDeque<RetainedSnapshot>| {
             let after = states.partition_point(|retained| retained.snapshot.at <= time);

@@ -78,7 +78,7 @@ impl Signal {
         std::mem::take(&mut state.wakers).into_values()
     }
 
-    /// Waits until the generation exceeds `seen`.
+    /// Waits until this signal's notification count exceeds `seen`.
     pub async fn changed_since(&self, seen: u64) {
         Changed { signal: self, seen, waiter: None }.await;
     }

@@ -1,11 +1,12 @@
 //! Fail points: faults that tests enable by name with `configureFailPoint`.
 //!
 //! Defines the mechanism ([`FailPoint`]), the set of fail points of one node ([`FailPoints`]) and
-//! the parsing of their `data`. A fail point only decides whether it is entered; the calling code
+//! the parsing of their `data`. A fail point only decides whether it triggers; the calling code
 //! performs the fault.
 //!
-//! Fail points are not global, do not survive a restart, and are available to clients only if test
-//! commands are enabled. A disabled fail point costs one relaxed load.
+//! Fail points belong to one node rather than to the process, and do not survive a restart. Clients
+//! can use them only if test commands are enabled. A disabled fail point costs one relaxed atomic
+//! load.
 
 mod direction;
 mod fields;

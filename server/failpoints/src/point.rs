@@ -76,7 +76,8 @@ impl<D> FailPoint<D> {
         self.is_on.load(Ordering::Relaxed)
     }
 
-    /// Enters the fail point if it is enabled and its mode allows it, and returns its data.
+    /// Evaluates the fail point. If it is enabled and its mode lets it trigger this time, returns
+    /// its data.
     #[inline]
     pub fn enter(&self) -> Option<Arc<D>> {
         self.enter_if(|_| true)

@@ -25,7 +25,7 @@ fn error_code(fields: &mut PointFields<'_>) -> Result<Option<Code>> {
 fn code(fields: &mut PointFields<'_>, name: &str) -> Result<Option<Code>> {
     let Some(number) = fields.integer(name)? else { return Ok(None) };
     match i32::try_from(number) {
-        // Code zero means success.
+        // Reject zero, which means success and is not an error code.
         Ok(number) if number != 0 => Ok(Some(Code::from_number(number))),
         _ => Err(CommandError::bad_value(format!("{number} is not an error code"))),
     }

@@ -12,7 +12,8 @@ pub struct FailPointRequest<'a> {
     pub aliases: &'a [&'a str],
     /// `db.collection`, or `db.$cmd` for a command without a collection.
     pub namespace: &'a str,
-    /// The client's `client.application.name`, which this request itself may have set.
+    /// The client's application name (`client.application.name` in the handshake). The handshake
+    /// may be this very request.
     pub app_name: Option<&'a str>,
     /// The connection's name in the server log.
     pub thread: &'a str,
@@ -28,8 +29,7 @@ impl FailPointRequest<'_> {
     }
 }
 
-/// Restricts a fail point to one application name; without a name it matches all. Some fail points
-/// have no other data.
+/// Restricts a fail point to one application name. `None` matches every application.
 #[derive(Debug)]
 pub struct AppNameFilter(Option<String>);
 

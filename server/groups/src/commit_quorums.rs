@@ -27,7 +27,7 @@ pub struct CommitQuorums {
 struct Running {
     collection: Namespace,
     indexes: Vec<String>,
-    /// `None` if the index build waits for no other member.
+    /// The build's commit quorum, or `None` if the build does not wait for other members.
     quorum: Option<CommitQuorum>,
 }
 
@@ -50,7 +50,8 @@ impl CommitQuorums {
         QuorumOfBuild { quorums: self, collection, first }
     }
 
-    /// Changes a build's commit quorum. Returns false if no single build covers all these indexes.
+    /// Changes an index build's commit quorum. Returns false unless one running build includes all
+    /// the indexes in `names`.
     pub fn set(&self, collection: &Namespace, names: &[&str], quorum: &CommitQuorum) -> bool {
         let matches_build = |running: &&mut Running| {
             running.collection == *collection

@@ -24,7 +24,8 @@ type RunBlocking = fn(&mut dyn FnMut());
 /// The Raft group of the `local` database, opened lazily.
 pub struct LocalGroup {
     group: OnceLock<RaftGroup>,
-    /// Opens the Raft group of the `local` database. The mutex is held while it runs.
+    /// The callback that opens the Raft group of the `local` database. The mutex is held during the
+    /// call.
     open: Mutex<Box<OpenGroup>>,
     run_blocking: RunBlocking,
     ready: Signal,

@@ -80,7 +80,8 @@ impl GroupRouter {
                 "cannot create the 'local' database while the server is shutting down",
             )),
             0 => Ok(()),
-            // A backup under the fsync lock must not see new files appear.
+            // A backup may be copying the data directory under the fsync lock, so create no new
+            // files.
             _ => Err(CommandError::new(
                 Code::LockTimeout,
                 "cannot create the 'local' database while the fsync lock is held; run fsyncUnlock \
@@ -131,8 +132,9 @@ impl GroupRouter {
         set.is_none_or(|set| set.local_status().state == MemberState::Primary)
     }
 
-    /// Returns the change counters that `wait_for_capped_overflow` waits on. Read them before
-    /// trimming capped collections, so that no overflow or role change is missed.
+    /// Returns the counters to pass to `wait_for_capped_overflow`. Read them before trimming capped
+    /// collections, so that the wait notices any collection that exceeds its limits, or any role
+    /// change, in the meantime.
     pub fn capped_overflow_generation(&self) -> ([u64; 2], u64) {
         let seen = |group: &RaftGroup| group.sequencer.surplus_signal().generation();
         let own = self.own_group.as_ref().and_then(LocalGroup::get).map_or(0, seen);

@@ -49,8 +49,9 @@ impl Topology {
         self.reported_writable.fetch_max(counter, Ordering::AcqRel);
     }
 
-    /// Returns the `topologyVersion` for a not-primary error. It must be newer than any reported as
-    /// writable, or drivers ignore the error as stale and retry at once.
+    /// Returns the `topologyVersion` for a not-primary error. It must be newer than every version
+    /// at which this server reported itself as writable. Otherwise drivers treat the error as stale
+    /// and retry at once.
     pub fn version_for_error(&self) -> Bson {
         loop {
             let counter = self.counter();

@@ -51,8 +51,8 @@ type Workers = Receiver<io::Result<WorkerHandle>>;
 
 #[derive(Debug)]
 pub(crate) enum WorkerLauncher {
-    /// Runs scripts in worker processes. The source of new workers is `None` until the first script
-    /// runs.
+    /// Runs scripts in worker processes. Holds the channel that delivers new workers, or `None`
+    /// until the first script runs.
     Processes(Mutex<Option<Workers>>),
     Threads,
 }

@@ -24,7 +24,8 @@ const STACK_BYTES_MAX: usize = 512 << 10;
 /// The built-ins available to query scripts, which exclude promises and proxies.
 type Globals = (Date, Eval, Json, MapSet, RegExp, RegExpCompiler, TypedArrays);
 
-/// Initialisation scripts also get proxies, so that `db.name` can resolve to a collection.
+/// The built-ins available to initialisation scripts. These include `Proxy`, so that `db.name` can
+/// resolve to a collection.
 type ShellGlobals = (Globals, Proxy);
 
 /// JavaScript that defines MongoDB's additions to the language. It yields an object with the

@@ -15,8 +15,8 @@ pub(crate) enum FrameKind {
     /// The first request to a script worker. The frame's number is the heap limit in bytes. The
     /// reply's payload is empty, or explains why seccomp filtering is unavailable.
     Start,
-    /// Asks the script worker to compile the source in the payload, and to store the function under
-    /// the frame's number.
+    /// Asks the script worker to compile the source in the payload. The frame's `number` becomes
+    /// the id of the compiled function.
     Compile,
     /// Calls a compiled function with the payload document as `this`. The reply frame's number is 1
     /// if the result is truthy.

@@ -123,8 +123,7 @@ impl Session {
             let reply = limits.exchange(&handle.socket, FrameKind::Start, heap_bytes, &[])?;
             Ok((handle, reply))
         };
-        // Retry once, because the idle worker that was started in advance may have been killed
-        // since.
+        // Retry once, because a pre-started worker process may have been killed while it was idle.
         let (handle, reply) = start().or_else(|_| start()).map_err(|error| {
             error.downcast().unwrap_or_else(|error| {
                 CommandError::internal(format!("cannot start a script worker process: {error}"))
@@ -200,8 +199,8 @@ impl Scripts for Session {
     }
 }
 
-/// The interruption check and timeout of a script call. Either failure is returned as an
-/// `io::Error` that wraps the `CommandError`.
+/// Stops a script call when its operation is interrupted or the call times out. Both failures are
+/// returned as an `io::Error` that wraps the `CommandError`.
 struct CallLimits {
     check: Check,
     started: Instant,

@@ -155,8 +155,9 @@ impl MemoryBudget {
         self.used.fetch_sub(bytes, Ordering::AcqRel);
     }
 
-    /// Permits one caller at a time to exceed the limit, so that requests holding partial
-    /// allocations cannot deadlock. Returns `None` if the permit is taken.
+    /// Returns a permit to exceed the memory limit, or `None` if another caller holds it. The
+    /// single permit prevents a deadlock between requests that each hold part of the memory they
+    /// need.
     pub fn overdraw(self: &Arc<Self>) -> Option<Overdraft> {
         (!self.overdrawn.swap(true, Ordering::AcqRel)).then(|| Overdraft(self.clone()))
     }
@@ -211,9 +212,9 @@ impl MemoryCharge {
         if self.try_hold(bytes) { Ok(()) } else { Err(self.reject()) }
     }
 
-    /// Resizes the memory reservation, allowing the budget to be exceeded by an eighth. For memory
-    /// that cannot be spilled: a sort fills the whole budget before it spills, and must still be
-    /// able to emit rows.
+    /// Resizes the memory reservation, allowing the budget to be exceeded by an eighth. Use this
+    /// for memory that cannot be spilled. For example, a sort may fill the whole budget before it
+    /// spills, and still needs memory to emit rows.
     pub fn hold_with_reserve(&mut self, bytes: usize) -> Result<(), MemoryExhausted> {
         let (before, limit) = (self.bytes, self.budget.bytes_max);
         self.hold_anyway(bytes);
@@ -231,8 +232,9 @@ impl MemoryCharge {
         MemoryExhausted { used: budget.used(), bytes_max: budget.bytes_max }
     }
 
-    /// Resizes the memory reservation regardless of the limit. For memory that is already
-    /// allocated, or so small that rejecting it would only lock out an administrator.
+    /// Resizes the memory reservation even if that exceeds the limit. Use it for memory that is
+    /// already allocated, or for amounts so small that a rejection would only lock out an
+    /// administrator.
     pub fn hold_anyway(&mut self, bytes: usize) {
         self.budget.take_anyway(self.user, bytes.saturating_sub(self.bytes));
         self.budget.release(self.user, self.bytes.saturating_sub(bytes));

@@ -28,7 +28,7 @@ pub enum ProjectionMode {
     /// `find` and `findAndModify`, which allow positional `$`, `$elemMatch` and the short form of
     /// `$slice`.
     Find,
-    /// `$project`, which allows only fields and expressions.
+    /// The `$project` stage, which allows none of the operators that are specific to `find`.
     Aggregate,
 }
 
@@ -78,8 +78,8 @@ impl Projection {
         }
     }
 
-    /// Returns the top-level fields that the projection reads, excluding those it only passes
-    /// through.
+    /// Returns the top-level fields that the projection reads, not counting fields that it copies
+    /// unchanged.
     pub(crate) fn reads(&self) -> FieldSet {
         let mut reads = FieldSet::NONE;
         for (name, node) in self.root.entries.iter() {

@@ -63,7 +63,7 @@ const COMMANDS: &[(&str, &[(&str, ShapePart)])] = &[
     ("count", &[("query", Conditions), ("skip", Literal), ("limit", Literal)]),
 ];
 
-/// The shape arguments common to all commands.
+/// The arguments that are part of the query shape of every command.
 const COMMON_ARGUMENTS: &[(&str, ShapePart)] = &[("let", Variables), ("collation", Verbatim)];
 
 /// The collection name reported for a database-level aggregation.

@@ -224,8 +224,8 @@ fn direction(path: &str, value: RawValue<'_>) -> Result<i32> {
     }
 }
 
-/// Resolves a `{$meta: …}` sort to its metadata name if the query provides it, and records that it
-/// is needed.
+/// Returns the metadata name in a `{$meta: …}` sort key, and records that the sort needs that
+/// metadata. Returns `None` if the query does not provide it.
 fn resolve_metadata(spec: RawDoc<'_>, details: &RequestedMetadata) -> Option<&'static str> {
     let name = spec.get("$meta").and_then(RawValue::as_str).filter(|_| spec.count() == 1)?;
     if name == RANDOM_VALUE {

@@ -122,9 +122,10 @@ impl Comparison<'_> {
         }
     }
 
-    /// Learns id mappings from the same command as sent to each of the two servers.
+    /// Learns which ids correspond between the two servers, by comparing the versions of one
+    /// command that were sent to each.
     pub(crate) fn learn(&mut self, expected: &Document, found: &Document) {
-        // Only the id mappings learned by comparing matter here, not whether the commands differ.
+        // Compare only to learn the id mappings. Differences between the commands are ignored.
         let _ = self.documents(expected, found, &[]);
     }
 
@@ -234,8 +235,8 @@ impl Comparison<'_> {
 
     fn same_id(&mut self, field: &str, expected: &Bson, found: &Bson) -> bool {
         match (GeneratedId::of(field, expected), GeneratedId::of(field, found)) {
-            // Accept only a known pair of cursor ids. Most 64-bit integers are not cursor ids, so
-            // no new pair is recorded here.
+            // Cursor ids match only if they are equal or were paired earlier. Do not record a new
+            // pair here, because most 64-bit integers are not cursor ids.
             (Some(own @ GeneratedId::Cursor(_)), Some(other @ GeneratedId::Cursor(_))) => {
                 own == other || self.names.contains_pair(&own, &other)
             }

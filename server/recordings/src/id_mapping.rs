@@ -76,7 +76,7 @@ impl IdMapping {
         self.others.get(own) == Some(other)
     }
 
-    /// Maps a log timestamp of one server to the other's.
+    /// Records that timestamp `own` on one server corresponds to `other` on the other server.
     pub(crate) fn insert_time(&mut self, own: Timestamp, other: Timestamp) {
         self.times.entry(own).or_insert(other);
     }
@@ -97,7 +97,8 @@ impl IdMapping {
         }
     }
 
-    /// Replaces the ids and timestamps in a command with the other server's.
+    /// Replaces the server-generated ids and timestamps in a command with the corresponding values
+    /// from the other server.
     pub(crate) fn translate(&self, command: &mut Document) {
         for (field, value) in command.iter_mut() {
             self.translate_value(field, value);

@@ -1,7 +1,7 @@
 //! Replays a recording against other servers.
 //!
-//! Requests from all connections are sent one at a time, in the order of their recorded replies. A
-//! request that waited for another one therefore comes after it and does not block.
+//! Requests from all connections are sent one at a time, in the order of their recorded replies. If
+//! request A originally waited for request B, A is therefore replayed after B and does not block.
 
 use crate::comparison::{Comparison, ReplyDifference};
 use crate::exchange::{Exchange, ExchangeOutcome};
@@ -39,7 +39,7 @@ struct Played {
     command: Document,
     answered: ExchangeOutcome<Document>,
     run: RunTime,
-    /// The comparison with the recorded reply.
+    /// `Err` if the reply differs from the recorded one.
     difference: Result<(), ReplyDifference>,
 }
 
@@ -84,8 +84,8 @@ pub fn replay<S: ReplayTarget>(
     Ok(findings)
 }
 
-/// Replays a recording against several servers in lockstep, and returns the differences of each
-/// from the first. The recorded replies are used only to translate ids.
+/// Replays a recording against several servers in lockstep, and returns how each server's replies
+/// differ from the first server's. The recorded replies are used only to translate ids.
 pub fn compare_servers<S: ReplayTarget + Send>(
     recording: &mut RecordingReader<impl Read>,
     players: &mut [Player<S>],

@@ -40,7 +40,7 @@ pub(crate) fn shape(exchange: &Exchange) -> String {
     format!("{} {name} {target} {rest}", exchange.database)
 }
 
-/// Returns the command name and the application's other fields.
+/// Returns the command's name and its remaining fields, without those that drivers add.
 fn parts(command: &Document) -> (&str, Document) {
     let name = crate::exchange::name_of(command);
     let fields = command.iter().skip(1);

@@ -1,8 +1,8 @@
-//! Decides whether timestamps from two runs are equivalent, because each was read from the clock
-//! during its run.
+//! Decides whether two different timestamps from two runs are equivalent: whether each could have
+//! been read from the clock at the same step of its own run.
 
 /// Tolerance when comparing times, since a server reads its clock slightly before or after the
-/// event that it dates.
+/// event that it timestamps.
 const TOLERANCE_MILLIS: u64 = 1000;
 
 /// The start and current time of a run, in milliseconds since the Unix epoch.
@@ -13,9 +13,9 @@ pub(crate) struct RunTime {
 }
 
 impl RunTime {
-    /// Returns whether two times, `own` from this run and `time` from the `other` run, could have
-    /// been read from the clock at the same step of each run. One run may be much slower than the
-    /// other, or a test may have set both clocks to the same value.
+    /// Returns whether two timestamps could have been read from the clock at the same step of their
+    /// runs. `own` comes from this run and `time` from the run `other`. The check allows for one
+    /// run being much slower, and for a test that set both clocks to the same value.
     pub(crate) fn matches(self, own: i64, other: RunTime, time: i64) -> bool {
         if own == time {
             return true;
@@ -43,11 +43,13 @@ mod tests {
             (5, 5, true),
             (HOUR + 59_000, 50 * HOUR + 800, true),
             (HOUR - 900, 50 * HOUR, true),
-            // Unequal times do not match if a client supplied them or they lie outside the run.
+            // Different times do not match if they cannot have come from the clock during the run,
+            // such as constants sent by a client.
             (5, 6, false),
             (HOUR - 2_000, 50 * HOUR, false),
             (2 * HOUR, 50 * HOUR, false),
-            // Times match if a test set both servers' clocks to about the same value.
+            // Times outside the run still match if they are nearly equal, as when a test sets both
+            // servers' clocks to the same value.
             (90 * HOUR, 90 * HOUR + 300, true),
         ] {
             assert_eq!(recorded.matches(own, played, other), is_same, "{own} {other}");

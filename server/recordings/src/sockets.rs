@@ -79,8 +79,8 @@ impl ServerSocket {
         if let Some(name) = application {
             client.insert("application", doc! { "name": name });
         }
-        // Every version supports the legacy `isMaster`. Ignore errors, since a fail point may
-        // target the handshake.
+        // Use the legacy `isMaster`, which every server version supports. Ignore errors, since a
+        // fail point may make the handshake fail.
         let _ = socket.exchange("admin", &doc! { "isMaster": 1, "client": client });
         Ok(socket)
     }

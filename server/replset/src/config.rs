@@ -123,8 +123,8 @@ impl ReplicaSetConfig {
         self.majority_vote_count().min(self.writable_voter_count())
     }
 
-    /// Returns whether the implicit default write concern is `majority`. It is not when the set has
-    /// arbiters and losing one data-bearing member would block majority writes.
+    /// Returns whether the implicit default write concern is `majority`. Returns false if the set
+    /// has arbiters and losing one data-bearing member would block majority writes.
     pub fn implicit_default_is_majority(&self) -> bool {
         let has_arbiter = self.members.iter().any(|member| member.arbiter_only);
         !has_arbiter || self.writable_voter_count() > self.majority_vote_count()

@@ -52,7 +52,7 @@ pub struct CandidateStatus<'a> {
     /// Whether the member is frozen by `replSetFreeze` or a recent step-down.
     pub is_frozen: bool,
     pub in_maintenance: bool,
-    /// Number of elections without a winner since the last primary.
+    /// Number of elections that have ended without a winner since the set last had a primary.
     pub failed_elections: u32,
 }
 

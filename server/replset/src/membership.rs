@@ -95,8 +95,8 @@ impl BoundConfig {
         self.member_of(node).is_some_and(|member| member.has_vote)
     }
 
-    /// Returns the voters and learners once all nodes have caught up. `newlyAdded` members remain
-    /// learners.
+    /// Returns the voters and learners that the Raft group should have once all nodes have caught
+    /// up. `newlyAdded` members remain learners.
     pub fn target_sets(&self) -> RaftSets {
         let is_voter = |node| self.member_of(node).is_some_and(MemberConfig::is_voter);
         self.split(is_voter)
@@ -108,8 +108,9 @@ impl BoundConfig {
         self.split(|node| node == initiator)
     }
 
-    /// Returns the Raft voters and learners under this configuration. Previous `voters` that still
-    /// have a vote remain voters; all other nodes are learners until they are promoted.
+    /// Returns the Raft voters and learners for this configuration. A node is a Raft voter if it is
+    /// in the current `voters` and the configuration gives it a vote. All other nodes are learners
+    /// until they are promoted.
     ///
     /// The result may have no voters, in which case the change must not be proposed.
     pub fn sets_after(&self, voters: &BTreeSet<RaftId>) -> RaftSets {
@@ -124,11 +125,11 @@ impl BoundConfig {
         RaftSets { voters, learners }
     }
 
-    /// Promotes every learner that has a configured vote and has caught up. Returns `None` if there
-    /// is none.
+    /// Promotes to voter every learner that is configured to vote and has caught up. Returns `None`
+    /// if there is no such learner.
     ///
-    /// Clearing `newlyAdded` increments the configuration version. Initial members never have that
-    /// flag, so promoting them does not.
+    /// The configuration version is incremented only if a promotion clears a `newlyAdded` flag. The
+    /// set's initial members never have that flag.
     pub fn promotion(
         &self,
         voters: &BTreeSet<RaftId>,

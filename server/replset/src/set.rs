@@ -132,8 +132,8 @@ pub struct ReplicaSet {
     has_ephemeral_terms: bool,
 }
 
-/// Components attached after construction, because the replica needs the `ReplicaSet` as its
-/// observer.
+/// Components attached after construction, to break a cycle: creating the `Replica` requires the
+/// `ReplicaSet`, which observes it.
 struct Parts {
     replica: Arc<Replica>,
     sequencer: Arc<Sequencer>,
@@ -153,10 +153,11 @@ struct Inner {
     /// The election eligibility and delay last passed to Raft, with a version number that orders
     /// the updates.
     candidacy: (u64, Option<Candidacy>),
-    /// Test override of the election order among members of equal priority.
+    /// Lets tests override the order in which members of equal priority stand for election.
     candidate_order: Option<CandidateOrder>,
     elected: Option<Elected>,
-    /// The last applied optime while this member was not the leader.
+    /// The last applied optime, updated only while this member is not the leader. On a leader it is
+    /// the optime from before the election.
     newest_before: OpTime,
     last_gossip: Option<Instant>,
     gossip_is_due: bool,
@@ -165,9 +166,9 @@ struct Inner {
     /// When the peers were last notified of snapshot reads.
     last_snapshot_notice: Option<Instant>,
     last_probe: Option<Instant>,
-    /// Since when a higher-priority member has been ready to take over.
+    /// The time since which a member with a higher priority has been ready to take over as primary.
     takeover_since: Option<Instant>,
-    /// Since when this member has known no leader.
+    /// The start of the current period in which this member knows of no leader.
     leaderless_since: Option<Instant>,
     failed_elections: u32,
     initial_sync_start: Option<(Instant, i64)>,
@@ -214,8 +215,8 @@ impl ReplicaSet {
         replica.set_tick(local_status::tick(crate::config::ELECTION_TIMEOUT_MILLIS));
         let _ = self.parts.set(Parts { replica, sequencer });
         self.refresh_view();
-        // The replica may have reported its configuration before it was attached, so apply that
-        // now.
+        // The Raft replica may have reported its configuration before it was attached to this
+        // replica set, so apply the configuration now.
         self.apply_member_config(&self.local_status());
     }
 
@@ -240,8 +241,7 @@ impl ReplicaSet {
         self.parts.get().ok_or_else(crate::status::not_initialized)
     }
 
-    /// Waits until the member's state changes after its change counter had the value `seen`, or
-    /// until the timeout.
+    /// Waits until the member's state change counter moves past `seen`, or until the timeout.
     async fn wait_for_change(&self, seen: u64, timeout: Duration) {
         let changed = self.progressed.changed_since(seen);
         let _ = quire_execution::wait::race(changed, self.host_env.sleep(timeout)).await;

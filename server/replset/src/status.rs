@@ -81,8 +81,8 @@ impl Status<'_> {
         }
         let members = self.members.iter().map(|member| Bson::Document(member.to_document(self)));
         reply.insert("members", members.collect::<Vec<Bson>>());
-        // Quire extension: unlike in MongoDB, the actual voters can differ from the configured
-        // ones.
+        // A Quire extension that lists the current Raft voters, which can differ from the voters in
+        // the replica set configuration.
         reply.insert("quire", doc! { "voters": &self.voters });
         reply
     }

@@ -263,8 +263,8 @@ fn parse_timeout(value: RawValue<'_>) -> Result<u32> {
     Ok(u32::try_from(millis).unwrap_or(u32::MAX))
 }
 
-/// Validates the `provenance` field of a read or write concern, which sharded clusters send and
-/// `errInfo` reports.
+/// Validates the `provenance` field of a read or write concern. Sharded clusters send this field,
+/// and `errInfo` reports it.
 pub fn check_provenance(concern: &str, value: RawValue<'_>) -> Result<()> {
     const KNOWN: [&str; 6] = [
         "clientSupplied",

@@ -40,8 +40,8 @@ pub struct Client {
     remote_end: OnceLock<Box<dyn RemoteEnd>>,
     /// TLS handshake details; unset for unencrypted connections.
     tls: OnceLock<Box<ClientTls>>,
-    /// For each Stable API version (none, 1 and 2), the time at which this client's use of it was
-    /// last recorded in the server's statistics.
+    /// When the server's statistics last recorded that this client used each Stable API version.
+    /// The slots are: no version, version 1 and version 2.
     declared: [AtomicI64; 3],
     /// Whether the client identified itself as another server (`internalClient`).
     internal: AtomicBool,

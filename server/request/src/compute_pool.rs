@@ -41,11 +41,11 @@ pub trait ComputePool: Send + Sync {
     /// Marks that the computation has finished or is about to wait.
     fn on_end(&self);
 
-    /// Called before a computation blocks on another process. Releases its compute pool permit, and
-    /// moves the connections served by this thread to another thread.
+    /// Called before a computation waits for another process. Releases the computation's permit,
+    /// and moves this thread's connections to another thread.
     fn blocked(&self) {}
 
-    /// Waits asynchronously for a permit.
+    /// Waits asynchronously for a permit to run on the compute pool.
     fn permit(&self) -> BoxedFuture<'static, ComputePermit>;
 
     /// Runs `compute` while holding a compute pool permit. Other threads serve this thread's
@@ -80,7 +80,7 @@ impl ComputePool for InlineComputePool {
     }
 }
 
-/// Supervises background work, which has no client and cannot be interrupted.
+/// The supervisor for background work. Such work has no client and cannot be interrupted.
 pub struct BackgroundSupervisor(pub Arc<dyn ComputePool>);
 
 impl Supervisor for BackgroundSupervisor {
@@ -147,7 +147,8 @@ impl<T> Future for ComputeFuture<'_, T> {
     }
 }
 
-/// Runs synchronous command work under a supervisor.
+/// Runs a command's synchronous work with `supervisor` installed, so that the work can be
+/// interrupted.
 pub fn compute<T>(supervisor: Arc<dyn Supervisor>, work: impl FnOnce() -> T) -> T {
     supervised(&mut Some(supervisor), work)
 }

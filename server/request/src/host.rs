@@ -35,7 +35,7 @@ pub struct NetworkCounts {
     /// Bytes received, measured after wire decompression.
     pub bytes_in: u64,
     pub bytes_out: u64,
-    /// Bytes as transferred on the sockets.
+    /// Bytes received on the sockets, before wire decompression.
     pub physical_bytes_in: u64,
     pub physical_bytes_out: u64,
     pub requests: u64,
@@ -88,7 +88,7 @@ pub struct DiskSpace {
 pub trait Host: Send + Sync {
     fn now(&self) -> SystemTime;
 
-    /// Returns the wall clock's setting, which tests can change.
+    /// Returns how the wall clock is configured. Tests can override the clock.
     fn clock(&self) -> ClockSetting;
 
     /// Sets the wall clock used for document, session and transaction times.

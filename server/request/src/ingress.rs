@@ -45,8 +45,8 @@ pub enum ConnectionVerdict {
     Rejected,
 }
 
-/// A connection's place in the queue of rate-limited connections, released on drop, and the time
-/// that it must wait.
+/// A connection delayed by the rate limit. It must wait for `after`, and holds a place in the queue
+/// until dropped.
 #[derive(Debug)]
 pub struct QueuedConnection {
     _slot: Option<ConnectionSlot>,
@@ -239,7 +239,8 @@ mod tests {
         Parameters::new(EmulatedVersion::default(), &given.iter().map(owned).collect()).unwrap()
     }
 
-    /// The limiter settings of the drivers' tests: a burst of two connections and a queue of one.
+    /// Returns the rate limiter settings that MongoDB's driver tests use: a burst of two
+    /// connections and a queue of one.
     fn limited() -> Parameters {
         parameters(&[
             ("ingressConnectionEstablishmentRateLimiterEnabled", "true"),

@@ -102,7 +102,8 @@ pub fn full_lsid(key: &SessionKey) -> Document {
     doc! { "id": id, "uid": user }
 }
 
-/// Formats a session id as MongoDB's errors do; the two empty parts are for internal sessions.
+/// Formats a session id as in MongoDB's error messages. The last two parts are empty, because only
+/// internal sessions have them.
 pub fn format_session(key: &SessionKey) -> String {
     format!("{} - {} -  - ", uuid_text(&key.id), STANDARD.encode(key.user))
 }

@@ -182,8 +182,8 @@ impl Operation {
         }
     }
 
-    /// Interrupts the operation at its next check, but lets a current wait, such as for a commit,
-    /// finish.
+    /// Makes the operation fail at its next interrupt check. Does not wake it from a wait in
+    /// progress, such as for a commit.
     fn stop_between_steps(&self, reason: Stop) {
         let _ =
             self.stopped.compare_exchange(0, reason as u8, Ordering::Relaxed, Ordering::Relaxed);
@@ -499,7 +499,8 @@ mod tests {
         operations.begin(operation)
     }
 
-    /// Returns whether the operation's waits are cancelled, and the error code of its next check.
+    /// Returns whether the operation's waits are cancelled, and the error code that its next
+    /// interrupt check returns, if any.
     fn stopped(operation: &Operation) -> (bool, Option<i32>) {
         let mut cx = Context::from_waker(Waker::noop());
         let is_cut_off = pin!(operation.stopped()).as_mut().poll(&mut cx).is_ready();

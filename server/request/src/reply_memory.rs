@@ -10,7 +10,7 @@ use std::sync::Arc;
 /// Replies up to this size do not count against the server's memory limit.
 const SHORT_BYTES: usize = 64 << 10;
 
-/// When a reply grows, it reserves extra memory in advance: its size divided by this number.
+/// A reply that grows to `n` bytes tries to reserve a further `n / AHEAD_PARTS` bytes in advance.
 const AHEAD_PARTS: usize = 4;
 
 /// A reply's reservation against the server's memory limit, released on drop.

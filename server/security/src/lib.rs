@@ -1,7 +1,7 @@
 //! Authentication, authorization and the audit log of a running server.
 //!
-//! The data model (users, roles, privileges) is in `quire-access`, below this crate, because connections,
-//! commands and server parameters refer to it.
+//! The data model (users, roles, privileges) is in the lower-level crate `quire-access`, because
+//! connections, commands and server parameters also depend on it.
 
 pub mod access;
 pub mod audit;

@@ -35,8 +35,8 @@ impl ApiUsage {
             Some(ApiVersion::Two) => 2,
             Some(ApiVersion::Unknown) => return,
         };
-        // Rate-limited, to avoid searching the client metadata for the application name on every
-        // command.
+        // Record each client only once per interval, to avoid searching its metadata for the
+        // application name on every command.
         if client.metadata().is_none() || !client.is_due(version, now, RECORD_INTERVAL_MILLIS) {
             return;
         }

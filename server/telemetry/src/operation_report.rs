@@ -1,7 +1,7 @@
 //! Reports of finished operations, for the slow query log and the profiler.
 //!
-//! The statements of `update` and `delete` are reported individually, because each has its own
-//! plan. Their command is logged but not profiled.
+//! The statements of an `update` or `delete` command are reported individually, because each has
+//! its own plan. The enclosing command is logged but not profiled.
 
 use quire_bson::{DocBuf, RawDoc, RawValue};
 use quire_documents::Namespace;

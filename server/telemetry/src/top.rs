@@ -55,7 +55,7 @@ pub struct CollectionUsage {
     pub update: OperationUsage,
     pub remove: OperationUsage,
     pub commands: OperationUsage,
-    /// Collection scans: all of them, and those that were not tailable.
+    /// The number of collection scans. `scans_not_tailing` excludes those of tailable cursors.
     pub collection_scans: u64,
     pub scans_not_tailing: u64,
 }

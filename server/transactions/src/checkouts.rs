@@ -38,14 +38,14 @@ struct Slot {
     held: bool,
     /// Notified when the session is checked in. Allocated only while a command waits.
     freed: Option<Arc<Signal>>,
-    /// The highest transaction number started on this member.
+    /// The session's highest `txnNumber` that this member has started.
     number: Option<i64>,
     /// Set if the session's last command ended before it knew whether its writes had committed.
     unresolved: Option<UnresolvedProposals>,
-    /// The open transaction, between its commands.
+    /// The session's open transaction, stored here while no command is using it.
     transaction: Option<Box<SessionTransaction>>,
-    /// The highest transaction number that started a transaction, and the highest that committed
-    /// one.
+    /// The highest transaction number for which this session started a transaction. `committed` is
+    /// the highest for which it committed one.
     started: Option<i64>,
     committed: Option<i64>,
 }
@@ -71,7 +71,8 @@ pub struct CheckedOutSession<'a> {
     sequencer: &'a Sequencer,
     session: SessionKey,
     number: i64,
-    /// If a transaction with this number was started earlier, whether it committed.
+    /// Whether an earlier transaction with this number committed. `None` if no such transaction was
+    /// started.
     prior_outcome: Option<bool>,
     /// Whether the command may have sent a write to the log without learning whether it committed.
     is_unresolved: bool,
@@ -168,7 +169,8 @@ impl CheckedOutSession<'_> {
         })
     }
 
-    /// Records that a transaction starts with this transaction number.
+    /// Records in the session that a transaction has started with this checkout's transaction
+    /// number.
     pub fn begin_transaction(&self) {
         let number = Some(self.number);
         self.change(|slot| (slot.number, slot.started) = (slot.number.max(number), number));
@@ -204,7 +206,7 @@ impl CheckedOutSession<'_> {
         self.checkouts.slots.lock().get_mut(&self.session).and_then(with_slot)
     }
 
-    /// Checks the session in after the outcome of all its writes has become known.
+    /// Releases the session, recording that the outcome of all its writes is known.
     pub fn resolve(mut self) {
         self.is_unresolved = false;
     }

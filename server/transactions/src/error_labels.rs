@@ -49,8 +49,8 @@ const RETRIABLE: &[Code] = &[
     Code::Location(91331),
 ];
 
-/// An error code for MongoDB's internal transactions only. It is retriable, but never labelled
-/// `TransientTransactionError`.
+/// An error code that only MongoDB's internal transactions use. The error is retriable, but is
+/// never labelled `TransientTransactionError`.
 const INTERNAL_TRANSACTION: Code = Code::Location(358);
 
 /// Errors that abort a transaction without effect, so that a new attempt may succeed.
@@ -118,8 +118,8 @@ impl TransactionRole {
 pub struct ReplyFailures {
     pub code: Option<Code>,
     pub write_concern_code: Option<Code>,
-    /// Whether this command wrote nothing although its connection has written before. Selects the
-    /// `NoWritesPerformed` label.
+    /// Whether this command wrote nothing, on a connection that has written before. If so, a
+    /// retryable error also gets the `NoWritesPerformed` label.
     pub wrote_nothing: bool,
     pub is_change_stream: bool,
 }

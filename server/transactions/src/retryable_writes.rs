@@ -30,8 +30,8 @@ pub struct RetryableWrite<'a> {
     deadline: &'a CommitDeadline,
 }
 
-/// Checks out the session for a retryable write with this many statements. Returns `None` for other
-/// commands.
+/// Checks out the session for a retryable write that has `statements` statements. Returns `None` if
+/// the command is not a retryable write.
 pub async fn check_out<'a>(
     context: &SessionContext<'a>,
     statements: usize,
@@ -95,8 +95,8 @@ impl<'a> RetryableWrite<'a> {
         self.command.result(position)
     }
 
-    /// Releases the session once all writes have been awaited. If the commit timed out, the outcome
-    /// stays unknown and a retry waits for it.
+    /// Marks the session's write as resolved; call it after awaiting all writes. If the commit
+    /// timed out, the write stays unresolved, and a retry waits for its outcome.
     pub fn finish(self) -> FinishedRetryableWrite<'a> {
         if !self.deadline.has_expired() {
             self.session.resolve();

@@ -152,8 +152,8 @@ fn find(
 enum SessionTxnOutcome {
     Committed,
     Aborted,
-    /// The transaction never ran here and has no commit record. Holds the session's current
-    /// transaction number.
+    /// The transaction never ran on this member and has no commit record. The value is the
+    /// session's current transaction number.
     Unknown(Option<i64>),
 }
 
@@ -209,7 +209,8 @@ pub async fn commit(
     Ok(())
 }
 
-/// Succeeds if a transaction that is not open has committed, and otherwise returns `error`.
+/// Handles a commit request for a transaction that is no longer open. Succeeds if the transaction
+/// has already committed, and otherwise returns `error`.
 async fn committed_before(
     context: &SessionContext<'_>,
     session: &CheckedOutSession<'_>,

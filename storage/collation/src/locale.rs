@@ -58,7 +58,7 @@ pub struct LocaleParts<'a> {
     region: Option<&'a str>,
     /// `en_US_POSIX`, which sorts upper case before lower case, as C does.
     posix: bool,
-    /// The ICU table of the collation variant.
+    /// The ICU name of the collation variant, if the locale selects one.
     table: Option<&'static str>,
 }
 
@@ -126,14 +126,16 @@ impl LocaleParts<'_> {
         tag.parse().ok()
     }
 
-    /// Returns an equivalent locale that compares accents backwards, or `None` if there is none.
+    /// Returns a locale with the same sort order, except that accents are compared from the end of
+    /// the string, as in Canadian French. Returns `None` if there is no such locale.
     pub(crate) fn with_backward_accents(self) -> Option<Self> {
         const ROOT_ORDER: &[&str] = &["de", "en", "fr", "id", "it", "ms", "nl", "pt", "sw"];
         let fits = ROOT_ORDER.contains(&self.language) && !self.posix && self.table.is_none();
         fits.then_some(LocaleParts { language: "fr", script: None, region: Some("CA"), ..self })
     }
 
-    /// Returns an equivalent locale that compares accents forwards.
+    /// Returns an equivalent locale that compares accents from the start of the string. Canadian
+    /// French compares them from the end.
     pub(crate) fn with_forward_accents(self) -> Self {
         if self.is_canadian_french() { LocaleParts { region: None, ..self } } else { self }
     }

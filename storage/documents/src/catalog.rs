@@ -73,7 +73,8 @@ impl Catalog {
         self.find_by_name(namespace.database(), namespace.collection())
     }
 
-    /// Looks up a collection or view by database and collection names that need not be valid.
+    /// Looks up a collection or view by its database name and collection name. The names need not
+    /// form a valid namespace.
     pub fn find_by_name(&self, database: &str, collection: &str) -> Option<&Arc<Collection>> {
         self.databases.get(database)?.collections.get(collection)
     }

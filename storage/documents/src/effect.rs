@@ -46,7 +46,8 @@ pub use row_update::{DiffOnlyThreshold, RowDifference, UpdatedRow, id_document};
 pub struct Effects {
     /// The leader's wall clock time, in milliseconds since the Unix epoch. Reported in the oplog.
     pub wall_millis: i64,
-    /// Collection names, for oplog readers.
+    /// The names of the collections and indexes that the effects refer to by id. Only oplog readers
+    /// need them.
     pub names: EntryNames,
     pub effects: Vec<Effect>,
 }
@@ -147,8 +148,9 @@ pub enum Effect {
         id: Option<DocBuf>,
         before: Option<PriorRow>,
     },
-    /// The previous version of the document that the next change modifies or, for `collMod`, the
-    /// request and the previous options. It changes no data and is logged only for change streams.
+    /// The previous version of the document that the next change modifies. For `collMod`, it holds
+    /// the request and the previous options instead. This record changes no data and is logged only
+    /// for change streams.
     PreImage {
         collection: CollectionId,
         doc: SharedDoc,
@@ -157,8 +159,8 @@ pub enum Effect {
     /// collection stored by `_id`. It is logged before the first insert that is out of `_id` order.
     ///
     /// `earlier` lists existing documents to index now, with their insertion timestamps.
-    /// `unindexed` is the key range of those left for later log entries, which repeat the same
-    /// `since` timestamp and index that range backwards from its end.
+    /// `unindexed` is the key range of the documents that remain. Later log entries with the same
+    /// `since` timestamp index that range, working backwards from its end.
     IndexInsertionOrder {
         collection: CollectionId,
         since: Timestamp,
@@ -228,7 +230,7 @@ pub enum Effect {
     RecordStatements {
         session: SessionKey,
         txn_number: i64,
-        /// The timestamp of the last write that the recorded statements made.
+        /// The timestamp of the last write made by `statements`.
         revision: Timestamp,
         statements: Vec<Statements>,
     },
@@ -246,8 +248,9 @@ pub enum Effect {
         session: SessionKey,
         revision: Timestamp,
     },
-    /// Creates a named snapshot of collections; the name must be unused. Their data is frozen, and
-    /// later writes go to new key ranges with ids starting at `free`.
+    /// Creates a named snapshot of collections. The name must not be in use. The collections'
+    /// existing data is frozen, and later writes go to new key ranges, whose ids are allocated from
+    /// `free`.
     CreateSnapshot {
         name: Arc<str>,
         collections: Vec<CollectionId>,
@@ -295,8 +298,8 @@ impl Effect {
     }
 
     /// Returns whether this change creates or drops a named snapshot, or copies a collection from
-    /// one. A log entry that contains such a change must have one as its last change, and is
-    /// applied in its own write batch.
+    /// one. If a log entry contains such a change, its last change must also be of this kind. The
+    /// entry is applied in its own write batch.
     pub fn changes_snapshots(&self) -> bool {
         matches!(
             self,
@@ -329,7 +332,8 @@ impl Effect {
         }
     }
 
-    /// Returns whether this change helps to free disk space, and itself needs very little.
+    /// Returns whether this change is part of freeing disk space, and takes very little space to
+    /// apply.
     pub fn frees_space(&self) -> bool {
         matches!(
             self,

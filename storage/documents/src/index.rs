@@ -30,8 +30,8 @@ use quire_geometry::GeometryError;
 use quire_keys::{IndexKind, IndexSpec};
 use quire_text::TextError;
 
-/// The number of bytes that each index key counts, in addition to its own size, against the limit
-/// on a document's index entries. It accounts for generating and sorting the key.
+/// Fixed cost of generating and sorting one index key, in bytes. It is added to the key's size when
+/// charging the document's key generation budget.
 const KEY_COST: usize = 8;
 
 /// Why a document cannot be indexed. Clients see the message. The leader rejects such a write, so
@@ -188,8 +188,9 @@ fn add_keys(
     }
 }
 
-/// Returns the field values, named by path, that produce `key` for `doc`. For an array this is the
-/// matching element. Returns `None` if `doc` has no such key.
+/// Returns the values in `doc` from which the index key `key` was generated, as a document with one
+/// field per indexed path. For an array, the value is the element that produced the key. Returns
+/// `None` if `doc` does not produce the key.
 pub fn values_of(index: &Index, doc: RawDoc<'_>, key: &[u8]) -> Option<DocBuf> {
     expansion::values(&index.spec, doc, key)
 }

@@ -113,8 +113,8 @@ impl LayerMap {
     }
 
     /// Returns the copy-on-write layers to search for a key, and the key without its leading
-    /// collection or index id. Returns `None` if the key can be read directly. A dropped collection
-    /// has no layers to search, even if a snapshot still shares its data.
+    /// collection or index id. Returns `None` if the key can be read directly, without layers. For
+    /// a dropped collection the list is empty, even if a snapshot still shares its data.
     fn find<'k>(&self, space: Space, key: &'k [u8]) -> Option<(&[KeyLayer], &'k [u8])> {
         let (own, rest) = KeyLayer::of(space, key)?;
         match self.layers.get(&own) {

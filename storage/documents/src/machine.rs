@@ -7,8 +7,8 @@
 //! snapshot.
 //!
 //! A transaction that spans several log entries is also written as one batch, which makes it
-//! atomic. Applying it takes about three times its size in memory on every member, and about a
-//! second per few hundred megabytes. Reads and heartbeats continue during that time, up to a time
+//! atomic. On every member, applying it needs about three times its size in memory, and takes about
+//! a second per few hundred megabytes. Reads and heartbeats continue during that time, up to a time
 //! limit derived from [`StateMachine::weight`].
 
 mod proposed;
@@ -65,8 +65,8 @@ pub struct Documents {
     /// Set after a storage write returned an error, since the write may nevertheless have taken
     /// effect.
     is_write_uncertain: AtomicBool,
-    /// The last applied log index before a failed batch of entries, kept so that the retry can skip
-    /// entries that did take effect.
+    /// After a failure to apply a batch of entries, the last log index that was applied before that
+    /// batch. The retry uses it to skip entries that did take effect.
     retry_from: Mutex<Option<LogIndex>>,
     proposed: ProposedEffects,
     recent_blocks: Arc<DecodedBlockCache>,
@@ -76,8 +76,8 @@ pub struct Documents {
 /// The state that readers see.
 struct VisibleState {
     catalog: Arc<Catalog>,
-    /// While a large batch that changes the catalog is being written, the earlier storage snapshot
-    /// that matches `catalog`. If `None`, readers use the engine directly.
+    /// The storage snapshot to read while a large batch that changes the catalog is being written.
+    /// It predates the batch, so it matches `catalog`. If `None`, readers use the engine directly.
     before: Option<Arc<dyn Read>>,
 }
 
@@ -331,8 +331,8 @@ impl Documents {
         self.reload_if_uncertain(&mut counts)?;
         let store_state = self.store_state();
         if store_state.completeness != Completeness::Complete {
-            // Refuse to apply entries until the log has been reset to follow the installed Raft
-            // snapshot, because a restart before then would discard them.
+            // After a Raft snapshot is installed, the log must be reset to continue from it. Apply
+            // no entries until then, because a restart would discard them.
             return Err(retryable_error(
                 "cannot apply log entries: the Raft log has not yet been reset to continue after \
                  the installed snapshot"
@@ -466,7 +466,8 @@ impl Documents {
         Ok(written)
     }
 
-    /// Reloads the state if a write failed, so that a retried entry is not counted twice.
+    /// Reloads the catalog and counts from the storage engine after a failed write, which may still
+    /// have taken effect. Otherwise a retried log entry could be counted twice.
     fn reload_if_uncertain(
         &self,
         counts: &mut BTreeMap<CollectionId, CollectionCounts>,
@@ -496,8 +497,8 @@ fn payload_bytes(entries: &[Entry]) -> usize {
 }
 
 impl StoreState {
-    /// If a log entry commits a transaction that spans several entries, returns the stored size of
-    /// the earlier entries; otherwise zero.
+    /// If this log entry commits a transaction that spans several entries, returns the stored size
+    /// of the transaction's earlier entries. Otherwise returns zero.
     fn published_by(&self, content: Option<&Effects>) -> usize {
         let publishes = content.is_some_and(|content| content.published_parts().is_some());
         self.staged.filter(|_| publishes).map_or(0, |staged| staged.bytes)
@@ -544,8 +545,8 @@ impl StateMachine for Documents {
                 && Effects::decode(&entry.payload)
                     .is_ok_and(|content| content.published_parts().is_some())
         };
-        // For a transaction that spans several log entries, add only the entries that are already
-        // stored. The rest are in `entries`, whose size is counted below.
+        // If a multi-entry transaction commits here, add the size of its entries that earlier
+        // batches stored. Its other entries are in `entries` and are counted below.
         let more = if staged > 0 && entries.iter().any(publishes) { staged } else { 0 };
         payload_bytes(entries).saturating_add(more)
     }

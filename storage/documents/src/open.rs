@@ -15,8 +15,8 @@ use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// The version of the on-disk format, recorded in the first key of the store. No lower version was
-/// ever released.
+/// The version of the on-disk format, stored under the store's first key. Versions below 3 were
+/// never released.
 pub(crate) const FORMAT_VERSION: u32 = 3;
 
 #[derive(Clone, Debug, thiserror::Error)]
@@ -44,7 +44,8 @@ pub(crate) struct StoreMetadata {
     pub(crate) store_state: StoreState,
 }
 
-/// The replication status of a store.
+/// A store's replication metadata: the applied log position, the configuration, and whether the
+/// data is complete.
 #[derive(Clone, Default)]
 pub(crate) struct StoreState {
     pub(crate) applied: AppliedPosition,
@@ -74,8 +75,8 @@ impl StoreMetadata {
         StoreMetadata { store_state, ..StoreMetadata::default() }
     }
 
-    /// Loads the store's metadata, ignoring the on-disk marker that says a Raft snapshot is being
-    /// installed.
+    /// Loads the store's metadata with the given `completeness`. Ignores the on-disk marker of an
+    /// unfinished Raft snapshot install.
     pub(crate) fn load_as(
         reader: &dyn Read,
         completeness: Completeness,

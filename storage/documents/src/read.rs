@@ -45,8 +45,8 @@ pub struct IndexEntry<'a> {
 
 pub type VisitEntry<'v> = dyn FnMut(IndexEntry<'_>) -> ControlFlow<()> + 'v;
 
-/// A callback that a scan invokes periodically while it skips deleted keys, with a key after which
-/// the scan can resume. The callback can stop the scan.
+/// A callback that a scan calls periodically while it skips deleted keys. It receives a key after
+/// which the scan can resume, and can stop the scan.
 pub type VisitSkipped<'v> = dyn FnMut(&[u8]) -> ControlFlow<()> + 'v;
 
 impl ReadView {

@@ -62,7 +62,7 @@ impl SessionKey {
 pub enum StatementResult {
     Inserted,
     Updated,
-    /// An upsert inserted a document; holds only its `_id`.
+    /// An upsert inserted a document. Holds only the document's `_id`.
     Upserted(DocBuf),
     Deleted,
     /// The session's transaction committed. A session record that holds this result holds no other
@@ -131,12 +131,13 @@ impl Statements {
         list.push(Statements { first: id, count: 1, result });
     }
 
-    /// Returns the statement list that marks a transaction commit.
+    /// Returns the special statement list that a session record holds after its transaction
+    /// commits.
     pub fn commit_marker() -> Vec<Statements> {
         vec![Statements { first: 0, count: 1, result: StatementResult::Committed }]
     }
 
-    /// Returns the statement id that follows this run of statements.
+    /// Returns the first statement id after this range of consecutive ids.
     fn next(&self) -> Option<i32> {
         self.first.checked_add_unsigned(self.count)
     }
@@ -215,8 +216,8 @@ fn read_one(input: &mut BinaryReader<'_>) -> Result<Statements, MalformedRecord>
     Ok(Statements { first, count, result })
 }
 
-/// The header of a session's record of executed statements. For most commands it holds the whole
-/// record.
+/// The header of a session's record of executed statements. For most commands the whole record fits
+/// in the header.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionHeader {
     pub txn_number: i64,

@@ -31,7 +31,8 @@ impl StagedEntries {
         Ok(staged)
     }
 
-    /// Returns the range of an uncommitted transaction's stored log entries, extended by `entry`.
+    /// Returns `staged`, the range of log entries stored for an uncommitted transaction, extended
+    /// to include `entry`.
     pub(crate) fn followed_by(staged: Option<StagedEntries>, entry: &Entry) -> StagedEntries {
         StagedEntries::with(staged, entry.index.0, entry.payload.len())
     }

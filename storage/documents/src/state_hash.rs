@@ -53,7 +53,8 @@ impl ReadView {
     ) -> Result<Option<StateHash>, EngineError> {
         let mut hash = Md5::new();
         let mut stopped = false;
-        // Rows stored in insertion order must be read through the `_id` index.
+        // Hash in `_id` order, using the `_id` index if the rows are stored in another order.
+        // Capped collections are hashed in insertion order.
         let by_id = collection.id_index().filter(|_| collection.capped().is_none());
         match by_id.filter(|index| index.storage == IndexStorage::Entries) {
             None => {

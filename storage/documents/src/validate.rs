@@ -38,7 +38,7 @@ pub type PartialIndexTest<'m> = dyn Fn(&Index, RawDoc<'_>) -> bool + 'm;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ValidationReport {
-    /// The documents and bytes actually scanned.
+    /// The number of documents and bytes that validation actually scanned.
     pub counts: CollectionCounts,
     /// The number of entries per index name.
     pub keys_per_index: BTreeMap<String, u64>,

@@ -64,8 +64,8 @@ enum Action {
         session: u8,
         record: Option<u8>,
     },
-    /// Adds the last rows that are still missing to the internal index that provides `$natural`
-    /// (insertion) order.
+    /// Backfills the insertion-order (`$natural`) index with some of the rows that it lacks,
+    /// starting from the last.
     Backfill {
         collection: usize,
         rows: usize,
@@ -94,7 +94,8 @@ fn action() -> impl Strategy<Value = Action> {
     ]
 }
 
-/// A background index build that has scanned rows but not yet proposed them.
+/// A background index build that has scanned rows but has not yet proposed the log entry that
+/// indexes them.
 #[derive(Clone)]
 struct Build {
     collection: CollectionId,
@@ -203,8 +204,8 @@ impl Leader {
         self.clock.is_multiple_of(2).then_some(PriorRow { bytes, inserted_at })
     }
 
-    /// Starts the internal index that records insertion order, if the next row would not be
-    /// inserted in `_id` order.
+    /// Creates the internal index that records insertion order, if inserting `_id` `next` would
+    /// make insertion order differ from `_id` order.
     fn start_insertion_index(&mut self, id: CollectionId, next: i32, shape: u8) {
         let Some(collection) = self.catalog.collection(id) else { return };
         let rows = self.rows.get(&id).into_iter().flatten();
@@ -377,8 +378,9 @@ impl Leader {
         secondary.map(move |index| plain(&index))
     }
 
-    /// Proposes index entries for the rows that the oldest unfinished index build has scanned, for
-    /// every index. If `ready` is set, also indexes the current rows and completes the build.
+    /// Advances the oldest unfinished index build by proposing entries for the rows it has scanned,
+    /// in every secondary index. If `ready` is set, also indexes the current rows and completes the
+    /// build.
     fn build(&mut self, ready: bool) {
         if self.builds.is_empty() {
             return;

@@ -96,9 +96,9 @@ pub trait Read: Send + Sync {
         visit: &mut EntryVisitor<'_>,
     ) -> EngineResult<()>;
 
-    /// Scans a range, and stays interruptible while skipping stored entries that this reader hides.
-    /// The progress callback receives the current key; all visible entries up to that key have been
-    /// visited.
+    /// Like `scan`, but calls a progress callback while skipping entries that are invisible to this
+    /// reader, so that the caller can interrupt the scan. The callback receives the current key;
+    /// all visible entries up to that key have been visited.
     fn scan_with_progress(
         &self,
         space: Space,

@@ -1,8 +1,9 @@
 //! Fault injection: an engine wrapper whose calls fail on demand.
 //!
-//! A [`FaultSource`] decides which calls fail: a [`FaultPlan`] in unit tests and the simulator, a fail
-//! point in the server. As with a real disk, a failed write may or may not have taken effect.
-//! Crashes are not made here but by the wrapped [`crate::MemoryEngine`].
+//! A [`FaultSource`] decides which calls fail. It is a [`FaultPlan`] in unit tests and the
+//! simulator, and a fail point in the server. As with a real disk, a failed write may or may not
+//! have taken effect. Crashes are simulated by the wrapped [`crate::MemoryEngine`], not by this
+//! wrapper.
 
 use crate::{
     Batch, Direction, Durability, Engine, EngineError, EngineResult, EngineStats, EntryVisitor,

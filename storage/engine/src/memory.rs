@@ -56,7 +56,7 @@ impl MemoryEngine {
         let state = self.state.lock();
         let mut image = Image::clone(&state.durable);
         for batch in state.unsynced.iter().take(kept) {
-            // Cannot fail: these batches were already applied to the live image.
+            // This cannot fail, because the same batches were already applied to the running store.
             if image.apply(batch).is_err() {
                 break;
             }

@@ -21,8 +21,8 @@ const COVERING_COMPARISONS: usize = 16_384;
 /// The cost of testing two nearby polygon edges for a crossing, in comparisons.
 const CROSSING_COMPARISONS: usize = 4;
 
-/// Nearby edges cost this many times less in a line than in a polygon, because lines are not tested
-/// for self-intersection.
+/// The cost of a pair of nearby edges is divided by this for a line. Unlike polygons, lines are not
+/// tested for self-intersection.
 const LINE_DISCOUNT: usize = 32;
 
 /// Up to this many edges, quadratic work is negligible.
@@ -98,8 +98,8 @@ fn nearby_edge_pairs(chains: &[impl AsRef<[FlatPoint]>]) -> usize {
         }
         let level = ((1.0 / length) as u32).clamp(1, 1 << 30).ilog2();
         levels.insert(level);
-        // Widen the edge's bounding box to allow for its curvature, and for vertices just inside a
-        // neighbouring grid cube.
+        // Widen the edge's bounding box, because the edge is curved, and because a vertex close to
+        // it may lie just inside a neighbouring cube of the 3D grid.
         let (low, high) = (|n: usize| a[n].min(b[n]), |n: usize| a[n].max(b[n]));
         let span = |n| cube(level, low(n) - length / 4.0)..=cube(level, high(n) + length / 4.0);
         for x in span(0) {

@@ -34,8 +34,8 @@ impl GeoCellFilter {
         GeoCellFilter(CheckedArea::Sphere(ring))
     }
 
-    /// Returns whether a geometry indexed under `cell` may match. For a matching shape with several
-    /// cells, at least one passes.
+    /// Returns whether a geometry indexed under `cell` may match. If a matching geometry is indexed
+    /// under several cells, this returns true for at least one of them.
     pub fn may_match(&self, cell: i64) -> bool {
         match &self.0 {
             CheckedArea::Plane(region) => region.may_contain(cell),

@@ -11,8 +11,8 @@ pub enum Location {
 }
 
 impl Location {
-    /// Parses a value as a geometry, or returns `None`. Scalars are rejected cheaply, because
-    /// queries also test the individual numbers of each pair.
+    /// Parses a value as a geometry, or returns `None`. Scalars are rejected early because they are
+    /// frequent: a query also tries each number inside a coordinate pair.
     pub(crate) fn find(value: RawValue<'_>) -> Option<Location> {
         matches!(value, RawValue::Array(_) | RawValue::Document(_))
             .then(|| Location::parse(value).ok())

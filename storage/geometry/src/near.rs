@@ -28,7 +28,8 @@ impl DistanceMeasure {
         }
     }
 
-    /// Returns the search radius beyond which the remaining area is searched as a single ring.
+    /// Returns the radius at which the search stops adding rings one by one. Everything beyond it
+    /// is searched as one last ring.
     fn last_step(self) -> f64 {
         match self {
             DistanceMeasure::Plane => 1e12,
@@ -89,8 +90,8 @@ impl NearQuery {
         }
     }
 
-    /// Returns the ring outside `ring`, or `None` after the last. The radius grows faster after an
-    /// empty ring.
+    /// Returns the next search ring outside `ring`, or `None` if `ring` was the last. The radius
+    /// grows faster after a ring with no results.
     pub fn next_ring(&self, ring: &NearQuery, had_results: bool) -> Option<NearQuery> {
         if ring.max_distance >= self.max_distance {
             return None;

@@ -92,7 +92,7 @@ fn hole_count_is_limited_by_budget() {
     };
     let too_many = "the shape has too many holes";
     assert_eq!(rejection(&geojson("Polygon", with_holes(8000))), too_many);
-    // The limit applies across all polygons of a MultiPolygon.
+    // The limit on the number of holes applies to all polygons of a MultiPolygon together.
     let parts = Bson::Array(vec![with_holes(6000); 2]);
     assert_eq!(rejection(&geojson("MultiPolygon", parts)), too_many);
 }

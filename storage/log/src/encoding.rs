@@ -130,7 +130,8 @@ mod tests {
         let mut expected = vec![1, 2];
         expected.extend([0, 0, 0, 0, 0, 0, 0, 3]);
         expected.extend([0, 0, 0, 9, 0, 0, 0, 1]);
-        // Checksum computed independently over the index, header and payload.
+        // The expected checksum of the log index, header and payload, computed without the code
+        // under test.
         expected.extend(0xb06f_9517_u32.to_be_bytes());
         expected.extend(b"effects");
         assert_eq!(written(&entry()), expected);

@@ -13,12 +13,12 @@ pub struct Gap {
 }
 
 impl Gap {
-    /// Represents an unknown number of lost log entries. No log position counts as having recovered
-    /// them.
+    /// Represents an unknown number of lost log entries. No log position is high enough to close
+    /// this gap.
     pub const UNKNOWN: Gap = Gap { through: LogIndex(u64::MAX), term: Term(u64::MAX) };
 
-    /// Returns whether a log ending at this position contains all lost entries or a later leader's
-    /// replacements. Uses Raft's up-to-date comparison.
+    /// Returns whether a log that ends at this index and term has recovered all lost entries, or
+    /// has entries from a later leader in their place. Uses Raft's up-to-date comparison.
     #[must_use]
     pub fn is_closed_by(self, (index, term): (LogIndex, Term)) -> bool {
         (term, index) >= (self.term, self.through)

@@ -27,7 +27,7 @@ pub struct Fatal {
 pub enum FatalKind {
     /// An I/O error, or an entry that only a newer version can read. The member retries.
     Retryable,
-    /// The disk is full. The member retries.
+    /// The disk is full. The member retries applying the entry.
     NoSpace,
     /// The state is corrupt or does not match the entry. The member must resynchronise from another
     /// member.
@@ -82,8 +82,9 @@ pub trait StateMachine: Send + Sync {
         entries.iter().map(|entry| entry.payload.len()).fold(0, usize::saturating_add)
     }
 
-    /// Returns the size of the stored log entries of a multi-entry transaction that has not
-    /// committed yet. They all take effect with the commit entry, however small that entry is.
+    /// Returns the total size of the entries stored so far for an uncommitted multi-entry
+    /// transaction. They are all applied with the commit entry, so even a small commit entry can be
+    /// expensive to apply.
     fn staged_bytes(&self) -> usize {
         0
     }
@@ -121,8 +122,8 @@ pub trait StateMachine: Send + Sync {
     /// Returns a snapshot of the current state. Fails while another snapshot is being installed.
     fn export(&self) -> Result<Box<dyn SnapshotExport>, Fatal>;
 
-    /// Returns a snapshot of only the position and configuration. Installing it produces a state
-    /// without data.
+    /// Returns a Raft snapshot that has only the applied log position and the replica set
+    /// configuration. Installing it produces a state without data.
     fn export_position(&self) -> Result<Box<dyn SnapshotExport>, Fatal> {
         Err(Fatal::retryable("this state machine cannot export a snapshot without data"))
     }

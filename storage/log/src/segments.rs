@@ -88,7 +88,7 @@ pub struct SegmentLog {
 
 struct Writer {
     frame: Vec<u8>,
-    /// The log position last written to the file that records how far appends were acknowledged.
+    /// The log position last written to `ack_file`, which records the last acknowledged append.
     last_recorded: FramePosition,
     /// Offset of the next frame in the active segment.
     end: usize,
@@ -201,7 +201,8 @@ impl SegmentLog {
         Ok(())
     }
 
-    /// Starts a new segment whose header records the given log end. It takes effect once synced.
+    /// Starts a new segment, whose header records where the log currently ends. The segment becomes
+    /// part of the log once it is synced.
     fn begin_segment(
         &self,
         writer: &mut Writer,
@@ -231,8 +232,9 @@ impl SegmentLog {
         }
     }
 
-    /// Handles a failed write or sync by abandoning any segment started for it. That segment may
-    /// reappear after a crash, so writes are blocked until a newer one exists.
+    /// Handles a failed write or sync. Deletes the new segment, if the write started one. That
+    /// segment may reappear after a crash, so no more writes are made until a segment with a higher
+    /// number exists.
     fn handle_write_error(
         &self,
         writer: &mut Writer,
@@ -450,7 +452,8 @@ impl LogStore for SegmentLog {
         log_end.last = (kept, self.required_term(kept)?);
         let commit = log_end.mark.hard_state.commit;
         log_end.mark.hard_state.commit = commit.min(kept);
-        // Start a new segment at the last acknowledged entry, which excludes any failed write.
+        // Start a new segment after the last kept entry, so that the bytes of any failed write are
+        // left out of the log.
         self.start_segment_at(&mut writer, log_end)
     }
 

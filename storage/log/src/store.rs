@@ -57,8 +57,9 @@ pub trait LogStore: Send + Sync {
     /// Returns the entries in `range`, up to `bytes_max` in total but at least one if any exists.
     fn read(&self, range: RangeInclusive<u64>, bytes_max: usize) -> Result<Vec<Entry>, LogError>;
 
-    /// Returns the index following the last retained entry older than `time`, which may be one past
-    /// the end. Adjacent entries without a timestamp may count as older.
+    /// Returns the index just after the last retained entry that is older than `time`. The result
+    /// may be one past the end of the log. Entries without a timestamp that directly follow that
+    /// entry may also count as older.
     fn first_since(&self, time: Timestamp) -> Result<LogIndex, LogError>;
 
     /// Returns a lower bound on the index of the first entry at or after `time`, without reading
@@ -69,25 +70,25 @@ pub trait LogStore: Send + Sync {
 
     fn identity(&self) -> Option<u64>;
 
-    /// Durably assigns the node's Raft id. Rejects zero and any change of id, since votes and
-    /// acknowledgements were counted under it.
+    /// Durably assigns the node's Raft id. Rejects zero. The id can never change, because other
+    /// members have counted this node's votes and acknowledgements by that id.
     fn set_identity(&self, identity: u64) -> Result<(), LogError>;
 
     /// Writes entries and hard state with one sync. The entries either extend the log contiguously
     /// or replace the entire tail from their first index on.
     fn append(&self, entries: &[Entry], hard_state: Option<HardState>) -> Result<(), LogError>;
 
-    /// Purges entries up to and including `through`, or fewer if that avoids reading them. The term
-    /// of the last purged entry is retained. A crash may undo the purge.
+    /// Purges entries up to and including `through`. May purge fewer, to avoid reading entries from
+    /// disk. The term of the last purged entry is retained. A crash may undo the purge.
     fn compact(&self, through: LogIndex) -> Result<(), LogError>;
 
     /// Durably discards all entries and continues after `index` and `term`, the position of an
     /// installed (and thus committed) snapshot. Current term, vote and node id are preserved.
     fn restart_after(&self, index: LogIndex, term: Term) -> Result<(), LogError>;
 
-    /// Recovers from a failed write and truncates entries above `keep_through`, which should be the
-    /// entry preceding the failed append. The hard state is the one from before or after that
-    /// append, with its commit index capped at the last entry.
+    /// Recovers from a failed write and truncates the entries after `keep_through`, which should be
+    /// the last entry before the failed append. The Raft hard state ends up as it was either before
+    /// or after that append, with its commit index capped at the last entry.
     fn reopen(&self, keep_through: LogIndex) -> Result<(), LogError>;
 
     /// Returns the range of entries that this node acknowledged but then lost, if any. The record
@@ -113,7 +114,7 @@ pub struct LogStats {
     pub first: LogIndex,
     pub last: LogIndex,
     pub disk_bytes: u64,
-    /// Number of appends, each of which is one sync.
+    /// Number of syncs to disk. Each append performs one.
     pub syncs: u64,
     pub appended_entries: u64,
     pub appended_bytes: u64,

@@ -39,8 +39,8 @@ const ENGLISH: &str = "english";
 static KNOWN: [KnownLanguage; 15] = [
     known(ENGLISH, "en", Algorithm::English, "en"),
     known("danish", "da", Algorithm::Danish, "da"),
-    // Use the Porter stemmer: the newer Dutch stemmer conflates different words than clients
-    // expect.
+    // Use the Porter stemmer for Dutch: the newer Dutch stemmer does not reduce words to the stems
+    // that clients expect.
     known("dutch", "nl", Algorithm::DutchPorter, "nl"),
     known("finnish", "fi", Algorithm::Finnish, "fi"),
     known("french", "fr", Algorithm::French, "fr"),
@@ -56,8 +56,8 @@ static KNOWN: [KnownLanguage; 15] = [
     known("turkish", "tr", Algorithm::Turkish, "tr"),
 ];
 
-/// Replaces the `stop_words` crate's English list, which includes fragments of contractions and
-/// useful search terms such as `now`.
+/// English stop words. The `stop_words` crate's list is not used, because it includes fragments of
+/// contractions and useful search terms such as `now`.
 const ENGLISH_STOP_WORDS: &str = "a about above after again against all am an and any are aren't as at \
     be because been before being below between both but by can't cannot could couldn't did didn't do \
     does doesn't doing don't down during each few for from further had hadn't has hasn't have haven't \

@@ -224,7 +224,7 @@ impl WeightedText<'_> {
         );
         for (word, count) in &counts {
             let share = 0.5 * f64::from(*count) / f64::from(total) + 0.5;
-            // Each repetition counts half as much as the previous occurrence.
+            // Each occurrence of a word counts half as much as the previous one.
             let frequency = 2.0 - 1.0 / (1_u64 << (count - 1).min(60)) as f64;
             // Boost a term that makes up the entire string.
             let exact_boost = if text.eq_ignore_ascii_case(word) { 1.1 } else { 1.0 };

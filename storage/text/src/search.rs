@@ -17,7 +17,8 @@ pub struct TextSearch {
     form: TextSensitivity,
     /// Terms as stored in the index, with case and diacritics folded.
     terms: BTreeSet<String>,
-    /// Positive terms with the query's case and diacritic sensitivity.
+    /// The search terms that are not negated, with case and diacritics folded only as the query's
+    /// options allow.
     wanted: BTreeSet<String>,
     negated: BTreeSet<String>,
     phrases: Vec<String>,
@@ -250,8 +251,8 @@ mod tests {
     }
 
     proptest! {
-        /// Every matching document has an index entry for some query term, and index scores equal
-        /// query scores.
+        /// Every matching document has an index entry for some query term, and the scores stored
+        /// for those terms add up to the document's score for the query.
         #[test]
         fn index_terms_cover_all_matches(
             text in "[aecfAÉé '\"-]{0,24}", input in "[aecfAÉé '\"-]{0,12}",

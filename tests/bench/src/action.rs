@@ -69,7 +69,7 @@ impl BenchAction {
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Ids {
-    /// ObjectIds, as drivers generate them, into an initially empty collection.
+    /// ObjectId `_id`s, generated as drivers do. The collection starts empty.
     Objects,
     /// Integer `_id`s that continue after those of the preloaded documents.
     Numbers,

@@ -54,7 +54,8 @@ Workloads:
     text
 }
 
-/// Options that were set explicitly and whose defaults depend on other options.
+/// The options whose defaults depend on other options. Each is `None` unless set on the command
+/// line.
 #[derive(Default)]
 struct ExplicitOptions {
     rounds: Option<u32>,

@@ -43,7 +43,8 @@ fn word(number: u64) -> String {
         word.push(char::from(CONSONANTS[syllable / VOWELS.len()]));
         word.push(char::from(VOWELS[syllable % VOWELS.len()]));
     }
-    // No English suffix ends in `k`, so stemmers leave the term unchanged.
+    // End the word with `k`. No English suffix ends in that letter, so stemming leaves the word
+    // unchanged.
     word.push('k');
     word
 }

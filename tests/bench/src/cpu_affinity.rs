@@ -57,7 +57,8 @@ fn set_affinity(process_id: u32, cpus: &CpuSet) -> TestResult<()> {
     for task in tasks {
         let name = task?.file_name();
         let number = name.to_str().and_then(|name| name.parse().ok());
-        // Skip invalid ids: `None` would pin the calling thread.
+        // Skip invalid thread ids, because passing `None` to `sched_setaffinity` would pin the
+        // calling thread.
         let Some(thread) = number.and_then(Pid::from_raw) else { continue };
         match sched_setaffinity(Some(thread), cpus) {
             // A thread may exit between being listed and being pinned.

@@ -10,12 +10,12 @@ use quire_tests::{Random, TestResult};
 pub(crate) enum Dataset {
     /// 1 KiB documents with integer `_id`s.
     Numbered,
-    /// 1 KiB documents in a second collection, for transactions that write to two.
+    /// 1 KiB documents in a second collection, for transactions that write to two collections.
     Second,
     /// 1 KiB documents with an index on `n`. Each value is shared by a hundred widely separated
     /// documents.
     Indexed,
-    /// The collection of [`Dataset::Numbered`] with 254-byte documents, for larger record counts.
+    /// Like [`Dataset::Numbered`], but with 254-byte documents, so that more records can be loaded.
     SmallNumbered,
     /// 254-byte order documents.
     Business,

@@ -11,7 +11,8 @@ pub(crate) const DOCUMENT_BYTES: usize = 1024;
 /// Offset of the `_id` value, after the document length, the type byte and `_id\0`.
 const ID_OFFSET: usize = 9;
 
-/// Distance from the end of the `_id` value to the value of `n`: its type byte and name.
+/// The number of bytes between the `_id` value and the value of the field `n`: the type byte and
+/// the name of `n`.
 const N_OFFSET_AFTER_ID: usize = 1 + "n\0".len();
 
 const TEMPLATES: usize = 64;

@@ -35,7 +35,8 @@ pub(crate) enum MeasuredWork {
     Range,
     /// One multi-get of a hundred widely separated rows.
     MultiGet,
-    /// Inserts this many rows: one synced log entry and one unsynced engine batch.
+    /// Inserts this many rows by writing one synced log entry and one unsynced storage engine
+    /// batch.
     Commit(u16),
     Scan,
     /// A full scan that counts rows by the value of a field.

@@ -365,7 +365,7 @@ fn batch_fault(reply: RawDoc<'_>, least: usize) -> Option<&'static str> {
     }
     let cursor = reply.get("cursor").and_then(RawValue::as_document);
     let batch = cursor.and_then(|cursor| cursor.get("firstBatch")).and_then(RawValue::as_array);
-    // Checking for the last required document is cheaper than counting them all.
+    // Checking that the document at index `least - 1` exists is cheaper than counting the batch.
     let is_full = least == 0 || batch.is_some_and(|batch| batch.nth(least - 1).is_some());
     (!is_full).then_some("the reply has too few documents")
 }

@@ -17,8 +17,8 @@ pub(crate) struct ProcessUsage {
 /// The CPU time of all cores since boot, in clock ticks.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct MachineTicks {
-    /// Time spent running processes. Interrupts are excluded, since network interrupts belong to
-    /// the benchmark.
+    /// CPU time spent running processes. Interrupt time is excluded, because the benchmark's own
+    /// network traffic causes interrupts and must not count as background load.
     processes: u64,
     steal: u64,
     total: u64,
@@ -65,8 +65,9 @@ fn proportional_bytes(smaps_rollup: &str) -> Option<u64> {
     kib.checked_mul(1024)
 }
 
-/// Returns the bytes written to all disks since boot. The per-process counter reports dirtied pages
-/// instead, which with large folios can be a thousand times higher.
+/// Returns the bytes written to all disks since boot. The per-process counter is not used because
+/// it counts dirtied page cache memory, which can be a thousand times more when the kernel uses
+/// large folios.
 pub(crate) fn disk_written_bytes() -> TestResult<u64> {
     let stats =
         fs::read_to_string("/proc/diskstats").map_err(TestFailure::during("/proc/diskstats"))?;
@@ -110,8 +111,8 @@ impl MachineTicks {
             .ok_or_else(|| TestFailure::new("cannot parse the cpu line of /proc/stat"))
     }
 
-    /// Returns the load caused by other processes since `before`. `own` is the benchmark's own CPU
-    /// time.
+    /// Returns the CPU load caused by other processes since `before`. `own` is the benchmark's own
+    /// CPU time.
     pub(crate) fn disturbance_since(self, before: MachineTicks, own: Duration) -> Disturbance {
         let total = self.total.saturating_sub(before.total).max(1) as f64;
         let busy = duration_of(self.processes.saturating_sub(before.processes));

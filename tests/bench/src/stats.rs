@@ -55,7 +55,7 @@ impl Window {
 #[derive(Clone, Debug)]
 pub(crate) struct MeasuredRound {
     pub(crate) subject: Window,
-    /// The baselines by name, in the same order in every round.
+    /// The name and measurement of each baseline server, in the same order in every round.
     pub(crate) baselines: Vec<(&'static str, Window)>,
     pub(crate) disturbances: Vec<Disturbance>,
 }

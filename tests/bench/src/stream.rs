@@ -20,7 +20,7 @@ pub(crate) struct Stream {
     pub(crate) store: Arc<Store>,
 }
 
-/// The range of `_id`s that one server or baseline holds.
+/// Tracks which `_id`s exist in one benchmarked server or baseline store.
 pub(crate) struct Store {
     /// Number of documents in each loaded collection.
     pub(crate) records: u64,

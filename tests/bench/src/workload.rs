@@ -88,7 +88,8 @@ impl BenchWorkload {
 }
 
 impl BenchBaseline {
-    /// Returns the baseline's names in the report. The disk baseline has one per write pattern.
+    /// Returns the names under which the baseline appears in the report. The disk baseline has one
+    /// name per write pattern.
     pub(crate) fn names(&self) -> &'static [&'static str] {
         match self {
             BenchBaseline::Wire => &["wire"],

@@ -31,7 +31,7 @@ pub fn block_on<T>(test: impl Future<Output = TestResult<T>>) -> TestResult<T> {
     let outcome = runtime.block_on(async {
         tokio::select! {
             outcome = test => outcome,
-            // On Ctrl-C, drop the test so that its processes are killed.
+            // On Ctrl-C, drop the test's future, which kills the processes that the test started.
             _ = tokio::signal::ctrl_c() => Err(TestFailure::new("interrupted")),
         }
     });

@@ -65,7 +65,7 @@ impl CountedNode {
     pub(crate) fn answer(&mut self, message: &[u8]) -> Result<&[u8], String> {
         let request = decode(message.to_vec(), DecodeLimits::default())
             .map_err(|rejected| format!("{rejected:?}"))?;
-        // Pin the future in place: it is large, and moving it would add a copy to the count.
+        // Pin the future in place: it is large, and copying it would inflate the instruction count.
         let response = drive(pin!(run(&self.server, &self.client, &request)));
         let Response::Answer(answer) = response else {
             return Err("the request received no reply".to_owned());

@@ -10,7 +10,8 @@ use quire_query::pipeline::{
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
-/// Read strategy for foreign collections. Results must not depend on it.
+/// How a pipeline reads other collections, as in `$lookup`. These settings must not affect the
+/// results.
 #[derive(Clone, Copy, Default)]
 pub(crate) struct ForeignReadMode {
     /// Whether subpipelines run in their optimised form.
@@ -67,9 +68,9 @@ impl ForeignCollections for InMemoryForeignCollections {
         Ok(ForeignCursor { id, is_collection_scan, is_in_id_order: false })
     }
 
-    /// Reports the collection size only in the test mode in which cursors yield after every
-    /// document. A known size lets a stage load the whole collection instead of querying it, so
-    /// this fuzzes both join strategies.
+    /// Reports the collection size only in the test mode where cursors yield after every document.
+    /// A stage that knows the size may load the whole collection instead of querying it, so the two
+    /// modes cover both join strategies.
     fn size(&mut self, cursor: &ForeignCursor) -> Result<Option<ForeignSize>> {
         Ok(self.sizes.get(cursor.id).copied().filter(|_| self.reading.yielding))
     }

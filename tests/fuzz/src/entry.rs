@@ -71,7 +71,8 @@ fn assert_decoded(payload: &Bytes) {
     assert_eq!(Effects::decode(&effects.encode()).as_ref(), Ok(&effects));
 }
 
-/// Returns the state of a new member that installed a chunked snapshot of `documents`.
+/// Copies `documents` into a new store by installing a snapshot chunk by chunk, as a new member
+/// would.
 fn install_snapshot(documents: &Documents) -> Documents {
     let copy = open(&engine());
     let mut export = documents.export().expect("memory");

@@ -44,7 +44,8 @@ pub(crate) fn check(input: &[u8]) {
     }
 }
 
-/// Frames a stream that arrives whole, or in chunks whose sizes are derived from `cut`.
+/// Splits a byte stream into messages. The stream is fed in all at once or, if `cut` is set, in
+/// chunks whose sizes depend on it.
 fn messages(
     stream: &[u8],
     message_bytes_max: usize,

@@ -43,7 +43,8 @@ struct StepLimit {
 
 impl StepLimit {
     fn step(&self) -> Result<()> {
-        // Simulate a timer tick, so that the next interruption check counts as a step too.
+        // Simulate a timer tick, so that the next interruption check also counts against the step
+        // limit.
         advance_epoch();
         let left = self
             .left

@@ -19,7 +19,8 @@ static STAGES: LazyLock<Vec<&str>> =
     LazyLock::new(|| movable_stage_names().chain(OPTIMISED_STAGES.iter().copied()).collect());
 
 pub(crate) fn check(input: &[u8]) {
-    // Split the input so that a long pipeline leaves bytes for the documents.
+    // Use half of the fuzzer input for the pipeline and half for the documents, so that a long
+    // pipeline cannot consume it all.
     let (first, second) = input.split_at(input.len() / 2);
     let mut choices = Choices::new(second);
     let documents = collection(&mut choices);
@@ -68,8 +69,8 @@ impl PipelineCase<'_> {
         let one_by_one = run(&pipeline, documents, 1, others, in_turns);
         self.compare(one_by_one, &expected, false, "batch size 1");
 
-        // A predicate that is moved earlier may fail on documents that would not otherwise reach
-        // it.
+        // The optimiser may move a predicate earlier, where it can raise an error on a document
+        // that it would otherwise never see.
         let may_fail = ["$expr", "$where"].iter().any(|name| text.contains(name));
         let optimised = ForeignReadMode { optimised: true, ..unoptimised };
         let Ok((front, rest)) = pipeline.split_pushdown_prefix() else { return };

@@ -46,7 +46,7 @@ static SERVER: LazyLock<Rig> = LazyLock::new(|| {
     let rig = Rig::secured_with(&[
         ("authenticationMechanisms", "SCRAM-SHA-1,SCRAM-SHA-256,MONGODB-X509,MONGODB-OIDC"),
         ("oidcIdentityProviders", PROVIDER),
-        // The identity provider is unreachable, so avoid refetching its keys.
+        // The identity provider is unreachable, so avoid refetching the provider's keys.
         ("JWKSMinimumQuiescePeriodSecs", "2147483647"),
     ]);
     rig.ok("admin", doc! { "createUser": "root", "pwd": "secret", "roles": ["root"] });

@@ -387,7 +387,7 @@ pub struct FakeHost {
     pub shutdown: Mutex<Option<ShutdownRequest>>,
     /// How often the server asked to close all client connections.
     pub closings: AtomicU64,
-    /// The log retention that the server asked to persist.
+    /// The log retention setting that the server last asked the host to persist.
     pub retention: Mutex<Option<Retention>>,
     /// The records written to the audit log.
     pub audited: Mutex<Vec<Document>>,
@@ -396,7 +396,7 @@ pub struct FakeHost {
     pub web: Mutex<HashMap<String, String>>,
 }
 
-/// The earliest order date: 2026-01-01T00:00:00Z.
+/// The fake clock's initial time: 2026-01-01T00:00:00Z.
 const START_MILLIS: i64 = 1_767_225_600_000;
 
 impl Default for FakeHost {

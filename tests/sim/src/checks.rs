@@ -140,8 +140,8 @@ impl Checks {
 
     pub fn truncated(&mut self, node: u64, through: LogIndex) {
         self.durable.mark_uncertain(node, Some(through.next()));
-        // The member restarts from its persisted commit index, which may be lower than the one it
-        // knew.
+        // The member restarts from its persisted commit index, which may be lower than the commit
+        // index that it had in memory.
         self.monotonic.restarted(node);
     }
 
@@ -166,8 +166,8 @@ impl Checks {
         self.forced_from.is_some_and(|from| term >= from)
     }
 
-    /// Records a write acknowledged by the leader of `term`, together with the test's append-only
-    /// lists as its transaction read them.
+    /// Records a write acknowledged by the leader of `term`. `seen` holds the append-only lists
+    /// that the write's transaction read.
     pub fn acknowledged(&mut self, id: OperationId, term: Term, seen: SeenLists) {
         let forced = self.is_forced(term);
         self.history.acknowledged(id, forced, seen);

@@ -17,8 +17,8 @@ struct Operation {
     id: OperationId,
     key: i32,
     started: u64,
-    /// The write as computed against a node's data, and the id of the node process that computed
-    /// it.
+    /// The id of the node process that evaluated the write against its data, and the result of that
+    /// evaluation.
     evaluated: Option<((u64, u64), Box<EvaluatedStatement>)>,
 }
 
@@ -26,7 +26,7 @@ struct Waiting {
     slot: usize,
     ticket: Ticket,
     since: Micros,
-    /// The contents of the test's append-only lists as the committing transaction read them.
+    /// The append-only lists that the transaction read before it began to commit.
     seen: SeenLists,
 }
 
@@ -159,8 +159,8 @@ impl World {
         self.step_node(slot);
     }
 
-    /// Computes the client's append against the node's data, unless that is already done. Submits
-    /// it now or, to provoke write conflicts, on the client's next attempt.
+    /// Evaluates the client's append against the node's data, unless it is already evaluated. The
+    /// append is submitted now or, to provoke write conflicts, on the client's next attempt.
     fn request_append(&mut self, client: usize, slot: usize) {
         let now = self.now;
         let (state, node) = (&mut self.clients[client], &mut self.nodes[slot]);

@@ -123,7 +123,8 @@ impl RunDisk {
         let once = |call, error| EngineFault { effect, ..EngineFault::once(call, nth, error) };
         let complete = effect == FailedCallEffect::Complete;
         let of_file = FileFault {
-            // The log makes two calls (write and sync) for each write of the data store.
+            // Double the call number, because each log append makes two file calls (write and
+            // sync), whereas a write to the data store makes one.
             nth: nth.saturating_mul(2).saturating_sub(random.below(2)),
             times: 1,
             error: ErrorKind::StorageFull,

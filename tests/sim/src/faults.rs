@@ -142,7 +142,7 @@ impl World {
                 self.admin_command(leader, "steps down", Member::resign);
             }
             2 => self.admin_command(slot, "starts an election", Member::campaign),
-            // Simultaneous candidates split the vote.
+            // Start elections on several members at once, to provoke a split vote.
             3 => (0..self.nodes.len()).filter(|at| at % 2 == slot % 2).for_each(|at| {
                 self.admin_command(at, "starts an election", Member::campaign);
             }),

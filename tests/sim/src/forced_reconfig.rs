@@ -81,8 +81,8 @@ impl World {
             return false;
         };
         if let Some(running) = &node.running {
-            // The surviving member starts an election as soon as it is reconfigured, so the forced
-            // configuration began one term earlier.
+            // The surviving member increments its term by starting an election as soon as it is
+            // reconfigured, so the forced configuration began in the previous term.
             let from = Term(running.member.term().0 - 1);
             let applied = running.documents.applied().index;
             let committed = running.member.committed();

@@ -50,7 +50,7 @@ pub struct RunStats {
     pub reads: u64,
     /// Number of writes re-evaluated after a write conflict.
     pub write_conflicts: u64,
-    /// Number of session record removals proposed.
+    /// Number of proposals to delete the record of an expired session.
     pub expired_sessions: u64,
     pub transactions: u64,
     /// Number of transactions split across several log entries.

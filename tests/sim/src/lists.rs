@@ -103,7 +103,7 @@ pub fn next_index_step(documents: &Documents) -> Vec<Effect> {
     }
 }
 
-/// Returns the list document with the operation appended.
+/// Returns the list document `before` with `id` appended to its `ops` array.
 pub fn list_with(before: Option<RawDoc<'_>>, key: i32, id: OperationId) -> DocBuf {
     let mut list = before.map(operations).unwrap_or_default();
     list.push(id.to_number());
@@ -132,8 +132,8 @@ pub fn total_balance(view: &ReadView) -> Result<i64, EngineError> {
     Ok(sum)
 }
 
-/// Returns the keys of the other list documents that clients write at the same time as the list
-/// `key`.
+/// List documents are written concurrently in groups. Returns the keys of the other lists in the
+/// group of `key`.
 pub fn sibling_keys(key: i32) -> impl Iterator<Item = i32> {
     let first = key - key % CONCURRENT_LISTS;
     (first..first + CONCURRENT_LISTS).filter(move |other| *other != key)
@@ -167,8 +167,8 @@ impl Statement {
         Statement { session, command: i64::from(before / STATEMENTS) + 1, id }
     }
 
-    /// Maps a client operation to a transaction: in a session that uses transactions, each
-    /// operation has its own transaction number.
+    /// Returns the statement for a client operation that runs as a transaction. Each such operation
+    /// has its own transaction number.
     pub fn of_transaction(OperationId(session, number): OperationId) -> Statement {
         Statement { session, command: i64::from(number), id: 0 }
     }
@@ -228,7 +228,8 @@ pub fn read_lists(documents: &Documents) -> BTreeMap<i32, Vec<i64>> {
     lists
 }
 
-/// Returns a partially applied operation, if any. Read errors yield `None`.
+/// Returns the id of an operation that was applied only in part: either to a list or to its marker
+/// document, but not both. Returns `None` if there is no such operation or a read fails.
 pub fn find_partial_operation(documents: &Documents) -> Option<i64> {
     let view = documents.view();
     let (mut listed, mut noted) = (BTreeSet::new(), BTreeSet::new());

@@ -24,8 +24,8 @@ pub struct RunNode {
     pub starts: u64,
     /// The node is blocked until this time.
     pub busy_until: Micros,
-    /// The member's status from before a slow disk sync, used to send heartbeats until the sync
-    /// ends.
+    /// The member's last status before a slow disk sync blocked it. Heartbeats are built from this
+    /// status until the sync ends.
     pub stalled_view: Option<MemberView>,
     /// Clock skew in seconds.
     pub clock_seconds: i64,

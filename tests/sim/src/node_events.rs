@@ -16,8 +16,8 @@ use std::sync::atomic::Ordering;
 /// Heartbeat interval of a member that is stalled in a sync.
 const HEARTBEAT: Micros = 2 * TICK;
 
-/// Collects the messages that a member sends while processing its input, each with whether a log
-/// sync preceded it.
+/// Collects the messages that a member sends while processing its input. Each message is flagged if
+/// the log was synced before it was sent.
 struct Outbox {
     log: Arc<InstrumentedLog>,
     syncs: u64,

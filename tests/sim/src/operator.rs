@@ -154,8 +154,8 @@ impl World {
         Some(next)
     }
 
-    /// Returns the Raft joint configuration that adds all of the simulation's initial voters to the
-    /// new replica set.
+    /// Returns a Raft joint configuration that moves from the current voters to the simulation's
+    /// initial set of voters.
     fn first_membership(&self, now: &Membership) -> Option<Membership> {
         let count = usize::try_from(self.options.voters).unwrap_or_default();
         let voters: BTreeSet<u64> = self.nodes.iter().take(count).map(|node| node.id).collect();

@@ -47,7 +47,7 @@ pub struct RunOptions {
     pub wipes: u64,
     pub pauses: u64,
     pub forces: u64,
-    /// Chance of expiring sessions, per thousand operator steps.
+    /// How many of every thousand simulated administrator actions expire sessions.
     pub session_expiries: u64,
     /// Relative frequency of disks losing synced data or being restored from a backup.
     pub damages: u64,
@@ -97,8 +97,8 @@ impl RunOptions {
             wipes,
             pauses,
             forces,
-            // These options are drawn last from the random generator, so that known seeds keep
-            // their values for the other options.
+            // These options are drawn from the random generator last, so that existing seeds still
+            // produce the same values for the other options.
             session_expiries: if random.below(10) < 5 { 300 } else { 0 },
             damages: if random.below(10) < 4 { 8 } else { 0 },
             forgeries: if random.below(10) < 4 { 8 } else { 0 },
@@ -110,8 +110,8 @@ impl RunOptions {
     }
 
     pub fn has_transactions(&self, session: u32) -> bool {
-        // Scramble the session number, so that the first few sessions include some with and some
-        // without transactions.
+        // Multiply to spread the session numbers out, so that even a run with few sessions has some
+        // that use transactions and some that do not.
         session.wrapping_mul(7) % 10 < self.transactions
     }
 

@@ -67,7 +67,7 @@ pub enum Delay {
 
 pub enum Evaluation {
     Write(Box<EvaluatedStatement>),
-    /// The retried statement has already taken effect.
+    /// The statement is a retry, and an earlier attempt has already taken effect.
     Done,
     /// The statement must wait for other work to finish.
     Wait,
@@ -129,7 +129,7 @@ impl Primary {
             self.discard_pending();
         }
         let statement = Statement::of(id);
-        // Retry later after a read error.
+        // If the read fails, the statement is retried later.
         let Ok(is_recorded) = statement.is_recorded(&self.documents.view()) else {
             return Evaluation::Wait;
         };
@@ -207,8 +207,9 @@ impl Primary {
     }
 
     fn propose(&mut self, member: &mut Member, entry: &PlannedEntry) -> Ticket {
-        // Record the log entry as pending before submitting it to Raft. If Raft rejects it, the
-        // member reports the loss before it accepts another entry.
+        // Record the log entry as pending before submitting it to Raft. This is safe even if Raft
+        // rejects the entry, because the member reports the rejection before it accepts another
+        // one.
         self.control.note_proposed(entry);
         for (time, part) in &entry.parts {
             drop(member.submit(*time, part.encode()));
@@ -280,7 +281,7 @@ impl Primary {
         self.propose(member, &entry)
     }
 
-    /// Proposes a membership change, ordered with all writes.
+    /// Proposes a membership change. It takes its timestamp from the same sequence as writes.
     pub fn propose_membership(
         &mut self,
         member: &mut Member,

@@ -51,7 +51,8 @@ fn misses(field: &str) -> Vec<Document> {
     (1..=MISSES).map(|n| doc! { field: -n }).collect()
 }
 
-/// Builds a pipeline that unwinds every pair of items and then runs `then`.
+/// Builds a pipeline that produces one document for every pair of elements in `items`, followed by
+/// the stage `then`.
 fn pairs(then: Bson) -> Document {
     aggregate(bson!([
         { "$project": { "a": "$items.v", "b": "$items.v" } },

@@ -48,8 +48,8 @@ impl WriteLedger {
         }
     }
 
-    /// Verifies this writer's rows among the documents `all`, and returns their number. Also
-    /// determines whether the write that had no reply at the crash took effect.
+    /// Verifies the documents in `all` that belong to this writer, and returns how many there are.
+    /// Also determines whether the write that was awaiting a reply at the crash took effect.
     pub(super) fn verify(&mut self, all: &[Document], when: &str) -> usize {
         let mut found: BTreeMap<i64, &Document> = all
             .iter()

@@ -117,7 +117,8 @@ fn ahead_and_partitioned_members_follow_forced_config() {
     assert_eq!(set.count_on(survivor), 10);
     set.wait_for_state(ahead, "SECONDARY");
     set.wait_for_count(ahead, 10);
-    // The survivor and one other member form a majority without the paused old primary.
+    // The new primary (`survivor`) and one other member form a majority while the old primary is
+    // paused.
     set.insert(survivor, 100..105, 2);
     set.resume(primary);
     set.wait_for_count(primary, 15);

@@ -38,7 +38,7 @@ fn send_forged_vote_request(set: &TestReplicaSet, to: usize, from: usize) {
         commit_term: Term(0),
         reject: false,
         reject_hint: LogIndex::ZERO,
-        // Mark it as a leadership transfer, which bypasses the leader lease check.
+        // Mark the vote request as a leadership transfer, which bypasses the leader lease check.
         context: b"CampaignTransfer".to_vec(),
         entries: Vec::new(),
     };

@@ -126,7 +126,7 @@ fn initial_sync_restarts_after_sender_crash() {
     pause_during_snapshot(&mut set, new);
     set.kill(sender);
     set.resume(new);
-    // The new primary accepts writes and sends the snapshot.
+    // The new primary accepts writes and sends a Raft snapshot to the new member.
     let next = set.primary();
     set.insert(next, DOCUMENTS..DOCUMENTS + 10, 2);
     set.daemon(new).logged(SNAPSHOT_COMPLETE);

@@ -76,7 +76,7 @@ fn fill(set: &TestReplicaSet, primary: usize) {
     }
 }
 
-/// Asserts that neither member becomes primary for more than two election timeouts.
+/// Asserts that neither member becomes primary during a wait of more than two election timeouts.
 fn assert_no_primary(set: &TestReplicaSet, slots: [usize; 2], what: &str) {
     let since = Instant::now();
     while since.elapsed() < Duration::from_secs(7) {
@@ -112,8 +112,8 @@ fn damaged_log_loses_no_majority_writes() {
         damage(set.data(damaged));
         set.start(damaged);
         set.start(behind);
-        // The damaged and the lagging member form a majority, but neither has the acknowledged
-        // writes, so they must not elect a primary.
+        // The damaged member and the lagging member together form a majority. Neither has the
+        // acknowledged writes, so they must not elect a primary.
         set.wait_until(&format!("{what}: the damaged member reports the damage"), |set| {
             own_status(set, damaged)
                 .is_some_and(|own| !own.get_str("infoMessage").unwrap_or("").is_empty())

@@ -5,8 +5,8 @@ use quire_tests::{TestReplicaSet, members_of};
 
 const NON_ELECTABLE: usize = 2;
 
-/// Kills the primary while only the non-electable voter has the newest entries, and checks that the
-/// other member obtains them and becomes primary.
+/// Kills the primary while the non-electable voter is the only other member with the newest
+/// entries. Checks that the third member obtains those entries and becomes primary.
 fn assert_failover_via_non_electable(fields: quire_bson::Document, w: i32) {
     let mut set = TestReplicaSet::started_with(3, &["--httpPort", "0"], |config| {
         let mut members = members_of(config);

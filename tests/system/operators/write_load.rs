@@ -4,7 +4,8 @@ use quire_bson::{Document, doc};
 use quire_tests::{Connection, TestReplicaSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// Inserts ids from `first` into the primary while `act` runs. Returns the next unused id.
+/// Inserts documents on the primary, with ids counting up from `first`, while `act` runs. Returns
+/// the next unused id.
 pub(super) fn while_writing(
     set: &mut TestReplicaSet,
     first: i32,

@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 
 const ARGS: [&str; 4] = ["--httpPort", "0", "--setParameter", "enableTestCommands=1"];
 
-/// Election timeout: long enough for a loaded machine, but much shorter than a delayed write.
+/// Election timeout: long enough for a loaded machine, but much shorter than the disk write delay
+/// that these tests inject.
 const ELECTION_MILLIS: i32 = 2_000;
 const WRITE_MILLIS: i32 = 3 * ELECTION_MILLIS;
 

@@ -79,8 +79,8 @@ fn stale_primary_does_not_deny_commit() {
     let mut client = set.connect(next);
     increment_both(&mut client, 1);
     client.ok("admin", commit(1));
-    // Send the commit while the old primary is paused, so that it is the first request that it
-    // reads on resuming.
+    // Send the commit while the old primary is paused, so that the commit is the first request it
+    // reads after resuming.
     let response = std::thread::scope(|scope| {
         let request = scope.spawn(|| stale.command("admin", commit(1)));
         std::thread::sleep(std::time::Duration::from_millis(100));
@@ -98,7 +98,8 @@ fn stale_primary_does_not_deny_commit() {
 /// Number of 1 MiB documents, enough for a transaction of hundreds of log entries.
 const LARGE: i32 = 200;
 
-/// Increments both documents and inserts the large ones, without committing.
+/// Within the session's transaction, increments the two small test documents and inserts `LARGE`
+/// documents of 1 MiB. Does not commit.
 fn write_large(client: &mut Connection, session: u8) {
     increment_both(client, session);
     let text = "x".repeat(1 << 20);

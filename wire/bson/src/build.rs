@@ -271,8 +271,8 @@ impl DocBuilder {
     }
 }
 
-/// The buffer offset of the parent of an open nested document. Needed when the nested document is
-/// written across several calls, so that a closure cannot be used.
+/// The buffer offset of a parent document, saved while a nested document is open. Used instead of a
+/// closure when the nested document is written across several calls.
 #[derive(Debug)]
 #[must_use]
 pub struct ParentDocument {
@@ -466,7 +466,8 @@ fn write_scalar(out: &mut Vec<u8>, value: &Bson) {
     write_through_crate(out, value);
 }
 
-/// Encodes a value with the `bson` crate, which keeps the fields of a DBPointer private.
+/// Encodes a value using the `bson` crate's serialiser. This is needed for a DBPointer, whose
+/// fields that crate keeps private.
 fn write_through_crate(out: &mut Vec<u8>, value: &Bson) {
     let doc = bson::doc! { "": value.clone() };
     let mut bytes = Vec::new();

@@ -107,7 +107,8 @@ fn compare_scalars_of_one_class(a: RawValue<'_>, b: RawValue<'_>) -> Ordering {
         (DbPointer { namespace: n, id: i }, DbPointer { namespace: m, id: j }) => {
             (n.len(), n.as_bytes(), i.bytes()).cmp(&(m.len(), m.as_bytes(), j.bytes()))
         }
-        // Null, undefined, MinKey and MaxKey each have a single value, so only numbers can differ.
+        // The remaining types are numbers and the single-valued types (null, undefined, MinKey and
+        // MaxKey), which compare equal to themselves.
         _ => number::compare_numbers(a, b).unwrap_or(Ordering::Equal),
     }
 }

@@ -45,7 +45,8 @@ impl<'a> FieldReader<'a> {
         Ok(FieldReader { is_in_command: true, ..FieldReader::new(path, fields)? })
     }
 
-    /// Reads a document in which the second occurrence of a field counts as an unknown field.
+    /// Creates a reader that does not check for duplicate fields. The second occurrence of a field
+    /// is later reported as an unknown field.
     pub fn without_duplicate_check(
         path: &'static str,
         fields: impl IntoIterator<Item = RawElement<'a>>,

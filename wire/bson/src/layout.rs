@@ -57,7 +57,8 @@ pub(crate) fn key_at(bytes: &[u8]) -> Option<(usize, u64)> {
 #[inline(always)]
 fn first_nul(word: u64) -> Option<usize> {
     const ONES: u64 = u64::MAX / 0xFF;
-    // SWAR zero-byte test. Borrows can cause false positives, but only above the first zero byte.
+    // Sets the top bit of each zero byte, testing all eight bytes at once. The subtraction's borrow
+    // can also mark non-zero bytes, but only above the first zero byte.
     let marks = word.wrapping_sub(ONES) & !word & (ONES << 7);
     (marks != 0).then(|| (marks.trailing_zeros() / 8) as usize)
 }
@@ -102,7 +103,8 @@ pub(crate) fn value_length(tag: u8, body: &[u8]) -> Option<usize> {
 #[derive(Clone, Copy)]
 enum Length {
     Fixed(u8),
-    /// The length is an int32 prefix plus this many bytes that the prefix does not count.
+    /// The value starts with an int32. Its total length is that number plus the given number of
+    /// bytes.
     Prefixed(u8),
     TwoCStrings,
     Unknown,

@@ -150,7 +150,8 @@ impl Number {
     /// even, out-of-range values are clamped, and NaN is zero.
     pub fn to_i64_clamped(self) -> i64 {
         self.to_exact_i64().unwrap_or_else(|| match self {
-            // Round as a decimal: converting to a double first could create a false tie.
+            // Round the decimal directly. Converting it to a double first could move it to exactly
+            // halfway between two integers, and change the result.
             Number::Decimal(decimal) => {
                 let whole = Number::Decimal(decimal.round(0, Rounding::HalfEven));
                 whole.to_exact_i64().unwrap_or_else(|| whole.to_f64() as i64)
@@ -213,7 +214,8 @@ fn compare_i64_to_double(a: i64, b: f64) -> Ordering {
     if b >= I64_END {
         return Ordering::Less;
     }
-    // Within range, the integer part converts exactly and the fraction breaks ties.
+    // `b` is within the `i64` range here, so its integer part converts exactly. Its fraction breaks
+    // ties.
     a.cmp(&(b.trunc() as i64)).then_with(|| compare_doubles(0.0, b.fract()))
 }
 

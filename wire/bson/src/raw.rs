@@ -401,7 +401,8 @@ impl<'a> RawValue<'a> {
         }
     }
 
-    /// Decodes a value with the `bson` crate, which keeps the fields of a DBPointer private.
+    /// Decodes a value with the `bson` crate. This is the only way to build a DBPointer, whose
+    /// fields that crate keeps private.
     fn decode_through_crate(self) -> Bson {
         let mut builder = crate::DocBuilder::new();
         builder.append("", self);

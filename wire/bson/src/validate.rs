@@ -151,7 +151,8 @@ pub fn is_nested_deeper_than(doc: RawDoc<'_>, levels_max: usize) -> bool {
 /// Returns whether `doc` nests more than `levels_max` levels. Recurses at most that deep, and skips
 /// subdocuments that are too short to exceed it.
 fn has_more_levels(doc: RawDoc<'_>, levels_max: usize) -> bool {
-    // The type is checked first: decoding would validate the UTF-8 of every string again.
+    // Check each element's type before decoding it, because decoding a string would validate its
+    // UTF-8 again.
     doc.iter().any(|element| {
         let inner = match element.tag() {
             0x03 | 0x04 => RawDoc::from_validated(element.value_bytes()),
@@ -306,8 +307,8 @@ impl Validator<'_> {
         let Some((length, first_eight)) = key_at(available) else {
             return Err(self.error(InvalidReason::Unterminated));
         };
-        // Fast path: field names are usually short and ASCII. In that case, checking their first
-        // eight bytes replaces UTF-8 validation.
+        // Field names are usually ASCII, so skip UTF-8 validation for those. The first eight bytes
+        // are checked at once, which covers most names.
         let is_ascii = first_eight & NON_ASCII_MASK == 0
             && available.get(8..length).is_none_or(<[u8]>::is_ascii);
         if !is_ascii && !available.get(..length).is_some_and(is_utf8) {

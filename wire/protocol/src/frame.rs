@@ -32,8 +32,8 @@ const FIRST_READ_BYTES: usize = 512;
 /// Minimum growth of the buffer once the initial capacity is exceeded.
 const READ_BYTES_MIN: usize = 4 * 1024;
 
-/// Maximum capacity that the receive buffer reserves in advance while little of a message has
-/// arrived. Also the largest buffer that is kept for reuse.
+/// The most buffer space to reserve in advance until `FULL_RESERVE_BYTES` of a message have
+/// arrived. Also the size of the largest buffer that is kept for reuse.
 const READ_BYTES_MAX: usize = 64 * 1024;
 
 /// Once this much of a message has arrived, its full length is reserved. That avoids further
@@ -73,7 +73,8 @@ impl FrameBuffer {
             self.bytes.drain(..self.start);
             self.start = 0;
         }
-        // The buffer doubles while a long message arrives, then grows to the message's full length.
+        // While a long message arrives, the buffer doubles until it holds `FULL_RESERVE_BYTES`.
+        // Space for the rest of the message is then reserved at once.
         let missing = match progress(&self.bytes, usize::MAX) {
             _ if self.skipped > 0 => self.skipped.min(READ_BYTES_MAX),
             Ok(FrameProgress::Missing(missing)) => missing,

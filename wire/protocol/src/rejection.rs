@@ -62,7 +62,8 @@ impl MessageRejection {
                 let flags = op_msg::flags(received).ok()?;
                 (!flags.contains(MessageFlags::MORE_TO_COME)).then_some(as_message)
             }
-            // The `moreToCome` flag is in the compressed part, so assume that a reply is expected.
+            // The `moreToCome` flag is inside the compressed payload and cannot be read, so assume
+            // that the client expects a reply.
             Some(OpCode::Compressed) => Some(as_message),
             Some(OpCode::Query) => Some(ReplyTo::query(header.request_id, None)),
             _ => None,

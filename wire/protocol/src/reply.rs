@@ -61,8 +61,8 @@ impl ReplyTo {
         self.compressor.is_some()
     }
 
-    /// Addresses the next reply of an exhaust stream, whose `responseTo` is the previous reply's
-    /// id.
+    /// Returns the reply target for the next reply of an exhaust stream. Its `responseTo` is
+    /// `response_id`, the id of the previous reply.
     #[must_use]
     pub fn next_in_stream(self, response_id: i32) -> ReplyTo {
         ReplyTo { response_to: response_id, ..self }

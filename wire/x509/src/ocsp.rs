@@ -91,7 +91,8 @@ pub struct OcspResponse {
 }
 
 impl OcspRequest {
-    /// Builds the request for a certificate that `authority` has issued. Returns `None` if encoding fails.
+    /// Builds the OCSP request for `certificate`, which was issued by `authority`. Returns `None`
+    /// if encoding fails.
     pub fn new(certificate: &X509Certificate, authority: &X509Certificate) -> Option<OcspRequest> {
         // SHA-1 only identifies the issuer here, and every responder supports it (RFC 5019).
         let hash = |bytes: &[u8]| OctetString::new(Sha1::digest(bytes).as_slice()).ok();

@@ -1,5 +1,5 @@
-//! Tests of the TLS, cluster authentication and audit settings, which must either take effect or
-//! fail startup.
+//! Tests of the TLS, cluster authentication and audit settings. Each setting must either take
+//! effect or make startup fail.
 
 use super::{flags, load_error, settings};
 use crate::{AccessMode, AuditDestination, AuditSettings, ClusterAuth, TlsMode, TlsProtocol};

@@ -1,5 +1,5 @@
-//! Writes the stored documents of users and roles, through the ordinary write path.
-//! `quire-security` reads them.
+//! Writes user and role documents through the ordinary write path. The `quire-security` crate reads
+//! them.
 
 use quire_access::{RoleName, is_builtin};
 use quire_bson::{DocBuf, Document, RawDoc, RawValue};

@@ -94,9 +94,9 @@ fn collect<'a>(
     Ok(())
 }
 
-/// Returns whether a command creates or drops `system.views` or `system.keys`, which only mongod
-/// stores. Such commands can be skipped, because the oplog drops each view with a separate, earlier
-/// operation.
+/// Returns whether a command creates or drops `system.views` or `system.keys`, collections that
+/// mongod stores but Quire does not. Such commands can be skipped. Before dropping `system.views`,
+/// the oplog drops each view separately.
 fn is_on_internal_collection(command: RawDoc<'_>) -> bool {
     command.nth(0).is_some_and(|first| {
         matches!(first.key(), "create" | "drop")

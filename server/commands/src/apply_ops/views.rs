@@ -47,7 +47,8 @@ impl ViewOperation {
         Ok(Some(ViewOperation { namespace, drop, create: Some(create.finish()) }))
     }
 
-    /// Returns the equivalent `drop` and `create` commands, in execution order.
+    /// Returns the `drop` and `create` commands that perform this view operation, in execution
+    /// order.
     pub(super) fn commands(&self) -> Vec<CatalogOperation<'_>> {
         let database = self.namespace.database();
         let all = std::iter::once(&self.drop).chain(&self.create);
@@ -56,8 +57,8 @@ impl ViewOperation {
 
     pub(super) async fn apply(&self, context: &Context<'_>) -> Result<()> {
         let catalog = context.group().documents.catalog();
-        // Skip the operation if the view's name now belongs to a time series, or to a newer
-        // collection that was restored from the dump.
+        // Skip the operation if the name now belongs to a collection instead of a view. That is
+        // either a time series or a newer collection restored from the dump.
         if catalog.find(&self.namespace).is_some_and(|found| !found.is_view()) {
             return Ok(());
         }

@@ -49,7 +49,8 @@ fn required_privileges(
     Ok(())
 }
 
-/// Privileges for copying and dropping a collection, which together allow any rename.
+/// The privileges needed on the source collection. With `MOVE_TO` on the target, the user could
+/// copy and drop the collection, so any rename is allowed.
 const MOVE_FROM: &[PrivilegeAction] = &[PrivilegeAction::Find, PrivilegeAction::DropCollection];
 const MOVE_TO: &[PrivilegeAction] = &[PrivilegeAction::CreateIndex, PrivilegeAction::Insert];
 

@@ -52,7 +52,7 @@ impl RequestedBucketSpan {
         Ok(RequestedBucketSpan { granularity, span, rounding })
     }
 
-    /// Returns the resulting span, or `None` if no bucketing option was specified.
+    /// Returns the bucket span that these options specify, or `None` if none of them is set.
     fn resolve(self) -> Result<Option<BucketSpan>> {
         let RequestedBucketSpan { granularity, span, rounding } = self;
         if let Some(granularity) = granularity {
@@ -99,7 +99,7 @@ fn seconds_of(granularity: &str) -> (i64, i64) {
 }
 
 impl BucketSpan {
-    /// Reads the span from a collection's stored `timeseries` option.
+    /// Reads the bucket time span from a collection's stored `timeseries` option.
     fn from_option(option: RawDoc<'_>) -> BucketSpan {
         let granularity = option.get("granularity").and_then(RawValue::as_str);
         match GRANULARITIES.into_iter().find(|(name, ..)| Some(*name) == granularity) {

@@ -78,8 +78,8 @@ fn check_api(parameters: RawDoc<'_>) -> Result<()> {
     }
 }
 
-/// Rejects a malformed name, such as an empty one. Any other invalid name is accepted and matches
-/// no collection.
+/// Rejects a collection name that is empty, starts with a dot or contains NUL. Other invalid names
+/// are accepted and match no collection.
 fn check_name(name: &str) -> Result<()> {
     if name.is_empty() || name.starts_with('.') || name.contains('\0') {
         let message = format!("Invalid collection name: '{name}'");

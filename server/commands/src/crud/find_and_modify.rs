@@ -193,14 +193,14 @@ struct ResultBuilder<'a> {
     request: &'a Request<'a>,
     filter: Arc<Filter>,
     projection: Option<Projection>,
-    /// The most recent `findAndModify` result that was built to be stored for retries.
+    /// The result most recently built for a retryable write, cached so that the reply can reuse it.
     recorded: Mutex<Option<DocBuf>>,
 }
 
 impl ResultBuilder<'_> {
-    /// Returns the `findAndModify` result that was already built for retryable writes, to avoid
-    /// building it again. Returns `None` if the command changed nothing, since no result is stored
-    /// for a no-op.
+    /// Takes the `findAndModify` reply that was built and stored for retries, so that it need not
+    /// be built again. Returns `None` if the command changed nothing, since no reply is stored
+    /// then.
     fn take_recorded(&self, found: &FoundAndModified) -> Option<DocBuf> {
         let is_deleted = found.before.is_some() && found.after.is_none();
         let is_recorded = found.modified || is_deleted || found.upserted.is_some();

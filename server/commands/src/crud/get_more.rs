@@ -96,7 +96,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
         server.cursors().check_out(request.id, &request.namespace, owner, context.operation)?;
     let cursor = held.get()?;
     check_allowed(context, cursor)?;
-    // Attribute later errors to the command that opened the cursor.
+    // From here on, errors are reported with the command that opened the cursor.
     let _ = context.operation.stats.originating.set(cursor.originating.clone());
     if let Some(record) = &cursor.query_record {
         let _ = context.query_record.set(record.clone());
@@ -203,8 +203,8 @@ async fn next_or_awaited(
     };
     let signal = own.as_ref().unwrap_or(group.sequencer.applied_signal());
     loop {
-        // Read the signal's change counter before querying, so that a write applied between the
-        // query and the wait is not missed.
+        // Read the signal's generation number before running the query, so that a write applied
+        // between the query and the wait is not missed.
         let generation = signal.generation();
         let left = ends.saturating_duration_since(Instant::now());
         // Poll a change stream only if it may have new events, or at the timeout, when it must

@@ -58,7 +58,7 @@ async fn run(context: &Context<'_>) -> Result<Reply> {
     let writer =
         context.writer(&namespace, &[PrivilegeAction::Insert], &constants, bypass_validation)?;
     if let Some(series) = series {
-        // Boxed to keep the future of ordinary inserts small.
+        // Box this future, so that it does not enlarge the future of every ordinary insert.
         return Box::pin(super::restored_buckets::insert(
             context, writer, &series, &documents, options,
         ))

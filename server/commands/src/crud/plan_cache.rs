@@ -244,7 +244,7 @@ mod tests {
         assert_eq!(known.len(), 2, "{known:?}");
         let (paths, entry) = &known[0];
         assert_eq!(paths, "a b");
-        // The plan examined one key and one document.
+        // `works` is 2 because the plan examined one key and one document.
         assert_eq!(entry.get_i64("works").unwrap(), 2);
         assert!(entry.get_bool("isActive").unwrap());
         let plan = entry.get_document("cachedPlan").unwrap();

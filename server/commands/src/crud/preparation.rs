@@ -73,8 +73,8 @@ impl ExplainData {
         self.chosen.as_ref().is_some_and(ExplainablePlan::is_on_rows_by_id)
     }
 
-    /// Replaces the explain tree with the result of calling `above` on it, typically to add a root
-    /// node.
+    /// Passes the explain tree to the callback and replaces it with the result, typically to add a
+    /// root node.
     pub fn wrap_root(&mut self, above: impl FnOnce(PlanNode) -> PlanNode) {
         self.built = Some(above(self.tree()));
     }

@@ -88,8 +88,8 @@ async fn set(context: &Context<'_>) -> Result<Reply> {
     Ok(Reply::with(|reply| kept.append_to(&hash, reply)))
 }
 
-/// Rejects `setQuerySettings` for queries on internal databases or system collections, for lookups
-/// by `_id`, and if it would block a diagnostic stage.
+/// Rejects `setQuerySettings` for queries on internal databases or system collections, and for
+/// lookups by `_id`. Also rejects settings that would block a diagnostic stage.
 fn check(named: &NamedShape, requested: &QuerySettings) -> Result<()> {
     let Some(query) = named.query.as_ref().map(DocBuf::as_raw) else { return Ok(()) };
     let reject = |code, why: &str| {

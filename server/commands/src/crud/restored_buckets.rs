@@ -221,8 +221,8 @@ fn without<'a>(all: &'a [DocBuf], others: &'a [DocBuf]) -> Vec<RawDoc<'a>> {
     rest
 }
 
-/// Builds a filter for the rows that equal a measurement. The conditions on the time and meta
-/// fields let the query use an index.
+/// Builds a filter that matches the documents equal to a time series measurement. The extra
+/// conditions on the time and meta fields let the query use an index.
 fn filter_for(series: TimeSeries<'_>, measurement: RawDoc<'_>) -> DocBuf {
     let mut filter = DocBuilder::new();
     for name in std::iter::once(series.time_field).chain(series.meta_field) {

@@ -67,9 +67,9 @@ pub(super) fn append_wanted(b: &mut DocBuilder, context: &Context<'_>) {
     }
 }
 
-/// Returns whether to report a `serverStatus` section. The replication and TLS sections need those
-/// features enabled. `opcountersRepl` is not tracked, so it appears only on a server with no other
-/// members, where it is zero.
+/// Returns whether to report a `serverStatus` section. The replication and TLS sections appear only
+/// if those features are enabled. `opcountersRepl` is not tracked, so it is reported only on a
+/// standalone server, where zero is correct.
 fn is_included(context: &Context<'_>, name: &str) -> bool {
     let set = context.server.replica_set();
     let applies = match name {

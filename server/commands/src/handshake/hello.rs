@@ -222,8 +222,8 @@ fn status_and_version(server: &Server) -> (i64, Option<LocalStatus>) {
             return (version, Some(local_status));
         }
         topology.note_writable(version);
-        // Check again that this member is writable, now that the version is recorded: any write
-        // rejected after this point reports a newer topology version.
+        // Check again after recording the topology version. If the member is still writable, any
+        // later not-primary error will carry a newer version than this reply.
         if set.local_status().is_writable {
             return (version, Some(local_status));
         }

@@ -55,7 +55,7 @@ fn configure_fail_point_validates_and_counts() {
     assert_eq!(rig.rejected("db", doc! { "ping": 1 }).0, 8);
     rig.ok("db", doc! { "ping": 1 });
     assert_eq!(off(&rig), 1);
-    // When they disable a fail point, test suites send filter fields such as `appName` outside
+    // When test suites disable a fail point, they send filter fields such as `appName` outside
     // `data`.
     rig.ok("admin", doc! { "configureFailPoint": "failCommand", "mode": "off", "appName": "a" });
 }

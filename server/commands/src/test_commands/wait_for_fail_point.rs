@@ -18,8 +18,8 @@ pub const COMMAND: Command = Command::new(
 .for_tests()
 .available_with(Behaviour::WaitForFailPoint);
 
-/// Waits until the fail point has been entered `timesEntered` times, counted from server startup
-/// like the `count` that `configureFailPoint` returns. `maxTimeMS` limits the wait.
+/// Waits until the fail point has been entered `timesEntered` times since server startup. This is
+/// the same counter that `configureFailPoint` returns as `count`. `maxTimeMS` limits the wait.
 async fn run(context: &Context<'_>) -> Result<Reply> {
     let point = context.server.failpoints().find(name(context)?)?;
     let mut args = context.arguments()?;

@@ -22,8 +22,8 @@ pub(super) const WHOLE_ARRAYS: u8 = 0xF2;
 const DOCUMENT: u8 = 0x03;
 const ARRAY: u8 = 0x04;
 
-/// Decodes the interleaved section after `control`, appends its documents to `values` and returns
-/// the last one.
+/// Decodes the interleaved section that follows the control byte `control`. Appends its documents
+/// to `values` and returns the last one.
 pub(super) fn read(
     control: u8,
     rest: &mut &[u8],

@@ -7,8 +7,9 @@ use quire_errors::{Code, CommandError, Result};
 use quire_execution::BUCKETS;
 use std::collections::HashSet;
 
-/// Maximum size of a measurement whose bucket has exact min/max bounds. Such a bucket contains each
-/// value three times, and must stay within the document size limit.
+/// Maximum size of a measurement for which the bucket reports exact min/max bounds. Such a bucket
+/// holds each value three times (as data, minimum and maximum), and must stay within the document
+/// size limit.
 const EXACT_BOUNDS_BYTES_MAX: usize = 4 << 20;
 
 /// Returns the view definition that MongoDB reports for a time series with these options.
@@ -30,7 +31,7 @@ pub fn view_definition(namespace: &Namespace, options: RawDoc<'_>) -> Option<Doc
     Some(DocBuf::from(&definition))
 }
 
-/// A stored measurement, presented as a bucket.
+/// A time-series measurement, presented to clients as a bucket that contains only that measurement.
 pub struct SingleBucket<'a> {
     series: TimeSeries<'a>,
     measurement: RawDoc<'a>,

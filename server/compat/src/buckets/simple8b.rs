@@ -11,8 +11,8 @@ use quire_errors::Result;
 const REPEATED: u64 = 15;
 const REPEATED_TIMES: u32 = 120;
 
-/// Bits per packed value, indexed by a Simple-8b word's selector, or by its second selector if the
-/// first is 7 or 8.
+/// Bits per packed value, indexed by a Simple-8b word's selector. For selectors 7 and 8, the
+/// `EXTENDED_*` tables are indexed by the second selector.
 const PLAIN: [u32; 15] = [0, 1, 2, 3, 4, 5, 6, 7, 8, 10, 12, 15, 20, 30, 60];
 const EXTENDED_SEVEN: [u32; 10] = [0, 2, 3, 4, 5, 7, 10, 14, 24, 52];
 const EXTENDED_EIGHT: [u32; 14] = [0, 4, 5, 7, 10, 14, 24, 52, 4, 6, 9, 13, 23, 51];

@@ -50,8 +50,8 @@ behaviours! {
     IndexNamespaces: FIRST, (4, 4);
     /// `hello` and state-change errors carry a `topologyVersion`, and `hello` can wait for a change.
     TopologyVersion: (4, 4), NEVER;
-    /// The server and `failCommand` set error labels; with earlier versions, drivers rely on error
-    /// codes.
+    /// The server and `failCommand` attach error labels to errors. With earlier versions, drivers
+    /// rely on error codes instead.
     RetryableLabels: (4, 4), NEVER;
     /// `delete` and `findAndModify` take a hint.
     HintOnDelete: (4, 4), NEVER;

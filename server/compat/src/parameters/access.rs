@@ -58,7 +58,8 @@ pub(super) static ITERATIONS_SHA256: Parameter = Parameter::new(
     ParameterKind::Int { default: 15_000, min: ITERATIONS_MIN, max: ITERATIONS_MAX },
 );
 
-/// Returns the mechanisms that need no further configuration, in MongoDB's order.
+/// Returns the authentication mechanisms that work without further configuration, in MongoDB's
+/// order.
 fn default_mechanisms() -> impl Iterator<Item = &'static str> {
     [X509].into_iter().chain(ScramMechanism::ALL.map(ScramMechanism::name))
 }

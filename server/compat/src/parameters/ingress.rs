@@ -171,7 +171,7 @@ pub struct TokenRate {
 }
 
 impl TokenRate {
-    /// Returns the bucket's capacity, which is at least one token.
+    /// Returns the token bucket's capacity, which is at least one token.
     pub fn capacity(self) -> f64 {
         (self.per_second * self.burst_seconds).clamp(1.0, f64::MAX)
     }

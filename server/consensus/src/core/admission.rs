@@ -36,8 +36,8 @@ pub(super) fn check(raft: &Raft<LogView>, message: &Consensus) -> Result<(), Rej
     let last = raft.raft_log.last_index();
     match message.kind {
         ConsensusKind::Append => check_append(raft, message),
-        // Heartbeats are adjusted before this check, so one whose commit index is still past the
-        // end of the local log is invalid.
+        // A heartbeat's commit index must not be past the end of the local log. Legitimate cases
+        // were already corrected before this check.
         ConsensusKind::Heartbeat if message.commit.0 > last && message.term.0 >= raft.term => {
             Err(RejectedRaftMessage::Malformed)
         }
@@ -76,8 +76,8 @@ fn check_append(raft: &Raft<LogView>, message: &Consensus) -> Result<(), Rejecte
     if message.term.0 < raft.term {
         return Ok(());
     }
-    // Detect conflicts with committed entries whose term is still known: those in the log, and the
-    // last one purged.
+    // Detect conflicts between the message and committed entries. Only entries whose term is still
+    // known can be checked: those in the log, and the last one purged from it.
     let contradicts = |index: LogIndex, term: Term| {
         index.0 <= raft.raft_log.committed
             && raft.store().first_index().is_ok_and(|first| index.0.saturating_add(1) >= first)

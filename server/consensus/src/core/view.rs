@@ -80,7 +80,8 @@ impl LogView {
         }
     }
 
-    /// Returns the timestamp of a retained or last applied entry, or zero if it has been purged.
+    /// Returns the timestamp of entry `index`, or zero if the entry has been purged from the log.
+    /// The last applied entry's timestamp is known even after a purge.
     pub(super) fn time_of(&self, index: u64) -> Result<Timestamp, LogError> {
         if let Some(entry) = self.recent(index) {
             return Ok(entry.timestamp);

@@ -47,7 +47,8 @@ struct Backlog {
 }
 
 impl Applier {
-    /// Buffers committed entries, as long as they fit and are contiguous.
+    /// Buffers committed entries for applying. Stops when the buffer is full or an entry does not
+    /// directly follow the previous one.
     pub(super) fn enqueue(&mut self, entries: Vec<Entry>) {
         let backlog = &mut self.backlog;
         for entry in entries {
@@ -69,8 +70,8 @@ impl Applier {
         self.delay_seconds = seconds;
     }
 
-    /// Returns whether there are entries to apply. A failed batch counts even if its data was
-    /// written, because the steps that follow the write must still be retried.
+    /// Returns whether there are log entries to apply. The entries of a batch that failed count
+    /// even if their data was written, because the steps after the write must still be retried.
     pub(super) fn has_work(&self, machine: &dyn StateMachine, core: &Core) -> bool {
         !self.backlog.failed.is_empty() || core.committed() > machine.applied().index
     }
@@ -122,8 +123,8 @@ impl Applier {
         is_due
     }
 
-    /// Schedules a retry of the batch `step`, which is empty if its entries could not be read from
-    /// the log.
+    /// Schedules a retry after the batch `step` failed to apply. `step` is empty if the failure was
+    /// in reading the entries from the log.
     pub(super) fn failed(&mut self, step: Vec<Entry>, fatal: &Fatal) {
         self.backlog.failed = step;
         if let Some(times) = self.failures.failed() {

@@ -22,7 +22,8 @@ impl Arbiters {
     }
 
     /// Updates the set of arbiters, and returns whether this member now needs a snapshot. A former
-    /// arbiter needs the data that it skipped; a new, empty arbiter needs a starting log position.
+    /// arbiter needs one because it has no data. A new arbiter with empty storage needs one to
+    /// learn where its log starts.
     pub(super) fn update(
         &mut self,
         nodes: BTreeSet<u64>,

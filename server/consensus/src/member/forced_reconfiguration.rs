@@ -55,8 +55,8 @@ impl DiscardArchive {
     }
 }
 
-/// Persists the first term after a forced reconfiguration, and returns the new membership, in which
-/// only `node` votes.
+/// Persists the Raft term that a forced reconfiguration starts. Returns the new membership, in
+/// which `node` is the only voter.
 pub(super) fn begin_incarnation(
     node: u64,
     log: &dyn LogStore,
@@ -75,22 +75,22 @@ pub(super) fn begin_incarnation(
     Ok(Membership { incarnation, ..Membership::alone(node) })
 }
 
-/// Whether the current term comes from a forced reconfiguration that this member's membership does
-/// not reflect yet.
+/// Whether the current term was started by a forced reconfiguration that is not yet reflected in
+/// this member's view of the membership.
 pub(super) fn has_stale_incarnation(core: &Core) -> bool {
     incarnation_of(core.term()) > core.membership().incarnation
 }
 
-/// Tags an outgoing append message with the sender's incarnation (the count of forced
-/// reconfigurations).
+/// Tags an outgoing append message with `incarnation`, the number of forced reconfigurations that
+/// the sender has seen.
 pub(super) fn mark(message: &mut Consensus, incarnation: u64) {
     if message.kind == ConsensusKind::Append && incarnation > 0 {
         message.context = incarnation.to_be_bytes().to_vec();
     }
 }
 
-/// Removes and returns the incarnation (count of forced reconfigurations) of an incoming append
-/// message; zero if it has none.
+/// Removes the sender's incarnation (its count of forced reconfigurations) from an append message
+/// and returns it. Returns zero if the message carries none.
 pub(super) fn take_mark(message: &mut Consensus) -> u64 {
     if message.kind != ConsensusKind::Append {
         return 0;
@@ -107,8 +107,8 @@ pub(super) fn first_difference(
 ) -> Option<LogIndex> {
     let differs = |index: LogIndex, term: Term| match log.term(index) {
         Ok(own) => own.is_some_and(|own| own != term),
-        // A compacted entry cannot be compared, so assume a conflict: installing a snapshot is
-        // always safe.
+        // An entry that was compacted out of the log cannot be compared, so assume that it differs.
+        // That leads to a snapshot install, which is always safe.
         Err(error) => matches!(error, LogError::Compacted(_)),
     };
     if message.index <= committed && differs(message.index, message.log_term) {

@@ -13,7 +13,7 @@ pub(super) struct LogWriter {
     /// Set after a failed write. The log accepts no writes until it has been reopened.
     pending_reopen: Option<PendingReopen>,
     reopen_failures: FailureCount,
-    /// Bytes that this process has appended and not yet applied.
+    /// Payload bytes of the log entries that this process has appended but not yet applied.
     unapplied_bytes: usize,
     group_commits: u64,
     truncations: u64,
@@ -134,8 +134,8 @@ impl LogWriter {
         self.pending_reopen = Some(PendingReopen { keep_through, reported: false });
     }
 
-    /// Tries to reopen the log after a failed write, and returns the reopen request on success. The
-    /// log accepts no writes until [`LogWriter::resume`] is called.
+    /// Tries to reopen the log after a failed write. On success, returns the `PendingReopen` that
+    /// was carried out. The log accepts no writes until [`LogWriter::resume`] is called.
     pub(super) fn reopen(&mut self) -> Option<PendingReopen> {
         let pending = self.pending_reopen?;
         if let Err(error) = self.log.reopen(pending.keep_through) {

@@ -15,8 +15,9 @@ pub(super) struct LostEntries {
     /// The commit index from the leader's last heartbeat, if it is beyond the end of this member's
     /// log.
     claimed: Option<Gap>,
-    /// Consecutive heartbeats whose commit index was beyond the end of this log. Two are required,
-    /// because one may be corrupt.
+    /// The number of consecutive heartbeats whose commit index was beyond the end of this member's
+    /// log. It takes two to conclude that entries were lost, because a single heartbeat may be
+    /// corrupt.
     heartbeats: u32,
 }
 
@@ -46,9 +47,10 @@ impl LostEntries {
     /// Validates the commit index in a heartbeat. The leader computes it from this member's earlier
     /// acknowledgements, which may cover entries that this member has since lost.
     ///
-    /// The index is accepted only if the two logs have been seen to match that far since startup.
-    /// Otherwise it is ignored, and the leader is made to probe this member's log again. Lowering
-    /// the index instead would be unsafe, because the matching entries may be uncommitted.
+    /// The index is accepted only if, since startup, this member's log has been confirmed to match
+    /// the leader's up to that index. Otherwise it is ignored, and the leader is made to probe this
+    /// member's log again. Lowering the index instead would be unsafe, because the matching entries
+    /// may be uncommitted.
     pub(super) fn check_heartbeat(
         &mut self,
         heartbeat: &mut Consensus,

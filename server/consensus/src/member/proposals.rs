@@ -66,7 +66,8 @@ impl Proposals {
         }
     }
 
-    /// Answers the writes and reads up to `applied`. `term` is the current term.
+    /// Completes the proposals and linearizable reads that wait for log entries up to `applied`.
+    /// `term` is the current term.
     pub(super) fn answer_applied(
         &mut self,
         applied: AppliedPosition,

@@ -32,8 +32,8 @@ impl Member {
         self.recover_log(settled);
     }
 
-    /// Truncates a failed append and restarts the core. Until the truncation succeeds, the contents of the
-    /// disk are unknown, so no proposal is answered.
+    /// Truncates the entries of a failed append from the log, then restarts Raft. Until the
+    /// truncation succeeds, the contents of the disk are unknown, so no proposal is answered.
     pub(super) fn recover_log(&mut self, settled: &mut ReadyOutcome) {
         let Some(PendingReopen { keep_through, reported }) = self.writer.reopen() else { return };
         if !reported {
@@ -65,7 +65,8 @@ impl Member {
         }
     }
 
-    /// Re-elects a single voter. Fails if there is no space for the first entry of the new term.
+    /// Makes this member, the only voter, leader again. Fails if the first entry of the new term
+    /// cannot be written, as on a full disk.
     fn elect_self(&mut self) -> Result<(), LogError> {
         self.core.campaign();
         if let Some(work) = self.core.work() {
@@ -169,8 +170,7 @@ impl Member {
         let Some(applied) = self.receiver.finish() else { return };
         if let Err(error) = self.adopt_snapshot() {
             self.receiver.back_off();
-            // The failure did not append any entries, so nothing is truncated when the log is
-            // reopened.
+            // The failed operation appended no entries, so reopen the log without truncating it.
             self.writer.require_reopen(LogIndex(u64::MAX));
             tracing::error!(
                 target: "REPL",
@@ -190,7 +190,8 @@ impl Member {
         self.outbox.push(from, Message::SnapshotDone { token });
     }
 
-    /// Restarts the log and the core at the position of an installed snapshot.
+    /// Restarts the log and the Raft state machine wrapper (`Core`) at the position of an installed
+    /// snapshot.
     fn adopt_snapshot(&mut self) -> Result<(), RecoveryError> {
         recovery::restart_log_after_snapshot(&*self.log, &*self.machine)?;
         self.receiver.set_partial(self.arbiters.is_missing_data(&*self.machine));
@@ -217,9 +218,9 @@ impl Member {
         Ok(())
     }
 
-    /// Handles an append message from a leader installed by a forced reconfiguration, and archives
-    /// the local entries that conflict with it. If any of them is committed, discards the log and
-    /// data and returns true.
+    /// Handles an append message from a leader that was installed by a forced reconfiguration.
+    /// Archives the local log entries that conflict with the message. If any of those entries is
+    /// committed, discards this member's log and data and returns true.
     pub(super) fn yields_to_incarnation(&mut self, message: &mut Consensus) -> bool {
         if take_mark(message) <= self.core.membership().incarnation || self.receiver.is_partial() {
             return false;
@@ -228,7 +229,7 @@ impl Member {
         let Some(first) = first_difference(message, &*self.log, committed) else { return false };
         self.archive.save_from(first, &*self.log);
         if first > committed {
-            // Raft itself overwrites uncommitted entries.
+            // The logs differ only in uncommitted entries, which Raft overwrites by itself.
             return false;
         }
         tracing::warn!(
@@ -242,7 +243,8 @@ impl Member {
         true
     }
 
-    /// Handles a message whose sender has a different entry at the committed index `first`.
+    /// Handles a conflict: member `from` has a different log entry at index `first`, which this
+    /// member has committed. May replace this member's data with a snapshot.
     pub(super) fn committed_entry_contradicted(&mut self, from: u64, first: LogIndex) {
         if !self.receiver.is_partial() && self.divergence.record_conflict(from, first, &self.core) {
             self.archive.save_from(first, &*self.log);
@@ -250,7 +252,8 @@ impl Member {
         }
     }
 
-    /// Discards the state, the commit index and the log in favour of a snapshot from the leader of `term`.
+    /// Discards this member's data, commit index and log, and starts installing a snapshot from the
+    /// leader of `term`.
     fn replace_history(&mut self, term: Term, leader: u64) {
         if let Err(error) = self.writer.reset_commit(term, &self.core) {
             tracing::error!(

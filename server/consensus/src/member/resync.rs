@@ -53,10 +53,11 @@ impl Resync {
         }
     }
 
-    /// Permits a corrupt member to resynchronise, unless another member was permitted recently.
+    /// Permits the corrupt member `to` to resynchronise, unless a permission was granted recently.
     pub(super) fn grant(&mut self, to: u64, through: LogIndex, outbox: &mut MemberOutbox) {
         if self.pause == 0 {
-            // Pause long enough for the requesting member to start fetching the snapshot.
+            // Grant no further permission until this member has had time to start fetching the
+            // snapshot.
             self.pause = 2 * ELECTION_TICKS;
             outbox.push(to, Message::ResyncGrant { through });
         }

@@ -22,7 +22,7 @@ const OFFER_TIMEOUT: u32 = 10;
 pub(super) struct SnapshotSender {
     transfers_started: u64,
     transfers: BTreeMap<u64, Transfer>,
-    /// For each peer, the ticks for which an offer has been unanswered.
+    /// For each peer, the number of ticks that its snapshot offer has gone unanswered.
     offers: BTreeMap<u64, u32>,
 }
 
@@ -96,7 +96,8 @@ impl SnapshotSender {
         is_current
     }
 
-    /// Expires idle transfers and unanswered offers, so that the core offers a snapshot again.
+    /// Expires idle snapshot transfers and snapshot offers that a peer has not answered, so that
+    /// Raft offers the snapshot again.
     pub(super) fn tick(&mut self, core: &mut Core) {
         let mut expired = Vec::new();
         for (peer, transfer) in &mut self.transfers {

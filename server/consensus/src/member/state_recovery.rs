@@ -68,8 +68,8 @@ impl StateRecovery {
         if let Some(term) =
             peer_positions.values().map(|here| here.term).max().filter(|term| *term >= own.term)
         {
-            // This member may already have voted in the highest reported term, so record its vote
-            // for that term as used.
+            // This member may already have voted in the highest term that its peers reported.
+            // Record a vote for itself in that term, so that it cannot vote twice.
             log.append(&[], Some(HardState { term, vote: self.node, ..own }))?;
         }
         let furthest = peer_positions
@@ -95,8 +95,8 @@ pub(super) fn is_needed(log: &dyn LogStore, core: &Core) -> bool {
     log.gap() == Some(Gap::UNKNOWN) && !core.membership().voters.is_empty()
 }
 
-/// Returns this member's term and log position for a recovering peer. The position includes entries
-/// that this member has acknowledged but lost.
+/// Returns this member's term and last log position, to report to a peer that is recovering its
+/// lost Raft state. The position includes entries that this member acknowledged but has since lost.
 pub(super) fn location(lost: Option<Gap>, core: &Core) -> PeerLogPosition {
     let last = match lost {
         Some(gap) if gap != Gap::UNKNOWN => (gap.through, gap.term),
@@ -106,7 +106,7 @@ pub(super) fn location(lost: Option<Gap>, core: &Core) -> PeerLogPosition {
 }
 
 /// Ends the recovery of lost Raft state once the member has caught up with a leader's commit index.
-/// This applies to a member that knew no voters to ask.
+/// Recovery ends this way when the member knew of no voters that it could ask about its lost state.
 pub(super) fn end_if_caught_up(log: &dyn LogStore, core: &Core) {
     if log.gap() != Some(Gap::UNKNOWN) || !core.is_caught_up_follower() {
         return;

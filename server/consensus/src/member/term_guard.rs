@@ -40,8 +40,9 @@ impl TermGuard {
         }
         if replicates || kind == ConsensusKind::Heartbeat {
             self.suspect(from, term, own);
-            // Ask the sender to repeat its term. The request goes to its configured address, so an
-            // impersonator does not receive it.
+            // Reject the message, so that the sender confirms its term by sending it again. The
+            // rejection goes to the member's configured address, so an impersonator does not
+            // receive it.
             outbox.reject_append(from, own, index, LogIndex::ZERO);
         }
         false

@@ -10,7 +10,8 @@ use std::sync::atomic::Ordering;
 const NO_SPACE: ErrorKind = ErrorKind::StorageFull;
 const BROKEN: ErrorKind = ErrorKind::Other;
 
-/// The positions of the write and the sync among the file operations of one log append.
+/// A log append makes two file operations: first a write, then a sync. These numbers select the one
+/// that fails.
 const WRITE: u64 = 1;
 const SYNC: u64 = 2;
 

@@ -202,7 +202,8 @@ impl ReplicaFixture {
     ) -> (ProposalOutcome, Vec<Ticket>) {
         self.ledger.hold();
         let first = self.propose(first).unwrap();
-        // Run the first commit on a separate thread, because it blocks while being applied.
+        // Commit `first` on a separate thread, because the commit blocks until the test releases
+        // the state machine.
         let (sender, receiver) = mpsc::channel();
         std::thread::spawn(move || sender.send(block_on(first.commit())));
         self.ledger.wait_until_blocked();

@@ -87,8 +87,8 @@ fn staged_backlog_disables_inline_processing() {
     let ledger = EntryLedger::default();
     ledger.staged.store(100 << 20, Ordering::SeqCst);
     let (replica, answers) = member(ledger);
-    // The replica learns how much pending work the state machine holds only after processing a
-    // batch of messages, so deliver one heartbeat first.
+    // The replica checks the state machine's backlog only after it has processed a batch of
+    // messages, so deliver one heartbeat first.
     deliver(&replica, heartbeat(Vec::new()));
     wait_until(|| answers.0.lock().len() == 1);
     deliver(&replica, heartbeat(Vec::new()));

@@ -84,8 +84,8 @@ fn restart_and_force_recover_from_impossible_term() {
     assert!(set.write(2).outcome().is_some_and(|outcome| outcome.is_ok()));
 }
 
-/// An append whose previous entry has term zero must be rejected: the `raft` crate reports term
-/// zero for indexes past the end of the log, so it would match.
+/// An append with `prevLogTerm` zero must be rejected. The `raft` crate reports term zero for any
+/// index past the end of the log, so such an append would wrongly pass the log consistency check.
 #[test]
 fn append_with_zero_log_term_is_rejected() {
     let append_after_term_zero = |index: u64, term: Term, of_entry: Term| Consensus {

@@ -184,7 +184,7 @@ impl ThreeNodeCluster {
             let Some((to, message)) = wire.0.lock().pop_front() else { break };
             let from = match &message {
                 Message::Consensus(consensus) => consensus.from,
-                // Progress reports are not part of Raft.
+                // Drop messages that are not part of the Raft protocol, such as progress reports.
                 _ => continue,
             };
             if ![Some(from), Some(to)].contains(&self.partitioned) {
@@ -231,7 +231,8 @@ impl ThreeNodeCluster {
         ticket
     }
 
-    /// Returns the term, last index and last term of each election, in order.
+    /// Returns each election's term, with the index and term of the candidate's last log entry, in
+    /// order.
     pub fn vote_requests(&self) -> Vec<(u64, u64, u64)> {
         let mut requests = self.rules.vote_requests.clone();
         requests.dedup();

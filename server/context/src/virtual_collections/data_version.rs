@@ -17,8 +17,8 @@ pub fn open(context: &Context<'_>, _: &Namespace) -> Option<VirtualCollection> {
 pub(super) const DATABASE: &str = "admin";
 pub(super) const NAME: &str = "system.version";
 
-/// Returns this collection's `listCollections` entry. Without it, `mongodump` omits the collection
-/// and `mongorestore` rejects the dumped users.
+/// Returns the `listCollections` entry for `admin.system.version`. Without this entry, `mongodump`
+/// omits the collection and `mongorestore` rejects the dumped users.
 pub(super) fn listed(context: &Context<'_>, name_only: bool) -> Option<DocBuf> {
     if context.database() != DATABASE {
         return None;

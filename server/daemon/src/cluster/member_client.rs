@@ -41,8 +41,8 @@ pub(crate) enum MemberCredential {
 #[derive(Clone)]
 pub(crate) struct MemberLogin {
     pub(crate) proof: MemberCredential,
-    /// Whether to send the command even if authentication fails, because some members may not have
-    /// a key file yet.
+    /// Whether to send the command even if authentication fails. This supports members that have no
+    /// key file yet.
     pub(crate) is_optional: bool,
 }
 

@@ -47,8 +47,8 @@ pub(crate) struct Replication {
 }
 
 impl Replication {
-    /// Creates the replica set state and the links, before the replica starts. `node` is the data
-    /// directory's node id.
+    /// Creates the replica set state and the connections to peers, before the Raft replica starts.
+    /// `node` is the node id stored in the data directory.
     pub(crate) fn new(
         setting: &ReplicaSetSetting,
         keys: Keys,

@@ -84,8 +84,8 @@ fn default_name(advertised: AdvertisedAddress, address: &HostPort, host: &str) -
     }
 }
 
-/// Returns the name of the replica set that the data belonged to, if any, since clients may still
-/// specify it.
+/// Returns the name of the replica set that this data previously belonged to, if any. Clients may
+/// still connect with that name.
 fn former_name(configuration: &[u8]) -> Option<String> {
     BoundConfig::decode(configuration).ok().map(|bound| bound.config.name)
 }

@@ -1,8 +1,9 @@
 //! Opens the Raft replica of a server that was started without `--replSet`.
 //!
-//! The server's own data is opened as a single-node replica set. Data from a replica set member is
-//! opened read-only, for inspection or export, because writes that bypass the other members would
-//! diverge permanently. The exception is a member that is its set's only voter.
+//! Data written by a standalone server is opened as a single-node replica set. Data written by a
+//! replica set member is opened read-only, for inspection or export: local writes would make it
+//! diverge permanently from the other members. It stays writable only if the member is its set's
+//! sole voter.
 
 use crate::storage::stores;
 use quire_consensus::{

@@ -54,8 +54,8 @@ struct AuditFile {
 impl AuditSink for AuditFile {
     fn write(&self, record: &[u8]) {
         let written = match &self.output {
-            // The write may block. A slow reader of the console must delay only the requests that
-            // are being audited.
+            // Writing to the console may block. Use `block_in_place`, so that a slow reader delays
+            // only the audited request and not other tasks on this thread.
             AuditOutput::Console(console) => block_in_place(|| console.lock().write_all(record)),
             AuditOutput::File(file) => file.lock().write(record),
         };

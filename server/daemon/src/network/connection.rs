@@ -86,8 +86,8 @@ impl From<io::Error> for CloseReason {
     }
 }
 
-/// The first message from another replica set member, and the manager of replication connections
-/// that takes over its connection.
+/// The manager of replication connections, and the first message of a member's connection that is
+/// handed over to that manager.
 type MemberOpening = (Arc<PeerLinks>, Box<Request>);
 
 pub(crate) struct ServedConnection<S> {
@@ -106,7 +106,7 @@ pub(crate) struct ServedConnection<S> {
     next_response: i32,
     /// The idle timer. It fires periodically, which avoids resetting a timer for every request.
     idle_timer: Option<Pin<Box<Sleep>>>,
-    /// A request that was read while the connection was being delayed by the connection rate limit.
+    /// A request that was read while the connection rate limit was still delaying this connection.
     held: Option<Request>,
     /// How slowly to send the next reply, if a test asked for a delayed reply.
     pace: Option<Box<ReplyPace>>,

@@ -14,14 +14,14 @@ use tokio::time::Instant;
 /// Messages up to this size are always accepted, so that an operator can still get through.
 pub(crate) const SHORT_BYTES: usize = 16 << 10;
 
-/// Copies of a request's data in memory during execution: the received documents, the pending rows
-/// and the log entry.
+/// The number of copies of a request's data that are in memory while it runs: the received
+/// documents, the pending rows and the log entry.
 const COPIES: usize = 3;
 
 /// Approximate memory use of an idle connection.
 const IDLE_BYTES: usize = 4 << 10;
 
-/// Maximum wait for memory, and the polling interval.
+/// The longest time that an incoming message waits for memory to become available.
 const WAIT_MAX: Duration = Duration::from_secs(5);
 const POLL_EVERY: Duration = Duration::from_millis(20);
 
@@ -79,7 +79,7 @@ impl Intake {
         }
     }
 
-    /// Returns the deadline for receiving the message, starting it on the first call.
+    /// Returns the deadline for receiving the message. The timeout starts at the first call.
     pub(crate) fn deadline(&mut self) -> Instant {
         *self.deadline.get_or_insert_with(|| Instant::now() + RECEIVE_TIMEOUT)
     }

@@ -496,7 +496,8 @@ impl Acceptor {
     }
 }
 
-/// A guard that counts an over-limit connection until it is known whether it is from a member.
+/// Counts a connection that exceeds an admission limit while the server checks whether it comes
+/// from a replica set member. Dropping the guard decrements the count.
 pub(crate) struct Undecided {
     traffic: Arc<Traffic>,
 }

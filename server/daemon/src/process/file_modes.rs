@@ -75,7 +75,7 @@ pub(crate) fn restrict_data_files(directory: &Path, mask: Option<u32>) {
 fn restrict_tree(path: &Path, closed: &mut u64) -> io::Result<()> {
     let metadata = match fs::metadata(path) {
         Ok(metadata) => metadata,
-        // Compactions may delete files at any time.
+        // A missing file is not an error, because RocksDB compactions may delete files at any time.
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
         Err(error) => return Err(error),
     };

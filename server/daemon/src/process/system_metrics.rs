@@ -117,7 +117,8 @@ fn memory(text: &str) -> Document {
     text.lines().filter_map(pair).collect()
 }
 
-/// Parses `/proc/diskstats`. Partitions are skipped, because they would be counted twice.
+/// Parses `/proc/diskstats`. Partitions are skipped, because their I/O is already counted under
+/// their disk.
 fn disks(text: &str, is_disk: impl Fn(&str) -> bool) -> Document {
     let disk = |line: &str| {
         let mut columns = line.split_whitespace().skip(2);

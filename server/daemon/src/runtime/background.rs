@@ -22,8 +22,8 @@ const DISK_EVERY: Duration = Duration::from_millis(200);
 /// Polling interval when the disk is nearly full; a fast disk can fill gigabytes per second.
 const NEARLY_FULL_EVERY: Duration = Duration::from_millis(20);
 
-/// The disk counts as nearly full when less than this many bytes are free beyond the space reserved
-/// for flushes and compactions.
+/// The disk is nearly full when its free space, excluding the space reserved for flushes and
+/// compactions, is less than this many bytes.
 const NEARLY_FULL_BYTES: u64 = 2 << 30;
 
 /// Free space reserved for compactions, in addition to space for unflushed data. Below the reserve,
@@ -34,8 +34,8 @@ const RESERVE_BYTES: u64 = 256 << 20;
 /// already holds its own copy.
 const UNFLUSHED_COPIES: u64 = 2;
 
-/// When the disk is too full for other writes, deletes are still allowed until the free space falls
-/// to a fraction of the space reserved for compactions. This is the divisor of that fraction.
+/// When the disk is too full for other writes, deletes are still allowed while the free space
+/// exceeds the compaction reserve divided by this number.
 const RESERVE_FOR_DELETIONS: u64 = 2;
 
 /// On small disks, the free space reserved for compactions is capped at the disk size divided by
@@ -221,8 +221,8 @@ async fn refresh_sessions(server: Arc<Server>) {
             () = server.sessions().remote_reported.changed_since(seen) => {}
         }
         pause = server.parameters().session_refresh_interval();
-        // Read the counter of session reports from other members before persisting sessions, so
-        // that a report that arrives during this pass triggers another one.
+        // Other members report their sessions to this one. Read the report counter before
+        // persisting, so that a report that arrives during this pass triggers another pass.
         seen = server.sessions().remote_reported.generation();
         if let Err(error) = server.session_upkeep().refresh_sessions().await {
             pause = pause.min(SESSIONS_RETRY_DELAY);

@@ -1,9 +1,9 @@
 //! The thread pool for CPU-intensive requests.
 //!
 //! It keeps long computations from starving other connections on the same Tokio worker, and runs at
-//! most one computation per CPU. A running computation cannot change threads, so Tokio's worker
-//! moves to a new thread instead, and the old thread belongs to this pool until the computation
-//! blocks or ends.
+//! most one computation per CPU. A running computation cannot change threads, so the Tokio worker
+//! moves to a new thread instead. The old thread joins this pool until the computation blocks or
+//! ends.
 //!
 //! While computations are running, a timer thread increments a tick counter every few milliseconds.
 //! Computations read that counter as a cheap clock.
@@ -34,8 +34,8 @@ const TICK: Duration = Duration::from_millis(2);
 /// compute pool. The move takes tens of microseconds.
 const TICKS_SERVING: u32 = 4;
 
-/// Number of timer ticks after which a computation lets another, waiting one use the CPU. A
-/// computation that can suspend without blocking its thread yields sooner.
+/// Number of timer ticks after which a computation gives up the CPU to a waiting computation. One
+/// that can suspend without blocking its thread gives it up sooner.
 const TICKS_PER_PERMIT: u32 = 20;
 
 const INTERRUPT_CHECK_EVERY: Duration = Duration::from_millis(20);
@@ -218,8 +218,8 @@ impl ComputePool for ComputeThreads {
     }
 }
 
-/// Moves this thread's Tokio worker to another thread, so that the running computation no longer
-/// delays other connections.
+/// Hands this thread's role as a Tokio worker over to another thread, so that the computation
+/// running here no longer delays other connections.
 fn leave_runtime() {
     // Wait until a task from this Tokio worker's own queue has run, which proves that another
     // thread has taken over the worker. Otherwise Tokio would give the worker back to this thread
@@ -237,7 +237,8 @@ pub(crate) fn work_on<T>(bytes: usize, work: impl FnOnce() -> T) -> T {
     if bytes <= BYTES_SERVING_MAX { work() } else { block_in_place(work) }
 }
 
-/// A thread that periodically signals the passage of time to computations.
+/// A thread that periodically increments a tick counter, which long computations use as a cheap
+/// clock.
 struct Ticker {
     state: Arc<TickerState>,
     thread: Thread,
@@ -306,7 +307,8 @@ mod tests {
 
     const TIMEOUT: Duration = Duration::from_secs(120);
 
-    /// A supervisor that never interrupts its computation.
+    /// A `Supervisor` (the callbacks invoked as a computation runs) that never interrupts the
+    /// computation.
     struct Endless {
         threads: Arc<ComputeThreads>,
         ticks: AtomicUsize,

@@ -1,8 +1,8 @@
 //! First-start initialisation: creates the first user and runs the init scripts.
 //!
-//! This happens only while the server has no users or data. A server without peers does it before
-//! accepting connections, and fails to start on error. In a replica set the first primary does it,
-//! and the user can log in even before then.
+//! Initialisation runs only while the server has no users or data. A server without peers runs it
+//! before accepting connections, and fails to start on error. In a replica set, the first primary
+//! runs it, and the first user can log in even before a primary is elected.
 
 mod scripts;
 

@@ -136,7 +136,8 @@ fn discard_log(
     Ok(())
 }
 
-/// Applies the committed entries one at a time, so that the one that crashes the process can be identified.
+/// Applies the committed entries one at a time, so that if an entry crashes the process, it can be
+/// identified.
 fn replay(
     log: &dyn LogStore,
     machine: &dyn StateMachine,

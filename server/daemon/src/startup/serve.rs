@@ -315,7 +315,7 @@ fn workspace(settings: &Settings, stores: &Stores) -> Result<Workspace, FatalErr
 fn announce(settings: &Settings, logging: &Logging) -> Result<(), FatalError> {
     write_pid_file(settings)?;
     if fork::is_child() {
-        // Flush first: a script may read the log as soon as the parent exits.
+        // Flush the log first: a script may read it as soon as the parent process exits.
         logging.flush(LOG_FLUSH_TIMEOUT);
         fork::announce_ready();
     }

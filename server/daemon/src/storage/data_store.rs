@@ -6,17 +6,17 @@ use std::sync::Arc;
 
 const DATA_SPACES: &[&str] = &["meta", "rows", "index", "sessions"];
 
-/// Opens the store in a data directory, or creates an empty in-memory store if there is none.
+/// Opens the store in `directory`. If `directory` is `None`, creates an empty in-memory store.
 pub(crate) fn open(
     directory: Option<&Path>,
     cache_bytes: Option<u64>,
 ) -> Result<Arc<dyn Engine>, EngineError> {
     let root = directory.unwrap_or(Path::new("/quire"));
     let mut options = RocksOptions::data(root.join("data"), DATA_SPACES);
-    // Documents (`rows`) are read by point lookup before every write and in queries.
+    // Tune the `rows` key space for point lookups, which every write and many queries perform.
     options.point_lookup_spaces = &["rows"];
-    // These key spaces hold the applied log position, document counts and session records, which
-    // every write overwrites.
+    // Every write overwrites the same few keys in these key spaces: the applied log position,
+    // document counts and session records.
     options.hot_key_spaces = &["meta", "sessions"];
     if directory.is_none() {
         options.memory_files = Some(MemoryFileSystem::new()?);

@@ -26,8 +26,8 @@ const DEFAULT_BYTES_MAX: u64 = 50 << 30;
 /// The default oplog size with in-memory storage.
 const IN_MEMORY_BYTES: u64 = 50 * MEGABYTE;
 
-/// The default log retention without `--replSet`: enough to avoid creating log segment files often,
-/// and to let change streams resume after a short disconnect.
+/// The default log retention without `--replSet`. It is large enough that log segment files are
+/// rarely created, and that change streams can resume after a short disconnect.
 const SINGLE_NODE_RETENTION: Retention = Retention::Size { bytes: 64 * MEGABYTE, seconds: 0 };
 
 enum StoredSize {

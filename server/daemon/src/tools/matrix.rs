@@ -115,9 +115,10 @@ fn run_suite(
     suite.status().map_err(|error| failed(Path::new(program), &error))
 }
 
-/// Replays the traffic recorded for each MongoDB version against both that version and the first
-/// one, and reports differing replies. The recordings cannot be compared directly, because each run
-/// of a suite generates new ids and timestamps, and branches on the replies.
+/// Replays each MongoDB version's recorded traffic against both that version and the first version
+/// in `versions`, and reports replies that differ. The recordings cannot be compared directly,
+/// because each run of a suite generates new ids and timestamps, and its requests depend on earlier
+/// replies.
 fn compare(directory: &Path, versions: &[String]) -> Result<(), FatalError> {
     let Some((first, others)) = versions.split_first() else { return Ok(()) };
     for version in others {

@@ -89,7 +89,7 @@ fn topology_version_exists_since_4_4() {
     assert!(since.get("topologyVersion").is_some(), "{since}");
 }
 
-/// Steps down and returns the reply to a retryable write.
+/// Steps the primary down, sends it a retryable write, and returns the reply.
 fn rejected_write(rig: &Rig) -> Document {
     rig.step_down();
     rig.run("test", doc! {"insert": "c", "documents": [{}], "lsid": lsid(7), "txnNumber": 1_i64})

@@ -456,7 +456,8 @@ fn switch(rig: &Rig, mode: impl Into<Bson>, data: Document) -> i32 {
     rig.ok("admin", command).get_i32("count").unwrap()
 }
 
-/// Returns a primary with fail points enabled, and one of each retryable command.
+/// Returns a primary with fail points enabled, and a retryable insert, update, delete and
+/// `findAndModify`.
 fn faulty_rig() -> (Rig, [Document; 4]) {
     let commands = [
         insert(&[10, 11]),

@@ -74,8 +74,8 @@ fn compressed_bucket_is_unpacked() {
     let rig = Rig::new();
     filled(&rig);
     let column = |bytes: &[u8]| Binary { subtype: BinarySubtype::Column, bytes: bytes.to_vec() };
-    // Each compressed column holds its first value and then one 60-bit delta: +1 second for the
-    // times, +1 for the values.
+    // Each compressed column holds its first value and then one 60-bit delta: +1 second in `times`
+    // and +1 in `values`.
     let later = [&[0x80][..], &(14_u64 | 2000 << 4).to_le_bytes(), &[0]].concat();
     let times = [&[9, 0][..], &1_766_000_000_000_i64.to_le_bytes(), &later].concat();
     let more = [&[0x80][..], &(14_u64 | 2 << 4).to_le_bytes(), &[0]].concat();

@@ -448,8 +448,8 @@ fn pending_ddl_blocks_new_transactions() {
     open.ok(increment(1));
     let outcome = std::thread::scope(|scope| {
         let altering = scope.spawn(|| rig.connect().ok("db", doc! { "drop": "c" }));
-        // New transactions on the collection keep succeeding until the concurrent `drop` starts
-        // waiting for open transactions.
+        // Run new transactions until one fails, which shows that the concurrent `drop` has started
+        // waiting for the open transaction.
         while !altering.is_finished() && late.run(increment(2)).get("code").is_none() {
             late.end("abortTransaction");
             late.next();

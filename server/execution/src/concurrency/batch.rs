@@ -81,8 +81,8 @@ pub struct WriteBatch<'a, 'c> {
 pub struct StatementRecord {
     pub session: SessionKey,
     pub txn_number: i64,
-    /// How many times proposed log entries had been lost (as in a leader change) when the session's
-    /// record was read.
+    /// The epoch when the session's record was read. The epoch increases whenever proposed log
+    /// entries are lost, as in a leader change.
     pub epoch: u64,
     /// For each change, its statement id and the result to return on retry. A statement with
     /// several changes is recorded at its first change.
@@ -143,7 +143,7 @@ pub struct PlannedEntry {
     /// For a transaction too large for one entry: the preceding entries and their timestamps. They
     /// take effect together with this entry.
     pub parts: Vec<(Timestamp, Effects)>,
-    /// For each capped collection, the key up to which this entry evicts all rows.
+    /// For each capped collection, the row key up to which this log entry evicts rows.
     pub(super) evicted: Vec<(CollectionId, Vec<u8>)>,
     pub(super) changes_catalog: bool,
     /// The cost of generating the index keys that this log entry adds and removes.
@@ -160,7 +160,7 @@ pub(super) struct Draft {
 }
 
 impl<'a> PreparedWrites<'a> {
-    /// Prepares changes against a state in which all writes up to `read_at` are applied.
+    /// Prepares row changes for validation. `read` must include all writes up to `read_at`.
     pub fn new(
         read: &ReadView,
         read_at: Timestamp,
@@ -191,8 +191,8 @@ impl WriteBatch<'_, '_> {
 }
 
 impl StatementRecord {
-    /// Rejects a batch whose session record was read before a leader change or other loss of log
-    /// entries, since another primary may have extended the record.
+    /// Rejects a batch if proposed log entries were lost (as in a leader change) after its session
+    /// record was read. Another primary may have added to the record since then.
     pub(super) fn check(&self, epoch: u64) -> Result<(), BatchRejection> {
         if self.epoch == epoch {
             return Ok(());
@@ -232,7 +232,8 @@ impl Draft {
         }
     }
 
-    /// Aborts the batch: every change except the last, failed one is marked as skipped.
+    /// Aborts the batch after its most recent change failed. All other changes are marked as
+    /// skipped.
     pub(super) fn abort(&mut self, changes: usize) {
         let others = self.verdicts.iter_mut().rev().skip(1);
         others.for_each(|verdict| *verdict = ChangeVerdict::Skipped);

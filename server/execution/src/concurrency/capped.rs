@@ -1,9 +1,9 @@
 //! Eviction from capped collections.
 //!
 //! The oldest rows, applied or pending, are evicted first, but never the row just written. Eviction
-//! runs under the sequencer's lock, so an insert evicts only a bounded amount more than it adds. As
-//! in MongoDB, growth caused by an update is evicted by the next insert. Any remaining excess, for
-//! example after lowering the cap, is trimmed incrementally later.
+//! runs under the sequencer's lock, so the amount that one insert may evict is limited. As in
+//! MongoDB, if an update grows the collection beyond its cap, the next insert evicts the excess.
+//! Any remaining excess, for example after lowering the cap, is trimmed incrementally later.
 
 use super::batch::Draft;
 use super::{
@@ -50,9 +50,9 @@ impl Excess {
         }
     }
 
-    /// Raises the number of rows and bytes that may be evicted from a capped collection, in
-    /// proportion to the batch's writes. The increase is smaller if change stream pre-images are
-    /// enabled, because the log entry must then hold the evicted rows too.
+    /// Raises this batch's eviction budget (rows and bytes) in proportion to its writes. The byte
+    /// budget grows less if change stream pre-images are enabled, because the log entry must then
+    /// hold the evicted rows too.
     fn after(mut self, effects: &[Effect], keeps_images: bool) -> Excess {
         let bytes = |effect: &Effect| match effect {
             Effect::InsertRow { doc, .. }
@@ -103,8 +103,8 @@ pub struct Surplus {
 }
 
 impl Surplus {
-    /// Returns one batch of deletions for the oldest rows, and the key up to which no rows remain
-    /// if all succeed. Never deletes the newest row.
+    /// Returns one batch of deletions of the oldest rows; the newest row is never deleted. Also
+    /// returns the row key up to which the collection is empty once all these deletions succeed.
     pub fn read(
         self,
         view: &ReadView,
@@ -160,7 +160,7 @@ impl ConcurrencyControl {
         let changes =
             rows.into_iter().map(|(row_key, seen)| RowChange::Delete { row_key, seen }).collect();
         let rules = rules_of(collection)?;
-        // This thread holds the lock that orders all writes, so it must not be suspended.
+        // Do not allow key generation to yield, because this thread holds the sequencer's lock.
         let prepare =
             || unique::prepare(collection, &rules, changes, DiffOnlyThreshold::REPLICATED);
         let changes = supervised(&mut None, prepare)?;
@@ -180,15 +180,15 @@ impl ConcurrencyControl {
         Ok(())
     }
 
-    /// Returns the capped collection's excess in this snapshot, or `None` if it is within its
-    /// limits.
+    /// Returns how far a capped collection exceeds its limits in `view`, counting pending writes.
+    /// Returns `None` if it is within them.
     fn excess(&mut self, view: &ReadView, collection: &Collection) -> Result<Option<Excess>> {
         let Some(capped) = collection.capped() else { return Ok(None) };
         if collection.layout != Layout::ByRevision {
             return Ok(None);
         }
-        // Drop pending writes that this snapshot already includes. Counting them twice would evict
-        // rows that fit.
+        // Drop pending writes that this snapshot already includes. Counting them twice would
+        // overstate the collection's size and evict too many rows.
         let applied = view.applied().map_err(crate::local_failure)?;
         self.pending.discard_through(applied.timestamp);
         let counts = view.counts(collection.id).map_err(crate::local_failure)?;

@@ -44,8 +44,9 @@ enum OrderState {
 }
 
 impl GreatestKeys {
-    /// Returns whether inserting `row_key` preserves natural order, or `None` if the collection is
-    /// not cached.
+    /// Records an insert of `row_key`, and returns whether natural order is still correct: the key
+    /// is the greatest so far, or insertion order is already indexed. Returns `None` if the
+    /// collection's state is not cached.
     fn keeps_order(&mut self, collection: CollectionId, row_key: &[u8]) -> Option<bool> {
         match self.known.get_mut(&collection)? {
             OrderState::Indexed(_) => Some(true),
@@ -72,8 +73,8 @@ impl GreatestKeys {
         self.known.insert(collection, known);
     }
 
-    /// Drops the collection's cached insertion-order state if it may depend on changes after
-    /// `proposed`, which never reached the log.
+    /// Drops the collection's cached insertion-order state if the state may depend on changes later
+    /// than the timestamp `proposed`. Those changes never reached the log.
     pub(super) fn discard_above(&mut self, collection: CollectionId, proposed: Timestamp) {
         if !matches!(self.known.get(&collection), Some(OrderState::Indexed(at)) if *at <= proposed)
         {
@@ -135,8 +136,8 @@ impl ConcurrencyControl {
         if keeps_order || collection.is_clustered() {
             return Ok(());
         }
-        // The writer's copy of the catalog entry may be outdated, so check whether insertion order
-        // is already being indexed.
+        // `collection` may be outdated. Check the current catalog to see whether the
+        // insertion-order index already exists.
         let now = read.catalog().collection(collection.id);
         if now.is_some_and(|now| now.insertion_order.is_some()) {
             return Ok(());
@@ -159,8 +160,8 @@ impl ConcurrencyControl {
         Ok(pending.filter(|key| *key > greatest.as_slice()).map_or(greatest, <[u8]>::to_vec))
     }
 
-    /// Builds the log operation that starts indexing a collection's insertion order. It lists the
-    /// existing rows, or their key range if there are too many.
+    /// Builds the logged change that starts a collection's insertion order index. The change lists
+    /// the existing rows, or only their key range if there are too many.
     fn start_order_index(
         &self,
         read: &ReadView,
@@ -199,9 +200,9 @@ impl ConcurrencyControl {
         Ok(Effect::IndexInsertionOrder { collection, since, earlier: Vec::new(), unindexed })
     }
 
-    /// Builds a log entry that adds existing rows to the index of insertion order, omitting rows
-    /// deleted or reinserted since they were read. Returns `None` if that index has changed
-    /// meanwhile.
+    /// Builds a log entry that backfills the insertion-order index with existing rows. Skips rows
+    /// that were deleted or reinserted after being read. Returns `None` if the index was dropped or
+    /// replaced meanwhile.
     pub(crate) fn plan_backfill(
         &mut self,
         read: &ReadView,
@@ -229,8 +230,8 @@ impl ConcurrencyControl {
     }
 }
 
-/// Returns an upper bound on the row keys: the greatest key, unless many deleted rows follow it.
-/// Empty if there are no rows.
+/// Returns an upper bound on the collection's row keys, or an empty key if there are no rows. The
+/// bound is the greatest key itself, unless many deleted rows follow that key.
 pub(super) fn last_key(view: &ReadView, collection: CollectionId) -> Result<Vec<u8>, EngineError> {
     end_of(view, collection, Direction::Backward)
 }

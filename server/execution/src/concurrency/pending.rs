@@ -84,8 +84,8 @@ impl<T> Versions<T> {
         self.older.push_back(std::mem::replace(&mut self.newest, (version, state)));
     }
 
-    /// Removes the pending version written at `revision`, with all older versions if it was applied
-    /// or all newer ones if it was rejected. Returns false if no version remains.
+    /// Removes the pending version written at `revision`. If that write was applied, also removes
+    /// all older versions; if it was rejected, all newer ones. Returns false if no version remains.
     fn outlives(&mut self, revision: Timestamp, end: End) -> bool {
         match end {
             End::Applied => {
@@ -186,8 +186,8 @@ impl Pending {
         self.growth.get(&collection).map_or((0, 0), |grown| (grown.documents, grown.bytes))
     }
 
-    /// Returns the newest version of each row that pending writes insert and do not delete, in
-    /// insertion order.
+    /// Returns the rows inserted by pending writes, in insertion order and in their newest
+    /// versions. Skips rows that a later pending write deletes.
     pub(super) fn inserted(
         &self,
         collection: CollectionId,
@@ -232,7 +232,8 @@ impl Pending {
         }
     }
 
-    /// Removes the versions that the log rejected, restoring their predecessors.
+    /// Removes the pending writes later than `proposed`, which the log rejected. The earlier
+    /// versions of their rows become current again.
     pub(super) fn discard_above(&mut self, proposed: Timestamp) {
         while self.order.back().is_some_and(|newest| newest.revision > proposed) {
             if let Some(trace) = self.order.pop_back() {

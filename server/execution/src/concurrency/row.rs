@@ -19,7 +19,7 @@ pub struct CurrentRow {
 }
 
 impl CurrentRow {
-    /// Creates a row version that is known to have been current only at `revision`, the timestamp
+    /// Creates a row whose read time is unknown. It is treated as read at `revision`, the timestamp
     /// of its last write.
     pub fn found(revision: Timestamp, inserted_at: Timestamp, doc: Arc<DocBuf>) -> CurrentRow {
         CurrentRow { revision, inserted_at, doc, read_at: revision }

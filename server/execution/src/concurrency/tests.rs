@@ -108,7 +108,7 @@ impl Primary {
         pending.unwrap_or_else(|| applied().unwrap()).row
     }
 
-    /// Validates a batch without proposing it.
+    /// Checks a write batch for conflicts without proposing it to the Raft log.
     fn admit(
         &mut self,
         mode: BatchMode,

@@ -35,22 +35,22 @@ const PROVISIONAL_BASE: Timestamp = Timestamp(0xffff_ffff_0000_0000);
 /// Approximate memory overhead of one change and its locks, excluding the document.
 const CHANGE_BYTES: usize = 512;
 
-/// The maximum number of a transaction's writes that may wait to be added to the in-memory overlay
-/// through which it reads its own writes. Each row lookup scans the waiting writes linearly.
+/// A transaction reads its own writes through an in-memory overlay. This is the maximum number of
+/// writes buffered before they are added to the overlay. Every row lookup scans the buffer
+/// linearly.
 const UNREAD_MAX: usize = 64;
 
-/// The limit on the approximate total size of the index keys that a transaction adds and removes,
-/// since they are all applied in one batch. It equals the most that a single-document update can
-/// add and remove.
+/// Limits the approximate total size of the index keys that a transaction adds and removes, because
+/// they are all applied in one batch. An update of a single document has the same limit.
 const TRANSACTION_KEY_COST_MAX: usize = 2 * KEY_COST_MAX;
 
 pub struct Transaction {
     id: TransactionId,
-    /// The session that, with `txn_number`, identifies the transaction to its client.
+    /// The client's session. Clients identify the transaction by this session and `txn_number`.
     session: SessionKey,
     txn_number: i64,
-    /// The replica's count of leader changes and lost log proposals when the transaction started.
-    /// If the count changes, the transaction aborts.
+    /// The replica's epoch when the transaction started. The epoch advances when the leader changes
+    /// or proposals are lost, which aborts the transaction.
     epoch: u64,
     state: UncommittedState,
     /// The collection and index creations of this transaction, which are invisible to others until
@@ -64,8 +64,8 @@ pub struct Transaction {
     /// The definition of each collection written to, as of the transaction's first write to it or
     /// its latest index creation on it.
     written: HashMap<CollectionId, Arc<Collection>>,
-    /// The greatest `_id` key in each collection inserted into, used to detect the first insert
-    /// that is not in `_id` order.
+    /// The greatest `_id` key of each collection that the transaction has inserted into. Used to
+    /// detect the first insert that is out of `_id` order.
     greatest: HashMap<CollectionId, Vec<u8>>,
     /// Number of the transaction's changes, counted from the first, whose write locks have been
     /// acquired.
@@ -206,7 +206,8 @@ impl Transaction {
         })
     }
 
-    /// Returns the collection of each change that has not been locked yet.
+    /// Returns the collection ids of the changes whose locks have not been acquired yet, one per
+    /// change.
     pub fn unlocked_collections(&self) -> impl Iterator<Item = CollectionId> {
         self.changes.iter().skip(self.locked).map(|change| change.collection.id)
     }
@@ -228,9 +229,9 @@ impl Transaction {
         last.map_or(Ok(()), |collection| self.recheck_changes(collection))
     }
 
-    /// Revalidates the buffered changes to a collection against its current indexes. A commit
-    /// creates indexes before it writes rows, so even documents that the transaction inserted and
-    /// deleted before creating an index must be indexable.
+    /// Revalidates the transaction's buffered changes to a collection against its current indexes.
+    /// A commit creates indexes before it writes rows. Every buffered document must therefore be
+    /// indexable, even one that the transaction deleted before creating the index.
     fn recheck_changes(&mut self, id: CollectionId) -> Result<()> {
         let Some(collection) = self.catalog().collection(id).cloned() else { return Ok(()) };
         for n in 0..self.changes.len() {
@@ -305,8 +306,9 @@ impl Transaction {
         // transaction's size.
         self.add_bytes(change.pre_image(collection).as_slice());
         change.drop_old_document(collection);
-        // Inserts and writes that make an index multikey must be visible to the transaction at
-        // once: the next insert checks for duplicates, and every statement reads the catalog.
+        // Two kinds of write must be visible to the transaction at once. One is an insert, because
+        // the next insert checks for duplicates. The other is a write that makes an index multikey,
+        // because every statement reads the catalog.
         let may_wait = change.seen.is_some() && !change.marks_multikey;
         self.changes.push(UncommittedChange { collection: collection.clone(), revision, change });
         self.unread += 1;
@@ -317,8 +319,9 @@ impl Transaction {
         Ok(ChangeVerdict::Accepted)
     }
 
-    /// Keeps `$natural` order correct within the transaction. At the first insert that is not in
-    /// `_id` order, starts the internal index that records insertion order, as the commit will.
+    /// Keeps `$natural` order correct within the transaction. The first insert that is out of `_id`
+    /// order creates the internal insertion-order index in the transaction's own view. The commit
+    /// later creates the real one.
     fn keep_natural_order(&mut self, collection: &Collection, row_key: &[u8]) -> Result<()> {
         let id = collection.id;
         let is_indexed = |now: &Arc<Collection>| now.insertion_order.is_some();

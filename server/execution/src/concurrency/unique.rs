@@ -36,8 +36,8 @@ pub(super) struct PreparedChange {
     /// For an update, the diff from the old document.
     difference: Option<RowDifference>,
     partial: Vec<IndexId>,
-    /// Unique index values of the old document, sorted; `held` has those of the new one. Neither
-    /// includes the row key.
+    /// The old document's keys in unique indexes, sorted and without the row key. `held` lists the
+    /// same for the new document.
     released: Vec<(IndexId, Vec<u8>)>,
     pub(super) held: Vec<(IndexId, Vec<u8>)>,
 }
@@ -169,9 +169,9 @@ impl PreparedChange {
         let mut generator = self.key_generator(doc);
         self.held.clear();
         for index in indexes_with_entries(collection) {
-            // Count the keys of a partial index even if it excludes the document: a later delete
-            // generates them anyway, because partial filters are not evaluated when a log entry is
-            // applied.
+            // Count the cost of a partial index's keys even if the index excludes the document. A
+            // later delete generates these keys anyway, because applying a log entry does not
+            // evaluate partial filters.
             match generator.keys(index) {
                 Err(error @ KeyError::Interrupted) => return Err(key_error(&error)),
                 _ if !is_member(index, &self.partial) => {}
@@ -202,8 +202,8 @@ impl PreparedChange {
         }
     }
 
-    /// Estimates two sizes for a row change: its bytes in the log, and the bytes of the new
-    /// document if only a diff is logged.
+    /// Returns the estimated size of this row change in the log, and the size of the new document
+    /// if the log omits it and holds only a diff (otherwise 0).
     pub(super) fn effect_bytes(&self) -> (usize, usize) {
         const FIXED: usize = 32;
         let length = |doc: &DocBuf| doc.as_bytes().len();
@@ -404,7 +404,8 @@ impl ConcurrencyControl {
         Ok(found)
     }
 
-    /// Returns true if the row is unchanged, or still absent, since the change was planned.
+    /// Returns true if the row has not been inserted, modified or deleted since `change` was
+    /// prepared.
     pub(super) fn is_unchanged(
         &self,
         read: &ReadView,

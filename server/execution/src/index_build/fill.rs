@@ -143,8 +143,9 @@ impl<'a> FillPhase<'a> {
         }
     }
 
-    /// Fails the index build because of a document that cannot be indexed, unless that document has
-    /// been rewritten since it was read; its writer then validated the new version.
+    /// Fails the index build with `error`, which a document caused, unless that document has
+    /// changed since it was read. In that case the write that changed it has already validated the
+    /// new version.
     async fn check_unindexable(
         &self,
         row_key: &[u8],

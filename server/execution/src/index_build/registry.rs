@@ -50,7 +50,8 @@ impl IndexBuildRegistry {
     }
 }
 
-/// A registered build of one collection's indexes. Dropping it lets another builder take over.
+/// A guard that registers a task as building some indexes of one collection. Dropping it lets
+/// another task take over the build.
 pub struct IndexBuildGuard<'a> {
     registry: &'a IndexBuildRegistry,
     pub(super) watch: &'a dyn Watch,

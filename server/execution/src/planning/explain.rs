@@ -114,7 +114,8 @@ impl PlanNode {
         }
     }
 
-    /// Shows the input of a text search as `TEXT_OR`, the stage that computes text scores.
+    /// Renames the input stage of a text search to `TEXT_OR`, the MongoDB stage that computes text
+    /// scores.
     #[must_use]
     pub fn with_scores(mut self) -> PlanNode {
         if self.stage == TEXT_MATCH

@@ -52,7 +52,7 @@ impl IndexFilters {
         if others().count() >= FILTERS_MAX || bytes > DESCRIPTION_BYTES_MAX {
             return Err(CommandError::bad_value(format!(
                 "A collection can have at most {FILTERS_MAX} index filters, with a total size of \
-                 {SHOWN_BYTES_MAX} bytes"
+                 {DESCRIPTION_BYTES_MAX} bytes"
             )));
         }
         filters.retain(|other| other.shape != filter.shape);

@@ -10,8 +10,8 @@ pub struct PlanShape {
     pub filter: DocBuf,
     pub sort: Vec<(String, i32)>,
     pub order: ValueOrder,
-    /// The query's projection. It distinguishes index filters from each other, but does not affect
-    /// the plan.
+    /// The query's projection. It is part of the shape for matching index filters, but does not
+    /// affect the plan.
     pub projection: DocBuf,
 }
 

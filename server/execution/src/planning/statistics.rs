@@ -55,7 +55,7 @@ impl StoredStatistics<'_> {
     }
 }
 
-/// Checks a candidate plan's trial run for interruption, without adding its work to the query's
+/// Lets a candidate plan's trial run be interrupted, but does not add the run's work to the query's
 /// execution statistics.
 struct TrialWatch;
 

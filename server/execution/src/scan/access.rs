@@ -66,8 +66,8 @@ pub struct NaturalOrderLimit {
 }
 
 impl NaturalOrderLimit {
-    /// The point at which a scan gives up insertion order, for queries that do not request
-    /// `$natural` order explicitly.
+    /// The default thresholds for switching from insertion order to key order. They apply to
+    /// queries that do not explicitly request `$natural` order.
     pub const DEFAULT: NaturalOrderLimit = NaturalOrderLimit { rows: 1_000_000, bytes: 4 << 30 };
 }
 
@@ -123,7 +123,8 @@ impl ScanLeaf {
         index.into_iter().chain(parts.iter().map(|part| &part.index))
     }
 
-    /// Returns the conditions on keys that the ranges do not express, if any.
+    /// Returns the conditions that must be checked on each index key because the scanned key ranges
+    /// cannot express them.
     pub(super) fn checks(&self) -> Option<&KeyChecks> {
         match self {
             ScanLeaf::Index { checks, .. } if !checks.is_empty() => Some(checks),

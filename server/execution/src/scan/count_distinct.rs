@@ -96,7 +96,8 @@ impl ScanContext<'_> {
         let mut documents = covered.map(|covered| CoveredDocuments::new(index, covered));
         let view = self.view;
         loop {
-            // The leading fields of the last index key whose document was returned.
+            // The key prefix (the first `fields` fields) of the last index entry returned. Entries
+            // with the same prefix are skipped.
             let mut last: Vec<u8> = Vec::new();
             let mut skipped = 0;
             let mut examined = 0;

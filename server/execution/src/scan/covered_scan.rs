@@ -101,8 +101,8 @@ impl<'w> EntryFilter<'w> {
     }
 }
 
-/// Appends values from an index entry to one subdocument of a covered query's result. The first
-/// `before` bytes of each value's field path name that subdocument.
+/// Appends `values` from an index entry to `doc`, which is a covered query's result or a
+/// subdocument of it. `before` is the length in bytes of the field path prefix that leads to `doc`.
 fn append(
     doc: &mut DocBuilder,
     (index, entry): (&Index, &IndexEntry<'_>),

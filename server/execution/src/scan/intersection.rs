@@ -133,8 +133,8 @@ fn next_common(
             if end.bytes() != position.as_slice() {
                 position.clear();
                 position.extend_from_slice(end.bytes());
-                // This range advanced the position, so any ranges checked before it must seek
-                // again.
+                // This range has no entry at `position` and moved it forward, so the ranges already
+                // checked must seek again.
                 is_common = n == 0;
             }
         }

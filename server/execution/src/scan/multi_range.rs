@@ -25,7 +25,7 @@ impl ScanContext<'_> {
         at: &mut usize,
         visit: &mut VisitHit<'_>,
     ) -> Result<Option<Stopped>> {
-        // Entries of a multikey index cannot cover a query.
+        // A multikey index cannot cover a query, so fetch the documents.
         let entry_use = if self.seen.is_none() { entry_use } else { EntryUse::Documents };
         let limit = if matches!(entry_use, EntryUse::Distinct { .. }) { 1 } else { RANGES_AT_ONCE };
         let left = ranges.get(*at..).unwrap_or_default();

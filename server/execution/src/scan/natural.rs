@@ -21,16 +21,16 @@ use std::sync::Arc;
 
 #[derive(Clone, Debug)]
 pub(super) struct InsertionOrderScan {
-    /// Which rows the index on insertion time covered when the query was planned. Rows added to it
-    /// later by backfill are still treated as unindexed.
+    /// The state of the insertion-order index when the query was planned. This scan treats rows
+    /// that are backfilled into the index later as unindexed.
     pub(super) insertion_order: Arc<InsertionOrderState>,
     pub(super) order: Arc<Index>,
     pub(super) direction: Direction,
     pub(super) limit: Option<NaturalOrderLimit>,
 }
 
-/// A natural-order scan switches from index lookups to a sequential collection scan only after
-/// examining this many rows, and at least `1 / WALKED_PART` of the collection.
+/// Before a natural-order scan may switch from index lookups to a sequential collection scan, it
+/// must examine this many rows and at least `1 / WALKED_PART` of the collection.
 const WALKED_MIN: u64 = 1000;
 const WALKED_PART: u64 = 32;
 
@@ -38,8 +38,8 @@ const WALKED_PART: u64 = 32;
 /// one in this many documents matches.
 const SWEEP_SELECTIVITY: u64 = 8;
 
-/// The maximum number of matching rows that a sequential collection scan buffers for sorting into
-/// insertion order. It keeps those that are to be returned first.
+/// The maximum number of matching rows that a sequential collection scan buffers in order to sort
+/// them into insertion order. If more match, the scan keeps the earliest in result order.
 const SWEEP_MATCHES_MAX: usize = 4096;
 
 #[derive(Default)]
@@ -56,8 +56,8 @@ pub(super) struct NaturalScanState {
 }
 
 impl NaturalScanState {
-    /// Returns the last insertion timestamp visited in order, if the scan stopped following
-    /// insertion order.
+    /// If the scan no longer follows insertion order, returns the last insertion timestamp that it
+    /// visited in order.
     pub(super) fn left_at(&self) -> Option<Timestamp> {
         self.left_at
     }
@@ -107,8 +107,8 @@ impl NaturalScanState {
     }
 
     /// Returns true if a sequential collection scan is likely to be faster than more lookups
-    /// through the insertion-time index. While the filter's selectivity is unknown, lookups may
-    /// take at most as long as that scan would.
+    /// through the insertion-time index. Lookups are tried first, to learn the filter's
+    /// selectivity, for about as long as a sequential scan would take.
     fn is_slow(&self, walk: &ScanContext<'_>) -> Result<bool> {
         if self.examined < WALKED_MIN
             || self.found.saturating_mul(SWEEP_SELECTIVITY) > self.examined
@@ -132,8 +132,8 @@ struct Sweep {
     /// The insertion timestamp of the last row examined before the sequential collection scan
     /// began.
     from: Option<Timestamp>,
-    /// The sequential collection scan ignores rows inserted after this timestamp. The index scan
-    /// that follows it returns them.
+    /// The sequential collection scan ignores rows inserted after this timestamp. Those rows are
+    /// returned by the index scan that runs afterwards.
     until: Timestamp,
     /// The key of the last row that the sequential collection scan read.
     after: Option<Vec<u8>>,
@@ -239,8 +239,8 @@ impl Sweep {
         outcome
     }
 
-    /// Returns true if a matching row at this position in the output order should be buffered,
-    /// because it is among the first `SWEEP_MATCHES_MAX`.
+    /// Returns whether to buffer a matching row with this rank in the output order. Only the
+    /// `SWEEP_MATCHES_MAX` lowest-ranked rows are kept.
     fn has_capacity(&mut self, rank: u64) -> bool {
         let is_later = self.earliest.peek().is_some_and(|last| last.rank < rank);
         if self.earliest.len() >= SWEEP_MATCHES_MAX && is_later {

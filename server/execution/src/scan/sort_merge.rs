@@ -30,7 +30,8 @@ pub struct SortedPart {
 const AHEAD_MAX: usize = 64;
 const AHEAD_BYTES: usize = 16 << 10;
 
-/// An index key without its common prefix. It ends with the row key.
+/// An index key without the prefix shared by all keys in its ranges. The suffix ends with the row
+/// key.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct KeySuffix {
     bytes: Vec<u8>,

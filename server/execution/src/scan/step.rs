@@ -56,8 +56,8 @@ pub(super) struct ScanContext<'w> {
     pub(super) checks: Option<&'w KeyChecks>,
     /// Filter evaluated on index entries before fetching their rows.
     pub(super) key_filter: Option<&'w KeyFilter>,
-    /// `examined` counts the documents fetched through an index since the scan last yielded. The
-    /// scan yields again when it reaches `limit`.
+    /// The number of documents fetched through an index since the scan last yielded. The scan
+    /// yields when this count reaches `limit`.
     pub(super) examined: u64,
     pub(super) limit: u64,
 }
@@ -66,8 +66,8 @@ pub(super) struct ScanContext<'w> {
 /// conditions that the key ranges cannot express.
 type VisitScanned<'v, W> = dyn FnMut(&mut W, IndexEntry<'_>, bool) -> ControlFlow<()> + 'v;
 
-/// Restricts a scan by whether documents appear in the insertion-order index, the hidden index that
-/// provides natural order.
+/// Restricts a scan to the documents that are, or are not, in the hidden index that provides
+/// natural order.
 #[derive(Clone, Copy)]
 pub(super) enum RowSubset<'w> {
     All,
@@ -79,8 +79,8 @@ pub(super) enum RowSubset<'w> {
 }
 
 impl<'w> RowSubset<'w> {
-    /// Returns the subset of documents that one part of a scan covers. If the scan switched from
-    /// insertion order to key order, `left_at` is the insertion time that it had reached.
+    /// Returns the subset of documents that the scan phase `leaf` covers. If the scan switched from
+    /// insertion order to key order, `left_at` is the insertion time at which it switched.
     pub(super) fn of(leaf: &'w ScanLeaf, left_at: Option<Timestamp>) -> RowSubset<'w> {
         match leaf {
             ScanLeaf::Rest { direction, insertion_order: arrivals } => {
@@ -140,8 +140,8 @@ impl ScanContext<'_> {
         outcome
     }
 
-    /// Scans the documents that are older than the collection's insertion-order index (which
-    /// provides natural order), and so were missing from it when the query was planned.
+    /// Scans the documents that were missing from the insertion-order index when the query was
+    /// planned, because they predate that index.
     pub(super) fn unindexed(
         &mut self,
         range: &Range,
@@ -422,8 +422,8 @@ impl EntryBuffer {
     }
 
     pub(super) fn push(&mut self, entry: IndexEntry<'_>, is_wanted: bool) {
-        // Of the index entries whose documents need not be fetched, keep only the latest, as the
-        // position to resume from.
+        // Discard the previous entry if its document need not be fetched. Such an entry is kept
+        // only while it is the newest, as the position to resume the scan from.
         let kept = self.rows.last().map_or(0, |last| last.end);
         self.bytes.truncate(kept);
         let start = self.bytes.len();

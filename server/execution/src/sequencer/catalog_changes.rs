@@ -70,8 +70,9 @@ impl Sequencer {
         let mut state = self.lock_for_writes()?;
         state.control.check_not_busy()?;
         let catalog = state.control.with_reserved_ids(self.documents.catalog());
-        // Document counts exclude writes that are not yet applied, so a collection is known to be
-        // empty only if no such writes exist. Later writers will replan against the new catalog.
+        // Document counts exclude writes that are not yet applied, so a count of zero proves that a
+        // collection is empty only when all writes are applied. Writes that arrive later are
+        // planned again with the new catalog.
         let is_all_applied = state.control.is_all_applied();
         let live = self.documents.live();
         let is_empty = |collection| {
@@ -97,8 +98,8 @@ impl Sequencer {
         self.state.lock().control.start_index_ids_at(first);
     }
 
-    /// Ensures that all later timestamps exceed `seen`, a timestamp that a client observed
-    /// elsewhere.
+    /// Ensures that all timestamps assigned from now on are greater than `seen`, a timestamp that a
+    /// client has already observed.
     pub fn advance_past(&self, seen: Timestamp) {
         self.state.lock().control.advance_past(seen);
     }

@@ -33,8 +33,8 @@ impl Sequenced {
         Ok(self.wait_committed(sequencer).await?.then_some(self.verdicts))
     }
 
-    /// Waits for the batch to commit like [`Sequenced::committed`], but returns false instead of
-    /// `None`. Cancel-safe: the caller may wait again later.
+    /// Like [`Sequenced::committed`], but returns false where that returns `None`. Cancel-safe: the
+    /// caller may wait again later.
     pub(crate) async fn wait_committed(&mut self, sequencer: &Sequencer) -> Result<bool> {
         self.status = match std::mem::replace(&mut self.status, ProposalStatus::NotProposed) {
             ProposalStatus::Submitted(submitted) => ProposalStatus::Awaited(submitted.commit()),
@@ -89,9 +89,9 @@ impl Sequencer {
             // Read the signal's generation counter before checking the log, so that no later
             // notification is missed.
             let generation = self.applied.generation();
-            // Read the applied timestamp before checking the epoch, the counter of lost proposals.
-            // The timestamp can be later than a write that never committed, but the epoch has then
-            // changed.
+            // Read the applied timestamp before the epoch, which changes whenever proposals are
+            // lost. If the timestamp has moved past a write that never committed, the epoch check
+            // then detects it.
             let applied = self.documents.applied().timestamp;
             if self.replica.epoch() != epoch {
                 return false;

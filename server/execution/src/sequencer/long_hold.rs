@@ -27,12 +27,12 @@ impl LongHolds {
         LongHoldGuard(self)
     }
 
-    /// If the sequencer's lock is being held for a long time, returns the notification count of the
-    /// signal that announces its release. The caller waits for that count to change.
+    /// Returns the current generation of the lock-release signal if a long operation holds the
+    /// sequencer's lock, and otherwise `None`. The caller waits for the generation to change.
     pub(super) fn generation(&self) -> Option<u64> {
         let is_active = || self.is_active.load(Ordering::Acquire);
-        // Check `is_active` a second time, because the lock may have been released before the
-        // signal's notification count was read.
+        // Check `is_active` again: if the lock was released just before the count was read, the
+        // caller would wait for a notification that has already been sent.
         is_active().then(|| self.signal.generation()).filter(|_| is_active())
     }
 

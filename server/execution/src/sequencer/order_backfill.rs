@@ -3,8 +3,9 @@
 //!
 //! If a collection was already large when this index was added, its older documents are not
 //! indexed, and a natural-order scan first reads their whole key range. That is efficient while
-//! they are the majority. Once there are as many newer documents, the older ones are indexed too,
-//! from last to first, so the backfill writes no more keys than the inserts did.
+//! most documents are older ones. Once the newer documents are as numerous, the older ones are
+//! indexed too, from last to first. Waiting until then means that the backfill writes no more index
+//! keys than the newer inserts did.
 
 use super::{ProposalPace, Sequencer, lost};
 use crate::concurrency::{BackfillRows, BatchRejection};
@@ -21,8 +22,8 @@ const ROWS_MAX: usize = 500;
 const EXAMINED_MAX: usize = 2000;
 const EXAMINED_BYTES_MAX: usize = 4 << 20;
 
-/// Adds older documents to the insertion-order index (which provides natural order), in every
-/// collection where they are no longer the majority.
+/// Adds documents that predate the insertion-order index to that index. A collection is backfilled
+/// only once at least half of its documents are already indexed.
 pub async fn backfill_insertion_order(sequencer: &Sequencer, watch: &dyn Watch) -> Result<()> {
     let catalog = sequencer.documents().catalog();
     let has_unindexed = |collection: &&std::sync::Arc<Collection>| {
@@ -44,8 +45,8 @@ pub async fn backfill_insertion_order(sequencer: &Sequencer, watch: &dyn Watch) 
     Ok(())
 }
 
-/// Reads the last documents that are missing from the insertion-order index, as many as fit in one
-/// log entry. Returns `None` if no backfill is needed.
+/// Reads the next batch of documents that are missing from the insertion-order index, scanning
+/// backwards. A batch fits in one log entry. Returns `None` if no backfill is needed.
 fn read(view: &ReadView, id: CollectionId, watch: &dyn Watch) -> Result<Option<BackfillRows>> {
     let Some(order_index) =
         view.catalog().collection(id).and_then(|found| found.insertion_order.clone())

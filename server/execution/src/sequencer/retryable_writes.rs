@@ -19,7 +19,7 @@ pub struct RetryableWriteRecord<'a> {
 
 /// Hook called just before retryable writes are proposed. Must not block.
 pub trait CommitGate: Send + Sync {
-    /// Fails if the writes must not be proposed.
+    /// Returns an error to prevent the writes from being proposed.
     fn pass(&self) -> Result<()>;
 }
 

@@ -7,9 +7,9 @@ use quire_documents::{Collection, CollectionId};
 use quire_errors::Result;
 
 impl Sequencer {
-    /// Returns one batch of deletions of a capped collection's oldest documents, and the key up to
-    /// which no rows remain after them. Scans without holding the sequencer's lock, and never
-    /// deletes the newest document.
+    /// Returns a batch of deletes for a capped collection's oldest documents. Also returns the key
+    /// up to which the collection will be empty once they are applied. Scans without holding the
+    /// sequencer's lock, and never deletes the newest document.
     pub(crate) fn surplus_of(
         &self,
         collection: &Collection,
@@ -28,7 +28,6 @@ impl Sequencer {
         self.state.lock().control.note_evicted(collection, through);
     }
 
-    /// Returns the signal that fires when a write leaves a capped collection over its limits.
     pub fn surplus_signal(&self) -> &Signal {
         &self.surplus
     }

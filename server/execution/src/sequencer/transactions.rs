@@ -16,14 +16,14 @@ const SHORT_BYTES_MAX: usize = 2 << 20;
 
 /// The reason a transaction could not acquire its write locks.
 pub(crate) enum LockRejection {
-    /// A catalog change is in progress. The caller should retry after more log entries are applied,
-    /// when their notification count exceeds `generation`.
+    /// A catalog change is in progress. The caller should retry once the log's progress counter
+    /// exceeds `generation`.
     Busy {
         generation: u64,
     },
     /// A catalog change is waiting for one of the transaction's collections. The caller should
-    /// retry after more log entries are applied, when their notification count exceeds
-    /// `generation`.
+    /// retry once more log entries have been applied, that is, when the apply signal's counter
+    /// exceeds `generation`.
     Closed {
         generation: u64,
     },
@@ -84,9 +84,9 @@ impl Sequencer {
         let long_hold;
         let (proposed, awaited) = {
             let mut state = self.lock_for_writes()?;
-            // To bound memory, queue only one commit that spans several log entries at a time. If
-            // its client stops waiting, its data stays queued but no longer counts against the
-            // memory budget.
+            // To bound memory, queue only one multi-entry commit at a time. The memory budget is
+            // not enough for this: if a client stops waiting, its commit stays queued but is no
+            // longer charged to the budget.
             if state.control.needs_split(transaction) && self.replica.has_parts_waiting() {
                 return Err(state.busy());
             }
@@ -103,8 +103,8 @@ impl Sequencer {
             (proposed, state.take_waiters(transaction.id()))
         };
         drop(long_hold);
-        // Wake the writers that waited for this transaction. Its writes have been proposed, so they
-        // will see them.
+        // Wake the writers that waited for this transaction. They will see its writes, which have
+        // now been proposed.
         awaited.iter().for_each(|over| over.notify());
         proposed
     }
@@ -150,8 +150,8 @@ impl Drop for ClosedCollection<'_> {
     fn drop(&mut self) {
         {
             let closed = &mut self.sequencer.state.lock().closed;
-            // Remove the collection from the list only once, because other catalog changes may also
-            // be blocking transactions on it.
+            // Remove only one occurrence of the collection id. Other catalog changes may also be
+            // blocking transactions on this collection.
             if let Some(own) = closed.iter().position(|id| *id == self.collection) {
                 closed.swap_remove(own);
             }

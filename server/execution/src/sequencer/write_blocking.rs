@@ -35,15 +35,16 @@ impl State {
     }
 
     /// Returns a `CatalogBusy` rejection, which tells the writer to wait for a signal and retry. No
-    /// wakeup is lost, because the signal's notification count is read under the lock that is also
-    /// needed to unblock writes.
+    /// wakeup can be lost: the signal's notification count is read here under the same lock that
+    /// unblocking writes takes.
     pub(super) fn busy(&self) -> BatchRejection {
         BatchRejection::CatalogBusy { generation: self.control.progress().generation }
     }
 }
 
 impl Sequencer {
-    /// Sets which writes the disk has space for. Returns the previous setting.
+    /// Records the free disk space level, which determines which writes are allowed. Returns the
+    /// previous level.
     pub fn set_disk_space(&self, level: DiskSpaceLevel) -> DiskSpaceLevel {
         std::mem::replace(&mut *self.disk_space.lock(), level)
     }
@@ -91,8 +92,8 @@ impl Drop for CollectionHold<'_> {
     fn drop(&mut self) {
         {
             let held = &mut self.sequencer.state.lock().held;
-            // Remove the collection from the list only once, because other callers may also be
-            // blocking writes to it.
+            // Remove only one occurrence of the collection from the list, because other callers may
+            // also be blocking writes to it.
             if let Some(own) = held.iter().position(|id| *id == self.collection) {
                 held.swap_remove(own);
             }

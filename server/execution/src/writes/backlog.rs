@@ -36,8 +36,8 @@ impl CommitBacklog {
         // slow-to-apply entry at a time.
         let entries_max = if sequenced.is_expensive { 1 } else { ENTRIES_MAX };
         let verdicts = self.keep(sequenced);
-        // Once the command's deadline has passed, stop waiting for commits and rely on the Raft
-        // log's own backpressure.
+        // If the command's deadline passes, this loop stops waiting for commits. The Raft log's own
+        // backpressure then limits the backlog.
         while self.waiting.lock().len() > entries_max
             && self.wait_for_oldest(sequencer, deadline).await?
         {}
@@ -85,9 +85,9 @@ impl CommitBacklog {
         }
     }
 
-    /// Waits for the oldest batch to commit. Returns false if there is none or the deadline passes.
-    /// Fails if the batch was validated against writes that were then lost, since its statement can
-    /// no longer be retried.
+    /// Waits for the oldest batch to commit. Returns false if there is no batch or the deadline
+    /// passes. Fails if the batch was validated against uncommitted writes that were later lost,
+    /// because it is too late to retry the statement.
     async fn wait_for_oldest(
         &self,
         sequencer: &Sequencer,

@@ -85,8 +85,8 @@ async fn insert_all(
             }
         }
         if inserting.batch.is_full() {
-            // Splitting an insert by document count is an internal detail, so fail points see
-            // consecutive batches as one commit.
+            // Splitting an insert into batches by document count is an internal detail, so fail
+            // points treat such batches as a single commit.
             let continues_commit = inserting.batch.bytes < ENTRY_BYTES_TARGET;
             inserting.flush().await?;
             inserting.continues_commit = continues_commit;
@@ -199,8 +199,8 @@ impl InsertState<'_, '_> {
                     if self.is_over() {
                         return Ok(());
                     }
-                    // The first document that did not fit in the log entry, and all later ones, are
-                    // validated again in the next iteration, so discard their errors for now.
+                    // Documents that did not fit in the log entry are validated again in the next
+                    // iteration, so discard their errors for now.
                     errors.retain(|(position, _)| deferred.is_none_or(|first| *position < first));
                     self.done.errors.extend(errors);
                     let Some(first) = deferred else { return Ok(()) };
@@ -243,8 +243,8 @@ impl InsertState<'_, '_> {
                 ChangeVerdict::Duplicate(error) | ChangeVerdict::Unindexable(error) => {
                     self.done.errors.push((position, self.details.limit(error)));
                 }
-                // Neither verdict needs handling: an insert reads no existing row that could be
-                // stale, and it is skipped only after an error that is already recorded.
+                // An insert is never stale, because it reads no existing row. It is skipped only
+                // after another error, which is already recorded.
                 ChangeVerdict::Stale | ChangeVerdict::Skipped => {}
                 ChangeVerdict::Deferred => return Some(position),
             }

@@ -44,7 +44,7 @@ use std::sync::Arc;
 #[derive(Clone, Copy)]
 pub struct WriteContext<'a> {
     pub sequencer: &'a Sequencer,
-    /// The transaction to read and write through, instead of the shared state.
+    /// The transaction that this statement runs in, if any.
     pub transaction: Option<&'a OpenTransaction>,
     pub watch: &'a dyn Watch,
     pub identities: &'a dyn IdentitySource,
@@ -61,8 +61,7 @@ pub struct WriteContext<'a> {
     /// Collects the commits that a multi-statement command has not waited for yet. The command must
     /// wait for them before it replies.
     pub backlog: Option<&'a CommitBacklog>,
-    /// True if the command will submit another write before it needs to read the results of this
-    /// one.
+    /// True if the command will submit another write before it needs the result of this write.
     pub more_follows: bool,
     /// Set for retryable writes, whose results are recorded in the session.
     pub retryable: Option<RetryableStatement<'a>>,
@@ -141,7 +140,8 @@ impl WriteContext<'_> {
             return Box::pin(self.create_in_transaction(transaction)).await;
         }
         let WriteContext { sequencer, identities, namespace, deadline, .. } = *self;
-        // Boxed to keep the future small in the common case, where the collection exists.
+        // Box this future to keep the enclosing one small. It is rarely needed, since the
+        // collection usually exists.
         let ensured = Box::pin(crate::ensure_collection(sequencer, identities, namespace));
         let collection = deadline.wait_prerequisite(ensured).await??;
         reject_view(&collection)?;

@@ -38,8 +38,8 @@ pub struct RetryableCommand {
 }
 
 impl RetryableCommand {
-    /// Returns the recorded result of the statement at a position, if an earlier attempt executed
-    /// it.
+    /// Returns the recorded result of the command's statement at `position`, if an earlier attempt
+    /// executed that statement.
     pub fn result(&self, position: usize) -> Result<Option<&StatementResult>> {
         let Some(record) = &self.record else { return Ok(None) };
         match record.result(self.ids.at(position)) {
@@ -56,7 +56,8 @@ impl RetryableCommand {
     }
 }
 
-/// Callback that builds the recorded result for a statement that returns its document.
+/// Callback that builds the result stored for retries, for a statement that returns the document it
+/// modified.
 pub type RecordResult<'a> = dyn Fn(&FoundAndModified) -> Result<StatementResult> + Send + Sync + 'a;
 
 /// One statement of a retryable write, or the first of a batch of statements.
@@ -69,7 +70,8 @@ pub struct RetryableStatement<'a> {
 }
 
 impl<'a> RetryableStatement<'a> {
-    /// Returns true if an earlier attempt executed the statement `offset` positions after this one.
+    /// Returns true if an earlier attempt already executed the statement at `self.position +
+    /// offset`.
     pub(super) fn was_executed(&self, offset: usize) -> Result<bool> {
         let result = self.command.result(self.position.saturating_add(offset))?;
         Ok(result.is_some())

@@ -81,8 +81,8 @@ pub(super) struct Tally {
 
 enum Attempt {
     Done(Edited),
-    /// The row is missing or does not match. That result is final only once the write at this
-    /// timestamp commits.
+    /// The row is missing or does not match the filter. This result may rest on an uncommitted
+    /// write, so it is final only once the write at this timestamp commits.
     Unmatched(Timestamp),
     Replan,
 }
@@ -149,8 +149,8 @@ async fn edit_first(
         let mut newest = Timestamp::ZERO;
         while let Some(found) = search.next(writer.watch).await? {
             match attempt_found(writer, collection, found, editor).await? {
-                // The row no longer matches because of a newer write. Remember that write's
-                // timestamp, which is waited for only if no other row matches.
+                // A newer write made the row stop matching. Remember that write's timestamp: if no
+                // other row matches, the reply must wait for that write to commit.
                 Attempt::Unmatched(depends_on) => newest = newest.max(depends_on),
                 settled => return Ok(settled),
             }

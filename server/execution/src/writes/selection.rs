@@ -82,13 +82,15 @@ fn pinned_row(filter: RawDoc<'_>, order: &ValueOrder) -> Option<Vec<u8>> {
         }
         value => value,
     };
-    // A regular expression or an array can match values other than itself.
+    // These values cannot be looked up by key: a regular expression or an array in a filter can
+    // match other values too.
     let plain = !matches!(value, RawValue::Regex { .. } | RawValue::Array(_) | RawValue::Undefined);
     let exact = order.for_operand(value).collation().is_none();
     (plain && exact).then(|| id_row_key(value))
 }
 
-/// Initial number of candidates fetched at once. Small, because many statements need only one.
+/// The number of candidate documents in the first fetch. It is small because many statements need
+/// only one document.
 const CHUNK_FIRST: usize = 4;
 const CHUNK_MAX: usize = 256;
 const CHUNK_BYTES_MAX: usize = 1 << 20;
@@ -106,8 +108,9 @@ pub(super) struct Search {
 }
 
 impl Search {
-    /// Starts a search after this command's earlier writes are applied. Also returns the
-    /// collection, or `None` if it does not exist. `limited` is true if one row is enough.
+    /// Waits until this command's earlier writes are applied, then starts a search. Returns the
+    /// search and the collection, or `None` if the collection does not exist. `limited` is true if
+    /// one row is enough.
     pub(super) async fn begin(
         writer: &WriteContext<'_>,
         selection: &Selection,

@@ -20,8 +20,9 @@ pub(super) fn check_measurement(collection: &Collection, doc: RawDoc<'_>) -> Res
     }
 }
 
-/// Returns a copy of a measurement with the fields of its `metaField` sorted by name, or `None` if
-/// already sorted. As in MongoDB, their order does not distinguish series.
+/// Returns a copy of a measurement with the subfields of its `metaField` sorted by name, or `None`
+/// if they are already sorted. As in MongoDB, measurements whose metadata differs only in field
+/// order belong to the same series.
 pub fn with_sorted_meta(collection: &Collection, doc: RawDoc<'_>) -> Option<DocBuf> {
     let meta_field = collection.time_series()?.meta_field?;
     if is_sorted(doc.get(meta_field)?) {

@@ -395,8 +395,8 @@ impl NodeRun<'_> {
             Err(BatchRejection::CatalogBusy { .. }) => return self.drain(),
             Err(BatchRejection::Locked { .. }) => unreachable!("there are no transactions"),
             Err(BatchRejection::Error(error)) => {
-                // While the failed log cannot be reopened, the node does not report lost writes, so
-                // also check whether a log fault has fired.
+                // The node reports lost writes only after it has reopened the failed log, so also
+                // check whether an injected log fault has fired.
                 let has_failed = self.node.log_files.pending_faults() < self.log_faults;
                 let known_full = !self.all_are_known() || has_failed;
                 let is_full = error.code() == Code::OutOfDiskSpace;
@@ -419,7 +419,8 @@ impl NodeRun<'_> {
         }
         let waiting = self.node.wait_for(sequenced);
         if accepted < steps.len() && accepted > 0 {
-            // One of the rows was read from a write that has since been lost.
+            // Only part of the batch was accepted, so it must have read a row from an uncommitted
+            // write that was then lost.
             assert_ne!(
                 self.node.replica.epoch(),
                 0,
@@ -433,7 +434,8 @@ impl NodeRun<'_> {
         }
     }
 
-    /// Simulates a power cut. Returns the surviving data and the states that it may contain.
+    /// Simulates a power cut. Returns the files that survive it, and the states in which the
+    /// documents may be after recovery.
     fn end(mut self) -> (CrashRemains, Vec<DocumentsModel>) {
         let cut = EngineFault::once(EngineCall::Flush, 1, EngineError::Io("cut".to_owned()));
         self.node.data_faults.fail(EngineFault { persistent: true, ..cut });

@@ -57,7 +57,7 @@ impl DocumentsModel {
 }
 
 impl BatchHistory {
-    /// Returns the state that the next writer must see.
+    /// Returns the expected state after applying every batch that was not lost.
     pub fn latest(&self) -> DocumentsModel {
         let mut model = self.initial.clone();
         for (steps, _) in self.batches.iter().filter(|(_, outcome)| *outcome != BatchOutcome::Lost)

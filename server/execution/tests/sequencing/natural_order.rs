@@ -244,8 +244,9 @@ fn greatest_key_is_recovered_after_restart() {
     check(&node, &[10, 20, 30, 15]);
 }
 
-/// An insert finds the collection's greatest key by skipping a limited number of deleted rows.
-/// Natural order must stay correct when a snapshot retains more deleted rows than that limit.
+/// When an insert looks for the collection's greatest key, it skips only a limited number of
+/// deleted rows. Natural order must stay correct when a snapshot retains more deleted rows than
+/// that.
 #[test]
 fn rows_retained_by_snapshot_preserve_natural_order() {
     const ROWS: i32 = 34_000;

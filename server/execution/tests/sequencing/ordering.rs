@@ -1,7 +1,8 @@
-//! Tests of how concurrent writers see each other's pending and lost writes.
+//! Tests of how concurrent writers see each other's uncommitted writes, including writes that fail
+//! to commit.
 //!
-//! The first batch on an idle node leads the group commit and makes no progress until polled. Later
-//! batches queue after it, which makes each interleaving deterministic.
+//! The first batch on an idle node performs the group commit, and makes no progress until its
+//! future is polled. Later batches queue behind it, which makes each interleaving deterministic.
 
 use crate::node::{
     AwaitedBatch, SequencingNode, block_on, block_on_wakeup, insert, node, poll, replace,

@@ -186,7 +186,8 @@ fn statement_is_reevaluated_after_lost_write() {
     }
 }
 
-/// A write that a primary lost on stepdown may have reached other members and be replicated back.
+/// A write that a primary lost on stepdown may have reached other members. The next primary can
+/// then replicate it back to the old one.
 #[test]
 fn lost_row_restored_by_replication_is_writable() {
     let node = node();

@@ -168,15 +168,15 @@ fn large_commits_are_queued_one_at_a_time() {
     let transactions = [(large(), [1, 2]), (large(), [3, 4])];
     for (transaction, ids) in &transactions {
         for id in ids {
-            // Two of these documents exceed one log entry.
+            // Two of these documents do not fit in one log entry.
             let document = doc! {"_id": *id, "text": "x".repeat(9 << 20)};
             let inserted = block_on(insert_document_in(&node, transaction, &document)).unwrap();
             assert_eq!(inserted.count, 1, "{:?}", inserted.errors);
         }
     }
     let [(first, _), (second, _)] = &transactions;
-    // This earlier write leads the group commit, so no queued write reaches the log until it is
-    // awaited.
+    // Writing the next group commit is this earlier write's job, so the commits queued behind it do
+    // not reach the log until the test awaits it.
     let ahead = node.sequence("c", vec![insert(&doc! {"_id": 0})]).unwrap();
     let (watches, endless) = ([(); 2].map(|()| Called::default()), CommitDeadline::unlimited());
     let mut one = pin!(first.commit(&watches[0], &endless));

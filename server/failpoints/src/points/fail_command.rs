@@ -77,8 +77,9 @@ fn read_block(fields: &mut PointFields<'_>) -> Result<Option<Duration>> {
     Ok(Some(Duration::from_millis(millis)))
 }
 
-/// Reads all outcome fields, so that none is rejected as unknown. Precedence: `closeConnection`,
-/// `errorCode`, `writeConcernError`.
+/// Parses the fields that specify the command's outcome. All are read, so that none is rejected as
+/// unknown. `closeConnection` takes precedence over `errorCode`, and `errorCode` over
+/// `writeConcernError`.
 fn read_outcome(fields: &mut PointFields<'_>) -> Result<CommandOutcome> {
     let closes = fields.flag("closeConnection")?;
     let code = super::error_code(fields)?;

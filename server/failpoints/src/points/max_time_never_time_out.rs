@@ -1,6 +1,7 @@
 //! The `maxTimeNeverTimeOut` fail point: `maxTimeMS` is not enforced.
 //!
-//! Entered once per operation that has a time limit, its own or its cursor's. `appName` in `data`
-//! restricts it to one application. Takes precedence over `maxTimeAlwaysTimeOut`.
+//! It triggers once for each operation that has a time limit or inherits one from its cursor.
+//! `appName` in `data` restricts it to one application. It takes precedence over
+//! `maxTimeAlwaysTimeOut`.
 
 pub const NAME: &str = "maxTimeNeverTimeOut";

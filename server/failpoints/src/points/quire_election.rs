@@ -1,10 +1,10 @@
 //! The `quireElection` fail point: forces or forbids elections on this node, overriding the replica
 //! set's rules. Specific to Quire.
 //!
-//! | `action` | meaning |
-//! |---|---|
-//! | `forbid` | The node never starts an election, whether after a timeout, a step-up or a leadership transfer. A current leader stays leader. Entered at each check |
-//! | `force` | The node starts an election whenever it is a follower. Entered at each election |
+//! | `action` | meaning | counts as one hit of the fail point |
+//! |---|---|---|
+//! | `forbid` | The node never starts an election, whether after a timeout, a step-up or a leadership transfer. A current leader stays leader. | each check of the fail point |
+//! | `force` | The node starts an election whenever it is a follower. | each forced election |
 
 use crate::fields::PointFields;
 use crate::point::FailPointData;

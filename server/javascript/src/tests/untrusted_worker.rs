@@ -10,7 +10,8 @@ use std::io::{self, Write};
 use std::os::unix::net::UnixStream;
 use std::time::Duration;
 
-/// Calls a function in a worker that starts and compiles normally, and then runs `answer`.
+/// Calls a function in a fake worker. The worker acknowledges the start and compile requests, and
+/// then runs `answer` to respond to the call.
 fn call_answered_by(
     time_limit: Duration,
     answer: impl FnOnce(&mut UnixStream) -> io::Result<()> + Send + 'static,

@@ -27,20 +27,20 @@ const STEP_BYTES: usize = 256 << 10;
 /// is larger. Resume tokens contain `_id`s, which can be large.
 const STEP_EVENT_BYTES: usize = 1 << 20;
 
-/// How far a change stream has got in rescanning its collection after its resume point was
-/// truncated. Document keys are stored as `{_id: ...}`.
+/// The progress of a change stream that is rescanning its collection because its resume point was
+/// truncated from the log. Document keys are stored as `{_id: ...}`.
 #[derive(Clone)]
 pub(super) struct CatchUpPosition {
-    /// The collection rescan reports changes made since this timestamp. It is rounded down to the
-    /// second, because a transaction's rows and its events have different timestamps within one
-    /// second. Some changes may therefore be reported twice.
+    /// The rescan of the collection reports changes made since this timestamp. The timestamp is
+    /// rounded down to the second, because the documents that a transaction writes and its change
+    /// events have different timestamps within that second. Some changes may therefore be reported
+    /// twice.
     since: Timestamp,
     /// The key of the last document that the collection rescan has brought up to date on the
     /// client; `None` before the first.
     reported: Option<DocBuf>,
-    /// The end of the `_id` range for which the client has already been sent the list of `_id`s
-    /// that still exist (a `remaining` event). Set only if that range extends past the last
-    /// reported document.
+    /// The upper end of the `_id` range covered by the `remaining` events sent so far. These events
+    /// tell the client which `_id`s still exist. Set only if the range extends past `reported`.
     listed: Option<DocBuf>,
 }
 
@@ -104,8 +104,8 @@ impl CatchUpPosition {
         b.finish()
     }
 
-    /// Returns whether the collection rescan has already passed the changed document, in which case
-    /// the change must be reported from the log.
+    /// Returns whether the rescan of the collection has already gone past the document that
+    /// `change` affects. If so, the change must be reported from the log.
     pub(super) fn has_passed(&self, change: &LoggedChange<'_>) -> bool {
         let Some(changed) = change.kind.document_key() else { return true };
         let key = row_key(&changed);
@@ -132,8 +132,8 @@ impl CatchUpStep<'_> {
         let mut bytes = 0_usize;
         for (revision, doc) in &changed {
             if bytes > STEP_EVENT_BYTES {
-                // The size limit for events is reached; the next step rescans the documents that
-                // are not reported yet.
+                // The events have reached the size limit. The next step rescans the documents that
+                // have not been reported yet.
                 return Ok(Some(position));
             }
             position.reported = Some(key_of(doc.as_raw()));
@@ -179,7 +179,8 @@ impl CatchUpStep<'_> {
         Ok(CatchUpBatch { ids: ids.finish(), changed, last })
     }
 
-    /// Builds the `remaining` event, which lists the `_id`s that still exist in a range.
+    /// Builds a change event of type `remaining`, which lists the `_id`s that still exist within a
+    /// range of `_id`s.
     fn remaining(&self, position: &CatchUpPosition, ids: RawDoc<'_>) -> DocBuf {
         let mut b = self.begin("remaining", position, self.token.position().time);
         append_namespace(&mut b, "ns", self.watched);

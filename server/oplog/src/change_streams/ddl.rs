@@ -22,8 +22,8 @@ impl<'a> DdlEvent<'a> {
     }
 }
 
-/// Returns the DDL event for a logged catalog change, if it produces one. `image` is the previous
-/// state, which is logged just before the change.
+/// Returns the DDL event for a logged catalog change, if it produces one. `image` is the state
+/// before the change, which the log records just ahead of it.
 pub(super) fn event<'a>(
     content: &'a Effects,
     effect: &'a Effect,
@@ -57,7 +57,8 @@ pub(super) fn event<'a>(
                 ..DdlEvent::new("modify", request.into())
             })
         }
-        // An index is reported once queries can use it.
+        // Report `createIndexes` when the index becomes usable by queries, not when its build
+        // starts.
         Effect::IndexReady { index, .. } => index_event("createIndexes", content, *index),
         Effect::DropIndex { index, .. } => index_event("dropIndexes", content, *index),
         _ => None,

@@ -35,9 +35,9 @@ const READ_BYTES: usize = 256 << 10;
 /// Capacity of the entry cache. The newest entry is cached even if it exceeds this.
 const RECENT_BYTES_MAX: usize = 16 << 20;
 
-/// Maximum size of a change event that is cached; each change in a cached log entry is assumed to
-/// take this much. Larger events are rebuilt for each stream, which costs little more than copying
-/// them.
+/// Maximum size of a cached change event. Cache accounting assumes this size for every change in a
+/// cached log entry. Larger events are rebuilt for each stream, which costs little more than
+/// copying them.
 const RECENT_EVENT_BYTES: usize = 2 << 10;
 
 /// Maximum number of cached entries returned by one read.
@@ -97,8 +97,8 @@ impl WatchedEntry {
     /// Returns the change stream scopes (collection, database, cluster) that the log entry affects,
     /// possibly with duplicates.
     fn scopes(&self) -> impl Iterator<Item = StreamScope> {
-        // An uncommitted part of a split transaction wakes no stream; its commit entry names the
-        // same collections.
+        // If a transaction spans several log entries, the entries before its commit wake no change
+        // stream. The commit entry names the same collections and wakes the streams instead.
         let content = Some(&self.content).filter(|_| !self.is_part());
         let names = content.into_iter().flat_map(|content| &content.names.collections);
         let known = names.map(|known| &known.namespace);
@@ -217,8 +217,8 @@ impl ChangeFeed {
         self.read_shared(&self.recent, next, through)
     }
 
-    /// Reads parts of a committed transaction through a separate cache, so that they do not evict
-    /// recent entries.
+    /// Reads the log entries of a committed multi-entry transaction. Uses a separate cache, so that
+    /// they do not evict recent entries.
     pub(super) fn read_parts(
         &self,
         next: u64,
@@ -266,7 +266,8 @@ impl ChangeFeed {
     /// `ChangeStreamHistoryLost` if relevant entries may have been truncated.
     pub(super) fn seek(&self, time: Timestamp, applied: AppliedPosition) -> Result<u64> {
         let found = self.log.first_since(time).map_err(unreadable)?;
-        // Check after the lookup, so that a concurrent truncation is detected.
+        // Check the log's retained range after the search, to detect a truncation during the
+        // search.
         if time < self.retained_since(applied)? {
             return Err(history_lost());
         }
@@ -327,7 +328,7 @@ fn log_truncated() -> CommandError {
     )
 }
 
-/// Returns the earliest timestamp from which a log that starts with this entry is complete.
+/// Returns the timestamp from which no changes are missing, given the first retained log entry.
 fn complete_since(first: &Entry) -> Result<Timestamp> {
     let entry = WatchedEntry::read(first)?;
     Ok(match entry.content.part() {

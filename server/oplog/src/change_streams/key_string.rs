@@ -5,8 +5,8 @@
 
 use quire_bson::{Number, RawDoc, RawValue};
 
-/// Type tags. A document field starts with the generic tag of its type class, so fields sort by
-/// type, name and value.
+/// Type tags. Each field of a document starts with a tag shared by all comparable types (such as
+/// all numbers), so fields sort by type, then name, then value.
 mod tag {
     pub(super) const MIN_KEY: u8 = 10;
     pub(super) const UNDEFINED: u8 = 15;
@@ -107,7 +107,8 @@ pub(super) fn append(out: &mut Vec<u8>, value: RawValue<'_>) {
     }
 }
 
-/// Returns the generic tag of the value's type class.
+/// Returns the `KeyString` tag of the value's type. Types that compare with each other, such as all
+/// numbers, share one tag.
 fn kind(value: RawValue<'_>) -> u8 {
     match value {
         RawValue::MinKey => tag::MIN_KEY,
@@ -188,7 +189,7 @@ fn append_magnitude(out: &mut Vec<u8>, magnitude: u64, is_negative: bool) {
     out.extend_from_slice(bytes.get(usize::from(left_out)..).unwrap_or_default());
 }
 
-/// Returns the tag for a number whose integer part takes `8 - left_out` bytes.
+/// Returns the type tag for a number whose integer part is encoded in `8 - left_out` bytes.
 fn magnitude_tag(left_out: u8, is_negative: bool) -> u8 {
     match is_negative {
         true => tag::NEGATIVE_OF_8_BYTES + left_out,

@@ -188,7 +188,8 @@ mod tests {
         assert!(split(event.as_raw(), &token(), 1000).is_err(), "a single field exceeds the limit");
     }
 
-    /// Returns the stage's output for the first event of a stream.
+    /// Pushes `event` into the stage, and returns the `_id` and `splitEvent` of each fragment that
+    /// it emits.
     fn emitted(stage: &mut LargeEvents, event: &DocBuf) -> Result<Vec<Document>> {
         let mut found = Vec::new();
         let mut full = |row: PipelineRow<'_>| {

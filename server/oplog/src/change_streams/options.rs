@@ -55,8 +55,8 @@ pub struct StreamOptions {
     /// `showRawUpdateDescription`: report updates in the oplog's diff format.
     pub raw_differences: bool,
     pub whole_deployment: bool,
-    /// The position of the collection scan with which `catchUp` replaces lost log history. Empty if
-    /// no scan has started; `None` if `catchUp` is disabled.
+    /// The position of the `catchUp` scan. With that option, a stream scans the collection when the
+    /// log history it needs is gone. Empty if no scan has started; `None` if `catchUp` is off.
     pub catch_up: Option<DocBuf>,
     /// How long pre-images and post-images stay available, in seconds. Set by the server, not the
     /// client.

@@ -70,7 +70,7 @@ pub struct ChangeStream {
     ahead: VecDeque<Arc<WatchedEntry>>,
     /// The resume token that continues after everything the stream has scanned so far.
     token: ResumeToken,
-    /// Whether the log has applied entries that this stream has not scanned yet.
+    /// Whether there are applied log entries that this stream has not scanned yet.
     is_behind: bool,
     is_over: bool,
 }
@@ -117,8 +117,8 @@ impl ChangeStream {
                 self.next = Some(StreamLogPosition::at(entry));
                 return Ok(());
             }
-            // The resume token records an unfinished scan of a different collection that had the
-            // same name, so that scan cannot continue.
+            // The resume token records an unfinished scan of a collection. A different collection
+            // now has that name, so the scan cannot continue.
             Ok(_) => history_lost(),
             Err(error) => error,
         };
@@ -129,8 +129,8 @@ impl ChangeStream {
         self.catch_up = Some(match &self.catch_up {
             Some(former) if is_same => former.restart(),
             None if is_same => CatchUpPosition::since(position.time),
-            // A collection renamed to the watched name may hold documents of any age, so report all
-            // of them.
+            // A different collection was renamed to the watched name. Its documents may be of any
+            // age, so report all of them.
             _ => CatchUpPosition::since(Timestamp::ZERO),
         });
         self.next = Some(StreamLogPosition::at(applied.index.next().0));
@@ -166,7 +166,8 @@ impl ChangeStream {
         Ok(())
     }
 
-    /// Returns the next entry to scan and the position in it, or `None` if it is not applied yet.
+    /// Returns the next log entry to scan and the stream's position within it, or `None` if that
+    /// entry has not been applied yet.
     fn entry(
         &mut self,
         applied: AppliedPosition,
@@ -331,8 +332,8 @@ impl DocumentGenerator for ChangeStream {
         self.is_behind = false;
         if self.next.is_none() && self.options.catch_up.is_some() {
             if self.token.position() > EventPosition::before(applied.timestamp.next()) {
-                // This member has not yet replicated up to the resume token, so it cannot yet
-                // report current documents in place of lost events (the `catchUp` option).
+                // With `catchUp`, current documents are reported in place of lost events. That must
+                // wait until this member has replicated up to the resume token.
                 return Ok(events);
             }
             self.locate_start(view, applied)?;

@@ -28,8 +28,8 @@ pub(super) struct Watchers {
 
 #[derive(Default)]
 struct WatchersState {
-    /// Whether the background task that tracks relevant log entries is running. Otherwise every
-    /// change stream wakes on every applied entry.
+    /// Whether a background task is tracking which log entries affect each watched namespace.
+    /// Without that task, every applied entry wakes every change stream.
     is_followed: bool,
     next: u64,
     scopes: HashMap<StreamScope, WatchedScope>,
@@ -41,7 +41,8 @@ struct WatchersState {
 struct WatchedScope {
     signal: Arc<Signal>,
     streams: usize,
-    /// The log index from which the list of entries relevant to this namespace is complete.
+    /// The log index at which tracking started. `relevant` is complete only from this index
+    /// onwards.
     since: u64,
     /// Indexes of the log entries that affect the watched namespace.
     relevant: VecDeque<u64>,
@@ -53,8 +54,8 @@ struct WatchedScope {
 }
 
 impl WatchedScope {
-    /// Restarts the tracking of relevant log entries at index `next`. Change streams must scan
-    /// earlier entries themselves.
+    /// Restarts the tracking of log entries that affect this namespace, from index `next`. Change
+    /// streams must scan earlier entries themselves.
     fn begin_at(&mut self, next: u64) {
         (self.since, self.touched, self.woken) = (next, next, next);
         self.relevant = VecDeque::new();
@@ -115,8 +116,9 @@ impl Watchers {
         has_streams
     }
 
-    /// Returns the index of the next log entry for the change stream background task to scan, if
-    /// any. If no change stream is open or the task was idle, skips all entries up to `applied`.
+    /// Returns the index of the next log entry that the background task should scan for change
+    /// streams, if there is one. If no stream is open or the task was idle, all entries up to
+    /// `applied` are skipped.
     pub(super) fn begin(&self, applied: u64) -> Option<u64> {
         let mut state = self.state.lock();
         if !state.is_followed || state.scopes.is_empty() {
@@ -126,8 +128,8 @@ impl Watchers {
         Some(state.next).filter(|next| *next <= applied)
     }
 
-    /// Records that the log was scanned up to index `next`, and which watched namespaces each entry
-    /// affects.
+    /// Records that the log was scanned up to index `next`. `touched` pairs the index of each
+    /// scanned entry with a namespace that the entry affects.
     pub(super) fn note(&self, next: u64, touched: &[(u64, StreamScope)]) {
         let mut state = self.state.lock();
         let WatchersState { scopes, waking, .. } = &mut *state;
@@ -194,16 +196,16 @@ impl WatchRegistration {
         WatchRegistration { watchers: watchers.clone(), scope: scope.clone() }
     }
 
-    /// Returns the signal notified on new changes to the watched namespace, or `None` if the
-    /// background task that scans the log is idle.
+    /// Returns the signal that fires when the watched namespace changes. Returns `None` if the
+    /// background task that scans the log for change streams is idle.
     pub(super) fn signal(&self) -> Option<Arc<Signal>> {
         let state = self.watchers.state.lock();
         let watched = state.scopes.get(&self.scope).filter(|_| state.is_followed)?;
         Some(watched.signal.clone())
     }
 
-    /// Returns whether the namespace's change streams were woken for a log entry at or after
-    /// `next`. Always true while the background task that scans the log is idle.
+    /// Returns whether the namespace's change streams were woken for a log entry with index `next`
+    /// or higher. Always true while the background task that scans the log is idle.
     pub(super) fn was_woken(&self, next: u64) -> bool {
         let state = self.watchers.state.lock();
         let watched = state.scopes.get(&self.scope).filter(|_| state.is_followed);

@@ -55,7 +55,7 @@ enum Operation<'a> {
         o: DocBuf,
         o2: Option<DocBuf>,
     },
-    /// The fields of an operation on the buckets of a time series.
+    /// An operation on the buckets of a time series. Holds the fields of its oplog entry.
     Bucket(DocBuf),
     /// Several oplog operations that represent one logged change, shown as an `applyOps` command.
     Group(Vec<DocBuf>),
@@ -249,10 +249,10 @@ struct RetryableStatements<'a> {
     session: &'a SessionKey,
     number: i64,
     statements: &'a [Statements],
-    /// A retryable write logs its statement ids as ranges. This is the number of ids in the current
-    /// range that are already assigned to oplog operations.
+    /// The number of statement ids in the first range of `statements` that are already assigned to
+    /// oplog operations.
     assigned: u32,
-    /// Optime of the previous write in the same entry (`prevOpTime`).
+    /// The optime of the previous write in the same Raft log entry (`prevOpTime`).
     previous: OpTime,
 }
 
@@ -410,7 +410,8 @@ fn append_time(b: &mut DocBuilder, at: OpTime) {
 fn reconfiguration(payload: &[u8]) -> DocBuf {
     let membership = Membership::decode(payload).unwrap_or_default();
     let detail = BoundConfig::decode(&membership.detail).ok();
-    // The initial configuration has one voter; later entries add the others.
+    // Only the entry with a single voter counts as initiation. The other initial members are added
+    // by later entries.
     let is_first = membership.voters.len() == 1 && !membership.is_joint();
     DocBuf::from(&match detail.map(|detail| detail.config.version) {
         Some(1) if is_first => doc! { "msg": "initiating set" },

@@ -12,8 +12,9 @@ use quire_collation::ValueOrder;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
-/// The external inputs of a query. They are resolved once per command, so that evaluating it again
-/// over the same documents gives the same result.
+/// The inputs of a query other than its documents, such as `$$NOW` and `let` variables. They are
+/// resolved once per command, so that re-evaluating the query on the same documents gives the same
+/// result.
 #[derive(Clone, Debug, Default)]
 pub struct Constants {
     /// `$$NOW`, in milliseconds since the epoch.
@@ -57,9 +58,9 @@ pub struct Constants {
     pub workspace: Workspace,
 }
 
-/// Whether pipeline stages come from a client request (the default) or from a view definition. A
-/// view's stages read other collections without a privilege check, so only the pipeline parser may
-/// mark stages as a view's.
+/// Whether pipeline stages come from a client request (the default) or from a view definition.
+/// Stages from a view definition skip privilege checks when they read other collections, so only
+/// the pipeline parser may set this flag.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct StageOrigin {
     is_view_definition: bool,

@@ -20,8 +20,8 @@ pub enum MetadataKind {
     /// The random number by which `$sample` selected the document.
     RandomValue = 1 << 2,
     SortKey = 1 << 3,
-    /// `{$meta: "score"}`. Stages that compute a relevance score always provide it, and set this
-    /// flag to mark it available.
+    /// `{$meta: "score"}`. A stage that computes a relevance score sets this flag to mark the score
+    /// as available.
     Score = 1 << 4,
     /// The `$text` relevance score. A `$text` filter sets this flag to mark the score as available.
     TextScore = 1 << 5,

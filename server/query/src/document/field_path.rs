@@ -46,7 +46,8 @@ pub(crate) fn names(path: &str) -> Result<Vec<String>> {
     Ok(components(path)?.map(str::to_owned).collect())
 }
 
-/// Returns the depth at which `path` ends if it starts `depth` levels down, or an error if that is too deep.
+/// Returns `depth` plus the number of components in `path`. Fails if the sum exceeds
+/// `COMPONENTS_MAX`.
 pub fn depth_below(depth: usize, path: &str) -> Result<usize> {
     let depth = depth + 1 + memchr::memchr_iter(b'.', path.as_bytes()).count();
     if depth <= COMPONENTS_MAX { Ok(depth) } else { Err(too_long()) }

@@ -199,8 +199,8 @@ fn walk_array<'a, E>(
     Ok(false)
 }
 
-/// Traverses the array element selected by a numeric path component. The matched array position
-/// `at` is unchanged, because only implicit array traversal sets it.
+/// Follows the rest of the path into the array element that a numeric path component selects. The
+/// matched array position `at` stays unchanged, because only implicit array traversal sets it.
 fn walk_position<'a, E>(
     item: RawElement<'a>,
     after: &[Part],
@@ -209,7 +209,8 @@ fn walk_position<'a, E>(
     visit: &mut impl FnMut(Option<RawValue<'a>>, Option<usize>) -> Result<bool, E>,
 ) -> Result<bool, E> {
     match item.tag() {
-        // An explicitly indexed element is not expanded, even if it is an array.
+        // If the path ends with a numeric position, the element there is visited as one value, even
+        // if it is an array.
         _ if after.is_empty() => visit(Some(item.value()), at),
         ARRAY | DOCUMENT => walk_element(item, after, leaf, at, visit),
         _ => Ok(false),

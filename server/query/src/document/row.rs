@@ -24,8 +24,8 @@ impl<'a> PipelineRow<'a> {
         PipelineRow { doc, ..self }
     }
 
-    /// Returns a row whose metadata fields `names` are replaced by those that `append` writes. The
-    /// new metadata is built in `scratch`.
+    /// Returns this row with the metadata fields in `names` removed and the fields written by
+    /// `append` added. The new metadata is built in `scratch`.
     pub(crate) fn with_metadata<'s>(
         self,
         names: &[&str],
@@ -68,8 +68,8 @@ pub enum Flow {
     More,
     /// The row was accepted and the batch is full. Send the next row when the pipeline resumes.
     Full,
-    /// The row was accepted, but a stage must read another collection before taking more. The
-    /// pipeline then resumes without waiting for a `getMore`.
+    /// The row was accepted, but a stage must read another collection before it accepts more rows.
+    /// Unlike with `Full`, the pipeline resumes without waiting for a `getMore`.
     Pause,
     /// No more rows are needed.
     End,

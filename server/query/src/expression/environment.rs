@@ -47,8 +47,8 @@ impl Variables {
     }
 }
 
-/// A document that expressions see as a field of the root document, although it is stored
-/// separately to avoid a copy.
+/// A subdocument that expressions see as the field `name` of the root document. It is stored
+/// separately to avoid copying it into the root.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct FieldOverlay<'a> {
     pub(crate) name: &'a str,

@@ -18,8 +18,8 @@ pub(super) const TABLE: Family = &[(
     }),
 )];
 
-/// The `$meta` names that any query may request. Each is listed with a flag that tells scans and
-/// stages to provide the value. If nothing provides it, the value is missing.
+/// The `$meta` names that any query may use, each with the kind of metadata that scans and stages
+/// are asked to supply for it. If none supplies the value, it is missing.
 const OPTIONAL_METADATA: &[(&str, Option<MetadataKind>)] = &[
     ("indexKey", Some(MetadataKind::IndexKey)),
     ("randVal", Some(MetadataKind::RandomValue)),
@@ -32,8 +32,9 @@ const OPTIONAL_METADATA: &[(&str, Option<MetadataKind>)] = &[
     ("vectorSearchScore", None),
 ];
 
-/// The `$meta` names that are valid only if the query produces the value, as `$text` produces
-/// `textScore`. Each is listed with its name in error messages and its kind of metadata.
+/// The `$meta` names that are valid only if the query produces the value; for example, `textScore`
+/// requires `$text`. Each entry holds the name, its wording in error messages, and the kind of
+/// metadata.
 const PROVIDED_METADATA: &[(&str, &str, MetadataKind)] = &[
     (DISTANCE, "$geoNear distance", MetadataKind::Distance),
     (NEAREST_POINT, "$geoNear point", MetadataKind::Distance),

@@ -139,7 +139,8 @@ impl Expression {
     /// Evaluates the expression. `None` is a missing value.
     pub fn evaluate(&self, env: Env<'_>) -> Result<Option<Bson>> {
         let value = self.node.evaluate(&mut EvaluationScope::new(env))?;
-        // The result may be bound to a variable and nested again, so its depth is checked here.
+        // Check the nesting depth of the result, because it may be bound to a variable and then
+        // nested further.
         if let Some(nested @ (Bson::Array(_) | Bson::Document(_))) = &value
             && !matches!(self.node, ExpressionNode::Field(_) | ExpressionNode::Constant(_))
         {

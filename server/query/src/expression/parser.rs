@@ -31,8 +31,8 @@ pub(crate) const DEPTH_MAX: usize = 200;
 type FindOperator = fn(&str, Vocabulary) -> Option<&'static OperatorEntry>;
 
 pub(crate) struct Parser<'c> {
-    /// The operator lookup, passed in to avoid a dependency cycle: operators call the parser for
-    /// their own operands.
+    /// Looks up operators by name. It is passed in to avoid a dependency cycle, since operators
+    /// call the parser for their operands.
     find_operator: FindOperator,
     pub(super) constants: &'c Arc<Constants>,
     /// Maps each local variable in scope to its index.
@@ -113,8 +113,9 @@ impl<'c> Parser<'c> {
         node
     }
 
-    /// Counts a folded constant against the memory limit, in place of the operands that it
-    /// replaces. `bytes_before` is the total from before those operands were parsed.
+    /// Counts a constant-folded value against the memory limit, and stops counting the operands
+    /// that it replaces. `bytes_before` is the total size of constants before those operands were
+    /// parsed.
     fn charge_constant(&mut self, bytes_before: usize, value: &Bson) -> Result<()> {
         self.constant_bytes = bytes_before.saturating_add(memory::measure(value)?);
         memory::check(self.constant_bytes, "the expression")?;

@@ -41,7 +41,8 @@ impl ElemMatch {
     fn matches_item(&self, item: RawElement<'_>) -> Result<bool> {
         match self {
             ElemMatch::Document(node) => match item.value() {
-                // A nested array is treated as a document keyed by index.
+                // An array element that is itself an array is matched as a document with the field
+                // names "0", "1", and so on.
                 RawValue::Document(doc) | RawValue::Array(doc) => node.matches(&Env::of(doc)),
                 _ => Ok(false),
             },
@@ -122,8 +123,8 @@ fn all_value(item: RawElement<'_>, context: &FilterContext<'_>) -> Result<Predic
         RawValue::Regex { pattern, options } => {
             Ok(Predicate::Regex(RegexPattern::new(pattern, options)?))
         }
-        // A document with other `$`-prefixed names, such as a view's pipeline stage, is a literal
-        // value.
+        // Reject only a document that starts with a query operator. Any other document is a literal
+        // value, even if it starts with a `$` name, as a view's pipeline stage does.
         RawValue::Document(doc)
             if doc.nth(0).is_some_and(|first| parse::is_field_operator(first.key())) =>
         {

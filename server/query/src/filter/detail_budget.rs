@@ -8,8 +8,8 @@ use quire_bson::{Bson, Document};
 use quire_errors::{CommandError, Result};
 use std::cell::Cell;
 
-/// Maximum decoded size of the explanation of a validation failure. Each detail counts towards it
-/// once for every level at which it is nested.
+/// Maximum in-memory size of the explanation of a validation failure. A nested detail is counted
+/// again for each detail that encloses it.
 const BYTES_MAX: usize = 128 << 20;
 
 #[derive(Default)]

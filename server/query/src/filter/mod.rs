@@ -242,8 +242,8 @@ impl ValueFilter {
         })
     }
 
-    /// Returns true if the value matches. As for a field, an array also matches through its
-    /// elements.
+    /// Returns true if the value matches. As in a query on a field, an array also matches if its
+    /// elements do.
     pub fn matches(&self, value: RawValue<'_>) -> Result<bool> {
         for predicate in &self.predicates {
             if !predicate.matches(PredicateTarget::Value(value))? {

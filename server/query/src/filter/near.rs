@@ -19,8 +19,8 @@ pub(crate) struct NearCondition {
     /// The geospatial field. `$geoNear` may omit it and use the index's field.
     path: Option<FieldPath>,
     query: NearQuery,
-    /// A `$geoNear` centre point that depends on pipeline variables. Until they are bound, the
-    /// `query` field is a placeholder.
+    /// A `$geoNear` centre point that depends on pipeline variables. Until the variables are bound,
+    /// the `query` field is a placeholder.
     deferred_point: Option<Arc<PointInVariables>>,
     /// The operators as the client wrote them.
     raw_operators: DocBuf,

@@ -139,8 +139,8 @@ fn field(
     context: &FilterContext<'_>,
     nodes: &mut Vec<FilterNode>,
 ) -> Result<()> {
-    // A filter path may have one component fewer than MongoDB allows elsewhere. Components are
-    // counted only for paths long enough to exceed the limit.
+    // The limit on path components is one lower in a filter than elsewhere in MongoDB. A short path
+    // cannot exceed the limit, so skip counting its components.
     if element.key_bytes().len() >= COMPONENTS_MAX - 1 && depth_below(1, element.key()).is_err() {
         return Err(CommandError::location(5_729_100, "FieldPath is too long"));
     }

@@ -56,8 +56,8 @@ impl FilterNode {
     }
 }
 
-/// Returns the matched array position for an `$or` of equalities on one path. Unlike other `$or`s
-/// it has one, because MongoDB rewrites it to `$in`.
+/// Returns the matched array position for an `$or` of equalities on one path. This is the only kind
+/// of `$or` that yields a position, because MongoDB rewrites it to `$in`.
 fn equal_to_any(branches: &[FilterNode], doc: RawDoc<'_>) -> Result<Option<usize>> {
     let fields: Option<Vec<&FieldPredicate>> =
         branches.iter().map(FilterNode::only_field).collect();

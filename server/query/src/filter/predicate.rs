@@ -39,9 +39,9 @@ pub(crate) enum Predicate {
 #[derive(Clone, Copy)]
 pub(crate) enum PredicateTarget<'a, 'p> {
     Document(RawDoc<'a>, &'p FieldPath),
-    /// A path whose top-level field has already been found.
+    /// A top-level element that has already been looked up, and the path that starts with it.
     Field(RawElement<'a>, &'p FieldPath),
-    /// A single value, treated as the end of a path.
+    /// A value that is tested as if a field path had led to it.
     Value(RawValue<'a>),
 }
 
@@ -159,7 +159,7 @@ impl Predicate {
 
     /// Returns true if the predicate matches a missing value.
     pub(crate) fn matches_missing(&self) -> bool {
-        // Evaluation cannot fail on a missing value.
+        // `matches_single` never returns an error for a missing value.
         self.matches_single(None).unwrap_or(false)
     }
 
@@ -171,7 +171,7 @@ impl Predicate {
     }
 }
 
-/// Returns true if the array has `wanted` elements, counting at most one more.
+/// Returns true if the array has exactly `wanted` elements. Reads at most `wanted + 1` of them.
 fn has_count(items: RawDoc<'_>, wanted: usize) -> bool {
     items.iter().take(wanted.saturating_add(1)).count() == wanted
 }

@@ -45,8 +45,8 @@ impl Filter {
         Ok(root.map(|root| Filter { root, order: self.order.clone() }))
     }
 
-    /// Returns true if the filter uses only comparisons. Such a filter gives the same result for
-    /// values that compare equal, such as the keys of one `$group` group.
+    /// Returns true if the filter uses only comparison operators. Such a filter cannot distinguish
+    /// values that compare equal, for example two keys that `$group` puts in the same group.
     pub(crate) fn only_compares(&self) -> bool {
         only_compares(&self.root)
     }

@@ -31,13 +31,13 @@ impl Filter {
         bound
     }
 
-    /// Returns a copy for documents found through the text index, whose terms need not be checked
-    /// again.
+    /// Returns a copy of the filter for documents found through the text index. The copy skips the
+    /// `$text` check where the index has already decided the match.
     #[must_use]
     pub fn after_text_index(&self) -> Filter {
         let mut trusted = self.clone();
-        // A `$text` under `$or` must still be rechecked, since the other branches' documents come
-        // from other indexes.
+        // Only a top-level `$text` can skip the check. Under `$or`, a document may have come from
+        // another branch's index.
         let nodes = match trusted.root_mut() {
             FilterNode::And(conjunction) => conjunction.others_mut(),
             node => std::slice::from_mut(node),
@@ -74,7 +74,7 @@ impl Filter {
         near_in(self.root()).is_some_and(|near| near.path().is_none())
     }
 
-    /// Returns a copy whose proximity condition uses this field.
+    /// Returns a copy of the filter whose `$geoNear` condition applies to the field `path`.
     #[must_use]
     pub fn near_in(&self, path: &str) -> Filter {
         let mut bound = self.clone();
@@ -84,8 +84,8 @@ impl Filter {
         bound
     }
 
-    /// Returns a copy with the proximity centre point resolved from variables, or `None` if it
-    /// needs none.
+    /// Returns a copy of the filter with the variables in its `$near` centre point replaced by
+    /// their values. Returns `None` if there are no such variables.
     pub(crate) fn resolved(&self, variables: &Variables) -> Result<Option<Filter>> {
         if !near_in(self.root()).is_some_and(NearCondition::needs_variables) {
             return Ok(None);

@@ -31,8 +31,8 @@ pub trait Supervisor: Send + Sync {
     /// Called when the computation spills to disk.
     fn on_spill(&self) {}
 
-    /// Called when the thread is waiting for another process and will use no CPU until its next
-    /// interruption check.
+    /// Called when the thread starts waiting for another process. The thread uses no CPU until its
+    /// next interruption check.
     fn blocked(&self) {}
 
     /// The budget to which the request's working memory is charged.
@@ -68,8 +68,9 @@ pub fn checkpoint() -> Result<()> {
     if LAST_EPOCH.get() == epoch { Ok(()) } else { poll_supervisor(epoch) }
 }
 
-/// Lets other clients run, like [`checkpoint`], in a loop that cannot return an error. If the
-/// computation has been interrupted, the next call to [`checkpoint`] reports it.
+/// Gives other clients a chance to run. Use it instead of [`checkpoint`] in a loop that cannot
+/// return an error. If the computation has been interrupted, the next call to [`checkpoint`]
+/// reports it.
 #[inline]
 pub(crate) fn yield_point() {
     let _ = checkpoint();
@@ -104,8 +105,8 @@ pub fn note_blocked() {
     }
 }
 
-/// Returns a zero-byte reservation against the memory budget of the request that runs on this
-/// thread, if there is such a request.
+/// Returns an empty reservation in the memory budget of the request running on this thread, or
+/// `None` if no request is running.
 pub(crate) fn request_charge() -> Option<MemoryCharge> {
     SUPERVISOR.with_borrow(|supervisor| {
         Some(MemoryCharge::new(supervisor.as_ref()?.memory()?, MemoryUser::Stages))

@@ -17,7 +17,8 @@ const UNCHARGED_BYTES: usize = 2 << 10;
 /// Specifications up to this size are parsed without estimating the size of their parse trees.
 const SHORT_SPEC_BYTES: usize = 16 << 10;
 
-/// Approximate size of the parse tree for an array item, a named field, and a further path component.
+/// Approximate parse tree size per array item, per named field, and per additional component of a
+/// dotted path, respectively.
 const ITEM_BYTES: usize = 48;
 const FIELD_BYTES: usize = 192;
 const COMPONENT_BYTES: usize = 384;

@@ -97,8 +97,8 @@ impl AssignedFields {
         FieldSet::of(replaced.map(|(name, _)| name.as_str()))
     }
 
-    /// Returns the fields that the expressions read, plus the assigned fields, which keep their
-    /// position in the document.
+    /// Returns the input fields that the stage needs: those that its expressions read, and those
+    /// that it assigns. An assigned field is needed because it keeps its position in the document.
     fn reads(&self) -> FieldSet {
         let mut reads = self.writes();
         self.entries.iter().for_each(|(_, node)| node.add_reads(&mut reads));

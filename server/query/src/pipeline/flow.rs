@@ -102,7 +102,8 @@ pub trait Stage: Send {
         0
     }
 
-    /// Returns whether the stage is a blocking sort that an index could have provided.
+    /// Returns whether the stage is a blocking sort that an index scan in the same order could have
+    /// replaced.
     fn sorts(&self) -> bool {
         false
     }

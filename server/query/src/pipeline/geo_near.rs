@@ -45,7 +45,7 @@ struct GeoNearOptions<'a> {
 struct GeoNearOutputFields {
     distance: Option<Vec<String>>,
     multiplier: f64,
-    /// The `includeLocs` path, which receives the nearest geometry.
+    /// The `includeLocs` output path, where the document's nearest location is stored.
     location: Option<Vec<String>>,
 }
 

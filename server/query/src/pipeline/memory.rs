@@ -16,7 +16,7 @@ pub(super) const STAGE_BYTES_MAX: usize = 100 * 1024 * 1024;
 /// pressure.
 const SMALL_BYTES: usize = 16 << 10;
 
-/// A stage reserves extra memory in advance, equal to its current usage divided by this number.
+/// A stage that uses `n` bytes reserves a further `n / AHEAD_PARTS` bytes in advance.
 const AHEAD_PARTS: usize = 8;
 
 /// Tracks the memory used by one stage.

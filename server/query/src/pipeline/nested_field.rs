@@ -26,7 +26,7 @@ pub(super) fn set<'s>(
 /// A callback that writes the field with the given name, or omits it.
 pub(super) type PutField<'p> = dyn FnMut(&str, &mut DocBuilder) + 'p;
 
-/// Returns a copy of `doc` in which `put` writes the field at `path`.
+/// Returns a copy of `doc` with the field at `path` replaced by whatever the callback `put` writes.
 pub(super) fn set_with<'s>(
     scratch: &'s mut ScratchBuffer,
     doc: RawDoc<'_>,

@@ -23,7 +23,8 @@ pub(super) const STAGES_MAX: usize = 1000;
 #[derive(Clone, Copy)]
 pub(super) struct ViewPrefix<'a> {
     pub(super) stages: RawDoc<'a>,
-    /// The positions in `stages` at which each of several stacked views starts.
+    /// For a view defined on other views, the position in `stages` at which each view's pipeline
+    /// starts.
     pub(super) starts: &'a [usize],
     pub(super) constants: &'a Arc<Constants>,
     pub(super) hides_source: bool,
@@ -81,9 +82,9 @@ pub(super) fn pipeline_on_view(
         misplaced = misplaced.or(position_error);
         match entry.parse {
             table::StageParser::Stages(parse) => {
-                // A view's `$sample` is parsed with the command's evaluation context instead of the
-                // view's. It has no expressions, and it must know which `$meta` values the whole
-                // command uses.
+                // Parse a `$sample` stage in a view with the command's evaluation context, not the
+                // view's. `$sample` contains no expressions, and it needs to know which `$meta`
+                // values the whole command uses.
                 let own = view.filter(|_| at < view_count && entry.name != "$sample");
                 let parsed = parse(entry.name, spec, own.map_or(constants, |view| view.constants))?;
                 if let Some(view) = own {
@@ -122,9 +123,9 @@ pub(super) fn pipeline_on_view(
     Ok(pipeline)
 }
 
-/// Hides each view's sort keys and filtered-out documents from the stages that follow it. A view
-/// defined on another view is treated as untrusted, like the client's own stages, because the
-/// client may have defined it.
+/// Hides each view's sort keys and filtered-out documents from the stages that follow the view.
+/// When views are nested, only the innermost is trusted, because the client may have defined the
+/// outer ones.
 fn isolate(stages: Vec<StageSpec>, layers: &[(usize, Constants)]) -> Result<Vec<StageSpec>> {
     let mut remaining = stages.into_iter();
     let mut isolated: Vec<StageSpec> = Vec::new();

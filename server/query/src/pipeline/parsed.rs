@@ -47,8 +47,8 @@ impl Pipeline {
         self.stages.first().is_some_and(|first| first.is_near())
     }
 
-    /// Returns whether the pipeline starts with a proximity or `$text` query, which must run on the
-    /// indexed collection.
+    /// Returns whether the pipeline starts with a proximity or `$text` query. Such a query needs an
+    /// index, so it must read directly from a collection.
     pub(super) fn requires_indexed_source(&self) -> bool {
         self.needs_index() || self.stages.first().is_some_and(StageSpec::searches_text)
     }
@@ -60,12 +60,12 @@ impl Pipeline {
         Pipeline { variables, ..self }
     }
 
-    /// Prepares the pipeline for planning by resolving a leading proximity query whose point is a
-    /// variable.
+    /// Prepares the pipeline for planning. If it starts with a `$near` filter whose centre point is
+    /// a variable, substitutes the variable's value.
     pub fn resolve_near_point(mut self) -> Result<Pipeline> {
         for stage in &mut self.stages {
-            // Check all leading filters, since a `$lookup` join filter may precede the proximity
-            // query.
+            // Check every leading filter, because `$lookup` may have inserted its join filter
+            // before the proximity query.
             let StageKind::Match(filter) = &mut stage.kind else { break };
             if let Some(resolve_near_point) = filter.resolved(&self.variables)? {
                 *filter = Arc::new(resolve_near_point);

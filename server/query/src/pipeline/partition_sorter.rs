@@ -17,7 +17,7 @@ const LENGTH_BYTES: usize = 4;
 #[derive(Clone, Copy, Debug)]
 pub(super) struct PartitionKeys<'a> {
     pub(super) partition: &'a [u8],
-    /// The key for the sort pattern; equal for ties.
+    /// The encoded values of the sort pattern's fields. Documents that tie have the same key.
     pub(super) sort_key: &'a [u8],
 }
 

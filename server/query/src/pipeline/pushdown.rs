@@ -26,7 +26,7 @@ pub enum PushedDown {
     Filter,
     /// The scan filters and sorts.
     Sort,
-    /// The scan filters, sorts, skips and limits.
+    /// The scan applies the filter, sort, skip and limit.
     Window,
 }
 
@@ -61,8 +61,7 @@ impl PushdownPrefix {
         }
     }
 
-    /// Returns whether the leading stages that can be pushed into the scan include no `$sort`,
-    /// `$skip` or `$limit`.
+    /// Returns whether the pushed-down stages only filter, with no `$sort`, `$skip` or `$limit`.
     pub fn only_filters(&self) -> bool {
         self.sort.is_none() && self.window.is_empty()
     }
@@ -82,8 +81,8 @@ impl PushdownPrefix {
         NeededFields::of(&fields, below, filter)
     }
 
-    /// Returns the leading stages that must still run after a scan that executes only the
-    /// `provided` part of them.
+    /// Returns the stages of this prefix that the scan does not execute. `provided` says which ones
+    /// it does execute.
     pub fn remaining(&self, provided: PushedDown) -> Pipeline {
         let mut stages = Vec::new();
         if provided < PushedDown::Filter {

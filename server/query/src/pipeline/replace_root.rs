@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 #[derive(Clone, Debug)]
 struct Replace {
-    /// How the error message for a non-object result refers to the stage's expression.
+    /// The name of the stage's expression in the error message for a result that is not an object.
     label: &'static str,
     root: Arc<Expression>,
     variables: Variables,

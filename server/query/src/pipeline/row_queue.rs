@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 pub(super) struct RowQueue {
     rows: VecDeque<OwnedPipelineRow>,
     bytes: usize,
-    /// Holds all rows once the queue has spilled.
+    /// The on-disk queue. Once it exists, it holds all the rows.
     spilled: Option<SpilledQueue>,
     len: usize,
 }

@@ -65,7 +65,8 @@ impl StageChain {
         Ok(flow)
     }
 
-    /// Reopens the input after it has ended. Only valid if no stage is blocking.
+    /// Lets the pipeline accept more rows after its input has ended. Only valid if no stage is
+    /// blocking.
     pub fn reopen_input(&mut self) {
         self.ended = false;
         self.finished = 0;
@@ -145,7 +146,7 @@ impl StageChain {
     }
 }
 
-/// Presents the stages after a given stage as its output.
+/// The remaining stages of a pipeline, wrapped as the `Output` of the stage before them.
 struct Downstream<'a> {
     stages: &'a mut [Box<dyn Stage>],
     output: &'a mut dyn Output,
@@ -191,8 +192,8 @@ impl Downstream<'_> {
 }
 
 /// Passes the row in `step` through `stages` until a stage consumes it or it reaches `output`.
-/// `passed` is the number of earlier stages. Raises `pending` to cover every stage that asks to be
-/// resumed.
+/// `passed` is the number of stages before `stages`. When a stage asks to be resumed, `pending` is
+/// set to its 1-based position in the pipeline.
 #[inline]
 fn forward<'a>(
     mut step: StageStep<'a>,

@@ -65,8 +65,8 @@ pub(super) trait StageDefinition: std::fmt::Debug + Send + Sync {
         false
     }
 
-    /// Returns whether the output contains only values looked up by field name, so the input's
-    /// field order is unobservable.
+    /// Returns whether the stage's output is independent of the order of fields in its input
+    /// documents.
     fn ignores_field_order(&self) -> bool {
         false
     }
@@ -87,7 +87,8 @@ pub(super) trait StageDefinition: std::fmt::Debug + Send + Sync {
         None
     }
 
-    /// Returns the operand for `explain`, if the optimiser rewrote the stage.
+    /// Returns the stage's specification as `explain` should show it, if the optimiser rewrote the
+    /// stage.
     fn explain(&self, _written: RawValue<'_>) -> Option<DocBuf> {
         None
     }
@@ -95,8 +96,8 @@ pub(super) trait StageDefinition: std::fmt::Debug + Send + Sync {
 
 pub(super) type AbsorbedPredicates = (Option<Arc<dyn StageDefinition>>, Vec<Filter>);
 
-/// Maximum length of a renamed field that the optimiser tracks, since it copies the name into every
-/// rewritten predicate.
+/// The optimiser tracks a field through a rename only if its name is at most this long, because the
+/// name is copied into every rewritten predicate.
 const RENAMED_BYTES_MAX: usize = 256;
 
 /// An input field that a stage outputs unchanged under another path.
@@ -107,8 +108,8 @@ pub(super) struct RenamedField {
 }
 
 impl RenamedField {
-    /// Records that a stage outputs the field `from` as `to`. Returns `None` if `from` is too long
-    /// or is a dotted path, which may traverse arrays and so change the value's structure.
+    /// Describes a rename of the field `from` to `to`. Returns `None` if `from` is too long or is a
+    /// dotted path. A dotted path may traverse arrays, which would change the value's structure.
     pub(super) fn of(from: String, to: &str) -> Option<RenamedField> {
         let is_at_top = (1..=RENAMED_BYTES_MAX).contains(&from.len()) && !from.contains('.');
         is_at_top.then(|| RenamedField { from, to: to.to_owned() })
@@ -131,8 +132,8 @@ pub(super) struct WantedFields {
 
 impl WantedFields {
     /// Returns the input fields that a stage must keep, given the fields it modifies (`writes`) and
-    /// those it fully overwrites (`replaces`). Overwritten fields are kept only if field order is
-    /// observable.
+    /// those it fully overwrites (`replaces`). Overwritten fields are kept only if field order can
+    /// affect the pipeline's result.
     pub(super) fn fields_to_retain(&self, writes: &FieldSet, replaces: &FieldSet) -> FieldSet {
         let mut kept = self.fields.clone();
         kept.extend(writes);
@@ -144,9 +145,10 @@ impl WantedFields {
 pub(super) enum RowMapping {
     /// One output row per input row, in order.
     OneToOne,
-    /// Any number of output rows per input row, in order and independent of other rows.
+    /// Each input row yields any number of output rows. Order is preserved, and rows do not affect
+    /// each other.
     OneToMany,
-    /// All input rows unchanged, followed by rows from another source.
+    /// The stage outputs all input rows unchanged, followed by rows from another source.
     Union,
     /// The output depends on several input rows or on their count (a blocking stage).
     Blocking,

@@ -38,8 +38,8 @@ pub(super) fn not_on_collection(source: &str) -> CommandError {
     ))
 }
 
-/// Parses the sub-pipeline of the stage `name`, with `variables` in scope. Fails with the error
-/// code `sink` if it contains `$out`, `$merge` or `$changeStream`.
+/// Parses the sub-pipeline of the stage `name`, with `variables` in scope. `sink` is the error code
+/// to return if the sub-pipeline contains `$out`, `$merge` or `$changeStream`.
 pub(super) fn parse(
     name: &str,
     sink: i32,

@@ -111,8 +111,8 @@ fn of_compare(op: Op, operand: &Operand) -> Option<Intervals> {
 fn of_equality(operand: &Operand) -> Intervals {
     let mut list = vec![Interval::point(operand.clone())];
     if let RawValue::Array(items) = operand.value() {
-        // To match an array by equality, scan two index keys: its first element, and the whole
-        // array. The whole array is the key when it is nested in another array.
+        // Equality with an array needs two index keys. The array's first element finds fields equal
+        // to the array. The whole array finds fields that contain it as an element.
         let first = items.iter().next().map_or(RawValue::Undefined.into(), Operand::from);
         list.push(Interval::point(first));
     }
@@ -168,8 +168,8 @@ fn text_after(prefix: &str) -> Option<String> {
     None
 }
 
-/// Returns the bounds for a missing field, which is indexed as null, or possibly as undefined below
-/// an empty array.
+/// Returns the index bounds for a missing field. It is indexed as null, or possibly as undefined if
+/// its path passes through an empty array.
 fn of_absence() -> Interval {
     Interval::new(RawValue::Undefined.into(), true, RawValue::Null.into(), true)
 }

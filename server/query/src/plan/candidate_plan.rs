@@ -28,7 +28,7 @@ pub(super) enum PlanRank {
     SortedEarly,
     Range,
     UnionOfRanges,
-    /// An unbounded scan in sort order, without a limit.
+    /// A full index scan that provides the sort order, for a query without a limit.
     Sorted,
     /// A full scan of a sparse or partial index, which is smaller than the collection.
     FullPartialIndex,
@@ -38,7 +38,8 @@ pub(super) enum PlanRank {
 }
 
 impl PlanRank {
-    /// Returns whether the plan has selective bounds, as each branch of a union must.
+    /// Returns whether the plan restricts the range that it scans. Every branch of a union must do
+    /// so.
     pub(super) fn is_bounded(self) -> bool {
         matches!(
             self,
@@ -159,8 +160,8 @@ impl<'i> CandidatePlan<'i> {
             && others.iter().all(|bound| own.contains(bound))
     }
 
-    /// Returns the bounds on the scan's leading equality fields and the next field, by field path.
-    /// Returns `None` unless the plan is a single scan.
+    /// Returns the index bounds of the scan's leading equality fields and of the field after them,
+    /// each with its field path. Returns `None` unless the plan is a single scan.
     fn bounds(&self) -> Option<Vec<(&str, &Intervals)>> {
         let (index, scan) = match &self.target {
             PlanTarget::Rows { scan, .. } => (&*ROWS, scan),

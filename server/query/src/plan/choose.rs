@@ -1,7 +1,7 @@
 //! Enumerates the candidate plans for a query and selects one.
 //!
-//! Candidates are ordered by the rules in [`Rank`], and by counting keys where the rules cannot
-//! decide.
+//! Candidates are ranked by the rules in `PlanRank`. Where those rules cannot decide, the planner
+//! counts the index keys that each candidate would scan.
 
 use super::candidate_plan::{CandidatePlan, PlanRank, PlanTarget, ROWS};
 use super::cost::{self, IndexStatistics};
@@ -166,7 +166,8 @@ impl<'q> PlannerInput<'q> {
         cost::best(plans, !self.sort.is_empty(), self.wanted, self.numbers)
     }
 
-    /// Enumerates all candidate plans, starting with `rows`, the scan of the collection itself.
+    /// Enumerates all candidate plans. The first is `rows`, the plan that reads the collection
+    /// without an index.
     fn plans(
         self,
         conditions: &PlannerPredicates<'_>,
@@ -302,8 +303,8 @@ impl<'q> PlannerInput<'q> {
         few.find_map(|manner| Some((manner.exploded_fields, self.direction(scan, index, manner)?)))
     }
 
-    /// Quickly rules out indexes that cannot provide bounds, order or covering, and are not sparse
-    /// or partial.
+    /// A quick check whether the index could be useful: it might provide bounds or the sort order,
+    /// might cover the query, or is sparse or partial.
     fn may_help(self, conditions: &PlannerPredicates<'_>, index: &IndexDescription) -> bool {
         let first = index.spec.fields.first().map_or("", |field| &*field.path);
         !self.sort.is_empty()
@@ -456,8 +457,8 @@ impl<'q> PlannerInput<'q> {
         }))
     }
 
-    /// Plans one `$or` branch as index scans that can be merge-sorted with those of the `first`
-    /// branch. Also returns the number of scans.
+    /// Plans one `$or` branch as index scans whose output can be merged, in sort order, with the
+    /// scans of the branch `first`. Also returns the number of scans.
     fn sorted_branch(
         self,
         conditions: &PlannerPredicates<'_>,

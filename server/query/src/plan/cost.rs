@@ -122,7 +122,7 @@ fn cheapest(
     let worth = counting_budget(contenders.len(), documents, wanted, usual_work);
     measure(&mut contenders, documents, worth)?;
     let bounded = contenders.iter().filter(|contender| contender.is_bounded);
-    // The shortest bounded scan is an upper bound on the number of matches.
+    // The query cannot match more documents than the shortest bounded index scan contains.
     let matching = bounded.map(|contender| contender.length).min().unwrap_or(documents).max(1);
     for contender in &mut contenders {
         contender.cost = contender.expected_cost(matching, sorts, wanted);
@@ -146,8 +146,8 @@ fn cheapest(
     Ok(Selection::One(position))
 }
 
-/// Returns the cost and positions of the best two candidates for index intersection. The estimate
-/// assumes independent predicates.
+/// Picks the two best plans for an index intersection. Returns the intersection's cost and their
+/// positions in `plans`. The cost estimate assumes that their predicates are independent.
 fn best_intersection(
     plans: &[CandidatePlan<'_>],
     contenders: &[Contender<'_>],
@@ -164,8 +164,9 @@ fn best_intersection(
     Some((common.saturating_add(keys / KEYS_FOR_DOCUMENT), [first.position, second.position]))
 }
 
-/// Selects the candidates worth measuring: bounded plans, covered plans and, with a limit, plans
-/// that provide the sort. The list is empty if there is no choice.
+/// Selects the candidate plans whose cost is worth measuring: those with index bounds, covered
+/// plans and, if the query has a limit, those that provide the sort. Returns an empty list if the
+/// best plan is already clear.
 fn contenders<'w>(
     plans: &[CandidatePlan<'_>],
     ends_early: bool,
@@ -199,7 +200,7 @@ fn contenders<'w>(
     kept.into_iter().map(contender).collect()
 }
 
-/// Returns how many keys to count on each candidate.
+/// Returns the maximum number of index keys to count when estimating each candidate plan's cost.
 fn counting_budget(
     plans: usize,
     documents: u64,
@@ -214,7 +215,8 @@ fn counting_budget(
     each.min(is_enough).max(FEW)
 }
 
-/// Measures each candidate's scan length, counting at most `most` keys and estimating beyond that.
+/// Finds how many keys each candidate plan would scan. Counts up to `most` keys, and estimates the
+/// length of longer scans.
 fn measure(contenders: &mut [Contender<'_>], documents: u64, most: u64) -> Result<()> {
     let mut counted = 0_u64;
     while counted < most && !contenders.iter().any(|it| it.is_bounded && it.is_at_end) {
@@ -252,8 +254,8 @@ impl Contender<'_> {
         Ok(sum)
     }
 
-    /// Estimates the keys scanned, assuming that `matching` documents are evenly distributed.
-    /// Covered scans are discounted.
+    /// Estimates the plan's cost as the number of index keys scanned, assuming that the `matching`
+    /// documents are spread evenly over the scan. A covered scan counts as cheaper.
     fn expected_cost(&self, matching: u64, sorts: bool, wanted: Option<u64>) -> u64 {
         let visited = match wanted {
             Some(wanted) if self.provides_sort => {
@@ -377,7 +379,8 @@ mod tests {
         assert_eq!(by(both(), [100, 500_000, 0]), "a");
         assert_eq!(by(both(), [500_000, 200_000, 0]), "b");
         assert_eq!(by(doc! {"a": 1, "b": {"$gt": 2}}, [500_000, 100, 0]), "b");
-        // A slightly smaller key count does not override the plan that the rules rank first.
+        // The plan that the heuristic rules rank first is kept if another plan reads only slightly
+        // fewer keys.
         assert_eq!(by(both(), [110, 100, 0]), "a");
         assert_eq!(by(both(), [60, 2, 0]), "a");
     }
@@ -400,7 +403,8 @@ mod tests {
         assert_eq!(plan([600_000, 400_000, most], None), "b_1: b: [2, 2]");
         assert_eq!(plan([20_000, 900, most], None), "b_1: b: [2, 2]");
         assert_eq!(plan([20_000, 10_000, most], Some(5)), "b_1: b: [2, 2]");
-        // A range scan is not in primary key order, so it cannot be intersected.
+        // The index entries of a range scan are not in primary key order, so the scan cannot take
+        // part in an index intersection.
         assert_eq!(plan([20_000, most, 10_000], None), "c_1: c: (1, inf.0]");
     }
 

@@ -29,7 +29,8 @@ pub(crate) fn bounds(index: &IndexSpec, intervals: &[Intervals], backwards: bool
 
 fn interval(interval: &Interval, downwards: bool, collated: bool) -> String {
     let show = |value: RawValue<'_>| match value {
-        // `quire_collation` encodes each byte of a collation key as one character.
+        // Show a collation key in hex. `quire_collation` stores each byte of the key as one
+        // character of the string.
         RawValue::String(key) if collated && !key.is_empty() => {
             let bytes: String = key.chars().map(|c| format!("{:02x}", u32::from(c))).collect();
             format!("CollationKey(0x{bytes})")

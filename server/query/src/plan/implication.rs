@@ -98,20 +98,23 @@ fn is_by_same_order(known: &ValueOrder, wanted: &Predicate) -> bool {
         || match wanted {
             Predicate::Compare(compare) => compare.order() == known,
             Predicate::In(list) => list.patterns().is_empty() && list.order() == known,
-            // Collation changes neither the type of a string nor any number.
+            // Collation does not affect `$type` or `$mod`.
             Predicate::Type(_) | Predicate::Modulo(_) => true,
             _ => false,
         }
 }
 
-/// Returns whether a predicate holds whenever some value on the path satisfies it.
+/// Returns whether this is the kind of predicate that matches a document as soon as any one value
+/// on the path satisfies it.
 fn is_value_test(predicate: &Predicate) -> bool {
     !matches!(predicate, Predicate::Not(_) | Predicate::All(_) | Predicate::Never)
 }
 
-/// Returns whether every document with `value` on the path satisfies `wanted`.
+/// Returns whether every document that matches `{path: value}` also satisfies the predicate
+/// `wanted`.
 fn accepts_value(wanted: &Predicate, value: &Operand) -> bool {
-    // Equality with null also matches a missing field, so `wanted` must accept that too.
+    // A query for null also matches documents that lack the field, so `wanted` must match those
+    // too.
     let missing_too = value.tag() == 0x0A;
     let single = matches!(
         wanted,

@@ -1,9 +1,9 @@
 //! Checks individual index keys against the bounds that key ranges cannot express, and tells the
 //! scan where to skip ahead.
 //!
-//! After the first non-equality field, matching keys are not contiguous. Checking each key avoids
-//! fetching documents and gives the next position to seek to. Geospatial cells in a key are also
-//! tested more precisely than key ranges allow.
+//! In a compound index, bounds on the fields after the first non-equality field do not select a
+//! contiguous key range. Checking each key avoids fetching documents, and gives the next position
+//! to seek to. Geospatial cells in a key are also tested more precisely than key ranges allow.
 
 use super::interval::Intervals;
 use super::ranges;
@@ -14,15 +14,16 @@ use std::ops::Bound;
 /// Constraints on individual fields of an index key.
 #[derive(Clone, Debug, Default)]
 pub struct KeyChecks {
-    /// The index fields to check, in order of position, each with its sorted ranges of allowed
-    /// encoded values.
+    /// The index fields to check, in index order. Each pair holds the field's position and the
+    /// sorted ranges that its encoded value may fall in.
     fields: Vec<(usize, Vec<Range>)>,
-    /// Checks on geospatial cell fields, by position.
+    /// Filters for the key fields that hold geospatial cells, each with the field's position in the
+    /// key.
     cells: Vec<(usize, GeoCellFilter)>,
 }
 
 impl KeyChecks {
-    /// Builds checks for the bounds that the scan ranges omit.
+    /// Builds checks for the index bounds that the scanned key ranges do not already enforce.
     pub(crate) fn for_residual_bounds(fields: &[IndexField], bounds: &[Intervals]) -> KeyChecks {
         let left = fields.iter().zip(bounds).enumerate().skip(ranges::ranged_field_count(bounds));
         let left = left.filter(|(_, (_, bounds))| !bounds.is_all());
@@ -95,7 +96,8 @@ fn seek_key_after(prefix: &[u8], value: &[u8], ranges: &[Range]) -> Option<Vec<u
     }
 }
 
-/// Returns the end of the last range before `value`, or `prefix` itself if there is none.
+/// Returns the key to seek to in a backward scan: `prefix` plus the end of the last range before
+/// `value`, or just `prefix` if there is no such range.
 fn seek_key_before(prefix: &[u8], value: &[u8], ranges: &[Range]) -> Option<Vec<u8>> {
     let after = ranges.partition_point(|range| ranges::start(range) <= value);
     match after.checked_sub(1).and_then(|last| ranges.get(last)).map(|last| &last.upper) {

@@ -149,8 +149,8 @@ pub struct PlanOptions<'a> {
     pub hint: Option<&'a Hint>,
     pub min: Option<RawDoc<'a>>,
     pub max: Option<RawDoc<'a>>,
-    /// The number of documents after which the query stops. A limit favours plans that provide the
-    /// sort.
+    /// The number of documents after which the query stops. A limit favours plans that return
+    /// documents already sorted.
     pub wanted: Option<u64>,
     /// The fields that the query reads, if it does not need whole documents.
     pub needed: Option<&'a NeededFields>,

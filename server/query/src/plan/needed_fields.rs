@@ -28,8 +28,8 @@ pub struct NeededFields {
 
 impl NeededFields {
     /// Returns the paths that a query needs: those that `filter` reads, plus the top-level `fields`
-    /// of its output. `below` returns the subfields used within one field. Returns `None` if the
-    /// whole document may be needed.
+    /// that its output uses. The callback `below` returns the subfields that the output uses within
+    /// one such field. Returns `None` if the whole document may be needed.
     pub(crate) fn of(
         fields: &FieldSet,
         below: impl Fn(&str) -> FieldSet,

@@ -12,7 +12,7 @@ pub(crate) struct KeyField<'a> {
     /// True if the field's value in the index key is the value by which the document sorts. False
     /// for a multikey field.
     pub(crate) sorts: bool,
-    /// True if no two documents share a value.
+    /// True if no two documents have the same value in this field.
     pub(crate) unique: bool,
 }
 

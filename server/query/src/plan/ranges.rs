@@ -13,8 +13,8 @@ use std::ops::Bound;
 /// longer.
 const COMBINATIONS_MAX: usize = 4096;
 
-/// Maximum total size of the key prefixes repeated across ranges. A field that would exceed it is
-/// checked by the filter instead of bounding the scan.
+/// Maximum total size of the key prefixes that are copied into every range. If adding an index
+/// field to the ranges would exceed this size, the filter checks that field instead.
 const REPEATED_BYTES_MAX: usize = 64 << 20;
 
 /// Returns the sorted key ranges that contain every key within the bounds of all fields.

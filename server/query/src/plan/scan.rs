@@ -65,8 +65,8 @@ pub(crate) fn of_index(
     of_index_with(conditions, index, None)
 }
 
-/// Returns the scan bounds of an index like `of_index`. The caller supplies the bounds of a key
-/// field that is not a document value, such as a text term.
+/// Like `of_index`, but the caller can supply the bounds of a key field that holds no document
+/// value, such as a text index's term.
 pub(crate) fn of_index_with(
     conditions: &PlannerPredicates<'_>,
     index: &IndexDescription,
@@ -76,7 +76,8 @@ pub(crate) fn of_index_with(
     is_usable.then(|| bounded(conditions, index, synthetic))
 }
 
-/// Returns the scan bounds of a hinted index, even if it omits some matching documents.
+/// Returns the scan bounds for a hinted index. If the index may lack some matching documents, the
+/// bounds cover the whole index.
 pub(crate) fn of_hinted_index(
     conditions: &PlannerPredicates<'_>,
     index: &IndexDescription,
@@ -105,7 +106,8 @@ fn has_all_matches(conditions: &PlannerPredicates<'_>, index: &IndexDescription)
     if is_geospatial && !geospatial::requires_geometry(conditions, &index.spec) {
         return false;
     }
-    // Special index kinds have their own rules for omitted documents, which the caller has checked.
+    // Special index kinds (such as geospatial) have their own rules for which documents they omit.
+    // The caller has already checked those rules.
     let is_special = !matches!(index.spec.kind, IndexKind::Plain);
     let sparse_ok = is_special
         || !index.spec.sparse
@@ -119,7 +121,8 @@ fn has_all_matches(conditions: &PlannerPredicates<'_>, index: &IndexDescription)
 /// Returns whether the predicate matches only documents that have a value on its path.
 fn rejects_absence(candidate: &IndexablePredicate<'_>, dotted: bool) -> bool {
     match &*candidate.predicate {
-        // A dotted path through an array of scalars has no value, yet satisfies the negation.
+        // On a dotted path, a negation does not prove that a value exists: a path through an array
+        // of scalars has no value, but still satisfies the negation.
         Predicate::Not(inner) => !dotted && candidate.within.is_none() && inner.matches_missing(),
         predicate => !predicate.matches_missing(),
     }
@@ -175,8 +178,8 @@ fn choose_bounds(
     spec: &IndexSpec,
     earlier: &[(&IndexField, Option<ElemMatchScope>, bool)],
 ) -> Option<Choice> {
-    // Filters and index keys interpret numeric path components differently (index or name), so such
-    // fields get no bounds.
+    // A numeric path component can be an array index or a field name, and filters and index keys
+    // interpret it differently. A field with such a path therefore gets no bounds.
     if field.has_position() {
         return None;
     }
@@ -238,7 +241,8 @@ fn intersect_by_element(choices: Vec<Choice>) -> Vec<Choice> {
     merged
 }
 
-/// Returns whether a multikey field may be bounded in addition to an earlier bounded field.
+/// Returns whether a scan may use bounds on the multikey `field` together with bounds on the
+/// earlier field `other`.
 fn may_combine(
     field: &IndexField,
     within: Option<ElemMatchScope>,
@@ -246,8 +250,9 @@ fn may_combine(
 ) -> bool {
     let shared =
         field.path.split('.').zip(other.path.split('.')).take_while(|(a, b)| a == b).count();
-    // Two multikey fields conflict only if they lie under the same array. Each key then holds
-    // values of one element, so both predicates must come from one `$elemMatch` on that array.
+    // Predicates on two multikey fields can always be combined unless both fields lie under the
+    // same array. In that case each index key holds the values of one array element, so both
+    // predicates must come from the same `$elemMatch` on that array.
     shared == 0
         || !other_multikey
         || (within.is_some()
@@ -283,7 +288,8 @@ fn is_two_sided(interval: &super::interval::Interval) -> bool {
         && !open(interval.high.value())
 }
 
-/// Factors other than the bounds that determine a scan's order.
+/// The properties of an index scan, apart from its bounds, that determine which sort orders it can
+/// provide.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct ScanOrdering {
     /// True if entries with equal keys are in `_id` order.
@@ -291,8 +297,8 @@ pub(crate) struct ScanOrdering {
     /// Number of leading index fields whose `$in` values each get a separate scan, to be merged in
     /// sort order (MongoDB's "explode for sort").
     pub(crate) exploded_fields: usize,
-    /// True if the scan is merged with other `$or` branches, so a field that is constant here may
-    /// vary overall.
+    /// True if the scan is merged with the scans of other `$or` branches. A field that is constant
+    /// in this scan may then vary in the merged result.
     pub(crate) is_or_branch: bool,
 }
 
@@ -317,7 +323,7 @@ impl ScanBounds {
                 // every scanned key has the same value.
                 fixed: is_exploded || is_same && (!multikey || n < self.fixed_fields),
                 // An index field cannot provide a sort order if it holds geospatial cells, or if
-                // the separate scans of its `$in` values are merged.
+                // each of its `$in` values is scanned separately and the results are merged.
                 sorts: !multikey
                     && !field.has_position()
                     && !field.is_geospatial()

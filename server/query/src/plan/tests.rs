@@ -27,7 +27,7 @@ fn index_with(options: Document, key: Document) -> IndexDescription {
     IndexDescription::new(Arc::new(spec), 0).unwrap()
 }
 
-/// Returns an index that is multikey on the fields whose bits are set.
+/// Returns a multikey index. `fields` is a bit mask of the key fields that contain arrays.
 fn multikey(key: Document, fields: u32) -> IndexDescription {
     IndexDescription { multikey: fields, ..index(key) }
 }
@@ -131,8 +131,8 @@ fn check_sorted(filter: Document, sort: Document, indexes: &[IndexDescription], 
     assert_eq!(planned(&filter, &sort, indexes, &options()), expected, "{filter} by {sort}");
 }
 
-/// A path that resolves to nothing is indexed as null or undefined, and may be absent from a
-/// partial index.
+/// Since 9.0, a query for null also matches paths that yield no value. Those are indexed as null or
+/// undefined, and may be absent from a partial index.
 #[test]
 fn null_bounds_include_undefined_since_9_0() {
     let constants = Constants { vocabulary: crate::Vocabulary::V9_0, ..Constants::default() };

@@ -15,8 +15,8 @@ use std::sync::Arc;
 
 const PATHS_MAX: usize = 16;
 
-/// Returns the possible scans of a wildcard index, each with the index viewed as an ordinary index
-/// on one queried path. The most selective scan is last.
+/// Returns the possible scans of a wildcard index, with the most selective last. Each scan treats
+/// the wildcard index as an ordinary index on one queried path.
 pub(crate) fn scans(
     conditions: &PlannerPredicates<'_>,
     index: &IndexDescription,
@@ -95,7 +95,8 @@ fn tests_container_type(candidate: &IndexablePredicate<'_>) -> bool {
 /// Returns whether the index has an entry for every document that satisfies the predicate.
 fn serves(candidate: &IndexablePredicate<'_>, scope: &WildcardScope) -> bool {
     let path = &*candidate.path;
-    // A numeric component may be an array index, which indexed paths do not contain.
+    // A numeric path component may be an array position, and a wildcard index stores paths without
+    // array positions.
     if path.split('.').any(|name| array_position(name).is_some()) {
         return false;
     }

@@ -120,8 +120,8 @@ impl ProjectionRun<'_> {
             _ if self.kind == ProjectionKind::Exclusion => {
                 out.push_raw(item.tag(), item.value_bytes());
             }
-            // With computed subfields, a scalar element is replaced by a document that contains
-            // them.
+            // If the projection computes subfields, a scalar array element is replaced by a
+            // document that holds those subfields.
             _ if fields.computes => {
                 out.push_with(|out| outcome = self.added_fields(fields, RawDoc::EMPTY, out));
             }
@@ -130,8 +130,8 @@ impl ProjectionRun<'_> {
         outcome
     }
 
-    /// Appends computed fields, `$elemMatch` results, and subdocuments that exist only for their
-    /// computed fields.
+    /// Appends the fields that the projection adds: computed fields, `$elemMatch` results, and new
+    /// subdocuments that hold computed fields.
     fn added_fields(self, fields: &Fields, doc: RawDoc<'_>, out: &mut DocBuilder) -> Result<()> {
         for (name, node) in fields.entries.iter() {
             checkpoint()?;
@@ -180,8 +180,6 @@ fn item_at(array: RawDoc<'_>, position: Option<usize>) -> Result<RawElement<'_>>
         .ok_or_else(|| CommandError::location(51247, "positional operator '.$' element mismatch"))
 }
 
-/// Returns whether a value is a document or array, into which computed subfields have already been
-/// written.
 fn is_container(value: Option<RawValue<'_>>) -> bool {
     matches!(value, Some(RawValue::Document(_) | RawValue::Array(_)))
 }

@@ -70,8 +70,8 @@ struct Seen {
 }
 
 impl Seen {
-    /// Decides between inclusion and exclusion for a projection that names only `_id` and operators
-    /// valid in both.
+    /// Decides between inclusion and exclusion when no field has settled it: the projection has
+    /// only `_id` and operators that are valid in either kind.
     fn ambiguous_kind(&self) -> ProjectionKind {
         let inclusion =
             if self.slice { self.id_included } else { self.elem_match || self.id_included };
@@ -245,8 +245,8 @@ impl Parser<'_> {
                         self.seen.slice = true;
                         return Ok(());
                     }
-                    // If it is not a valid `find` `$slice`, try the aggregation expression of the
-                    // same name.
+                    // The operand is not valid for the `$slice` projection operator, so try to
+                    // parse it as the `$slice` aggregation expression.
                     Err(find_error) => self.computed(operator, operator_doc).map_err(|error| {
                         let text = slice_error_message(operator_doc, &find_error, &error);
                         error.with_message(text)
@@ -294,8 +294,8 @@ impl Parser<'_> {
         Ok(Node::Computed(Box::new(expression)))
     }
 
-    /// Parses `$meta`, which is valid in both inclusions and exclusions. On its own it keeps the
-    /// whole document in `find`, and only `_id` in `$project`.
+    /// Parses `$meta`, which is valid in both inclusion and exclusion projections. A projection
+    /// with only `$meta` fields keeps all other fields in `find`, but only `_id` in `$project`.
     fn metadata(&mut self, operator_doc: RawValue<'_>) -> Result<Node> {
         if self.mode == ProjectionMode::Aggregate {
             self.seen.kind.get_or_insert(ProjectionKind::Inclusion);

@@ -65,7 +65,7 @@ fn integer(value: RawValue<'_>) -> Option<i64> {
     let wide = match Number::from_raw(value)? {
         Number::Int32(n) => i64::from(n),
         Number::Int64(n) => n,
-        // `as` saturates and turns NaN into zero.
+        // The cast to `i64` saturates, and turns NaN into zero.
         Number::Double(x) => x as i64,
         Number::Decimal(d) => d.to_f64() as i64,
     };

@@ -70,7 +70,8 @@ fn stage_shape(stage: RawElement<'_>) -> (String, Bson) {
         ("$match", RawValue::Document(conditions)) => filter(conditions).into(),
         ("$project", RawValue::Document(fields)) => projection(fields).into(),
         ("$sort" | "$unset", value) => value.to_bson(),
-        // A plain string operand is always an identifier.
+        // A stage's plain string argument is always a name rather than a literal, so keep it in the
+        // shape.
         (_, RawValue::String(named)) => Bson::from(named),
         ("$facet", RawValue::Document(each)) => of_each_field(each, within).into(),
         (_, RawValue::Document(stage_options)) if has_options(name) => {

@@ -24,8 +24,8 @@ const GROUP_STEPS_MAX: usize = 40_000_000;
 /// Approximate size of one state of a compiled pattern.
 const STATE_BYTES: usize = 64;
 
-/// Capacity of a lazy DFA's cache during a search, and the largest cache that is retained between
-/// searches.
+/// `CACHE_BYTES` is the capacity of a lazy DFA's cache during a search. A cache larger than
+/// `RETAINED_BYTES_MAX` is not kept between searches.
 const CACHE_BYTES: usize = 4 << 20;
 const RETAINED_BYTES_MAX: usize = 64 << 10;
 
@@ -129,8 +129,9 @@ impl Linear {
 }
 
 impl Stopped {
-    /// Decides whether a search that the DFA abandoned can be redone by the uninterruptible engine.
-    /// Fails if the search was interrupted, or if the worst case of `steps` steps is too slow.
+    /// Checks that a search that the DFA abandoned may be repeated with the fallback regex engine,
+    /// which cannot be interrupted. Fails if the search was interrupted, or if its worst-case cost
+    /// `steps` exceeds `GROUP_STEPS_MAX`.
     fn check_fallback(self, steps: usize) -> Result<()> {
         match self {
             Stopped::Interrupted(error) => Err(error),

@@ -24,8 +24,8 @@ pub(super) struct TranslatedPattern {
 
 pub(super) fn translate(source: &str, flags: PatternFlags) -> Result<TranslatedPattern, String> {
     let first = Translator::new(source, flags, false).run()?;
-    // The backtracking engine lacks ASCII word boundaries, so a pattern that needs that engine is
-    // translated again without relying on them.
+    // The backtracking engine has no ASCII word boundaries. If the pattern needs that engine,
+    // translate the pattern again without them.
     if first.backtracking { Translator::new(source, flags, true).run() } else { Ok(first) }
 }
 
@@ -573,7 +573,8 @@ fn push_literal(out: &mut String, c: char) {
     }
 }
 
-/// Resolves `\Q...\E` quoting up front, marking each character as quoted or not.
+/// Removes `\Q...\E` quoting from a pattern. Returns each character with a flag that says whether
+/// it was quoted.
 fn unquote(source: &str) -> Vec<Char> {
     let mut chars = Vec::with_capacity(source.len());
     let mut rest = source;

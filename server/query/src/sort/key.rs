@@ -14,9 +14,10 @@ use quire_errors::{CommandError, Result};
 #[derive(Clone, Copy)]
 enum Cursor<'a, 'p> {
     Value(RawValue<'a>),
-    /// A document and the non-empty remainder of the path.
+    /// The subdocument reached so far, and the rest of the path, which is not empty.
     Inside(RawDoc<'a>, &'p [String]),
-    /// An array from which an element must be chosen, and the remainder of the path.
+    /// An array that the path has reached, and the remainder of the path. One of the array's
+    /// elements supplies the sort key.
     Array(RawDoc<'a>, &'p [String]),
 }
 

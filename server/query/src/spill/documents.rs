@@ -36,8 +36,8 @@ pub struct SpilledDocuments {
 }
 
 impl SpilledDocuments {
-    /// Pushes the next documents until the output stops. Returns [`Flow::More`] at the end of the
-    /// file.
+    /// Passes the next documents to `output` until it asks to stop. Returns [`Flow::More`] if the
+    /// end of the file was reached.
     pub fn produce(
         &mut self,
         output: &mut dyn FnMut(PipelineRow<'_>) -> Result<Flow>,

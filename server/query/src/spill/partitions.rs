@@ -84,8 +84,8 @@ pub(crate) struct SpilledPartitions {
 }
 
 impl SpilledPartitions {
-    /// Passes the next partition's records and keys to `take`. Returns false if no partition
-    /// remains.
+    /// Calls `take` with the key and row of each record in the next partition. Returns false if no
+    /// partition remains.
     pub(crate) fn read_next(
         &mut self,
         take: &mut dyn FnMut(&[u8], PipelineRow<'_>) -> Result<()>,

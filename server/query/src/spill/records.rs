@@ -104,8 +104,8 @@ impl RecordReader {
         }
     }
 
-    /// Loads the current record, reading `ahead` bytes at a time. Returns false at the end of the
-    /// range.
+    /// Loads the current record from the file, with a read-ahead of `ahead` bytes. Returns false if
+    /// no records are left.
     pub(super) fn load(&mut self, file: &dyn SpillFile, ahead: usize) -> Result<bool> {
         if self.current.is_some() {
             return Ok(true);

@@ -35,7 +35,7 @@ pub(super) struct UpdateRun<'r> {
     /// Number of nulls added as array padding so far.
     pub(super) padding: usize,
     /// A lower bound on the bytes written since the update reached its first `$[]` or
-    /// `$[identifier]`, which can write one value many times. `None` until then.
+    /// `$[identifier]`, or `None` before that. These operators can write one value many times.
     pub(super) repeated: Option<usize>,
     /// The paths of the subdocuments and arrays that update operators overwrote entirely.
     pub(super) replaced_paths: ReplacedPaths,
@@ -230,7 +230,8 @@ impl UpdateRun<'_> {
         Ok(OperatorChange::Changed)
     }
 
-    /// Returns the value that the plan creates at a missing path, if any.
+    /// Returns the value, if any, that the update plan creates at a path that the document does not
+    /// have.
     fn created<'a>(&mut self, plan: &UpdatePlan) -> Result<Option<Tree<'a>>> {
         match plan {
             UpdatePlan::Leaf(UpdateLeaf { operator, .. }) => {

@@ -114,8 +114,8 @@ impl Update {
     /// update operators. Empty timestamps in full documents and diffs are not filled in.
     pub fn from_oplog(o: RawDoc<'_>, constants: &Arc<Constants>) -> Result<Update> {
         let form = match (o.get("$v"), o.get("diff")) {
-            // An oplog `o` with an `_id` is a full document, even if it has fields named `$v` or
-            // `diff`.
+            // If the oplog entry's `o` field contains `_id`, it is a full document, even if it also
+            // has fields named `$v` or `diff`.
             _ if o.get("_id").is_some() => Form::Exact(o.into()),
             (Some(_), Some(RawValue::Document(difference))) => Form::Difference(difference.into()),
             (None, _) if !is_operators(o) => Form::Exact(o.into()),
@@ -173,7 +173,8 @@ impl Update {
             return Ok(UpdateOutcome::NoChange);
         };
         let after = with_id_first(after);
-        // As in MongoDB, a replacement or a pipeline counts as a change if it merely omits or moves `_id`.
+        // As in MongoDB, a replacement or pipeline update counts as a modification even if it only
+        // omits or moves `_id`.
         let is_unchanged = match &self.form {
             Form::Replacement(new) => new.as_bytes() == doc.as_bytes(),
             Form::Pipeline(_) => false,

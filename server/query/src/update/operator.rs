@@ -34,7 +34,7 @@ pub(super) trait UpdateOperator: Debug + Send + Sync {
     }
 }
 
-/// The effect of an operator on a value.
+/// How an update operator changed a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum OperatorChange {
     None,

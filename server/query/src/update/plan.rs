@@ -43,7 +43,8 @@ impl PartialOrd for PlannedName {
     }
 }
 
-/// The changes under named fields or array indexes.
+/// The part of an update plan that applies to the fields of a document, or to array elements
+/// selected by index.
 #[derive(Clone, Debug, Default)]
 pub(super) struct FieldsPlan {
     pub(super) children: BTreeMap<PlannedName, UpdatePlan>,
@@ -72,8 +73,8 @@ impl UpdatePlan {
         }
     }
 
-    /// Creates an empty node of the update plan that can have the path component `next` as a child.
-    /// Returns the leaf itself if the path has ended.
+    /// Creates the plan node that precedes the path component `next`: an empty node of the right
+    /// kind for that component, or `leaf` if there is no next component.
     fn node_before(next: Option<&PathComponent<'_>>, leaf: &UpdateLeaf) -> UpdatePlan {
         match next {
             None => UpdatePlan::Leaf(leaf.clone()),
@@ -105,7 +106,7 @@ impl UpdatePlan {
         }
     }
 
-    /// Returns whether this node can have a child for the component `next`.
+    /// Returns whether this node can have a child for the path component `next`.
     fn continues_with(&self, next: Option<&PathComponent<'_>>) -> bool {
         matches!(
             (self, next),
@@ -133,9 +134,8 @@ impl FieldsPlan {
             self.child(name, UpdatePlan::node_before(rest.first(), &leaf));
         loop {
             let next = parts.get(depth);
-            // The new path conflicts with an existing one unless it ends in a new leaf, and both
-            // paths treat each shared prefix in the same way (as named fields or as array
-            // elements).
+            // The path conflicts with an earlier one if it ends at an existing node, or if one path
+            // treats a shared prefix as a document and the other as an array.
             let fits = if next.is_none() { inserted } else { plan.continues_with(next) };
             if !fits {
                 return Err(conflict(&leaf.path, depth));

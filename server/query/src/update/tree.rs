@@ -53,7 +53,8 @@ impl TreeValue {
     }
 }
 
-/// A value in the document being updated, either raw or expanded.
+/// A value in the document being updated: either encoded BSON, or a document or array decoded for
+/// modification.
 #[derive(Clone, Debug)]
 pub(super) enum Tree<'a> {
     Raw { tag: u8, bytes: &'a [u8] },
@@ -62,14 +63,15 @@ pub(super) enum Tree<'a> {
     Array(Vec<Tree<'a>>),
 }
 
-/// The partially expanded fields of a document.
+/// The fields of a document, decoded only as far as the update needs.
 #[derive(Clone, Debug)]
 pub(super) struct TreeFields<'a> {
-    /// The expanded fields. A removed field leaves `None`, so that positions stay valid.
+    /// The fields decoded so far. A removed field leaves `None`, so that positions stay valid.
     opened: Vec<Option<TreeField<'a>>>,
     /// The remaining fields, not yet decoded.
     rest: Elements<'a>,
-    /// The first position of each name, built once an update has looked up many fields.
+    /// Maps each field name to the position of its first occurrence. Built only after an update has
+    /// looked up many fields.
     index: Option<Box<FieldIndex<'a>>>,
     lookups: usize,
 }
@@ -89,8 +91,8 @@ impl<'a> TreeFields<'a> {
         TreeFields { opened, rest, index: None, lookups: 0 }
     }
 
-    /// Returns the position of the first field with this name, expanding fields up to it, or all of
-    /// them if it is absent.
+    /// Returns the position of the first field with this name. Fields are decoded lazily up to that
+    /// one, so all are decoded if the name is absent.
     pub(super) fn position(&mut self, name: &str) -> Option<usize> {
         if let Some(at) = self.position_in_opened(name) {
             return Some(at);
@@ -223,7 +225,7 @@ impl<'a> Tree<'a> {
         look(RawValue::decode(self.tag(), &self.bytes()))
     }
 
-    /// Returns whether the value has the same type and bytes as `value`.
+    /// Returns whether this node has the same BSON type and bytes as `value`.
     pub(super) fn is_identical(&self, value: &TreeValue) -> bool {
         self.tag() == value.tag && *self.bytes() == *value.bytes
     }

@@ -6,8 +6,8 @@ use quire_bson::{Bson, DateTime, Document, ObjectId, Timestamp, bson, doc};
 
 const BEGAN: i64 = 1_700_000_000_000;
 
-/// Compares pairs of replies to one command in order, and returns the path and values of the last
-/// pair's difference.
+/// Compares each (expected, actual) pair of replies to `command`, in order. If the last pair
+/// differs, returns the field path and the two values.
 fn compare(command: &Document, replies: &[(Document, Document)]) -> Option<[String; 3]> {
     let mut names = IdMapping::default();
     let runs =

@@ -18,8 +18,9 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 const REASONS_MAX: usize = 64;
 
 impl ReplicaSet {
-    /// Initiates a replica set of `hosts` once all of them respond, if this server is the first.
-    /// Returns when this member has a configuration or another server is the first host.
+    /// If this server is the first of `hosts`, initiates a replica set of those hosts once all of
+    /// them respond. Returns once this member has a configuration, or finds that the first host is
+    /// another server.
     pub async fn auto_initiate(&self, hosts: &[HostPort]) {
         let Some(first) = hosts.first() else { return };
         let config = default_document(self.name(), first, hosts, &|_| false);

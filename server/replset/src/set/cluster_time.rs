@@ -51,8 +51,9 @@ impl ReplicaSet {
         Ok(())
     }
 
-    /// Records a cluster time from a client that is not authorised to advance it. The client may
-    /// have got it from another member, so reads are allowed to wait for it.
+    /// Records a cluster time sent by a client that is not authorised to advance the cluster time.
+    /// The time may have come from another member, so reads are allowed to wait until it is
+    /// reached.
     pub fn note_unverified_time(&self, time: Timestamp) -> Result<()> {
         self.check_drift(time)?;
         self.unverified_time.fetch_max(from_bson(time), Ordering::AcqRel);
@@ -63,7 +64,8 @@ impl ReplicaSet {
     fn check_drift(&self, time: Timestamp) -> Result<()> {
         let now = u64::try_from(self.host_env.now_millis() / 1000).unwrap_or(0);
         let is_far = u64::from(time.time) > now.saturating_add(DRIFT_MAX_SECONDS);
-        // A time that is already in the log is valid even if the clock has since been set back.
+        // Accept a cluster time that the log has already reached, even if the wall clock has since
+        // been set back.
         if !is_far || from_bson(time) <= self.applied_time() {
             return Ok(());
         }

@@ -184,8 +184,8 @@ impl ReplicaSet {
         self.progressed.notify();
     }
 
-    /// Sends gossip to the leader, which replies with the configuration because this member has
-    /// none.
+    /// Asks the leader for the replica set configuration. The request is an ordinary gossip
+    /// message, which shows that this member has no configuration.
     pub(super) fn request_configuration(&self, leader: RaftId) {
         if let Some(gossip) = self.gossip_of(false) {
             self.host_env.send_gossip(leader, gossip.encode());

@@ -91,7 +91,8 @@ impl Inner {
         MemberState::Secondary
     }
 
-    /// Returns the configuration if it came from the log rather than from gossip.
+    /// Returns the replica set configuration if it came from this member's Raft log, and `None` if
+    /// it was only learned from a peer.
     pub(super) fn logged_config(&self) -> Option<&Arc<BoundConfig>> {
         self.bound_config.as_ref().filter(|_| !self.view.membership.detail.is_empty())
     }
@@ -128,8 +129,8 @@ impl ReplicaSet {
         }
     }
 
-    /// Refreshes the cached Raft status and publishes changes. The replica is read under the lock,
-    /// so that a delayed thread cannot store a stale view.
+    /// Refreshes the cached Raft status and publishes changes. The status is read while holding the
+    /// cache's lock, so that a delayed thread cannot overwrite a newer status.
     pub(super) fn refresh_view(&self) {
         let Some(parts) = self.parts.get() else { return };
         let node = self.startup.node;
@@ -253,7 +254,8 @@ impl ReplicaSet {
         }
     }
 
-    /// Recomputes whether and how eagerly this member stands for election, and updates the replica.
+    /// Recomputes whether this member may stand for election and how soon, and passes the result to
+    /// the Raft replica.
     pub(super) fn refresh_candidacy(&self) {
         let Some(parts) = self.parts.get() else { return };
         let (number, candidacy) = {

@@ -51,7 +51,8 @@ const SNAPSHOT_READS: &str = "readsOfMoments";
 const SNAPSHOT_PINNED: &str = "snapshotPinned";
 const SESSIONS: &str = "sessions";
 
-/// A session is encoded as its id and user digest, followed by the time of use for used sessions.
+/// A session is encoded as its id and its user digest. In the list of used sessions, the time of
+/// last use follows.
 const ID_BYTES: usize = 16;
 const KEY_BYTES: usize = ID_BYTES + 32;
 const USE_BYTES: usize = KEY_BYTES + 8;
@@ -134,9 +135,9 @@ impl PeerNotice {
 }
 
 impl ReplicaSet {
-    /// Asks the other members to retain their recent snapshots. If no such request was sent
-    /// recently, waits briefly for it to arrive, so that they do not discard the snapshot that the
-    /// caller is about to read.
+    /// Asks the other members to retain their recent snapshots. If this is the first such request
+    /// in a while, waits briefly for it to reach them, so that they do not discard the snapshot
+    /// that the caller is about to read.
     pub async fn announce_snapshot_reads(&self) {
         let previous = {
             let mut inner = self.inner.lock();

@@ -39,7 +39,7 @@ impl ReplicaSet {
     async fn run_leader_tasks(&self, detail: &BoundConfig, stalled: bool) -> Result<()> {
         let local_status = self.local_status();
         if stalled || local_status.state != MemberState::Primary {
-            // This leader cannot serve or is not electable, so hand over leadership.
+            // This leader is stalled or not in the `PRIMARY` state, so hand over leadership.
             if let Some(node) = self.successor() {
                 self.parts()?.replica.transfer(node);
             } else if stalled {
@@ -63,7 +63,8 @@ impl ReplicaSet {
         let timeout = detail.config.settings.election_timeout_millis.max(1);
         let timeout = Duration::from_millis(u64::try_from(timeout).unwrap_or(1_000));
         let waited = inner.leaderless_since.map_or(Duration::ZERO, |since| since.elapsed());
-        // An election round takes one to two timeouts.
+        // Estimate the number of failed elections from the time without a leader. One round takes
+        // one to two election timeouts.
         let rounds = waited.as_millis() / (timeout.as_millis().max(1) * 2);
         inner.failed_elections = u32::try_from(rounds).unwrap_or(u32::MAX);
     }
@@ -155,8 +156,8 @@ impl ReplicaSet {
         Ok(())
     }
 
-    /// Priority takeover: steps down once a higher-priority member has been ready for its takeover
-    /// delay.
+    /// Priority takeover: steps down once a higher-priority member has been ready to take over for
+    /// the whole takeover delay.
     async fn take_over_by_priority(&self, detail: &BoundConfig) {
         let Some(own) = detail.member_of(self.startup.node) else { return };
         let Some(parts) = self.parts.get() else { return };

@@ -79,7 +79,8 @@ impl ReplicaSet {
         Ok(detail)
     }
 
-    /// Forced reconfiguration: continues with this member's data without a majority.
+    /// Forces a reconfiguration without a majority. The replica set continues from this member's
+    /// data.
     async fn force(&self, proposed: RawDoc<'_>) -> Result<()> {
         let force = Force::Forced(self.host_env.random() as u32);
         let detail = self.check_next(proposed, force).await?;

@@ -1,11 +1,11 @@
 //! Presents a server started without `--replSet` as a single-node replica set.
 //!
-//! Its configuration is synthesised and never logged, so the same data can start as a replica set
-//! member later. No members can join, and it never steps down.
+//! The configuration is synthesised and never logged, so the same data can start as a replica set
+//! member later. No members can join, and the server never steps down.
 //!
-//! Drivers abandon their seed address for the advertised one, so an address is advertised only if
-//! it is known to reach this server. Otherwise clients see a standalone, which behaves the same
-//! except that some drivers do not start transactions on it.
+//! Drivers switch from their seed address to the address that the server advertises, so the server
+//! advertises one only if it is known to be reachable. Otherwise the server appears as a
+//! standalone. It then behaves the same, but some drivers refuse to start transactions on it.
 
 use super::{Elected, MemberStartup, Parts, ReplicaSet, ReplicaSetHost, cluster_time};
 use crate::{BoundConfig, HostPort, MemberConfig, ReplicaSetConfig, ReplicaSetSettings, status};
@@ -97,8 +97,8 @@ impl ReplicaSet {
         self.advertised.is_some()
     }
 
-    /// Returns whether Raft terms restart with each new data directory, as on a standalone server.
-    /// Such terms must not be reported to drivers.
+    /// Returns whether Raft terms start again from the beginning when the data directory is
+    /// replaced, as on a standalone server. Such terms must not be reported to drivers.
     pub fn has_ephemeral_terms(&self) -> bool {
         self.has_ephemeral_terms
     }
@@ -108,9 +108,9 @@ impl ReplicaSet {
         if self.is_standalone() { Err(status::not_replicated()) } else { Ok(()) }
     }
 
-    /// Returns whether a client that connected to the local address `reached` sees the server as a
-    /// replica set. Without `--replSet`, Unix socket clients do not, since the socket's path may
-    /// differ for them.
+    /// Returns whether the server presents itself as a replica set to a client that connected to
+    /// the local address `reached`. Without `--replSet`, it does not do so for Unix socket clients,
+    /// because they may know the socket by a different path.
     pub fn is_advertised_at(&self, reached: Option<SocketAddr>) -> bool {
         match self.advertised {
             None => true,
@@ -121,7 +121,8 @@ impl ReplicaSet {
         }
     }
 
-    /// Returns the configuration as advertised to a client that connected to `reached`.
+    /// Returns the configuration to advertise to a client that connected to the local address
+    /// `reached`.
     pub fn advertised_config<'a>(
         &self,
         config: &'a ReplicaSetConfig,

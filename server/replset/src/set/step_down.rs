@@ -57,9 +57,9 @@ impl ReplicaSet {
         Ok(())
     }
 
-    /// Returns the member's previous and current status, for notifying listeners when a step-down
-    /// ends. If the step-down failed and the primary accepts writes again, the previous status is
-    /// reported as unwritable.
+    /// Returns the previous and current status to announce when a step-down ends. `resumed` means
+    /// that the step-down failed and the primary accepts writes again; the previous status is then
+    /// marked as not writable.
     fn status_transition(&self, resumed: bool) -> (super::LocalStatus, super::LocalStatus) {
         let now = self.local_status();
         let mut before = now.clone();
@@ -168,8 +168,8 @@ impl ReplicaSet {
         }
     }
 
-    /// Prevents this member from standing for election for `seconds`. Zero unfreezes it, in which
-    /// case the result is true.
+    /// Prevents this member from standing for election for `seconds`. Zero unfreezes the member.
+    /// Returns whether `seconds` was zero.
     pub fn freeze(&self, seconds: u32) -> Result<bool> {
         let local_status = self.local_status();
         if local_status.bound_config.is_none() {

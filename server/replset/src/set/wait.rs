@@ -13,13 +13,13 @@ use std::time::{Duration, Instant};
 /// Polling interval, in case a signal is missed.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// How long to wait for a new primary while none is known. An election takes less time than this,
-/// so a longer wait means that no majority is available.
+/// How long to wait for a primary to be elected. This is longer than an election takes, so a
+/// timeout means that no majority is available.
 const NO_PRIMARY_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl ReplicaSet {
-    /// Returns whether a commit alone satisfies the write concern. On a standalone server that
-    /// includes `majority`.
+    /// Returns whether a write satisfies the write concern as soon as it commits, with no further
+    /// wait. On a standalone server this is also true of `w: "majority"`.
     pub fn is_satisfied_by_commit(&self, concern: &WriteConcern) -> bool {
         concern.is_met_by_commit() || self.is_standalone() && concern.w == Some(W::Majority)
     }
@@ -89,8 +89,8 @@ impl ReplicaSet {
         }
     }
 
-    /// Waits until the member that is primary in the given status is no longer primary, as far as
-    /// this member knows.
+    /// Waits until this member sees a different primary or term than in the status `of`, or has
+    /// known no primary for `NO_PRIMARY_TIMEOUT`.
     pub async fn await_primary_change(&self, of: &LocalStatus) {
         let mut last_seen = Instant::now();
         loop {
@@ -124,9 +124,9 @@ impl ReplicaSet {
             }
             if self.inner.lock().view.role == Role::Leader {
                 if wanted > self.seen() {
-                    // Only an unauthenticated or unprivileged client has reported this cluster
-                    // time. If it is genuine, this member has reached it once a read barrier
-                    // completes.
+                    // The requested cluster time has been reported only by an unauthenticated or
+                    // unprivileged client, so it may be forged. If it is genuine, this member will
+                    // have reached it after a read barrier.
                     self.read_barrier().await?;
                     let is_there = self.applied_time() >= wanted;
                     return if is_there {
@@ -161,7 +161,7 @@ impl ReplicaSet {
 
     pub async fn write_noop(&self, note: quire_bson::Document) -> Result<()> {
         let parts = self.parts()?;
-        // The entry's timestamp must be later than any cluster time that clients have seen.
+        // The no-op entry's timestamp must be later than any cluster time that clients have seen.
         parts.sequencer.advance_past(quire_log::Timestamp(self.seen()));
         let note = quire_bson::DocBuf::from(&note);
         parts.sequencer.append(vec![quire_documents::Effect::Noop { note }]).await

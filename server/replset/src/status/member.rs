@@ -27,7 +27,8 @@ pub struct SelfStatus<'a> {
 pub struct LastKnownStatus<'a> {
     pub member: &'a MemberConfig,
     pub is_up: bool,
-    /// The peer's last reported state. Not shown while it is unreachable.
+    /// The peer's last reported state. `replSetGetStatus` does not show this state while the peer
+    /// is unreachable.
     pub state: MemberState,
     /// How long the peer has been continuously reachable.
     pub uptime_secs: i64,

@@ -142,8 +142,8 @@ impl<'a> AccessRequest<'a> {
     }
 }
 
-/// Requires no privileges, for commands on the user's own resources. The command itself checks
-/// access to other users' resources, since only it knows the owner.
+/// Requires no privileges. Used for commands that act on the user's own resources. Only the command
+/// knows who owns a resource, so it must check access to other users' resources itself.
 pub fn own_resources(_: &AccessRequest<'_>, _: &mut RequiredPrivileges) -> Result<()> {
     Ok(())
 }

@@ -10,8 +10,8 @@ use quire_replset::read_preference::MemberRequirement;
 pub enum DataUse {
     /// The command accesses no data, and runs on any member in any state.
     None,
-    /// Inspects this member's own storage, such as sizes and files. Runs on any data-bearing
-    /// member.
+    /// The command reports on this member's own storage, such as sizes and files. It runs on any
+    /// data-bearing member.
     Inspects,
     /// Lists collections, indexes or settings. Like reads, runs on a secondary if the read
     /// preference allows it.
@@ -38,7 +38,7 @@ pub enum DataUse {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ReadLevels {
     All,
-    /// All levels except `snapshot`.
+    /// All read concern levels except `snapshot`.
     AllButSnapshot,
 }
 

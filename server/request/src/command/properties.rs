@@ -20,8 +20,8 @@ pub enum DatabaseScope {
     Anywhere,
     /// The command runs only on the `admin` database.
     Admin,
-    /// The command targets the collection named by its first field, which logs and the profiler
-    /// report.
+    /// The command's first field names its target collection. Logs and the profiler report that
+    /// collection.
     Collection,
 }
 
@@ -54,7 +54,8 @@ pub struct CommandProperties {
     pub scope: DatabaseScope,
     /// The operation counter that the command increments.
     pub class: OperationClass,
-    /// Optional check that rejects a read concern level depending on the request.
+    /// An optional function that decides, for each request, whether its read concern level is
+    /// allowed.
     pub check_read_level: Option<CheckReadLevel>,
     /// The Stable API versions that include the command.
     pub api: Api,

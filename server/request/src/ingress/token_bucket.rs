@@ -52,7 +52,7 @@ impl TokenBucket {
     }
 }
 
-/// Returns the state with the tokens accrued since its last update.
+/// Returns the bucket's state after adding the tokens accrued since the last update.
 fn refilled(state: Option<State>, rate: TokenRate, now: Instant) -> State {
     let full = State { rate, tokens: rate.capacity(), at: now };
     let Some(state) = state.filter(|state| state.rate == rate) else { return full };

@@ -42,7 +42,7 @@ struct Source {
 struct Failures {
     count: u32,
     last: Instant,
-    /// When the reply to the most recent failure is due.
+    /// When the delayed reply to the most recent failed login may be sent.
     answered: Instant,
 }
 

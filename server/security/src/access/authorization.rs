@@ -41,8 +41,8 @@ pub fn authorize(security: &SecurityState, operation: &Operation, request: &Requ
         return Err(CommandError::new(Code::Unauthorized, message));
     };
     if rights.is_expected {
-        // Determine whether this member must store the initial user (given at startup) now, before
-        // that user can create other users.
+        // The initial user (given at startup) is not stored yet. Decide now whether this member
+        // must store it, before the user has a chance to create other users.
         needs_first_user(security)?;
     }
     let login = client.login.current();
@@ -168,8 +168,8 @@ pub fn is_still_allowed(
     Ok(rights.is_some_and(|rights| required.are_met_by(&rights.privileges)))
 }
 
-/// Returns the rights by which a command must filter its output, or `None` if access control is not
-/// enforced.
+/// Returns the client's access rights, or `None` if access control is not enforced. Commands use
+/// them to filter their output.
 pub fn enforced_rights(
     security: &SecurityState,
     client: &Client,

@@ -31,23 +31,22 @@ pub(super) struct ExpectedUser {
     /// The initial user's in-memory record. Cleared once it is no longer needed, so that it does
     /// not become valid again if the stored user is dropped.
     pub(super) record: Mutex<Option<UserRecord>>,
-    /// True if this member was primary while no user existed. It must then store the initial user
-    /// (given at startup), even if other users have been created since.
+    /// True if this member was primary at a time when no user existed. This member must then store
+    /// the initial user (given at startup), even if other users have been created since.
     pub(super) is_created_here: AtomicBool,
 }
 
 impl ExpectedUser {
-    /// Returns whether this member is the one that stores the initial user (given at startup). If
-    /// it is not, a stored user of that name may have a different password.
+    /// Returns whether this member is responsible for storing the initial user that was given at
+    /// startup. Otherwise, a stored user with that name may have a different password.
     pub(super) fn is_created_here(&self) -> bool {
         self.is_created_here.load(Ordering::SeqCst)
     }
 }
 
 impl AccessControl {
-    /// Creates the access control state. A client that authenticates with one of the `members` keys
-    /// counts as a replica set member. During `transitionToAuth`, logins work but `is_enforced` is
-    /// false.
+    /// Creates the access control state. `members` holds the keys that identify a client as a
+    /// replica set member. During `transitionToAuth`, logins work but `is_enforced` is false.
     pub fn new(is_enforced: bool, members: MemberKeys) -> AccessControl {
         AccessControl { is_enforced, members, ..AccessControl::default() }
     }

@@ -1,8 +1,8 @@
-//! The initial user given at startup, who can log in before the user document exists.
+//! The initial user, which is configured at startup and can log in before its user document exists.
 //!
-//! Only a primary can write that document, but users of MongoDB's Docker image log in as this user
-//! to initiate the replica set. A member that joins a replica set accepts the user until the
-//! replicated users arrive.
+//! Only a primary can write that document, but with MongoDB's Docker image, clients must log in as
+//! this user to initiate the replica set. A member that joins a replica set accepts this login
+//! until it has replicated the set's users.
 
 use super::rights::{read_user, rights};
 use super::sasl::salt;
@@ -41,8 +41,8 @@ pub fn expect_first_user(security: &SecurityState, name: &str, password: &str) -
 /// Also records whether this member must write it.
 pub fn needs_first_user(security: &SecurityState) -> Result<bool> {
     let (documents, expected) = (&security.groups.metadata().documents, &security.access.expected);
-    // Check whether this member is primary before looking for users, because a primary has applied
-    // all existing users.
+    // Check whether this member is primary before looking for users. A primary has applied all
+    // committed writes, so the lookup then cannot miss a user.
     let leads = security.groups.accepts_writes();
     if security.access.awaits_first_user(documents)? {
         expected.is_created_here.fetch_or(leads, Ordering::SeqCst);
@@ -71,16 +71,16 @@ pub(super) fn expected_record(
     Ok(is_initial_user.then_some(record))
 }
 
-/// Returns a user's current privileges and the version of the user data from which they were read.
-/// For the initial user they may come from its in-memory record.
+/// Returns a user's current privileges, and the version of the user data that they were read from.
+/// The initial user's privileges come from memory until its user document exists.
 pub(super) fn current_rights(
     security: &SecurityState,
     name: &UserName,
     granted: Option<&[RoleName]>,
 ) -> Result<(u64, Option<Arc<AccessRights>>)> {
     let documents = &security.groups.metadata().documents;
-    // Read the version of the user data before the data itself, so that any later change triggers
-    // another lookup.
+    // Read the version counter before the users and roles, so that any later change to them
+    // triggers another lookup.
     let version = documents.server_data_version();
     let Some(record) = expected_record(security, name)? else {
         return security.access.rights.lookup(documents, name, granted);

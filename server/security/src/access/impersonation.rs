@@ -43,8 +43,8 @@ impl Drop for Impersonation<'_> {
     }
 }
 
-/// Authenticates a member's connection as the user that `command` names, until the returned guard
-/// is dropped.
+/// Makes a connection from another member act as the user named in the forwarded `command`, until
+/// the returned guard is dropped.
 pub fn impersonate<'a>(
     security: &SecurityState,
     client: &'a Client,
@@ -82,8 +82,8 @@ pub fn impersonate<'a>(
     let rights = rights.filter(|rights| rights.id == id).ok_or_else(|| {
         CommandError::new(Code::Unauthorized, format!("User {name} no longer exists"))
     })?;
-    // These privileges are never refreshed: a refresh would check the user's address restrictions
-    // against the forwarding member's address.
+    // Never refresh the user's privileges. A refresh would check the user's address restrictions
+    // against the forwarding member's address instead of the client's.
     let user = LoggedIn::new(name, member.mechanism, granted, (u64::MAX, rights));
     client.login.log_in(Arc::new(user));
     Ok(Some(Impersonation { client, member }))

@@ -12,8 +12,8 @@ use std::time::Duration;
 /// Time limit for a connection's first request.
 const FIRST_REQUEST_MAX: Duration = Duration::from_secs(30);
 
-/// Authentication messages may be this many times larger than an unauthenticated client's other
-/// messages, because an OIDC token can list many groups.
+/// Multiplier of the size limit on unauthenticated messages, applied to authentication commands.
+/// They need more space because an OIDC token can list many groups.
 const LOGIN_FACTOR: usize = 4;
 
 const AUTH_COMMANDS: [&str; 3] = ["saslStart", "saslContinue", "authenticate"];
@@ -51,8 +51,9 @@ pub fn pre_auth_limits(
     })
 }
 
-/// Returns whether a command authenticates, including speculatively. An awaitable `hello` does not
-/// count, because it would hold its large message indefinitely.
+/// Returns whether a command is a login, and so may use the larger message size limit for logins. A
+/// `hello` with `speculativeAuthenticate` counts, unless it is awaitable: it could then keep its
+/// large message in memory indefinitely.
 pub fn is_login(command: RawDoc<'_>) -> bool {
     let name = command.nth(0).map(|field| field.key()).unwrap_or_default();
     let is_handshake = command.get("speculativeAuthenticate").is_some();

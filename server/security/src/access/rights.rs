@@ -73,8 +73,8 @@ impl RightsCache {
 
 pub(super) fn rights(documents: &Documents, user: UserRecord) -> Result<AccessRights> {
     let granted = resolve(&user.roles, &mut |name| read_role(documents, name))?;
-    // Warn about missing roles only for stored users, because identity providers list many groups
-    // that are not roles in this database.
+    // Warn about missing roles only for users stored in the database. An externally authenticated
+    // user often has many identity provider groups that are not roles here.
     for missing in granted.missing.iter().filter(|_| user.id.is_some()) {
         tracing::warn!(
             target: "ACCESS",

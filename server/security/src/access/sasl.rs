@@ -221,8 +221,8 @@ fn nonce(security: &SecurityState) -> String {
     STANDARD.encode([(); 3].map(|()| security.host.random().to_le_bytes()).concat())
 }
 
-/// Returns an authenticated user's privileges and their version. Fails if the user no longer exists
-/// or the `authenticationRestrictions` are not met.
+/// Returns the version of the user data and the authenticated user's privileges. Fails if the user
+/// no longer exists or the `authenticationRestrictions` are not met.
 pub(super) fn resolve_rights(
     security: &SecurityState,
     client: &Client,

@@ -60,8 +60,8 @@ impl ReadConcern {
             ));
         }
         if continues_cursor(command) {
-            // Drivers send a snapshot session's read concern with every command; `getMore` uses the
-            // cursor's instead.
+            // In a snapshot session, drivers send the read concern with every command. `getMore`
+            // ignores it and uses the cursor's read concern.
             return Ok(ReadConcern::default());
         }
         if command.data_use.takes_read_concern() && read.level.is_none() && read.after.is_none() {

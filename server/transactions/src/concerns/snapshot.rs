@@ -45,7 +45,8 @@ async fn pin_at(
     set: &ReplicaSet,
     at: Timestamp,
 ) -> Result<Arc<ReadSnapshot>> {
-    // Enable snapshot retention first, so that a future timestamp is retained when it is applied.
+    // Start retaining snapshots before waiting. If `at` is in the future, its snapshot is then kept
+    // when the log is applied up to it.
     manager.groups.replicated().history.note_read().map_err(local_failure)?;
     set.await_time("atClusterTime", at).await?;
     let wanted = quire_log::Timestamp::new(at.time, at.increment);

@@ -99,7 +99,8 @@ pub(super) fn became_transaction() -> CommandError {
     )
 }
 
-/// Returns the error for a retry whose recorded result lacks required data.
+/// Returns the error for a retried statement whose first execution did not record the data (`what`)
+/// that the reply needs.
 fn incomplete(what: &str) -> CommandError {
     CommandError::new(
         Code::IncompleteTransactionHistory,

@@ -56,7 +56,8 @@ fn row_key(key: &SessionKey) -> Vec<u8> {
     id_row_key(RawValue::Document(id.as_raw()))
 }
 
-/// Plans upserts for the sessions whose stored last use is missing or older.
+/// Builds an upsert for each session that is not stored yet, or whose stored `lastUse` is out of
+/// date.
 fn puts(
     upkeep: &SessionUpkeep<'_>,
     collection: &Collection,

@@ -267,7 +267,8 @@ impl Catalog {
 fn builtin_index_spec(options: RawDoc<'_>, layout: Layout) -> Result<IndexSpec, CatalogError> {
     let collation = options.get("collation").and_then(RawValue::as_document);
     let spec = match (TimeSeries::of(options), collation) {
-        // Keying rows by `_id` requires unique ids that compare without a collation.
+        // Rows can be keyed by `_id` only if ids are unique and compared without a collation. That
+        // excludes time series and collections with a default collation.
         (Some(_), _) | (_, Some(_)) if layout == Layout::ById => return Err(CatalogError::Spec),
         (Some(series), _) => IndexSpec::parse(series.time_index(options.get("expireAfterSeconds"))),
         (None, Some(collation)) => IndexSpec::on_id_with_collation(collation),
@@ -308,8 +309,8 @@ fn add_index(
     Ok(())
 }
 
-/// Returns false for the maximum id, whose key range has no upper bound and so could not be
-/// dropped.
+/// Returns whether the id's key range has an upper bound, which is needed to drop the range. Only
+/// the maximum id has none.
 pub(super) fn has_upper_bound(id: u32) -> bool {
     id != u32::MAX
 }

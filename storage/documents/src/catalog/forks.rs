@@ -46,7 +46,8 @@ impl Collection {
 
 impl Catalog {
     /// Creates a named snapshot of the given collections. Later writes go to new copy-on-write
-    /// layers with ids starting at `free`, except where the top layer is still empty.
+    /// layers, whose ids are allocated from `free`. A top layer that is still empty is reused
+    /// instead.
     pub(crate) fn create_snapshot(
         &mut self,
         name: &Arc<str>,

@@ -51,7 +51,8 @@ impl Index {
         u32::try_from(n).is_ok_and(|n| self.multikey.checked_shr(n).is_some_and(|m| m & 1 == 1))
     }
 
-    /// Returns whether queries may use the index: it is ready, not hidden, and stored.
+    /// Returns whether queries may use the index: its build is complete, it is not hidden, and it
+    /// has stored data to read.
     pub fn is_usable(&self) -> bool {
         self.state == IndexState::Ready
             && !self.spec.hidden

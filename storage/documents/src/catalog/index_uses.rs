@@ -40,7 +40,8 @@ impl IndexUses {
         self.shared.count.load(Ordering::Relaxed)
     }
 
-    /// Returns when counting began, or `None` if it began at startup.
+    /// Returns the time in seconds at which this index's uses began to be counted, or `None` if
+    /// that was at server startup.
     pub fn since_seconds(&self) -> Option<u32> {
         self.shared.created_at.get().copied().filter(|seconds| *seconds > 0)
     }

@@ -5,8 +5,9 @@
 //! exists. The leader logs the creation of the index just before the first out-of-order insert.
 //! From then on each new row gets an entry, made of its insertion timestamp and row key.
 //!
-//! Existing rows are indexed at once if they are few. Otherwise they sort first, in key order, and
-//! are backfilled from the end once most of the collection is indexed.
+//! If the collection has only a few rows at that point, they are indexed at once. Otherwise scans
+//! return those older rows first, in key order. They are added to the index later, starting from
+//! the last one, once most of the collection is indexed.
 
 use super::{Collection, Index, IndexState, IndexStorage, IndexUses};
 use crate::row_reference::RowReference;

@@ -62,7 +62,8 @@ fn write_column(entries: &[Vec<u8>], offset: usize, out: &mut BinaryWriter) {
     }
 }
 
-/// A byte offset whose value varies between entries.
+/// A column: the bytes at one offset in all entries. Used only for offsets at which the entries
+/// differ.
 struct Column<'a> {
     offset: usize,
     least: u8,

@@ -27,7 +27,8 @@ const RECENT_MAX: usize = 16;
 
 pub(super) struct ColumnBlock {
     stored: Vec<u8>,
-    /// The entries' keys and values, concatenated and grouped by key and value length.
+    /// Each entry's key followed by its value. Entries with the same key length and value length
+    /// are stored together.
     bytes: Vec<u8>,
     /// The offset, key length and value length of each entry, in key order.
     spans: Vec<(usize, usize, usize)>,
@@ -136,8 +137,8 @@ fn read_first_key<'a>(input: &mut BinaryReader<'a>) -> Result<&'a [u8], Malforme
 pub(crate) struct DecodedBlockCache(Mutex<VecDeque<Arc<ColumnBlock>>>);
 
 impl DecodedBlockCache {
-    /// Returns the decoded block. The cache matches on the full encoded bytes, so it is valid for
-    /// any snapshot.
+    /// Returns the decoded block. Cached blocks are looked up by their full encoded bytes, so a
+    /// cache hit is correct for any snapshot.
     pub(super) fn get_or_decode(
         &self,
         key: &[u8],

@@ -28,7 +28,7 @@ impl StoredKeys {
         }
     }
 
-    /// Returns the underlying reader, which does not expand blocks.
+    /// Returns the underlying reader, which does not expand column blocks into their entries.
     pub(crate) fn into_reader(self) -> Arc<dyn Read> {
         match self {
             StoredKeys::Snapshot(reader) => reader,
@@ -242,7 +242,7 @@ impl Read for ColumnBlockReader {
                 };
                 Some(layer)
             }
-            // An unbounded scan must expand column blocks if the key space contains any.
+            // A scan with no lower bound must decode column blocks if the key space contains any.
             Bound::Unbounded if self.block_layers.iter().any(|layer| layer.space() == space) => {
                 None
             }

@@ -41,8 +41,8 @@ pub(super) fn scale_to_integers(key_bytes: usize, entries: &mut [Vec<u8>]) -> Ve
     made
 }
 
-/// Collects the offsets of the doubles in a document that starts at offset `at`. Entries with a
-/// different layout may fail the round-trip check later.
+/// Collects the offsets of the doubles in a document that starts at offset `at`. Other entries in
+/// the block may have other data at these offsets, so the caller checks that scaling is lossless.
 fn find_doubles(doc: RawDoc<'_>, at: usize, found: &mut Vec<usize>) {
     let mut begin = at + 4;
     for element in doc {

@@ -22,15 +22,16 @@ const BYTES_MAX: usize = 256 << 10;
 /// A column block that receives a few out-of-order writes is split into blocks of this many
 /// entries. More such writes are likely, and each one rewrites a whole block.
 const HOT_BLOCK_ENTRIES: usize = 128;
-/// A write counts as small if the column block has more than this many entries per changed entry.
-/// Small writes cause the block to be split.
+/// A write is small if it changes fewer than one in this many of a column block's entries. A small
+/// write causes the block to be split.
 const SMALL_WRITE_RATIO: usize = 16;
 
 /// Entries larger than this are stored outside column blocks: they compress little and would make a
 /// block expensive to decode.
 const ENTRY_BYTES_MAX: usize = 16 << 10;
 
-/// About one in this many new entries triggers a check for enough neighbours to form a block.
+/// On average, one in this many new entries triggers a check whether enough adjacent entries exist
+/// to form a column block.
 const PROBE_INTERVAL: u32 = 128;
 
 /// New values by key; `None` is a delete.
@@ -67,8 +68,8 @@ pub(crate) fn compress_batch(
                 Some(layer) => _ = changes.entry(layer).or_default().insert(key, None),
                 None => out.delete(space, key),
             },
-            // A range delete drops a whole collection or index range, whose id is never reused, so
-            // pending changes to it can be discarded.
+            // A range delete always drops a whole collection or index. Its id is never reused, so
+            // this batch's earlier changes to it can be discarded.
             BatchOperation::DeleteRange { from, to } => {
                 if let Some(layer) = layer_of(space, from) {
                     changes.remove(&layer);
@@ -97,12 +98,13 @@ enum StoredNext {
     Single(Vec<u8>),
     /// The block that spans the given key, and the key it is stored under.
     Containing(Vec<u8>, ColumnBlock),
-    /// A later block, which starts at this key.
+    /// The next stored item is a block that starts after the given key. Holds the block's first
+    /// key.
     BlockStart(Vec<u8>),
 }
 
-/// The stored entries that precede a key and can join a new column block, with the storage keys
-/// that hold them.
+/// Existing entries that precede a given key and can be packed into a new column block, and the
+/// storage keys under which they are currently stored.
 #[derive(Default)]
 struct StoredBefore {
     entries: Vec<(Vec<u8>, Vec<u8>)>,
@@ -178,8 +180,8 @@ impl BlockWriter<'_> {
         self.put(&entries, &[key.to_vec()], most);
     }
 
-    /// Writes changes that fall between column blocks. `single` is the key of the uncompressed
-    /// entry stored at or after the last change, if any.
+    /// Writes changes whose keys are not within any existing column block. `single` is the key of
+    /// the next stored entry at or after the last changed key, if that entry is uncompressed.
     fn add(&mut self, changes: &Changes<'_>, single: Option<Vec<u8>>) -> EngineResult<()> {
         let put = changes.iter().filter_map(|(key, value)| Some((*key, (*value)?)));
         let put: Vec<KeyValue<'_>> = put.collect();
@@ -207,8 +209,8 @@ impl BlockWriter<'_> {
         Ok(())
     }
 
-    /// Collects the uncompressed entries that precede `key`, plus the entries of the column block
-    /// before them if that block is small.
+    /// Collects the run of uncompressed entries just before `key`. If a small column block precedes
+    /// that run, its entries are included too.
     fn before(&self, key: &[u8]) -> EngineResult<StoredBefore> {
         let all = self.layer.range();
         let done = self.done.as_deref().map(Bound::Excluded);
@@ -241,7 +243,8 @@ impl BlockWriter<'_> {
         outcome.map(|()| before)
     }
 
-    /// Replaces the stored keys `replaced` with `entries`, in blocks of at most `most` entries.
+    /// Writes `entries` in blocks of at most `most` entries, and deletes the keys in `replaced`
+    /// that were not overwritten.
     fn put(&mut self, entries: &[KeyValue<'_>], replaced: &[Vec<u8>], most: usize) {
         let mut written = Written::new();
         for alike in entries.chunk_by(|one, next| is_short(one) == is_short(next)) {

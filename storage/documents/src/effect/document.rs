@@ -7,8 +7,8 @@ use std::sync::Arc;
 /// A document that shares its buffer with another owner. Equality is bytewise.
 #[derive(Clone)]
 pub enum SharedDoc {
-    /// A document shared with the leader's table of uncommitted writes, where later writes to the
-    /// same document read it.
+    /// A document shared with the leader's table of uncommitted writes. Later writes to the same
+    /// document read it from that table.
     Planned(Arc<DocBuf>),
     /// A document that shares the buffer of the log entry it was decoded from.
     Read(Bytes),

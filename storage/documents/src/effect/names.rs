@@ -8,8 +8,8 @@ use crate::codec::{BinaryReader, BinaryWriter};
 use crate::{Catalog, CollectionId, Effect, IndexId, Namespace, TimeSeries};
 use quire_bson::DocBuf;
 
-/// The placeholder UUID that marks a view. As in MongoDB, oplog readers see a time series
-/// collection as a view too.
+/// The placeholder UUID logged for views. Time series collections use it too, because MongoDB's
+/// oplog shows them as views.
 const NO_UUID: [u8; 16] = [0; 16];
 
 /// A collection's id, UUID and name at the time a log entry was written.
@@ -39,7 +39,7 @@ impl CollectionName {
 pub struct EntryNames {
     /// The names of the collections that the log entry refers to, excluding those that it creates.
     pub collections: Vec<CollectionName>,
-    /// The specifications of the indexes that the entry drops or completes.
+    /// The specifications of the indexes that the log entry drops or finishes building.
     pub indexes: Vec<(IndexId, DocBuf)>,
 }
 

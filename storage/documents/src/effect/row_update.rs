@@ -13,13 +13,14 @@ use quire_log::Timestamp;
 pub struct DiffOnlyThreshold(pub usize);
 
 impl DiffOnlyThreshold {
-    /// On a replica set, updated documents of one disk block or more are logged only as a diff. For
-    /// a 4,200-byte document, each member then writes 0.4 KiB instead of 4.5 (`tests/bench`).
+    /// On a replica set, an updated document of 4 KiB (one disk block) or more is logged only as a
+    /// diff. For a 4,200-byte document, each member then writes 0.4 KiB instead of 4.5 KiB
+    /// (measured with `tests/bench`).
     pub const REPLICATED: DiffOnlyThreshold = DiffOnlyThreshold(4 << 10);
 
     /// On a single node, updated documents of 512 bytes or more are logged only as a diff. The
-    /// threshold is low because a document is rebuilt from its diff only after a crash. Omitting a
-    /// smaller document would save less than the size of the log entry itself.
+    /// threshold can be low because a single node applies diffs only during crash recovery. Below
+    /// it, the saving would be smaller than the rest of the log entry.
     pub const SINGLE_NODE: DiffOnlyThreshold = DiffOnlyThreshold(512);
 }
 
@@ -29,9 +30,8 @@ pub enum UpdatedRow {
     /// The entry contains the full document and the old row's metadata.
     Full { doc: SharedDoc, before: PriorRow },
     /// Only a diff is logged. Applying it to the document version written at timestamp `seen`
-    /// yields a document of `bytes` bytes. `id` holds the `_id` for oplog readers. `result` is the
-    /// updated document; it is not logged, and lets the member that proposed the write skip
-    /// rebuilding it.
+    /// yields a document of `bytes` bytes. `id` holds the `_id` for oplog readers. `result` caches
+    /// the updated document, so that the proposing member need not rebuild it. It is not logged.
     Patched { seen: Timestamp, bytes: usize, id: DocBuf, result: Option<(SharedDoc, PriorRow)> },
 }
 
@@ -39,14 +39,15 @@ pub enum UpdatedRow {
 #[derive(Clone, Debug)]
 pub struct RowDifference {
     pub document: DocBuf,
-    /// The document's `_id`, set if the log needs only the diff and not the full document.
+    /// The document's `_id`, if the log entry stores only the diff. `None` if it also stores the
+    /// full document.
     pub diff_only_id: Option<DocBuf>,
 }
 
 impl RowDifference {
-    /// Computes the diff between two versions of a document. `whole` lists the paths that update
-    /// operators replaced, if any. A large document is omitted from the log only if the diff
-    /// reproduces it exactly, which duplicate field names can prevent.
+    /// Computes the diff between two versions of a document. `replaced_paths` lists the paths that
+    /// update operators replaced, if any. A large document is omitted from the log only if applying
+    /// the diff reproduces it exactly, which may fail if it has duplicate field names.
     pub fn between(
         before: RawDoc<'_>,
         after: RawDoc<'_>,

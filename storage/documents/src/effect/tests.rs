@@ -277,7 +277,7 @@ proptest! {
     #[test]
     fn arbitrary_bytes_never_panic(bytes in bytes()) {
         let _ = Effects::decode(&Bytes::from(bytes.clone()));
-        // Prepend a valid version, so that decoding reaches the rest.
+        // Prepend a valid format version, so that the decoder goes on to read the random bytes.
         let _ = Effects::decode(&sealed(&[&[8], &bytes[..]].concat()));
     }
 }
@@ -296,8 +296,8 @@ fn unknown_version_is_reported() {
 #[test]
 fn oversized_count_is_rejected_before_allocating() {
     const MANY: &[u8] = &[0xFF, 0xFF, 0xFF, 0xFF, 0x0F];
-    // Each payload has a version, a wall clock time, and then a count of four billion collections,
-    // indexes or changes.
+    // Each payload has a valid version and wall clock time, and then claims to contain four billion
+    // collections, indexes or changes.
     for before in [&[][..], &[0], &[0, 0]] {
         let bytes = [&[8][..], &[0; 8], before, MANY].concat();
         assert_eq!(Effects::decode(&sealed(&bytes)), Err(MalformedRecord::Truncated));

@@ -23,12 +23,13 @@ pub const KEY_COST_MAX: usize = 64 << 20;
 /// timestamp and the storage engine's overhead.
 const ENTRY_COST: usize = 20;
 
-/// An index entry of at least this length counts double against its document's limit if the
-/// document has several in one index, because the storage engine also stores long keys with a
+/// If a document has several entries in one index, each entry of at least this length counts double
+/// against the document's limit. The reason is that the storage engine also stores long keys with a
 /// common prefix in its block index.
 const LONG_ENTRY_BYTES: usize = 4 << 10;
 
-/// Reading this many bytes of a document counts as one byte against the limit on its index entries.
+/// Weight of document reads in the key generation budget: reading this many bytes costs as much as
+/// generating one byte of index entries.
 const READ_BYTES_PER_UNIT: usize = 16;
 
 /// How much key generation work, in bytes of index entries, is done between checks for
@@ -70,9 +71,9 @@ impl KeyBudget {
         Ok(())
     }
 
-    /// Checks values before they are encoded as an index key. Fails early if they cannot fit the
-    /// document's limit. With a collation, also counts their full length against it, since a long
-    /// string can have a short collation key.
+    /// Checks values before they are encoded as an index key, and fails early if they would exceed
+    /// the document's limit on indexing work. With a collation, their full length is charged
+    /// against that limit, since a long string can have a short collation key.
     pub(super) fn before_encoding<'v>(
         &mut self,
         order: &ValueOrder,
@@ -104,8 +105,8 @@ impl KeyBudget {
         Ok(found.map(|element| element.value()))
     }
 
-    /// Returns the array element whose position is the number `name`, counting the scan against the
-    /// document's limit on indexing work.
+    /// Parses `name` as an array index and returns that element. The scan of the array counts
+    /// against the document's limit on indexing work.
     pub(super) fn element<'d>(
         &mut self,
         array: RawDoc<'d>,

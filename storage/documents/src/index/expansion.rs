@@ -31,12 +31,13 @@ struct ReachedArray<'d, 'p> {
     name: &'p str,
     /// Bit mask of the fields whose paths pass through the array.
     fields: u32,
-    /// Whether a path with a numeric position reached a nested array, which is indexed as a single
-    /// value.
+    /// Whether this is a nested array that was reached through a numeric path component. Such an
+    /// array is indexed as one value, not element by element.
     is_single_value: bool,
 }
 
-/// An index key to search for, and where to store the field values that produce it.
+/// An index key to look for among a document's keys. `values` receives the field values that
+/// produce that key.
 struct TargetKey<'k> {
     key: &'k [u8],
     values: &'k mut Option<DocBuf>,
@@ -75,7 +76,8 @@ pub(super) fn expand_fields(
     Expansion { fields, order, sparse: false, keys, budget, id_type: None, target: None }.run(doc)
 }
 
-/// Returns the field values, named by path, that produce `key` for `doc`.
+/// Returns the values in `doc` from which the index key `key` was generated, as a document with one
+/// field per indexed path.
 pub(super) fn values(spec: &IndexSpec, doc: RawDoc<'_>, key: &[u8]) -> Option<DocBuf> {
     let (mut keys, mut values) = (IndexKeys::default(), None);
     let target = Some(TargetKey { key, values: &mut values });
@@ -102,8 +104,8 @@ impl<'d, 's> Expansion<'s, '_> {
         self.object(doc, slots, &[], 0)
     }
 
-    /// Follows every unfinished path into `object`. `missing` counts the fields found missing at
-    /// outer levels.
+    /// Continues traversing, inside `object`, each index field path that has not reached its end.
+    /// `missing` is the number of index fields already found to be missing at outer levels.
     fn object(
         &mut self,
         object: RawDoc<'d>,
@@ -253,8 +255,8 @@ impl<'d, 's> Expansion<'s, '_> {
             }
         }
         self.keys.push(self.budget, write)?;
-        // Types are recorded only if there are no arrays, since multikey entries cannot cover a
-        // query.
+        // The BSON types of the values are needed only for covered queries. Multikey entries cannot
+        // cover a query, so record the types only if there are no arrays.
         if let Some(id_type) = self.id_type.filter(|_| self.keys.multikey == 0) {
             let types = slots.iter().map(|slot| match slot {
                 Slot::Value(value) => value_type(*value),
@@ -265,8 +267,8 @@ impl<'d, 's> Expansion<'s, '_> {
         Ok(())
     }
 
-    /// Rejects an array in any field of a hashed index. `fields` is the bit mask of the fields that
-    /// reached the array.
+    /// Called when a path reaches an array. Fails if the index is hashed. `fields` is a bit mask of
+    /// the index fields whose paths reach the array.
     fn reject_if_hashed(&self, fields: u32, slots: &[Slot<'d, 's>]) -> Result<(), KeyError> {
         if self.fields.iter().all(|field| field.order != FieldOrder::Hashed) {
             return Ok(());
@@ -282,8 +284,9 @@ impl<'d, 's> Expansion<'s, '_> {
     }
 }
 
-/// Follows a path from `object`, or uses the positional match in the enclosing array. Fails if both
-/// match.
+/// Resolves `path` in the array element `object`. If the path starts with an index into the
+/// enclosing array, returns the result in `position` instead. Fails as ambiguous if `object` also
+/// has a field named like that index.
 fn next<'d, 'p>(
     object: RawDoc<'d>,
     path: &'p str,

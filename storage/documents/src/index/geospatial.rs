@@ -14,12 +14,12 @@ use quire_geometry::{FlatPoint, GeometryBudget, Location, PlaneGrid};
 use quire_keys::{IndexField, IndexSpec, encode_field};
 use std::collections::BTreeSet;
 
-/// This many geometry comparisons count as one byte against the limit on a document's index
-/// entries.
+/// Computing a geometry's cells is charged to the size limit on a document's index entries: this
+/// many geometry comparisons count as one byte.
 const COMPARISONS_PER_UNIT: usize = 4;
 
-/// Reading this many bytes of coordinates counts as one byte against the limit on a document's
-/// index entries.
+/// The cost of indexing a document is limited, and measured in bytes. Reading this many bytes of
+/// coordinates adds one byte to that cost.
 const COORDINATE_BYTES_PER_UNIT: usize = 4;
 
 /// A function that adds the cells covering a geometry value.
@@ -107,8 +107,8 @@ pub(super) fn add_sphere_cells(
     if is_empty_geometry(value) {
         return Ok(());
     }
-    // Allow slightly more geometry comparisons than the document's remaining indexing budget
-    // covers, so that running out of comparisons also exceeds that budget.
+    // Set the geometry comparison limit slightly above the document's remaining indexing budget.
+    // Hitting the limit is then reported as exceeding the budget, not as invalid geometry.
     let comparisons = (budget.remaining() + 1) * COMPARISONS_PER_UNIT;
     let geometry = GeometryBudget::new(comparisons);
     let found = Location::index_cells(value, &geometry);

@@ -38,7 +38,7 @@ pub(super) fn follow<'d, 'p>(
 #[derive(Clone, Copy)]
 pub(super) struct Positional<'d, 'p> {
     pub(super) found: Option<PathEnd<'d, 'p>>,
-    /// Whether the element at the position is itself an array.
+    /// Whether the array element that the path selects is itself an array.
     pub(super) nested: bool,
 }
 

@@ -32,7 +32,8 @@ fn encoded(index: &Index, values: &[Bson]) -> Vec<u8> {
     out
 }
 
-/// Pattern, document, expected keys in any order, fields seen as multikey.
+/// A test case: the key pattern, the document, the expected keys in any order, and the expected bit
+/// mask of multikey fields.
 type Case = (Document, Document, Vec<Vec<Bson>>, u32);
 
 fn check(options: &Document, cases: Vec<Case>) {

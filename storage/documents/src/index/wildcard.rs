@@ -114,8 +114,8 @@ impl<'s> FieldWalk<'s> {
         self.entries.push(self.budget, |out| encode_entry(out, path, value.value(), order))
     }
 
-    /// Counts the work of checking one field path against the document's limit on indexing work.
-    /// The check compares the path with every path of the wildcard projection.
+    /// Charges the document's indexing budget for comparing one field path with every path in the
+    /// wildcard projection.
     fn charge_scope_lookup(&mut self) -> Result<(), KeyError> {
         self.budget.charge(1 + self.spec.document.as_bytes().len() / 64)
     }

@@ -103,8 +103,9 @@ impl Read for LayeredReader {
     }
 }
 
-/// Rewrites a range bound from a collection's or index's own id to the id of one of its
-/// copy-on-write layers. Returns `open` if the bound does not start with that own id.
+/// Translates a key range bound to one copy-on-write layer, by replacing the collection or index id
+/// `own` at its start with the id of `layer`. Returns `open` if the bound does not start with
+/// `own`.
 fn translate_bound(
     layer: KeyLayer,
     own: &[u8; 4],

@@ -134,8 +134,8 @@ fn only_unreferenced_layers_are_deleted() {
         let ranges = routed
             .iter()
             .filter(|(_, operation)| matches!(operation, BatchOperation::DeleteRange { .. }));
-        // The drop takes ten point deletes for the small copy-on-write layer, and one range delete
-        // for the one with twenty rows.
+        // With `is_isolated`, the ten-row copy-on-write layer is dropped with point deletes and the
+        // twenty-row layer with one range delete. Otherwise both use range deletes.
         assert_eq!((routed.len(), ranges.count()), if is_isolated { (11, 1) } else { (2, 2) });
         let copy = memory();
         write(&copy, &filled);

@@ -43,9 +43,11 @@ pub(crate) fn route_to_layers(
                 None => routed.delete(space, key),
             },
             // A range delete drops a whole collection or index. Data in copy-on-write layers may be
-            // shared, so it is deleted further down, once nothing references it.
+            // shared, so skip it here. The loop below deletes the layers that nothing references
+            // any more.
             BatchOperation::DeleteRange { from, to } => {
-                // Keep the dropped range if the same log entry also saved it in a named snapshot.
+                // Do not delete the data of a dropped collection or index if the same log entry
+                // also saved that data in a named snapshot.
                 let is_in_snapshot = KeyLayer::of(space, from)
                     .zip(after)
                     .is_some_and(|((own, _), after)| after.used.contains(&own));

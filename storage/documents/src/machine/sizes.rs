@@ -13,7 +13,8 @@ use quire_engine::Direction;
 use quire_keys::Range;
 use std::ops::ControlFlow;
 
-/// Rows sampled for the average key length. Few, because documents can be large.
+/// The number of rows sampled to estimate the average key length. It is small because documents can
+/// be large.
 const ROWS_SAMPLED: u64 = 8;
 const ENTRIES_SAMPLED: u64 = 64;
 
@@ -30,7 +31,7 @@ pub struct StoredBytes {
     /// The size of each index, in catalog order. If rows are keyed by `_id`, their keys count as
     /// the `_id` index.
     pub indexes: Vec<u64>,
-    /// Space of old document versions that compaction has not reclaimed yet.
+    /// Bytes occupied by old document versions that compaction has not reclaimed yet.
     pub free_rows: u64,
     /// Space of old index entries that compaction has not reclaimed yet.
     pub free_entries: u64,
@@ -83,8 +84,8 @@ impl Documents {
         indexes.fold(rows, u64::saturating_add)
     }
 
-    /// Estimates the fraction of an index that lies in the given key ranges, extrapolating from the
-    /// first few.
+    /// Estimates the fraction of an index that lies in the given key ranges. Measures only the
+    /// first few ranges and extrapolates to the rest.
     pub fn fraction_in(&self, index: &Index, ranges: &[Range]) -> f64 {
         let own = match index.storage {
             IndexStorage::Rows => KeyLayer::Rows(index.collection.0),
@@ -104,7 +105,8 @@ impl Documents {
     fn stored_entries(&self, index: &Index, documents: u64) -> (u64, u64) {
         let own = KeyLayer::Entries(index.id.0);
         let estimate = self.estimate(own);
-        // The number of entries in a multikey index is unknown, so the estimate cannot be capped.
+        // A multikey index has an unknown number of entries, so the document count gives no upper
+        // bound on its size.
         if index.is_multikey() {
             return (estimate, 0);
         }
@@ -128,8 +130,8 @@ impl Documents {
         layers.map(bytes).fold(0, u64::saturating_add)
     }
 
-    /// Returns the average key length over the first `sampled` keys, including the values of index
-    /// entries.
+    /// Returns the average length of the first `sampled` keys. For an index, each entry's value
+    /// counts towards its length.
     fn key_length(&self, own: KeyLayer, sampled: u64) -> u64 {
         let (mut count, mut bytes) = (0_u64, 0_u64);
         let mut look = |key: &[u8], value: &[u8]| {

@@ -49,7 +49,8 @@ pub(super) struct Step<'a> {
     recent_sessions: Option<&'a SessionHeaderCache>,
     /// The named snapshots that this batch creates, changes or drops.
     snapshots: BTreeSet<Arc<str>>,
-    /// Whether this batch holds a single log entry, which changes to named snapshots require.
+    /// Whether this batch holds only one log entry. An entry that changes named snapshots must be
+    /// alone in its batch.
     is_isolated: bool,
     origin: EntryOrigin,
     configuration: Option<Arc<[u8]>>,
@@ -151,8 +152,8 @@ impl<'a> Step<'a> {
             Effect::CreateSnapshot { .. }
             | Effect::ForkCollection(_)
             | Effect::DropSnapshot { .. } => self.apply_snapshot_effect(effect),
-            // These kinds of change write no data here. `apply_entry` handles the ones that store
-            // and commit a transaction that spans several log entries.
+            // These effects write no data here. `StagePart` and `PublishParts`, which store and
+            // commit a transaction that spans several log entries, are handled by `apply_entry`.
             Effect::StagePart(_)
             | Effect::PublishParts { .. }
             | Effect::PreImage { .. }

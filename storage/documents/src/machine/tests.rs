@@ -208,7 +208,8 @@ fn diff_requires_matching_row_revision() {
         assert_corrupt(&documents, entry(6, vec![effect]));
     }
     assert_eq!(rows(&documents.view()), std::slice::from_ref(&second));
-    // The second diff of an entry applies to the result of the first.
+    // When one log entry has two diffs for a document, the second applies to the result of the
+    // first.
     let fourth = doc! { "_id": 1, "a": 30 };
     let both = vec![patch((2, second), 4, third.clone()), patch((4, third), 5, fourth.clone())];
     documents.apply(&[entry(6, both)]).unwrap();
@@ -216,11 +217,13 @@ fn diff_requires_matching_row_revision() {
     assert_valid(&documents);
 }
 
-/// A cached proposal is matched by the address of its payload, not by its content.
+/// A member reuses the cached, decoded form of its own proposal only if the log entry's payload has
+/// the same memory address. Equal content is not enough.
 #[test]
 fn own_proposal_is_not_decoded_again() {
     let (_, documents) = applied(vec![create(COLLECTION, "c", Layout::ById)]);
-    // Cache effects that differ from the payload, to reveal which of the two is applied.
+    // The cached changes deliberately differ from the entry's payload, to reveal which of the two
+    // is applied.
     let kept = |id: i32| {
         let effects = vec![insert(1, doc! { "_id": id })];
         Effects { effects, ..Effects::default() }
@@ -235,8 +238,8 @@ fn own_proposal_is_not_decoded_again() {
     assert_eq!(rows(&documents.view()), [doc! { "_id": -1 }, doc! { "_id": 2 }]);
 }
 
-/// The proposer's cached document deliberately differs from the diff's result, so the test can tell
-/// which of the two is stored.
+/// The document that the proposing member has cached deliberately differs from the result of
+/// applying the logged diff, so that the test can tell which of the two is stored.
 #[test]
 fn proposer_does_not_reapply_diff() {
     let (before, after) = (doc! { "_id": 1, "n": 1 }, doc! { "_id": 1, "n": 2 });
@@ -256,8 +259,8 @@ fn proposer_does_not_reapply_diff() {
     assert_eq!(rows(&documents.view()), [known]);
 }
 
-/// Small diffs can write megabytes, so one apply call may need several batches. Earlier batches
-/// must not be repeated when a later one fails.
+/// A small diff can rewrite a document of several megabytes, so one `apply` call may need several
+/// write batches. If a later batch fails, the retry must not repeat the earlier ones.
 #[test]
 fn multi_batch_apply_is_exactly_once() {
     for done in [Done::Nothing, Done::Complete] {
@@ -309,7 +312,8 @@ fn single_key_entries_record_value_types() {
         insert(2, doc! { "_id": 2_i64, "a": 20, "b": null }),
         insert(3, doc! { "_id": 3, "a": 30 }),
         replace(4, doc! { "_id": 1, "a": 10.0 }),
-        // Entries of a document with an indexed array store no BSON type information.
+        // If an indexed field is an array, the document's index entries store no BSON type
+        // information.
         replace(5, doc! { "_id": 3, "a": [30] }),
     ]);
     let view = documents.view();
@@ -440,7 +444,8 @@ fn index_build_skips_concurrently_changed_rows() {
         insert(2, doc! { "_id": 2, "a": 20 }),
         insert(3, doc! { "_id": 3, "a": 30 }),
         create_index(doc! { "key": { "a": 1 }, "name": "a" }),
-        // The indexed field is unchanged, but the write must still create the missing entry.
+        // This write leaves the indexed field unchanged, but must still create the index entry,
+        // because the index build has not reached this document yet.
         replace(4, doc! { "_id": 1, "a": 10, "b": 1 }),
         delete(2),
         insert(5, doc! { "_id": 4, "a": 5 }),
@@ -675,7 +680,8 @@ fn repeated_failures_apply_entries_once() {
         entry(3, vec![insert(2, doc! { "_id": 2 })]),
     ];
     documents.apply(&entries[..1]).unwrap();
-    // Each attempt covers more entries than the last, and takes effect despite reporting failure.
+    // Each attempt applies more entries than the previous one. Its write takes effect but reports
+    // an error.
     for attempt in [&entries[1..2], &entries[1..]] {
         let error = EngineError::NoSpace("full".to_owned());
         let fault = EngineFault::once(EngineCall::Write, 1, error);

@@ -28,8 +28,8 @@ impl UncommittedState {
         Ok(UncommittedState::at_position(view.applied()?, view))
     }
 
-    /// Creates an empty overlay on a view that is known to include at least everything up to
-    /// `position`.
+    /// Creates an empty set of uncommitted changes on top of `view`. The view must include all log
+    /// entries up to `position`.
     pub fn at_position(position: AppliedPosition, view: &ReadView) -> UncommittedState {
         UncommittedState {
             rows: Overlay::over(view.shared_reader()),
@@ -39,7 +39,8 @@ impl UncommittedState {
         }
     }
 
-    /// Returns the timestamp up to which the underlying snapshot is complete.
+    /// Returns the transaction's read timestamp. Its snapshot contains at least all writes up to
+    /// this timestamp.
     pub fn read_at(&self) -> Timestamp {
         self.position.timestamp
     }

@@ -8,7 +8,7 @@ use quire_engine::{Direction, EngineError};
 use quire_keys::{Key, KeySpace, Range};
 use std::ops::{Bound, ControlFlow};
 
-/// The complete record of a session's latest transaction number.
+/// A session's record of the statements executed under its latest transaction number.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionRecord {
     pub txn_number: i64,

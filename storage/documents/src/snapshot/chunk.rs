@@ -47,7 +47,7 @@ pub(super) struct Totals {
 }
 
 impl Totals {
-    /// Returns the totals after adding `pairs` pairs encoded as `body`.
+    /// Returns the totals after adding `pairs` key-value pairs, whose encoding is `body`.
     pub(super) fn with(self, pairs: u64, body: &[u8]) -> Totals {
         Totals {
             pairs: self.pairs.saturating_add(pairs),

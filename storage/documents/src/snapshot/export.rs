@@ -138,7 +138,8 @@ fn size(key: &[u8], value: &[u8]) -> usize {
 }
 
 impl SnapshotExporter {
-    /// Reads pairs from the cursor, advancing it, until the body is full or the state is exhausted.
+    /// Reads key-value pairs into a chunk body, advancing `cursor`, until the body is full or all
+    /// data has been exported.
     fn read(&self, cursor: &mut ExportCursor, bytes_max: usize) -> Result<Body, EngineError> {
         let mut body = Body::default();
         while let Some(&key_space) = KeySpace::ALL.get(cursor.space) {

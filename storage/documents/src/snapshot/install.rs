@@ -1,8 +1,9 @@
 //! Installs a Raft snapshot.
 //!
-//! Writes become durable in this order: the marker with the deletion of the old state, then the
-//! data, then the applied position, which completes the installation. Chunks must arrive in
-//! sequence; a missing, repeated or foreign one is rejected.
+//! Writes become durable in this order: first the installation marker together with the deletion of
+//! the old state, then the data, and last the applied log position, which completes the
+//! installation. Chunks must arrive in sequence. A chunk that is out of order, repeated or from
+//! another snapshot is rejected.
 
 use super::chunk::{Content, SnapshotChunk, Totals, pairs};
 use super::is_snapshot_key;
@@ -23,7 +24,8 @@ pub(crate) struct SnapshotInstallState {
     applied: Option<AppliedPosition>,
     next_number: u64,
     totals: Totals,
-    /// The key space and key of the last pair, for checking the order.
+    /// The key space and key of the last key-value pair received, used to check that keys arrive in
+    /// order.
     last: Option<(u8, Vec<u8>)>,
     complete: bool,
 }
@@ -117,7 +119,8 @@ impl Documents {
     pub(crate) fn receive_chunk(&self, chunk: &[u8]) -> Result<(), Fatal> {
         let mut installation = self.installation().lock();
         let step = installation.as_ref().ok_or_else(no_installation)?.accept(chunk)?;
-        // A failed write may have taken effect. Retrying is safe, since it writes the same pairs.
+        // A failed write may have taken effect. Retrying is safe, since it writes the same keys and
+        // values.
         self.engine().write(&step.batch, Durability::Unsynced).map_err(fatal)?;
         *installation = Some(step.after);
         Ok(())

@@ -13,7 +13,8 @@ fn step(engine: &dyn Engine, number: u32, durability: Durability) {
     engine.write(&batch, durability).unwrap();
 }
 
-/// Returns the last number written, asserting that all key spaces agree.
+/// Returns the number of the last batch that the engine holds. Asserts that all key spaces agree on
+/// that number.
 fn reached(engine: &dyn Engine) -> u32 {
     let found = SPACES.map(|space| {
         let number = engine.get(space, b"number").unwrap();

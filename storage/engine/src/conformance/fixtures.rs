@@ -4,7 +4,7 @@ use super::{EngineFixture, SPACE_NAMES};
 use crate::{Engine, MemoryEngine};
 use std::sync::Arc;
 
-/// The in-memory engine, for which a clean close is simulated by a flush.
+/// The fixture for the in-memory engine. It simulates a clean shutdown by flushing.
 pub(super) struct MemoryFixture {
     current: Arc<MemoryEngine>,
 }

@@ -71,7 +71,8 @@ impl Store {
         if range.is_empty() {
             return Ok(());
         }
-        // Compaction ignores memtables, and key spaces must be flushed together.
+        // Flush first, because compaction ignores memtables. All key spaces (column families) must
+        // be flushed together.
         self.flush()?;
         let end = |bound: Bound<&[u8]>| match bound {
             Bound::Included(key) | Bound::Excluded(key) => Some(key.to_vec()),

@@ -1,10 +1,11 @@
 //! Multi-range scans that reuse one RocksDB iterator.
 //!
-//! Creating an iterator costs as much as many steps, whereas a seek to a nearby key usually stays
-//! in the current block, and the position after one range can prove the next ranges empty.
+//! Creating an iterator is expensive, while a seek to a nearby key usually stays in the current
+//! block. The iterator's position after one range can also show that the following ranges are
+//! empty.
 //!
 //! The drawback is that the shared iterator runs past the end of a range to the next live key,
-//! possibly over many tombstones. After skipping too many, or in a long range, the scan reads the
+//! possibly over many tombstones. If it skips too many, or if a range is long, the scan reads the
 //! rest of that range with a dedicated iterator.
 
 use super::Store;
@@ -16,7 +17,8 @@ use std::ops::{Bound, RangeBounds};
 /// Maximum number of tombstones and old versions skipped while searching for the next key.
 const SKIPPED_MAX: u64 = 1000;
 
-/// After this many entries, the rest of a range is read with a dedicated iterator.
+/// After the shared iterator has read this many entries of one range, a dedicated iterator reads
+/// the rest of that range.
 const SHORT_RANGE: usize = 256;
 
 /// Callback that scans one range with a dedicated iterator.
@@ -28,7 +30,8 @@ enum RangeEnd {
     Passed,
     /// All ranges are exhausted, or the visitor stopped the scan.
     Last,
-    /// The shared iterator gave up after this many entries, so the rest of the key range is unread.
+    /// The shared iterator stopped after this many entries of the range. The rest of the range has
+    /// not been read.
     Within(usize),
 }
 

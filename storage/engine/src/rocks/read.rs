@@ -130,7 +130,7 @@ impl Store {
             return self.db.batched_multi_get_cf_opt(family, keys.iter().copied(), true, reads);
         }
         let mut sorted: Vec<(&[u8], usize)> = keys.iter().copied().zip(0..).collect();
-        // A stable sort exploits the sorted runs that index ranges produce.
+        // Use the stable sort: it is fast on already sorted runs, which index range scans produce.
         sorted.sort();
         let in_order = sorted.iter().map(|(key, _)| *key);
         let found = self.db.batched_multi_get_cf_opt(family, in_order, true, reads);

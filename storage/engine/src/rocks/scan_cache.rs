@@ -48,7 +48,8 @@ use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
-/// When the scan cache is full, only one in this many new pages is cached, by evicting another.
+/// When the scan cache is full, only one in every `ADMISSION_INTERVAL` new pages is admitted,
+/// evicting an existing page.
 const ADMISSION_INTERVAL: usize = 8;
 /// Maximum number of pages examined per eviction.
 const MAX_EVICTION_PROBES: usize = 16;
@@ -98,8 +99,8 @@ impl ScanCache {
         self.budget.used()
     }
 
-    /// Invalidates the pages covering the batch's keys and blocks new ones until `end_write`. Must
-    /// be called before the batch is written.
+    /// Invalidates the cached pages that cover the batch's keys, and prevents those keys from being
+    /// cached again until `end_write`. Must be called before the batch is written.
     pub(super) fn begin_write(&self, batch: &Batch) -> ScanCacheWrite {
         let mut write = ScanCacheWrite::default();
         if self.areas.is_empty() {

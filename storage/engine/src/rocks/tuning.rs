@@ -26,8 +26,8 @@ const MEMTABLE_BLOOM_RATIO: f64 = 0.02;
 /// accepts these options only as strings.
 const PREPOPULATE_BLOCK_CACHE: &str = "uncache_aggressiveness=300;\
     block_based_table_factory={prepopulate_block_cache=kFlushAndCompaction}";
-/// Delays bottommost compaction by ten minutes. Otherwise the first snapshot released after a bulk
-/// load would trigger a rewrite of all loaded files, competing with client requests.
+/// Delays bottommost compaction by ten minutes. Otherwise, after a bulk load, releasing any
+/// snapshot would trigger a rewrite of all loaded files, which would compete with client requests.
 const BOTTOMMOST_COMPACTION_DELAY: &str = "bottommost_file_compaction_delay=600";
 /// Flushes a memtable after 1000 range tombstones. Reads re-sort all in-memory range tombstones
 /// after each range deletion, and tombstones are too small to trigger a size-based flush, so
@@ -88,7 +88,7 @@ fn base(options: &RocksOptions) -> Options {
     }
     base.set_paranoid_checks(true);
     base.set_max_open_files(options.open_files_max);
-    // Keep the time to open the store independent of its size.
+    // Do not read file statistics on open, so that opening a large store is not slower.
     base.set_skip_stats_update_on_db_open(true);
     // Disable RocksDB's periodic statistics threads; Quire reads properties instead.
     base.set_stats_dump_period_sec(0);

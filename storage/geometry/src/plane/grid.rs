@@ -211,8 +211,8 @@ impl Quadrant {
         })
     }
 
-    /// Returns the node's cell id range: the interleaved column and row bits, followed by any
-    /// suffix.
+    /// Returns the range of cell ids inside this quadrant: all ids that start with its interleaved
+    /// column and row bits.
     fn cells(self) -> CellRange {
         let morton = (spread(self.column) << 1) | spread(self.row);
         let finer = 64 - 2 * self.depth;
@@ -287,7 +287,8 @@ mod tests {
         assert!(!has_corner(grid.ranges_of(&FlatArea::Circle { center, radius: 100.0 })));
     }
 
-    /// The cell filter must admit far fewer false positives than the index ranges alone.
+    /// Testing each cell against the query region must give far fewer false positives than the
+    /// index key ranges alone.
     #[test]
     fn cell_filter_is_nearly_exact() {
         let grid = PlaneGrid::of_index(RawDoc::EMPTY);

@@ -99,8 +99,8 @@ fn integer(kind: u8, body: &mut [u8]) -> Option<i64> {
     i64::try_from(if is_negative { -magnitude } else { magnitude }).ok()
 }
 
-/// Decodes a number from an index key into whether it is negative, its magnitude truncated to a
-/// double, and the integer remainder.
+/// Decodes a number from an index key. Returns whether it is negative, its magnitude truncated to a
+/// double, and the integer remainder that the truncation lost.
 fn signed(kind: u8, body: &mut [u8]) -> Option<(bool, f64, u16)> {
     let is_negative = kind == class::NEGATIVE;
     if is_negative {

@@ -83,7 +83,8 @@ pub struct Bracket {
 }
 
 impl Bracket {
-    /// Returns the bracket of `value`'s canonical type for a field sorted in `order`.
+    /// Returns the range of leading key bytes for values of the same canonical BSON type as
+    /// `value`, in a field sorted in `order`.
     pub fn of(value: RawValue<'_>, order: Order) -> Bracket {
         let (first, last) = classes(canonical_type(value));
         match order {

@@ -21,7 +21,7 @@ use super::encode::invert_from;
 use quire_bson::Decimal;
 
 pub(super) const GROUPS: u32 = 9;
-/// The range in which a double cannot represent every 64-bit integer.
+/// The magnitudes from 2^53 to 2^64, where a double cannot represent every integer.
 pub(super) const WIDE_INTEGERS: std::ops::Range<f64> =
     9_007_199_254_740_992.0..18_446_744_073_709_551_616.0;
 
@@ -67,7 +67,8 @@ fn rest_of(decimal: Decimal, double: f64) -> Remainder {
         return Remainder { integer: 0, digits: Some(decimal) };
     }
     let (whole, fraction) = decimal.integer_part().unwrap_or_default();
-    // The remainder fits in 16 bits, because doubles below 2^64 are at most 2^11 apart.
+    // The difference between the integer part and the double fits in 16 bits, because doubles below
+    // 2^64 are at most 2^11 apart.
     let missing = whole.saturating_sub(double as u128);
     let integer = u16::try_from(missing).unwrap_or(u16::MAX >> 1);
     Remainder { integer, digits: fraction.then_some(decimal) }
@@ -119,7 +120,8 @@ pub fn leading_number(key: &[u8]) -> Option<f64> {
     }
 }
 
-/// Reads the 7-bit groups of a magnitude. Returns the double and whether a remainder follows.
+/// Decodes a number's absolute value, which is stored as a double in groups of 7 bits. Returns the
+/// double, and whether extra precision follows in the key.
 fn read_groups(bytes: &mut impl Iterator<Item = u8>) -> Option<(f64, bool)> {
     let mut bits = 0_u64;
     for left in (0..GROUPS).rev() {
@@ -144,8 +146,8 @@ fn write_rest(out: &mut Vec<u8>, double: f64, rest: Remainder) {
     }
 }
 
-/// Decodes a magnitude into its double and integer remainder. Returns `None` if it has decimal
-/// digits.
+/// Decodes an encoded absolute value into a double and an integer remainder. Returns `None` if the
+/// encoding also contains Decimal128 digits.
 pub(super) fn decode(bytes: &[u8]) -> Option<(f64, u16)> {
     let mut bytes = bytes.iter().copied();
     let (double, has_more) = read_groups(&mut bytes)?;
@@ -164,7 +166,7 @@ fn write_digit_pairs(out: &mut Vec<u8>, digits: u128) {
     let mut scale = 10u128.pow(32);
     let mut left = digits;
     while left != 0 {
-        // Two decimal digits are at most 99, so the sum fits in a byte.
+        // A pair of decimal digits is at most 99, so adding one still fits in a byte.
         out.push((left / scale) as u8 + 1);
         left %= scale;
         scale /= 100;

@@ -37,7 +37,8 @@ pub(super) fn entries_round_trip(bed: &mut impl LogFixture) {
 }
 
 pub(super) fn overlapping_append_replaces_tail(bed: &mut impl LogFixture) {
-    // Replace the three-entry tail with fewer, equally many and more entries.
+    // Replace the last three entries with one to five new ones, so that the log shrinks, keeps its
+    // length or grows.
     for count in 1..=5_u64 {
         let log = bed.open();
         log.append(&entries(1..=6, 1), None).unwrap();

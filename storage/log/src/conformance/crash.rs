@@ -122,8 +122,8 @@ pub(super) fn random_operations_and_crashes_match_model(bed: &mut impl LogFixtur
 
 fn run(bed: &mut impl LogFixture, steps: &[Step]) {
     let mut log: Arc<dyn LogStore> = bed.open();
-    // The states that a crash may leave, ending with the current one. Compactions need not be
-    // durable.
+    // The states that the log may be in after a crash; the last is the current state. There can be
+    // several because compactions need not be durable.
     let mut possible = vec![LogModel::empty()];
     for (step, term) in steps.iter().zip(1..) {
         let mut model = possible.last().unwrap().clone();

@@ -117,8 +117,8 @@ impl LogFixture for SegmentsOnDisk {
 /// power failure.
 fn copy(from: &Path, to: &Path) {
     std::fs::create_dir(to).unwrap();
-    // Copy the file that records the last acknowledged log position before the segments: it may lag
-    // behind the log, but must not be ahead of it.
+    // Copy the `.acknowledged` file first. The log position that it records may lag behind the
+    // copied segments, but must not be ahead of them.
     let sidecar = |path: &Path| path.with_extension("acknowledged");
     std::fs::copy(sidecar(from), sidecar(to)).unwrap();
     for file in std::fs::read_dir(from).unwrap() {

@@ -42,14 +42,15 @@ impl AckFile {
     }
 
     /// Returns whether the acknowledgement file holds a valid record with a node id. If so, a
-    /// corrupt log can be discarded safely, because the file shows how far the log reached.
+    /// corrupt log can be discarded safely, because the record identifies the last acknowledged
+    /// entry.
     pub(super) fn has_complete_record(&self) -> Result<bool, LogError> {
         Ok(matches!(self.read()?, AckFileContents::All(all) if all.identity != 0))
     }
 
-    /// Records the last acknowledged log position, including any entries known to be lost. Returns
-    /// false on failure, which is tolerable because the previous record remains a valid lower
-    /// bound.
+    /// Records the last acknowledged log position. If acknowledged entries were lost (`gap`),
+    /// records the position of the last lost one. Returns false on failure, which is tolerable
+    /// because the previous record remains a valid lower bound.
     pub(super) fn write(&self, log_end: &SegmentEnd, gap: Option<Gap>) -> bool {
         let last = gap.map_or(log_end.last, |gap| (gap.through, gap.term));
         let HardState { term, vote, .. } = log_end.mark.hard_state;
@@ -63,8 +64,8 @@ impl AckFile {
 }
 
 /// Compares the recovered log with the file that records its last acknowledged position. Returns
-/// the log end with the recorded term, vote and node id restored, and the range of lost entries, if
-/// any.
+/// the log's end state, with its term, vote and node id restored from that file, and the range of
+/// lost entries, if any.
 pub(super) fn reconcile(
     recorded: &AckFileContents,
     mut found: SegmentEnd,
@@ -117,8 +118,8 @@ impl SegmentLog {
         Ok((SegmentLog::open(Arc::clone(files), segment_bytes)?, Some(corruption)))
     }
 
-    /// Writes to the log any term, vote or node id that was restored from the file of acknowledged
-    /// positions, and starts recording positions in that file.
+    /// Persists in the log any term, vote or node id that was recovered from the acknowledgement
+    /// file, and starts recording log positions in that file.
     pub(super) fn persist_reconciled_state(
         &self,
         mut reconciled: SegmentEnd,
@@ -147,9 +148,10 @@ impl SegmentLog {
             writer.last_recorded = log_end.last;
         }
         if !recorded.is_closed_by(log_end.last) {
-            // Sync the file that records the last acknowledged position after the log is truncated.
-            // An older record would report the truncated entries as lost. A failed sync is
-            // tolerable, because the false report ends once a leader overwrites those entries.
+            // The log was truncated, so sync the file that records the last acknowledged position.
+            // After a crash, its older contents would make the truncated entries look lost. A
+            // failed sync is tolerable, because that false alarm ends once a leader overwrites
+            // those entries.
             let _ = self.ack_file.sync();
         }
     }

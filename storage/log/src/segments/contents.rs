@@ -24,8 +24,8 @@ pub(super) struct SegmentIndex {
 /// The result of a timestamp search in one segment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum TimeBoundary {
-    /// The index after the last entry older than the searched timestamp. The segment also has an
-    /// entry at or after that timestamp, so the search is complete.
+    /// The log index that follows the last entry older than the target timestamp. This segment also
+    /// has an entry at or after that timestamp, so no later segment needs to be searched.
     At(u64),
     /// The index after the last entry older than the searched timestamp. This segment has no entry
     /// at or after that timestamp.

@@ -20,8 +20,7 @@ pub trait SegmentFiles: Send + Sync {
     /// Durably creates a zero-filled file of `bytes` bytes. Leaves no file on failure.
     fn create(&self, number: u64, bytes: u64) -> io::Result<Arc<dyn SegmentFile>>;
 
-    /// Like `create`, for a file that a single write will fill, so the zeros need not be written
-    /// first.
+    /// Like `create`, but may skip zero-filling, because a single write will fill the whole file.
     fn create_to_fill(&self, number: u64, bytes: u64) -> io::Result<Arc<dyn SegmentFile>> {
         self.create(number, bytes)
     }
@@ -56,8 +55,8 @@ pub trait SegmentFile: Send + Sync {
     fn bytes(&self) -> io::Result<u64>;
     fn read_at(&self, offset: u64, into: &mut [u8]) -> io::Result<()>;
     fn write_at(&self, offset: u64, bytes: &[u8]) -> io::Result<()>;
-    /// Syncs written data. After a failure it is unknown which data is durable, and a retry only
-    /// covers data that has been written again.
+    /// Syncs written data. After a failure it is unknown which data is durable. Syncing again is
+    /// not enough: the data must be rewritten first.
     fn sync(&self) -> io::Result<()>;
 }
 
@@ -78,15 +77,16 @@ const SUFFIX: &str = ".segment";
 /// Subdirectory of the log directory for quarantined, corrupt segments.
 const QUARANTINE_DIRECTORY: &str = "damaged";
 
-/// Extension of the acknowledgement file, which is a sibling of the log directory.
+/// Extension of the file that records the last acknowledged log position. The file is next to the
+/// log directory.
 const ACK_FILE_EXTENSION: &str = "acknowledged";
 
 /// Size of the file that records the last acknowledged log position: one sector, which is written
 /// atomically.
 const ACK_FILE_BYTES: u64 = 512;
 
-/// The offset at which the file of acknowledged log positions stores its own creation time. In a
-/// copy of the file, the stored time differs from the real one, which reveals the copy.
+/// Offset at which the acknowledgement file stores its own creation time. If the stored time
+/// differs from the file system's, the file is a copy.
 const CREATION_TIME_OFFSET: u64 = 256;
 
 pub(super) fn file_name(number: u64) -> String {
@@ -228,8 +228,8 @@ fn reserve(file: &File, bytes: u64) -> io::Result<()> {
     }
 }
 
-/// Fills the file with zeros. Syncing a first write into merely reserved space costs more than
-/// syncing an overwrite.
+/// Fills the file with zeros. This makes later syncs cheaper than they are after a first write into
+/// space that was only reserved.
 fn fill(file: &File, bytes: u64) -> io::Result<()> {
     let zeros = vec![0; FILL_CHUNK_BYTES];
     let mut offset = 0;

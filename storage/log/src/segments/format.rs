@@ -72,7 +72,7 @@ pub(super) struct SegmentHeader {
     /// The last log position before this segment.
     pub(super) last: FramePosition,
     pub(super) metadata: LogMetadata,
-    /// Upper bound on the timestamps of all earlier entries, or zero if unknown.
+    /// Upper bound on the timestamps of all entries before this segment, or zero if unknown.
     pub(super) time: Timestamp,
 }
 

@@ -10,7 +10,8 @@ type OpenedFile = io::Result<Arc<dyn SegmentFile>>;
 ///
 /// The acknowledgement file ([`SegmentFiles::apart`]) is not intercepted.
 pub trait FileInterceptor: Send + Sync + 'static {
-    /// Opens a segment by calling `open`. `existing` is its number, or `None` if it is being created.
+    /// Opens a segment by calling `open`. `existing` is the segment's number, or `None` for a new
+    /// segment.
     fn open(&self, _existing: Option<u64>, open: impl FnOnce() -> OpenedFile) -> OpenedFile {
         open()
     }

@@ -44,7 +44,7 @@ struct Names {
 /// A fault to inject into a file write or sync.
 #[derive(Clone, Copy, Debug)]
 pub struct FileFault {
-    /// Which call fails: 1 is the next one.
+    /// Which of the coming write or sync calls fails first; 1 means the next call.
     pub nth: u64,
     /// Number of consecutive calls that fail.
     pub times: u64,
@@ -134,8 +134,8 @@ impl MemorySegments {
         let numbers: BTreeSet<u64> =
             names.files.keys().chain(names.removed.keys()).copied().collect();
         let mut rank = 0_u64;
-        // Iterate newest first, so that background deletion of old files does not affect the random
-        // choices.
+        // Iterate over the newest files first, so that background deletion of old files does not
+        // change the random outcome for a given seed.
         for number in numbers.into_iter().rev() {
             let (file, removed) = match (names.files.get(&number), names.removed.get(&number)) {
                 (Some(file), _) => (file, false),

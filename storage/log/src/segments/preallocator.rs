@@ -28,9 +28,9 @@ struct Shared {
 
 struct State {
     next: u64,
-    /// The number of the latest segment that was created for an append larger than the normal
-    /// segment size. Preallocated files with lower numbers would be out of order, and must be
-    /// discarded.
+    /// The number of the latest oversized segment, which was created without preallocation for one
+    /// large append. Preallocated files with lower numbers must be discarded, or segments would be
+    /// out of order.
     passed_over: u64,
     ready: Option<Result<PreallocatedFile, io::Error>>,
     /// Files queued for deletion.

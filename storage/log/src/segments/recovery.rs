@@ -89,8 +89,9 @@ fn chain(
     Ok(segments)
 }
 
-/// Returns the last intact preallocated file and deletes the other headerless files, which are
-/// incompletely zero-filled or hold a first frame whose segment header was never persisted.
+/// Among the files without a segment header, returns the last one that is fully preallocated and
+/// unused, and deletes the rest. A crash can leave such a file partly zero-filled, or with its
+/// first frame on disk but not its header.
 fn select_spare(
     files: &dyn SegmentFiles,
     blank: BTreeSet<u64>,

@@ -44,7 +44,7 @@ pub(super) struct Segment {
     /// from `end` on were overwritten by later segments.
     pub(super) first: u64,
     pub(super) end: u64,
-    /// The sequence number that follows that of the segment's last frame (one append).
+    /// One past the sequence number of the segment's last frame. A frame holds one append.
     pub(super) end_frame: u64,
 }
 
@@ -69,8 +69,8 @@ impl Segment {
         Segment { head, first: u64::MAX, end: u64::MAX, end_frame: head.frame }
     }
 
-    /// Completes a closed segment's metadata from its successor's header `next`. Its live entries
-    /// end before `end`.
+    /// Completes a closed segment's metadata from `next`, the header of the following segment.
+    /// `end` is one past the index of this segment's last live entry.
     pub(super) fn closed(self, next: &SegmentHeader, end: u64) -> Segment {
         Segment { first: next.previous_first, end, end_frame: next.frame, ..self }
     }

@@ -50,7 +50,7 @@ pub(super) type ReadPlan = Vec<SegmentRead>;
 
 pub(super) struct SegmentRead {
     pub(super) head: SegmentHeader,
-    /// Set for the active segment; the reader opens other segments itself.
+    /// The open file, if this is the active segment. The reader opens other segments itself.
     pub(super) file: Option<Arc<dyn SegmentFile>>,
     pub(super) locations: Vec<(u64, EntryLocation)>,
 }
@@ -98,7 +98,8 @@ impl SegmentsState {
         self.segments().any(|segment| segment.head.number == number)
     }
 
-    /// Makes `begun` the active segment. Returns the number and file of the previous one.
+    /// Closes the active segment and replaces it with `begun`. Returns the closed segment's number
+    /// and file.
     pub(super) fn roll_over(&mut self, begun: ActiveSegment) -> (u64, Arc<dyn SegmentFile>) {
         let ActiveSegment { segment, file, contents } = std::mem::replace(&mut self.newest, begun);
         let number = segment.head.number;
@@ -221,8 +222,8 @@ impl SegmentsState {
         }
     }
 
-    /// Returns the last log position up to `through` whose term is known without I/O, from a
-    /// segment's cached entry offsets or its header.
+    /// Returns the index and term of the latest entry at or before `through` whose term is known
+    /// without I/O. Terms are known from a segment's cached entry offsets or from its header.
     pub(super) fn known_up_to(&self, through: LogIndex) -> FramePosition {
         if let Ok(SegmentQueryResult::Found(Some(term))) =
             self.term_of(through, &LoadedIndexes::default())

@@ -66,8 +66,8 @@ pub(crate) struct LoadResult<S> {
     pub(crate) after: S,
 }
 
-/// Runs the load. Returns the latencies within the window, and the results of `observe` at its
-/// start and end.
+/// Runs the load. Returns the latencies recorded during the measurement interval, and the results
+/// of calling `observe` at its start and end.
 pub(crate) fn drive<S>(
     plan: &LoadPlan,
     mut observe: impl FnMut() -> TestResult<S>,
@@ -111,7 +111,8 @@ pub(crate) fn drive<S>(
         }
         let (before, after) = observed
             .unwrap_or_else(|| Err(TestFailure::new("the load generator failed to start")))?;
-        // Requests that outlast the window are counted in full, and extend the elapsed time.
+        // A request still running at the end of the measurement period is counted, and the elapsed
+        // time extends to its reply.
         Ok(LoadResult { latencies, took: last_answer - span.from, before, after })
     })
 }

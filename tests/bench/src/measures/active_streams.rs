@@ -153,7 +153,7 @@ impl BackgroundRun {
         self.writing += other.writing;
     }
 
-    /// Returns the inserts per second into the watched collection.
+    /// Returns the rate of inserts into the watched collection, per second.
     fn pace(&self) -> f64 {
         self.written.total() as f64 / self.writing.as_secs_f64()
     }
@@ -239,8 +239,8 @@ struct BackgroundClient {
     stream: TcpStream,
     frames: FrameBuffer,
     request: Vec<u8>,
-    /// The client's pause before its first request, which staggers the clients, and its pause
-    /// before each later request.
+    /// Two pauses: the one before the first request, which staggers the clients, and the one before
+    /// each later request.
     pauses: (Duration, Duration),
 }
 

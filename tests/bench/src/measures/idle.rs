@@ -45,7 +45,8 @@ fn idle_connections(options: &BenchOptions) -> TestResult<Vec<MeasuredValue>> {
     std::thread::sleep(SETTLE_TIME);
     let after = usage(quired.process_id())?.rss_bytes;
     let mut with = per_second(options, &target, "find-by-id", 3)?;
-    // Alternate the measurements, so that one slow period does not decide the result.
+    // Alternate between measuring with and without the idle connections, so that one slow period
+    // does not skew the ratio.
     for round in 0..options.rounds.saturating_sub(1) {
         with += per_second(options, &target, "find-by-id", 4 + 2 * round)?;
         connections.clear();

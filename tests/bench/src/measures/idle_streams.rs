@@ -19,7 +19,7 @@ const IDLE: u32 = 10_000;
 /// The collection that all streams watch. The load writes to another one.
 pub(super) const WATCHED: &str = "watched";
 
-/// How long to wait for the server to release the buffers of connections with a waiting `getMore`.
+/// How long it takes the server to free the buffers of connections that are blocked in `getMore`.
 const SETTLE_TIME: Duration = Duration::from_secs(3);
 
 /// The interval over which idle CPU time is measured. The kernel counts it in units of 10 ms.

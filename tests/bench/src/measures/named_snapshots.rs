@@ -78,7 +78,8 @@ fn load(client: &mut BenchClient, records: u64) -> TestResult<()> {
     Ok(())
 }
 
-/// Repeatedly saves, restores and forks, changing the data before each restore.
+/// Times repeated rounds of saving a named snapshot, changing the data, restoring the snapshot and
+/// forking the database.
 fn take(client: &mut BenchClient, records: u64) -> TestResult<Timings> {
     let wanted = records / COLLECTIONS * COLLECTIONS;
     let mut taken = Timings::default();

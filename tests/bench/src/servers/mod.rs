@@ -9,7 +9,8 @@ use quire_tests::TestResult;
 use std::process::Child;
 use std::time::{Duration, Instant};
 
-/// The polling interval. A process is idle if it uses at most `IDLE_CPU_MAX` in one interval.
+/// The interval at which CPU usage is polled. The processes count as idle if they use at most
+/// `IDLE_CPU_MAX` in one interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const IDLE_CPU_MAX: Duration = Duration::from_millis(10);
 

@@ -29,8 +29,8 @@ pub struct Chaos {
     pub directory: PathBuf,
     pub time: Duration,
     pub seed: u64,
-    /// Whether members truncate their logs aggressively, which forces snapshot transfers and makes
-    /// change streams resume from lost history.
+    /// Whether members truncate their logs aggressively. This forces snapshot transfers, and makes
+    /// change streams resume from positions that are no longer in the log.
     pub truncates_log: bool,
     /// Members use a key file, clients authenticate, and all connections use TLS.
     pub secured: bool,
@@ -124,8 +124,8 @@ impl Chaos {
             if matches!(kind, FaultKind::LoseDisk | FaultKind::Reconfigure)
                 && let Err(failure) = cluster.wait_until_healthy().await
             {
-                // The replica set survives the loss of another member's disk only after all members
-                // have caught up.
+                // Injecting more faults is unsafe now: the replica set can survive losing another
+                // member's disk only after all members have caught up.
                 let what = format!("a removed or wiped member did not rejoin: {failure}");
                 report.findings.push(what);
             }
@@ -205,7 +205,7 @@ async fn start_workloads(
     for workload in workloads {
         workload.prepare(&database).await?;
     }
-    // Reads from secondaries rely on the initial data being replicated.
+    // Wait for the initial data to replicate, because some workloads read it from secondaries.
     cluster.wait_until_healthy().await?;
     let clients = Clients::new(cluster)?;
     Ok(workloads.iter().map(|workload| workload.start(&clients, shared, random)).collect())

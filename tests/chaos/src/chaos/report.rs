@@ -52,8 +52,8 @@ impl ChaosReport {
         KINDS.iter().filter(|kind| seen(kind) < times).copied().collect()
     }
 
-    /// Returns a description of what the run exercised too little, if any fault or operation
-    /// occurred too few times.
+    /// Checks that the run injected every fault and completed every operation often enough. Returns
+    /// a description of the shortfall, if any.
     pub fn shortfall(&self, times_each: u32, operations: u64) -> Option<String> {
         let missing = self.not_seen(times_each);
         if !missing.is_empty() {

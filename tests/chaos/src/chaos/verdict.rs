@@ -57,7 +57,7 @@ async fn wait_for_replication_and_ttl(cluster: &Cluster) -> TestResult<()> {
     let (deadline, mut begun_at) = (Instant::now() + TTL_TIMEOUT, None);
     loop {
         let passes = ttl_passes(&cluster.members[primary]).await?;
-        // Wait for two passes, since the first may have started before the last write.
+        // Wait for two TTL monitor passes, since the first may have started before the last write.
         if passes >= *begun_at.get_or_insert(passes) + 2 {
             return cluster.wait_until_healthy().await.map(|_| ());
         }

@@ -83,8 +83,8 @@ fn log_line(line: &str) {
     let _ = writeln!(std::io::stderr().lock(), "{line}");
 }
 
-/// Kills the primary. Returns the time until a write started after the kill is acknowledged, and
-/// the gap between acknowledged writes.
+/// Kills the primary. Returns the time from the kill until a newly started write is acknowledged,
+/// and the longest gap between acknowledged writes.
 async fn crash(cluster: &mut Cluster, writer: &FailoverWriter) -> TestResult<(Duration, Duration)> {
     let primary = cluster.wait_until_healthy().await?;
     tokio::time::sleep(SETTLE_TIME).await;

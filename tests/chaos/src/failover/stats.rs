@@ -27,7 +27,8 @@ impl OutageSamples {
 
 #[derive(Debug)]
 pub struct FailoverStats {
-    /// The time from the kill until a write started after it is acknowledged.
+    /// The time from killing the primary until the first acknowledgement of a write that started
+    /// after the kill.
     pub(super) first_writes: OutageSamples,
     pub(super) crash_gaps: OutageSamples,
     pub(super) step_downs: OutageSamples,

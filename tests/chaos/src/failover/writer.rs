@@ -55,7 +55,8 @@ impl FailoverWriter {
         self.shared.acknowledged.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Returns the time from `event` until the first write started after it is acknowledged.
+    /// Finds the first write that started after `event`, and returns the time from `event` to its
+    /// acknowledgement.
     pub(super) async fn first_after(
         &self,
         event: Instant,
@@ -70,8 +71,8 @@ impl FailoverWriter {
         }
     }
 
-    /// Waits until writes have resumed, and returns the longest gap between acknowledged writes
-    /// since just before `event`.
+    /// Measures the write outage around `event`. Waits for writes to resume, then returns the
+    /// longest gap between acknowledgements, counting from just before `event`.
     pub(super) async fn gap_around(
         &self,
         event: Instant,
@@ -101,8 +102,8 @@ async fn wait(event: Instant, timeout: Duration) -> TestResult<()> {
     Ok(())
 }
 
-/// Returns the longest interval between acknowledged writes that ends after `event`, or `None`
-/// until writes have kept succeeding for `SETTLED`.
+/// Returns the longest gap between consecutive acknowledged writes, among the gaps that end after
+/// `event`. Returns `None` until writes have succeeded for at least `SETTLED` since that gap.
 fn gap(writes: &[Acknowledged], event: Instant) -> Option<Duration> {
     let last_before = writes.partition_point(|write| write.ended < event);
     let around = writes.get(last_before.saturating_sub(1)..)?;
@@ -148,7 +149,7 @@ mod tests {
     fn gap_is_reported_after_writes_resume() {
         let origin = Instant::now();
         let at = |milliseconds| origin + Duration::from_millis(milliseconds);
-        // A long gap before the event is ignored.
+        // The 500 ms gap is ignored, because it ends before the failover at 525 ms.
         let ends = [0, 500, 510, 520, 600, 610];
         let mut writes: Vec<Acknowledged> =
             ends.iter().map(|end| Acknowledged { begun: at(*end), ended: at(*end) }).collect();

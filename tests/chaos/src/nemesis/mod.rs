@@ -112,7 +112,8 @@ const FAULTS: &[(FaultKind, ChaosFault)] = &[
 /// Draws faults in random order, cycling through all kinds.
 pub(crate) struct FaultSchedule {
     random: Random,
-    /// For each kind, the faults not yet drawn in the current cycle.
+    /// For each fault kind, the faults that must still be drawn before any fault of that kind
+    /// repeats.
     left: Vec<(FaultKind, Vec<ChaosFault>)>,
     kinds: Vec<FaultKind>,
 }

@@ -1,6 +1,7 @@
-//! Forwards bytes between two sockets, subject to the link's delay and cuts.
+//! Forwards bytes between two sockets, applying the injected network delays and outages.
 //!
-//! A bounded queue holds chunks with their due times. End of stream is delayed like data.
+//! Chunks wait in a bounded queue until their delivery time. The end of the stream is delayed like
+//! data.
 
 use super::links::DirectedLink;
 use std::io;

@@ -15,13 +15,13 @@ pub(crate) struct Names;
 const NAMESPACE_NOT_FOUND: i32 = 26;
 const NAMESPACE_EXISTS: i32 = 48;
 
-/// For each of the two collection names, the number that identifies the collection now under that
-/// name, or `None` if there is none.
+/// For each of the two collection names, the id of the collection that currently has that name, or
+/// `None` if the name is unused.
 type Pair = [Option<i64>; 2];
 
-/// A catalog operation on one of two collection names, selected by `at`. `made` says whether it
-/// succeeded, and is `None` if that is unknown. It fails if its source does not exist or its target
-/// does.
+/// A catalog operation on one of two collection names, selected by `at`. `took_effect` is `None` if
+/// the outcome is unknown. An operation fails if its source does not exist or its target already
+/// exists.
 #[derive(Clone, Debug)]
 pub(crate) enum NameChange {
     Create {

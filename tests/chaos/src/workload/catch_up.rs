@@ -165,7 +165,7 @@ async fn maintain_copy(worker: &mut Worker) -> Vec<CopyStep> {
 async fn truncate_log(worker: &mut Worker, client: &Client) {
     let admin = client.database("admin");
     let truncating = run(&admin, doc! { "fsync": 1 });
-    // Failures are harmless: a member that is down or has a full disk truncates later.
+    // Ignore failures: a member that is down or has a full disk truncates its log later.
     if matches!(tokio::time::timeout(TRUNCATION_TIMEOUT, truncating).await, Ok(Ok(_))) {
         worker.saw("forget");
     }
@@ -229,7 +229,7 @@ impl CollectionCopy {
         }
     }
 
-    /// Applies an event to the copy and returns its type.
+    /// Applies a change event to the local copy of the collection, and returns the event's type.
     fn apply(&mut self, event: &Document) -> &'static str {
         let part = |name: &str| event.get_document(name).cloned().unwrap_or_default();
         let id = part("documentKey").get_i64("_id").unwrap_or_default();
@@ -239,8 +239,8 @@ impl CollectionCopy {
                 self.apply_remaining(&part("remaining"));
                 ("remaining", true)
             }
-            // A stream with `catchUp` reports a document that changed during the truncated part of
-            // the log as one `replace` event with its current contents.
+            // If a document changed in the truncated part of the log, a change stream with
+            // `catchUp` reports it as one `replace` event that holds its current contents.
             "replace" => {
                 let now = number(&part("fullDocument"));
                 let known = self.documents.insert(id, now);
@@ -256,8 +256,8 @@ impl CollectionCopy {
                 ("update", self.documents.insert(id, now) == Some(now - 1))
             }
             "delete" => {
-                // The document may be missing from the copy if it was deleted before a catching-up
-                // stream reported it.
+                // The local copy may lack the document, if it was deleted before the change stream
+                // reported it during catch-up.
                 self.documents.remove(&id);
                 ("delete", true)
             }

@@ -67,8 +67,8 @@ impl Workload for Indexes {
                 (ClientWriteStatus::Acknowledged, Some(ClientWriteStatus::Acknowledged)) => {
                     Some(false)
                 }
-                // The index may or may not exist, because an index build with an unknown outcome
-                // may start after the index is dropped.
+                // A build or drop has an unknown outcome, so the index may or may not exist. A
+                // delayed build can even start after an acknowledged drop.
                 (ClientWriteStatus::Unknown, _) | (_, Some(ClientWriteStatus::Unknown)) => None,
             };
             if should_exist.is_some_and(|should| should != is_present) {

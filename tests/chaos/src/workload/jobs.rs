@@ -168,8 +168,8 @@ impl Queue {
         findings
     }
 
-    /// Checks that jobs that no worker took still exist. One job may be missing for each attempt to
-    /// take a job whose outcome is unknown.
+    /// Checks that every enqueued job still exists unless a worker took it. Each take attempt with
+    /// an unknown outcome excuses one missing job.
     fn check_lost(&self, taken: &BTreeMap<i64, Span>, findings: &mut Vec<String>) {
         let gone: Vec<i64> = self
             .put
@@ -234,11 +234,11 @@ mod tests {
         let history = [put(1, 1), put(2, 2), put(3, 3), took(4, 1), took(5, 2)];
         assert_eq!(findings(&history, &[3]), [""; 0]);
         assert_eq!(findings(&[put(1, 1), took(2, 1), nothing], &[]), [""; 0]);
-        // After an attempt to take a job with an unknown outcome, the job may or may not exist.
+        // If the outcome of a take is unknown, the job may or may not still be in the queue.
         let lost = event(4, Step::Take(None));
         assert_eq!(findings(&[put(1, 1), lost.clone()], &[]), [""; 0]);
         assert_eq!(findings(&[put(1, 1), lost], &[1]), [""; 0]);
-        // Concurrent attempts to take a job may be ordered either way.
+        // Two workers that take jobs concurrently may receive them in either order.
         let mut second = took(4, 1);
         second.span.called = 35;
         assert_eq!(findings(&[put(1, 1), put(2, 2), took(3, 2), second], &[]), [""; 0]);

@@ -1,4 +1,5 @@
-//! Workload: unique inserts. Every acknowledged insert must exist at the end, and no rejected one.
+//! Workload: unique inserts. At the end, every acknowledged insert must exist and every rejected
+//! insert must be absent.
 
 use super::{ClientWriteStatus, FinalState, Worker, Workload};
 use mongodb::Database;

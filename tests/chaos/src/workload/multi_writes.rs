@@ -14,15 +14,16 @@ pub(crate) struct Sweeps;
 
 const SIZE: u64 = 8;
 
-/// Within each inserted group, documents from this position on are deleted, and earlier ones are
-/// given an owner.
+/// In each inserted group of documents, those at this position or later are deleted. The others get
+/// an `owner` value from competing updates.
 const CUT: u64 = 5;
 
 #[derive(Clone, Debug)]
 pub(crate) struct SweepRound {
     round: i64,
     inserted: ClientWriteStatus,
-    /// The owner value and result of each of the updates that compete to set the documents' owner.
+    /// One entry per update that competed to set the documents' owner: the owner it tried to set,
+    /// and its result.
     claims: Vec<(i64, Changed)>,
     push: (i64, Changed),
     deleted: Changed,
@@ -229,7 +230,8 @@ mod tests {
     #[test]
     fn correct_rounds_pass() {
         assert_eq!(findings(&round(), present(5)), [""; 0]);
-        // With an unknown outcome, only some documents may be changed or deleted.
+        // If a statement's outcome is unknown, it may have changed or deleted just some of the
+        // documents.
         let uncertain = SweepRound { push: (10, None), deleted: None, ..round() };
         let mut some = present(7);
         some[3].insert("n", 0_i64);

@@ -57,7 +57,8 @@ const EXPECTED_IN: &[(i32, &[&str])] = &[
 
 const ABORTS_TRANSACTION: &[i32] = &[112, 251];
 
-/// Whether a fault or a concurrent transaction explains this error of a transaction.
+/// Returns whether an error in a transaction is an expected result of an injected fault or of a
+/// conflict with another transaction.
 pub(crate) fn is_expected_in_transaction(error: &Error) -> bool {
     ABORTS_TRANSACTION.iter().any(|code| rejected_with(error, *code))
         || !error_label("", error).starts_with(UNEXPECTED)
@@ -225,7 +226,8 @@ impl OutcomeCounts {
     }
 
     fn count_error(&mut self, workload: &str, operation: &str, outcome: &str, status: &str) {
-        // Only unexpected errors are counted per workload and operation.
+        // Count unexpected errors separately for each workload and operation. Count other errors
+        // only by outcome and status.
         let status = match status.strip_prefix(UNEXPECTED) {
             Some(rest) => format!("{UNEXPECTED}{workload}, {operation}: {rest}"),
             None => format!("{outcome}: {status}"),

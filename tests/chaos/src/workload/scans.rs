@@ -15,8 +15,8 @@ pub(crate) struct Scans;
 /// Number of documents that exist throughout the run, and that every scan must therefore return.
 const PERMANENT: i64 = 120;
 
-/// The `_id` distance between the documents that exist throughout the run, which leaves space for
-/// short-lived ones between them.
+/// The gap between the `_id`s of consecutive permanent documents. Short-lived documents are
+/// inserted into these gaps.
 const GAP: i64 = 1 << 40;
 
 /// A short-lived document is deleted after this many further inserts.

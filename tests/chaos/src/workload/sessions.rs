@@ -1,7 +1,8 @@
 //! Workload: causally consistent sessions that write to the primary and read from secondaries.
 //!
-//! Each client owns a document whose value only increases. Reads must be monotonic and see the
-//! session's own writes on any member, also in a later session that inherits its times.
+//! Each client owns a document whose value only increases. On any member, reads must be monotonic
+//! and see the session's own writes. This also holds for a later session that inherits the earlier
+//! one's cluster time and operation time.
 
 use super::{ClientWriteStatus, FinalState, Worker, Workload, WorkloadOutcome};
 use mongodb::ClientSession;

@@ -17,7 +17,7 @@ const BATCH: u32 = 3;
 
 #[derive(Clone, Debug)]
 pub(crate) enum SnapshotEvent {
-    /// The writer set the `generation` field of every document to this value.
+    /// An acknowledged update set the `generation` field of every document to this value.
     Completed(i64),
     /// The results of two reads in one snapshot session.
     Read([Vec<i64>; 2]),

@@ -133,7 +133,8 @@ async fn write(
     Ok(())
 }
 
-/// Sums the current accounts in one transaction, over several batches.
+/// Sums the balances of the accounts used in the current time interval. Reads them in one
+/// transaction, over several cursor batches.
 async fn sum_accounts(worker: &mut Worker) -> Option<i64> {
     let turn = i64::try_from(worker.shared.period()).unwrap_or_default();
     let client = worker.client();

@@ -91,7 +91,8 @@ impl Workload for Expiring {
 }
 
 impl Lease {
-    /// Returns whether the document must exist at the end, or `None` if either is valid.
+    /// Returns whether the document must exist at the end of the run, or `None` if it may or may
+    /// not exist.
     fn should_exist(&self) -> Option<bool> {
         match (self.status, self.until, self.renewed) {
             (ClientWriteStatus::Rejected, ..) => Some(false),

@@ -182,8 +182,8 @@ impl Worker {
         (Span { called, returned: self.shared.now() }, outcome)
     }
 
-    /// Counts one occurrence of a named event. A test run fails to exercise the workload unless
-    /// each required event occurs.
+    /// Counts one occurrence of a named event. A test run has exercised the workload only if each
+    /// of its required events occurred.
     pub(super) fn saw(&mut self, what: &'static str) {
         self.counts.saw(self.workload, what);
     }

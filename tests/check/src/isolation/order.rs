@@ -84,7 +84,8 @@ impl<'h> EventOrderGraph<'h> {
         self.graph.add(commit(first), reason, snapshot(second));
     }
 
-    /// Adds write-write edges. The first committer wins, so each writer saw the previous version.
+    /// Adds write-write dependency edges. Under first-committer-wins, a transaction that wrote a
+    /// version must have seen the previous version.
     fn add_writes(&mut self, versions: &Versions<'_>) {
         for (key, list) in versions.lists() {
             for index in 1..list.len() {

@@ -1,16 +1,16 @@
-//! Checks change streams: every committed write must be reported once, in commit order, with a
-//! transaction's writes together.
+//! Checks change streams: every committed write must be reported once, in commit order, and a
+//! transaction's writes must be reported together.
 //!
-//! This module compares a stream with the final lists. The order between transactions is checked in
-//! the dependency graph.
+//! The workload appends values to lists. This module compares a stream with the final contents of
+//! those lists. The order between transactions is checked in the dependency graph.
 
 use super::anomaly::{Anomaly, AnomalyKind};
 use super::history::{CommitOutcome, ObservedTransaction};
 use super::versions::Versions;
 use std::collections::BTreeMap;
 
-/// The values reported by a change stream that was open from before the history until the last
-/// acknowledged write.
+/// The values reported by a change stream that was open from before the first transaction until the
+/// last acknowledged write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ObservedStream {
     pub name: &'static str,

@@ -140,8 +140,8 @@ impl<'e> Versions<'e> {
         })
     }
 
-    /// Returns the writer of the value that follows the list prefix read by `transaction`. That
-    /// writer may have overwritten the transaction's append.
+    /// Finds the list as `transaction` read it, and returns the transaction that appended the next
+    /// value. That append may have overwritten the one made by `transaction`.
     fn overwriter(&self, key: i64, transaction: &ObservedTransaction) -> Option<usize> {
         let seen = transaction.actions.iter().find_map(|action| match action {
             ListAction::Read { key: read, found } if *read == key => Some(found.len()),

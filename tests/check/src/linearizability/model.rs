@@ -64,8 +64,8 @@ impl Model for Register {
                 match (*state == Some(*from), swapped) {
                     (true, Some(true) | None) => Some(Some(*to)),
                     (false, Some(false)) => Some(*state),
-                    // A swap of unknown outcome that would fail is a no-op and need not be
-                    // linearized.
+                    // If a compare-and-swap has an unknown outcome and would fail in this state, it
+                    // has no effect, so it need not be linearized here.
                     (true, Some(false)) | (false, Some(true) | None) => None,
                 }
             }

@@ -35,7 +35,8 @@ pub enum SearchVerdict {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Witness {
     pub explained: Vec<usize>,
-    /// The operation that could not be linearized next.
+    /// The operation at which the search got stuck: it cannot be linearized after those in
+    /// `explained`.
     pub stuck: usize,
 }
 
@@ -89,8 +90,8 @@ impl<'h, M: Model> Search<'h, M> {
     fn new(model: &'h M, history: &'h [ObservedOperation<M::Action>]) -> Search<'h, M> {
         let mut events: Vec<(u64, bool, usize)> = Vec::with_capacity(history.len() * 2);
         for (position, operation) in history.iter().enumerate() {
-            // On equal times calls sort first, so the operations overlap (the more lenient
-            // interpretation).
+            // At equal times, a call sorts before a return, so the two operations count as
+            // overlapping. This is the more lenient interpretation.
             events.push((operation.called, false, position));
             events.extend(operation.returned.map(|returned| (returned, true, position)));
         }

@@ -16,8 +16,8 @@ pub struct StateMachineSafety {
 }
 
 impl StateMachineSafety {
-    /// Resets the expected log after a forced reconfiguration, to the surviving member's applied
-    /// entries plus its unapplied ones.
+    /// Resets the expected log after a forced reconfiguration. The surviving member's log, both
+    /// applied and unapplied entries, becomes the expected one.
     pub fn forced(&mut self, applied: LogIndex, tail: impl Iterator<Item = (LogIndex, u64)>) {
         let mut kept: BTreeMap<LogIndex, u64> = BTreeMap::new();
         for known in [&self.entries, &self.forced] {
@@ -29,8 +29,8 @@ impl StateMachineSafety {
 
     pub fn entry(&mut self, node: u64, index: LogIndex, digest: u64, forced: bool) -> RuleVerdict {
         if self.forced.get(&index) == Some(&digest) {
-            // Accept entries from the log of the member on which a reconfiguration was forced, even
-            // entries of earlier terms that other members never received.
+            // Accept any entry that was in a member's log when a reconfiguration was forced on it,
+            // even if other members never received that entry.
             return Ok(());
         }
         let entries = if forced { &mut self.forced } else { &mut self.entries };

@@ -20,8 +20,8 @@ pub struct CommitRule {
 }
 
 impl CommitRule {
-    /// Records a forced reconfiguration, after which commits are checked from the surviving
-    /// member's commit index.
+    /// Records a forced reconfiguration. Commit checks then restart from the commit index of the
+    /// member that survived.
     pub fn forced(&mut self, commit: LogIndex, term: Term) {
         self.last[1] = (commit, term);
         self.diverged = true;

@@ -41,7 +41,7 @@ impl Durable {
         self.taken.extend(taken.into_iter().map(|(index, term)| (node, index, term)));
     }
 
-    /// Drops everything recorded for the member, including its term.
+    /// Stops expecting the member's synced entries and term to survive a crash.
     pub fn forget(&mut self, node: u64) {
         self.synced.remove(&node);
     }
@@ -56,7 +56,8 @@ impl Durable {
         promise.term = hard.term;
     }
 
-    /// Stops expecting the entries at and after `from` to be durable.
+    /// Exempts the node's log entries at and after `from` from the check that synced entries
+    /// survive a crash.
     pub fn mark_uncertain(&mut self, node: u64, from: Option<LogIndex>) {
         if let (Some(promise), Some(from)) = (self.synced.get_mut(&node), from) {
             promise.entries.split_off(&from);
@@ -86,7 +87,8 @@ impl Durable {
                 return Err(format!("{node} synced entry {index} of term {term} and lost it"));
             }
         }
-        // Lost votes are detected by the one-vote-per-term check.
+        // Only the term is checked here. A lost vote is detected by the separate check that each
+        // member votes once per term.
         if hard.term < promise.term {
             return Err(format!("{node} synced term {} and lost it", promise.term));
         }

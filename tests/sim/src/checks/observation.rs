@@ -12,7 +12,8 @@ pub struct MemberObservation<'a> {
     pub node: u64,
     pub role: Role,
     pub term: Term,
-    /// The term in which the member was leader, just before or after processing its input.
+    /// The term in which the member was leader, if it was leader just before or just after
+    /// processing its input.
     pub led: Option<Term>,
     pub commit: LogIndex,
     /// The replica set membership before and after the member processed its input.

@@ -15,7 +15,8 @@ pub struct MessageRewriter {
 }
 
 impl MessageRewriter {
-    /// Observes a message about to be delivered to a member in `term`.
+    /// Observes a message before it is delivered. `term` and `log` are those of the receiving
+    /// member.
     pub fn on_receive(&mut self, rule: Planted, message: &Message, term: Term, log: &dyn LogStore) {
         match rule {
             Planted::CountOldTerms => self.old_terms.on_receive(message),
@@ -84,7 +85,8 @@ impl StaleLogVotes {
     }
 }
 
-/// Grants votes that were rejected because the member had already voted.
+/// A planted bug that lets a member vote twice in one term, by rewriting its vote rejections into
+/// grants.
 #[derive(Default)]
 struct DoubleVotes(BTreeSet<(u64, u64, Term)>);
 
@@ -133,8 +135,8 @@ impl OldTerms {
         if message.kind != ConsensusKind::Append {
             return;
         }
-        // Send the entries of earlier terms without any entry of the current term, so that they are
-        // committed by counting replicas alone.
+        // If the message has entries of earlier terms, remove those of the current term. The old
+        // entries are then committed just by counting replicas, which Raft forbids.
         if message.entries.first().is_some_and(|first| first.term < message.term) {
             message.entries.retain(|entry| entry.term < message.term);
         }

@@ -56,7 +56,7 @@ pub enum Planted {
     RepeatStatements,
     /// A statement is evaluated without seeing writes that are proposed but not yet applied.
     PlanWithoutPending,
-    /// A statement still sees proposed writes that were lost and will never commit.
+    /// A statement still sees writes that were proposed to Raft but will never commit.
     KeepLost,
     /// An update is logged without checking whether another write changed the document after it was
     /// read.
@@ -65,7 +65,7 @@ pub enum Planted {
     SplitBatch,
     /// A transaction is split into two independent entries.
     SplitTransaction,
-    /// Only the first part of a multi-entry transaction takes effect.
+    /// Of a transaction that spans several log entries, only the first entry takes effect.
     PublishFirst,
     /// A transaction does not check for writes committed after its snapshot.
     ForgetSnapshot,

@@ -37,8 +37,8 @@ pub(super) struct OpenTransfer {
 
 pub enum TransferStep {
     More,
-    /// The transaction's commit was proposed. Includes the list documents that it read, for the
-    /// history check.
+    /// The transaction's commit was proposed to Raft. Includes the list documents that the
+    /// transaction read, for the isolation checker.
     Committing(Ticket, SeenLists),
     /// The transaction has already committed.
     Done,
@@ -68,8 +68,8 @@ impl Primary {
         step.unwrap_or_else(TransferStep::Aborted)
     }
 
-    /// Aborts transactions that timed out or started before proposed writes were lost, releasing
-    /// their locks.
+    /// Aborts transactions and releases their locks if they have timed out, or if any Raft proposal
+    /// has been lost since they started.
     pub(super) fn abort_expired(&mut self, seconds: u32) {
         let epoch = self.control.progress().epoch;
         let is_over = |open: &OpenTransfer| {
@@ -226,7 +226,8 @@ impl Primary {
         Ok(TransferStep::Committing(ticket, open.seen))
     }
 
-    /// Restarts the transaction on a fresh snapshot and returns the row as the old snapshot saw it.
+    /// Restarts the transaction on a fresh snapshot. Returns the row at `row_key` as the
+    /// transaction saw it before the restart.
     fn restart(
         &mut self,
         open: &mut OpenTransfer,

@@ -58,8 +58,8 @@ type Parts = (bool, u128, i32);
 fn add_finite((high_sign, high, exponent): Parts, (low_sign, low, low_exponent): Parts) -> Decimal {
     let shift = exponent.saturating_sub(low_exponent).unsigned_abs();
     if high == 0 {
-        // The sum has the sign of the operand with the smaller exponent, except that a zero sum is
-        // negative only if both operands are.
+        // The first operand is zero, so the sum takes the sign of the second. If both are zero, the
+        // sum is negative only if both are negative.
         let negative = low_sign && (low != 0 || high_sign);
         return round_to_nearest(negative, low.into(), low_exponent.into());
     }
@@ -190,7 +190,7 @@ impl Rem for Decimal {
 fn remainder(a: u128, b: u128, shift: i32) -> u128 {
     if shift < 0 {
         let scale = shift.unsigned_abs();
-        // A divisor of more than 34 digits is larger than the dividend.
+        // If the scaled divisor has more than 34 digits, it exceeds `a`, so the remainder is `a`.
         let fits = digit_count(b) + scale.min(DIGITS_MAX) <= DIGITS_MAX;
         return if fits { a % (b * pow10(scale)) } else { a };
     }

@@ -112,7 +112,7 @@ impl Decimal {
         Some(match exact::compare_to_f64(coefficient, exponent, nearest) {
             Ordering::Equal => (nearest, false),
             Ordering::Greater => (nearest, true),
-            // Positive doubles are ordered like their bit patterns, so this is the next smaller
+            // Subtracting one from the bit pattern of a positive double gives the next smaller
             // double.
             Ordering::Less => (f64::from_bits(nearest.to_bits() - 1), true),
         })

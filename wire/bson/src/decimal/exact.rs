@@ -5,7 +5,8 @@
 
 use std::cmp::Ordering;
 
-/// Enough limbs for a 34-digit decimal and its nearest double, anywhere between 2^-1075 and 2^1024.
+/// The number of 64-bit limbs needed to compare a 34-digit decimal with its nearest double, for any
+/// value from 2^-1075 to 2^1024.
 const LIMBS: usize = 24;
 /// The largest exponent of five whose power fits one limb.
 const FIVES_MAX: u32 = 27;
@@ -13,7 +14,8 @@ const FIVES_MAX: u32 = 27;
 /// An unsigned integer, least significant limb first.
 struct Limbs {
     limbs: [u64; LIMBS],
-    /// Set when a product or shift overflowed. Such a number compares above any that fits.
+    /// Set when a product or shift overflowed. An overflowed number compares greater than any
+    /// number that did not overflow.
     overflowed: bool,
 }
 

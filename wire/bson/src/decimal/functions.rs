@@ -15,8 +15,8 @@ type Binary = FBig<HalfEven, 2>;
 const PRECISION: usize = 113;
 /// Precision for multi-step computations, so that only the last step rounds.
 const WORKING_PRECISION: usize = PRECISION + 67;
-/// Number of digits in the text through which a binary result is converted to Decimal128. More than
-/// 34, so that only the final conversion rounds.
+/// A binary floating-point result is converted to Decimal128 via a string with this many digits.
+/// Using more than 34 ensures that only the final conversion rounds.
 const TEXT_DIGITS: usize = 60;
 /// Beyond this magnitude `exp` overflows or underflows Decimal128.
 const EXPONENTIAL_END: f64 = 15_000.0;
@@ -106,11 +106,11 @@ impl Decimal {
         let DecimalKind::Finite { coefficient: digits, exponent: from } = root.kind else {
             return root;
         };
-        // A root of at most 17 digits can be squared without rounding, which shows whether the root
-        // is exact.
+        // To test whether the root is exact, square it. Only a root of at most 17 digits can be
+        // squared without rounding.
         let exact = 2 * digit_count(digits) <= DIGITS_MAX + 1 && root * root == self;
         let wanted = if exact { preferred } else { EXPONENT_MIN };
-        // Pad with trailing zeros towards the preferred exponent, up to 34 digits.
+        // Append trailing zeros to bring the exponent down to `wanted`, as far as 34 digits allow.
         let spare_digits = (DIGITS_MAX - digit_count(digits)) as i32;
         let exponent = wanted.max(from - spare_digits);
         root.quantize(exponent, Rounding::HalfEven).unwrap_or(root)
@@ -194,7 +194,8 @@ impl Decimal {
         match self.scientific() {
             None => f64::INFINITY,
             Some((_, 0)) => f64::NEG_INFINITY,
-            // The coefficient is padded to 34 digits, 33 of them after the decimal point.
+            // `filled` is the coefficient padded to 34 digits. Subtracting 33 scales it to one
+            // digit before the decimal point.
             Some((first, filled)) => f64::from(first) + (filled as f64).log10() - 33.0,
         }
     }
@@ -238,7 +239,8 @@ impl Decimal {
         if self.is_nan() || x.is_nan() {
             return Decimal::NAN;
         }
-        // If either operand is infinite, a finite operand counts as zero.
+        // If either operand is infinite, only the direction matters: replace infinities with ±1 and
+        // finite values with ±0.
         let (y, x) = if self.is_infinite() || x.is_infinite() {
             (self.direction(), x.direction())
         } else {

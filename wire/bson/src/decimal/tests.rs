@@ -319,7 +319,8 @@ proptest! {
         let DecimalKind::Finite { coefficient, exponent } = near.kind else { return Ok(()) };
         let moved = coefficient.saturating_add_signed(step.into()).min(COEFFICIENT_END - 1);
         let near = Decimal::finite(near.negative, moved, exponent);
-        // Every double has at most 767 significant digits, so its text is exact.
+        // A double has at most 767 significant decimal digits, so formatting that many gives its
+        // exact value.
         let exact = format!("{x:.766e}");
         let (mantissa, power) = exact.split_once('e').unwrap();
         let whole: BigUint = mantissa.replace(['.', '-'], "").parse().unwrap();

@@ -10,8 +10,8 @@ use std::collections::BTreeSet;
 
 const INITIAL_CAPACITY: usize = 96;
 
-/// Limit on changed elements per array and nested diffs per document, which bounds memory use.
-/// Beyond it, values are recorded in full.
+/// The maximum number of changed elements per array, and of nested diffs per document. This bounds
+/// memory use: beyond the limit, values are recorded in full instead of as diffs.
 const CHANGES_MAX: usize = 10_000;
 
 /// Returns the diff that turns `before` into `after`.
@@ -34,15 +34,16 @@ fn encode_diff(before: RawDoc<'_>, after: RawDoc<'_>, mode: DiffMode<'_>) -> Doc
 /// Selects which nested values are recorded in full instead of as nested diffs.
 #[derive(Clone, Copy)]
 enum DiffMode<'w> {
-    /// Record a value in full only if nothing of the old value remains.
+    /// Use a nested diff wherever possible. Record a value in full only if it keeps nothing of the
+    /// old value.
     Minimal,
-    /// Record exactly the values at these paths in full.
+    /// Record the values at these paths in full, and all other changes as nested diffs.
     Replaced(&'w ReplacedPaths),
 }
 
 impl<'w> DiffMode<'w> {
-    /// Returns the mode for changes inside the field `name`, or `None` if the field is recorded in
-    /// full.
+    /// Returns the diff mode for the contents of the field `name`, or `None` if the field's new
+    /// value must be recorded in full.
     fn within(self, name: &str) -> Option<DiffMode<'w>> {
         match self {
             DiffMode::Minimal => Some(self),
@@ -81,8 +82,9 @@ enum NestedDiff<'a> {
 }
 
 impl<'a> DocumentDiff<'a> {
-    /// Compares values while the field names match. Old fields that do not match the next new name
-    /// are deleted, and new fields left unmatched are inserted at the end.
+    /// Walks both documents in field order, comparing the values of fields with the same name. An
+    /// old field whose name differs from the next new field's is recorded as deleted. Leftover new
+    /// fields are recorded as inserted.
     fn between(before: RawDoc<'a>, after: RawDoc<'a>, mode: DiffMode<'_>) -> DocumentDiff<'a> {
         let mut found = DocumentDiff::default();
         let (mut olds, mut news) = (before.iter(), after.iter());

@@ -72,7 +72,8 @@ fn apply_to_document(
 }
 
 struct Sections<'a> {
-    /// The change for each field name, and whether the field was found in the document.
+    /// Maps each field name to the diff's change for it, and to whether the field has been found in
+    /// the document.
     changes: BTreeMap<&'a [u8], (Change<'a>, bool)>,
     updated: RawDoc<'a>,
     inserted: RawDoc<'a>,
@@ -250,8 +251,8 @@ impl<'a> Run<'a> {
         self.elements.next()
     }
 
-    /// Copies the pending unchanged elements, up to but excluding the most recently read element,
-    /// which is skipped.
+    /// Copies the pending unchanged elements that precede the most recently read element, and skips
+    /// that element.
     fn end_before_last(&mut self, after: &mut DocBuilder) {
         self.copy_until(self.last, after);
         self.bytes = self.elements.rest();

@@ -10,7 +10,7 @@ const NAMES_MAX: usize = 30_000;
 /// so that consumers of the change see the whole value given to `$set`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ReplacedPaths {
-    /// Children by field name or array index. A leaf is a replaced value.
+    /// Child nodes, by field name or array index. A node without children marks a replaced value.
     below: BTreeMap<String, ReplacedPaths>,
     /// The total number of components in the paths added to this node.
     names: usize,

@@ -159,7 +159,7 @@ proptest! {
     #[test]
     fn int64_double_comparison_is_exact(n in any::<i64>(), near in -3i64..4) {
         let x = n.saturating_add(near) as f64;
-        // Every double of this size is an integer.
+        // Keep only doubles so large that they are integers, so that the cast to `i128` is exact.
         prop_assume!(x.abs() > 9e15);
         prop_assert_eq!(long(n).compare(double(x)), i128::from(n).cmp(&(x as i128)));
     }

@@ -227,7 +227,8 @@ impl CollectionChange {
                 b.append_str(name, value);
             }
         }
-        // As in MongoDB, setting one validation option makes the defaults of the others explicit.
+        // As in MongoDB, setting any validation option also stores the default `validationLevel`
+        // and `validationAction` if they are unset.
         for (name, value) in [("validationLevel", "strict"), ("validationAction", "error")] {
             if self.has_validation_options() && before.get(name).is_none() && !self.replaces(name) {
                 b.append_str(name, value);

@@ -349,7 +349,8 @@ fn read_validation(
     Ok(validator.is_some() || level.is_some() || action.is_some())
 }
 
-/// Rejects encryption keywords in a validator whose level or action would let plaintext be stored or logged.
+/// Rejects a validator with encryption keywords if `validationLevel` or `validationAction` would
+/// let plaintext be stored or logged.
 pub fn check_encryption_is_enforced(
     validator: Option<RawDoc<'_>>,
     level: Option<&str>,

@@ -1,7 +1,7 @@
 //! Validation of `partialFilterExpression` for partial indexes.
 //!
-//! As in MongoDB, only filters that the planner can prove a query to imply are allowed; no query
-//! could use any other.
+//! The planner uses a partial index only if it can prove that the query implies the index's filter.
+//! As in MongoDB, filters for which it cannot make such proofs are rejected.
 
 use super::cannot_create;
 use quire_bson::{DocBuilder, RawDoc, RawValue, shell_text};

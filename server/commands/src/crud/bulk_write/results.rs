@@ -71,8 +71,8 @@ impl Results {
         self.counts.errors > 0
     }
 
-    /// If the result size limit is reached, fails the operation and returns true to end the
-    /// command.
+    /// If the results have reached their size limit, records an error for this operation and
+    /// returns true. The caller must then stop the command.
     pub fn fail_if_full(&mut self, position: usize, operation: &BulkOperation<'_>) -> bool {
         if self.bytes < RESULT_BYTES_MAX {
             return false;

@@ -1,5 +1,5 @@
-//! Makes `explain` report a pipeline that a `find` could express as a single plan tree, with
-//! `SORT`, `SKIP`, `LIMIT` and projection nodes above the scan.
+//! `explain` output for pipelines that are equivalent to a `find`. Such a pipeline is reported as a
+//! single plan tree, with `SORT`, `SKIP`, `LIMIT` and projection nodes above the scan.
 
 use crate::crud::find::{self, FindRequest};
 use crate::crud::preparation::ExplainData;
@@ -77,7 +77,7 @@ fn includes_field(projection: RawValue<'_>) -> bool {
     }
 }
 
-/// Moves a find's sort, skip and limit into the plan tree, and adds its projection.
+/// Adds the sort, skip, limit and projection of a `find` to the `explain` plan tree.
 pub fn push_down_find(plan: &mut ExplainData, request: &FindRequest<'_>) {
     push_down_pipeline(plan);
     if !plan.finds_nothing() {

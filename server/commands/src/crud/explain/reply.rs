@@ -233,7 +233,8 @@ fn append_stages(
     });
 }
 
-/// Root stages, whose `nReturned` is the number of documents that the client receives.
+/// Stages at the root of a plan. Their `nReturned` is the number of documents that the client
+/// receives.
 const ROOT_STAGES: [&str; 5] =
     ["COUNT", "DELETE", "PROJECTION_DEFAULT", "RECORD_STORE_FAST_COUNT", "UPDATE"];
 

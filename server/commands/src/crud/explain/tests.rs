@@ -332,7 +332,7 @@ fn virtual_collection_is_explained_as_scan() {
     assert_eq!(plan(aggregate), ["LIMIT", "SKIP", "SORT", "COLLSCAN"]);
     let find = doc! {"find": "oplog.rs", "filter": inserts, "limit": 1, "projection": {"ts": 1}};
     assert_eq!(plan(find), ["PROJECTION_SIMPLE", "LIMIT", "COLLSCAN"]);
-    // `$documents` has no query plan, so its later stages are always reported as a pipeline.
+    // `$documents` has no query plan, so `explain` always lists the stages after it under `stages`.
     let pipeline = [doc! {"$documents": [{"a": 2}, {"a": 1}]}, doc! {"$sort": {"a": 1}}];
     let given = doc! {"aggregate": 1, "pipeline": pipeline.to_vec(), "cursor": {}, "explain": true};
     let stages = rig.ok("db", given).get_array("stages").unwrap().clone();
@@ -549,7 +549,7 @@ fn in_list_with_sort_uses_sort_merge() {
 #[test]
 fn planner_picks_index_by_selectivity() {
     let rig = Rig::new();
-    // Almost all documents have state 0, and few are from the latest days.
+    // 99% of the documents have `state: 0`, and each `day` value occurs twice.
     let documents =
         (0..600).map(|n| doc! {"_id": n, "state": i32::from(n % 100 == 0), "day": n / 2});
     rig.ok("db", doc! {"insert": "c", "documents": documents.collect::<Vec<_>>()});

@@ -158,7 +158,8 @@ fn unordered(
     all
 }
 
-/// Encodes a value so that different numeric types are unequal.
+/// Encodes a value with its BSON type, so that equal numbers of different types compare as
+/// different.
 fn exactly(value: RawValue<'_>) -> Vec<u8> {
     let mut builder = DocBuilder::new();
     builder.append("", value);

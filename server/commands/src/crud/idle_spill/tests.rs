@@ -94,7 +94,8 @@ fn spilled_error_surfaces_at_same_position() {
         .map(|first| rest(&rig, first, "m"))
         .map(|(found, code)| (found.len(), code))
         .collect();
-    // An error discards its whole batch, whether or not the cursor was spilled.
+    // An error discards the whole batch in which it occurs, whether or not the cursor was spilled
+    // to disk.
     assert!(ends.iter().all(|(found, code)| *found == 31 && *code == ends[0].1), "{ends:?}");
     assert_ne!(ends[0].1, 0);
 }

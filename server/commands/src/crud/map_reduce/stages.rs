@@ -105,7 +105,8 @@ fn push_target(stages: &mut ArrayBuilder, request: &MapReduceRequest<'_>) {
     });
 }
 
-/// Appends the `whenMatched` stages that reduce the existing value together with the new one.
+/// Appends the `whenMatched` stages of `$merge`, which call the `reduce` function on the existing
+/// value and the new value.
 fn reduce_again(stages: &mut ArrayBuilder, request: &MapReduceRequest<'_>) {
     let mut values = ArrayBuilder::detached();
     values.push(RawValue::String("$value")).push(RawValue::String("$$new.value"));

@@ -23,21 +23,20 @@ const RETENTION_SECONDS: i32 = 48 * 3600;
 const LIMITS: DocumentLimits = DocumentLimits { bytes_max: USER_BYTES_MAX, depth_max: DEPTH_MAX };
 
 pub(super) struct BucketRecord {
-    /// The version of the restored bucket whose measurements are currently in the time series
-    /// collection.
+    /// The version of the bucket that was last unpacked into the time series collection.
     pub(super) applied: DocBuf,
     /// A later version of the restored bucket, produced by oplog replay, that cannot be unpacked
     /// into measurements yet.
     pub(super) pending: Option<DocBuf>,
 }
 
-/// Access to the restored-bucket records of one time series.
+/// Reads and writes the records in `config.system.restoredBuckets` for one time series collection.
 pub(super) struct BucketRecords<'a, 'c> {
     context: &'a Context<'c>,
     series: [u8; 16],
     namespace: Namespace,
-    /// The write context for the `system.buckets` collection. Its privilege also authorises writes
-    /// to the saved copies of restored buckets.
+    /// The write context for the `system.buckets` collection. A user who may write to that
+    /// collection may also write these records.
     authorized: WriteContext<'a>,
 }
 
@@ -86,8 +85,9 @@ impl<'a, 'c> BucketRecords<'a, 'c> {
         b
     }
 
-    /// Builds the document that saves a restored bucket. The bucket is stored as binary data,
-    /// because its field names and nesting need not be valid in a document.
+    /// Builds the record for a time-series bucket that was restored from a dump. The bucket is
+    /// embedded as binary data, because its field names and nesting may be invalid in a stored
+    /// document.
     fn document(
         &self,
         bucket_id: RawValue<'_>,
@@ -144,8 +144,9 @@ impl<'a, 'c> BucketRecords<'a, 'c> {
         }))
     }
 
-    /// Fails if the time series has measurements but no saved buckets. An oplog entry for an
-    /// unknown bucket cannot then be skipped safely, since it might refer to those measurements.
+    /// Fails if the time series has measurements but no records of restored buckets. In that case
+    /// it is unsafe to skip an oplog entry for an unknown bucket, because the entry might refer to
+    /// those measurements.
     pub(super) fn check_tracked(&self, series: &Collection) -> Result<()> {
         let view = self.context.server.groups().replicated().documents.view();
         let first_row =

@@ -120,7 +120,8 @@ fn single_node_set_cannot_be_reconfigured() {
     let config = rig.ok("admin", doc! {"replSetGetConfig": 1});
     let config = config.get_document("config").unwrap();
     assert_eq!(config.get_str("_id").ok(), Some("rs"), "{config}");
-    // Setup scripts treat `AlreadyInitialized` as success.
+    // `replSetInitiate` must fail with `AlreadyInitialized` (23), which setup scripts treat as
+    // success.
     assert_eq!(rig.rejected("admin", doc! {"replSetInitiate": {}}).0, 23);
     let mut next = config.clone();
     next.insert("version", 2);

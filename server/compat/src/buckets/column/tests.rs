@@ -52,8 +52,8 @@ fn decodes_run_length_and_extended_selectors() {
     let all = read(&[value(true), repeated.clone()]);
     assert_eq!(all.len(), 121);
     assert!(all.values().all(|value| *value == Bson::Boolean(true)));
-    // A word of seven values, each with a 4-bit trailing-zero count: 3 shifted left by 4 is 48, the
-    // zigzag encoding of +24.
+    // A Simple-8b word that holds seven values, each with a 4-bit count of trailing zeros. The
+    // first is 3 with four trailing zeros, which is 48, the zigzag encoding of +24.
     let shifted = (7_u64 | 3 << 4 | 0x34 << 8).to_le_bytes().to_vec();
     let all = read(&[value(0_i64), vec![0x80], shifted]);
     assert_eq!((all.len(), all.get("1")), (8, Some(&Bson::Int64(24))));

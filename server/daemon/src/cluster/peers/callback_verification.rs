@@ -26,8 +26,8 @@ pub(super) enum PeerTrust {
 }
 
 impl PeerTrust {
-    /// Returns whether the message is accepted. A non-member may only send messages whose sole
-    /// effect is a reply.
+    /// Returns whether the message is accepted on this link. A non-member may only send pre-votes,
+    /// position requests and gossip, which at most trigger a reply.
     pub(super) fn allows(self, message: &Message) -> bool {
         match message {
             _ if self == PeerTrust::Member => true,
@@ -76,10 +76,11 @@ impl LinksShared {
         }
     }
 
-    /// Verifies that an incoming peer connection comes from the member it claims, by calling that
-    /// member back. Returns `None` for an impostor. No callback is needed if key file or X.509
-    /// authentication is enforced, or if this member has no configuration yet. `caller` is the
-    /// connection's source address.
+    /// Verifies a peer's claimed identity by connecting back to that member. Returns `None` for an
+    /// impostor. `caller` is the source address of the incoming connection.
+    ///
+    /// The check is skipped if key file or X.509 authentication is enforced, or if this member has
+    /// no configuration yet.
     pub(super) async fn verify_opener(
         &self,
         opening: &Opening,
@@ -120,9 +121,9 @@ impl LinksShared {
         }
     }
 
-    /// Connects back to the address that a connecting peer announced, if it matches the
-    /// connection's source address. To allow for NAT, a mismatch is accepted if another member
-    /// confirms that the peer is in the replica set.
+    /// Connects back to the address that a connecting peer announced. That address must match the
+    /// connection's source address, unless another member confirms that the peer is in the replica
+    /// set. This exception allows for NAT.
     async fn call_back(
         &self,
         opening: &Opening,

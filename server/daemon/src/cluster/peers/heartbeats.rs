@@ -22,7 +22,8 @@ use tokio::task::{AbortHandle, JoinHandle};
 /// A thread dedicated to heartbeat links. It never waits for disk I/O.
 pub(super) struct HeartbeatThread {
     runtime: Option<Runtime>,
-    /// The client runtime, used if the dedicated thread could not be started.
+    /// The runtime that serves client connections. Heartbeats run on it if their dedicated thread
+    /// could not be started.
     fallback: Handle,
 }
 

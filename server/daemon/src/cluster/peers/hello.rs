@@ -59,8 +59,7 @@ pub(crate) struct PeerHello {
 /// the replica set.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct PeerAttestation {
-    /// Whether the answering member has opened a peer connection with the nonce that the
-    /// verification request names.
+    /// Whether the replying member opened a peer connection with the nonce given in the request.
     pub(super) opened_link: bool,
     /// Whether the answering member's replica set configuration includes the node that the
     /// verification request names.
@@ -87,8 +86,8 @@ pub(super) struct Opening {
     /// The connecting member's own `host:port`.
     pub(super) host: String,
     pub(super) nonce: Nonce,
-    /// An optional Raft node id. The answering member reports whether that node is in its replica
-    /// set configuration.
+    /// If set, asks the listening member whether this Raft node id is in its replica set
+    /// configuration.
     pub(super) about: Option<u64>,
 }
 

@@ -149,8 +149,9 @@ impl LinksShared {
         }
     }
 
-    /// Serves a peer's heartbeat link (a separate connection for heartbeats and votes) on the
-    /// dedicated heartbeat thread. Only the main link detects a dead peer.
+    /// Serves a peer's separate connection for heartbeats and votes on the dedicated heartbeat
+    /// thread. The loss of this connection does not mark the peer as dead; only the peer's main
+    /// connection is used to detect that.
     async fn serve_heartbeat_link<S: Socket>(
         self: &Arc<Self>,
         mut stream: S,

@@ -42,7 +42,7 @@ pub(crate) trait LocalMember: Send + Sync {
     /// Reports that a peer's process is known to be dead. May block.
     fn peer_is_dead(&self, node: u64);
 
-    /// Returns the status to report in handshakes.
+    /// Returns this member's status, which it reports to peers in handshakes.
     fn status(&self) -> PeerStatus;
 
     /// Returns whether this member has a replica set configuration that includes itself.

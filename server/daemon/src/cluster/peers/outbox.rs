@@ -32,7 +32,7 @@ pub(super) struct Outbox {
 struct OutboxQueues {
     urgent: PriorityClass,
     snapshot_chunks: PriorityClass,
-    /// The most recently enqueued log entries.
+    /// The log entries most recently queued for the peer.
     newest: Option<InFlightEntries>,
     last_put: Instant,
 }
@@ -46,8 +46,7 @@ struct InFlightEntries {
     prev_index: LogIndex,
     last: LogIndex,
     bytes: u64,
-    /// Whether the entries have been taken from the outbox. `sent` records when they were written
-    /// to the socket.
+    /// Whether the entries have been removed from the outgoing queue to be sent.
     taken: bool,
     sent: Option<Instant>,
 }

@@ -79,8 +79,8 @@ pub(super) async fn run(shared: Arc<LinksShared>, peer: Arc<Peer>) {
 }
 
 /// Opens a link to a peer's configured address, falling back to the address that the peer
-/// announced. The peer may have a new address in a newer configuration, which this member can
-/// receive only if it can reply to the peer.
+/// announced. The fallback is needed if the peer's address changed in a newer configuration: this
+/// member can receive that configuration only if it can reply to the peer.
 async fn open_with_fallback(
     shared: &LinksShared,
     peer: &Peer,

@@ -20,8 +20,8 @@ const DOMAIN: &[u8] = b"quire peer link 1";
 #[derive(Clone, Default)]
 pub(crate) struct Keys {
     keys: Arc<[SecretKey]>,
-    /// Whether a peer that sends no proof of knowing the key is accepted. An incorrect proof is
-    /// still rejected.
+    /// Whether to accept a peer that does not try to prove that it knows the key. An incorrect
+    /// proof is still rejected.
     is_optional: bool,
 }
 
@@ -43,7 +43,7 @@ pub(super) struct Transcript {
 }
 
 impl Keys {
-    /// Creates a key set with which every peer must prove that it knows one of the keys. If `keys`
+    /// Creates a key set that requires every peer to prove that it knows one of `keys`. If `keys`
     /// is empty, authentication is off and every peer is accepted.
     pub(crate) fn new(keys: &[SecretKey]) -> Keys {
         Keys { keys: keys.into(), is_optional: false }

@@ -14,8 +14,8 @@ use tokio::sync::Semaphore;
 /// Limits the large login messages that are being received or executed at once.
 static LONG_LOGINS: Semaphore = Semaphore::const_new(128);
 
-/// How long an oversized login message may take to arrive, since it blocks other oversized logins
-/// meanwhile.
+/// Time limit for receiving an oversized login message. Only a few such messages are accepted at
+/// once, so a slow sender would block other logins.
 const RECEIVE_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl<S: Socket> ServedConnection<S> {

@@ -26,7 +26,8 @@ pub(super) struct HandshakeLanes {
 }
 
 impl HandshakeLanes {
-    /// Records the IP address at which a member was reached.
+    /// Records a member's IP address, so that its TLS handshakes use the limiter reserved for
+    /// members.
     pub(super) fn register_member(&self, address: IpAddr) {
         let mut member_addresses = self.member_addresses.write();
         if member_addresses.len() >= MEMBER_ADDRESSES_MAX {
@@ -70,7 +71,8 @@ impl HandshakeLimiter {
     }
 }
 
-/// Yields until the task is woken by a waker that was registered earlier.
+/// Returns `Pending` once, without registering a waker. The task resumes through the waker that the
+/// handshake future has already registered.
 async fn woken() {
     let mut is_asleep = false;
     std::future::poll_fn(|_| {

@@ -24,8 +24,8 @@ fn stall(rig: &Rig) -> Sequenced {
         let change = RowChange::Insert { doc, partial: Vec::new() };
         let stalled =
             sequencer.sequence(&collection, vec![change], true).expect("the write is sequenced");
-        // A concurrent internal write may have committed the write that this test tries to stall.
-        // In that case, try again.
+        // A concurrent internal write may have caused the stalled write to commit. In that case,
+        // try again.
         let horizon = sequencer.proposed_position();
         std::thread::sleep(Duration::from_millis(10));
         if !sequencer.has_passed(horizon) {

@@ -23,8 +23,8 @@ fn with(mut command: Document, field: &str, value: impl Into<quire_bson::Bson>) 
     command
 }
 
-/// Checks that a command fails when emulating the last MongoDB version that lacks one of its
-/// arguments, and succeeds on the first version that has it.
+/// Checks a command that uses a newer argument against two emulated MongoDB versions. It must fail
+/// on the last version without the argument, and succeed on the first version with it.
 fn check(versions: [&str; 2], command: &Document, expected: (i32, &str)) {
     let ask = |rig: &Rig| {
         rig.ok("test", doc! {"insert": "c", "documents": [{"_id": 1}]});

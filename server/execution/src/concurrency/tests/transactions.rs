@@ -52,7 +52,7 @@ impl Primary {
         self.control.begin_transaction(state, (SESSION, 3), DiffOnlyThreshold::REPLICATED)
     }
 
-    /// Writes in a transaction and acquires the write locks.
+    /// Applies a row change within the transaction, then acquires the transaction's write locks.
     fn write_in(
         &mut self,
         transaction: &mut Transaction,
@@ -197,7 +197,8 @@ fn transaction_estimates_its_entry_size() {
     let mut primary = Primary::with_rows();
     let mut transaction = primary.begin();
     for (id, text) in [(1, "x".repeat(1000)), (2, "x".repeat(10_000))] {
-        // The second update keeps the document's length, so only its diff is logged.
+        // The first update grows the document. The second changes only `n`, so only its diff is
+        // logged.
         for n in 1..=2 {
             let seen = row_in(&mut transaction, "a", id).unwrap();
             let change = update(id, seen, doc! { "_id": id, "n": n, "text": text.as_str() });

@@ -38,7 +38,8 @@ impl ConcurrencyControl {
         self.reserved.index = self.reserved.index.max(first);
     }
 
-    /// Returns the catalog with all reserved ids marked as used, for planning a catalog change.
+    /// Returns the catalog for planning a catalog change. Collection and index ids reserved by open
+    /// transactions are marked as used in it.
     pub fn with_reserved_ids(&self, catalog: Arc<Catalog>) -> Arc<Catalog> {
         let next = catalog.next_ids();
         if next.collection >= self.reserved.collection && next.index >= self.reserved.index {
@@ -75,8 +76,8 @@ impl ConcurrencyControl {
         Ok(())
     }
 
-    /// Returns true if no other writer has modified or locked the row, or the unique index values
-    /// that it takes, since the transaction read them.
+    /// Returns true if no other writer has modified or locked the row since the transaction read
+    /// it. The same must hold for the row's new unique index values.
     fn may_write(
         &self,
         read: &ReadView,
@@ -101,8 +102,8 @@ impl ConcurrencyControl {
                 None => {}
             }
             let Some(index) = collection.index(*index) else { continue };
-            // The unique index value was free in the transaction's view, so there is a conflict
-            // unless the row that now holds it is one that this transaction has written.
+            // The unique index value was free in the transaction's snapshot. If a row holds it now,
+            // that is a conflict, unless this transaction has written that row.
             let holder = self.value_holder(read, collection, row_key, index, value)?;
             if holder.is_some_and(|holder| self.locks.row(collection.id, &holder) != Some(id)) {
                 return Ok(false);
@@ -225,8 +226,9 @@ impl ConcurrencyControl {
         Ok(())
     }
 
-    /// At commit, if a change refers to a row that the same transaction wrote earlier, replaces
-    /// that row's placeholder timestamp, and any row key derived from it, with the real one.
+    /// Called at commit for a change to a row that the same transaction wrote earlier. Replaces the
+    /// row's placeholder timestamp with the real one, also in the row key if the key is a
+    /// timestamp.
     fn resolve_provisional(
         &self,
         collection: &Collection,
@@ -259,8 +261,9 @@ impl ConcurrencyControl {
     }
 }
 
-/// Returns the row key to lock, or `None` if the transaction inserted the row itself. The key of an
-/// uncommitted insert may be a placeholder that other transactions also use.
+/// Returns the row key to lock, or `None` if the transaction inserted the row itself. Such a row
+/// may have a placeholder key that other transactions also use, so locking it would cause false
+/// conflicts.
 fn contested_row(change: &PreparedChange) -> Option<&[u8]> {
     let is_own = change.seen.as_ref().is_some_and(|seen| seen.inserted_at > PROVISIONAL_BASE);
     change.row_key.as_deref().filter(|_| !is_own)

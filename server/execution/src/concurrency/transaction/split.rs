@@ -39,9 +39,10 @@ impl ConcurrencyControl {
     }
 
     /// Reserves timestamps for the log entries of a transaction that is too large for one entry.
-    /// Returns the first timestamp, or `None` if one entry is enough. The reserved timestamps
-    /// precede those of the transaction's rows, so that applying one of the entries does not make
-    /// any row appear to be applied.
+    /// Returns the first timestamp, or `None` if one entry is enough.
+    ///
+    /// The reserved timestamps precede those of the transaction's rows. Otherwise, applying one of
+    /// the entries would advance the applied timestamp past rows that are not committed yet.
     pub(super) fn reserve_part_times(
         &mut self,
         (bytes, changes): (usize, usize),

@@ -66,8 +66,8 @@ fn buckets_of(namespace: &Namespace) -> String {
     format!("{BUCKETS}{}", namespace.collection())
 }
 
-/// Builds the oplog operation for a bucket write. An update replaces the whole bucket, so that it
-/// also applies to a dump that lacks the bucket.
+/// Builds the oplog operation for a write to a time series bucket. An update replaces the whole
+/// bucket, so that it can be replayed even on a restored dump that lacks the bucket.
 fn bucket_write(op: &str, namespace: &Namespace, bucket: &SingleBucket<'_>) -> DocBuf {
     let append_id = |b: &mut DocBuilder| _ = b.append("_id", RawValue::ObjectId(bucket.id()));
     let mut b = DocBuilder::new();
@@ -104,7 +104,8 @@ fn modify(
     options: Option<RawDoc<'_>>,
 ) -> Operation<'static> {
     let mut operations = Vec::new();
-    // mongorestore tracks indexes under the name of the time series.
+    // Log an index change under the name of the time series, not of its buckets collection, because
+    // mongorestore tracks indexes by that name.
     if let Some(index) = request.find("index") {
         operations.push(command(namespace, ("collMod", namespace.collection()), |o| {
             _ = o.append_element(index)

@@ -21,7 +21,7 @@ pub(super) struct OplogTransaction<'a> {
     number: i64,
     commit: Timestamp,
     /// Number of operations in the transaction's earlier log entries, and the timestamp of the last
-    /// of them.
+    /// of those operations.
     before: (u64, Timestamp),
     is_last: bool,
 }

@@ -3,8 +3,8 @@
 use super::sum::{Compensated, decimal_of};
 use quire_bson::{Decimal, Number};
 
-/// A sliding-window sum. Removed infinities and NaNs leave no trace, and rounding error is reset
-/// when the last double is removed.
+/// A sliding-window sum. Infinities and NaNs are counted separately, so they stop affecting the sum
+/// once removed. Accumulated rounding error is reset when the last double is removed.
 #[derive(Debug)]
 pub struct MovingSum {
     integers: i128,
@@ -111,7 +111,8 @@ impl MovingSum {
         }
     }
 
-    /// Returns the sum if it is determined by a NaN or an infinity.
+    /// Returns the sum if the window contains a NaN or an infinity, which makes the finite values
+    /// irrelevant.
     fn infinite(&self) -> Option<Number> {
         let [double, decimal] = match (self.positive_infinities > 0, self.negative_infinities > 0) {
             _ if self.nan_count > 0 => [Number::Double(f64::NAN), Number::Decimal(Decimal::NAN)],

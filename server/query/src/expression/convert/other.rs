@@ -78,8 +78,8 @@ pub(super) fn to_binary(value: Bson, subtype: &Bson, options: ConvertOptions) ->
             Err(failure("Conversions between different BinData subtypes are not supported"))
         }
         Bson::Array(items) if options.has_structures() => {
-            // MongoDB always converts an array to the BinData vector subtype, the only one that
-            // records the element type. The requested subtype is still validated.
+            // Like MongoDB, always convert an array to the BinData vector subtype, because no other
+            // subtype records the element type. The requested subtype is validated but not used.
             subtype::read(subtype)?;
             vector::from_array(&items, options.byte_order)
         }

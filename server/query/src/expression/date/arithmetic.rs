@@ -76,7 +76,7 @@ pub(super) fn add_units(start: i64, unit: Unit, amount: i64, zone: &Zone) -> Res
 /// The number of days in the full range of BSON dates.
 const DAYS_MAX: i64 = 213_503_982_335;
 
-/// Returns true if `amount` units do not exceed the full range of dates.
+/// Returns true if a duration of `amount` times `unit` fits within the full range of BSON dates.
 fn is_in_range(unit: Unit, amount: i64) -> bool {
     let years = DAYS_MAX / 365 + 1;
     let limit = match unit {

@@ -121,7 +121,7 @@ fn day_number(year: i64, month: i64) -> Option<i64> {
     era.checked_mul(DAYS_PER_ERA)?.checked_add(day_of_era - EPOCH_SHIFT)
 }
 
-/// Returns the year, month and day of a day counted from the epoch.
+/// Converts days since the Unix epoch to a year, month and day.
 fn date_of(days: i64) -> (i64, i64, i64) {
     let days = days.saturating_add(EPOCH_SHIFT);
     let era = days.div_euclid(DAYS_PER_ERA);

@@ -102,7 +102,8 @@ fn part(value: &Bson, name: &str) -> Result<i64> {
             ),
         )
     })?;
-    // Seconds and milliseconds are unbounded, and years have their own range check.
+    // The range check below does not apply to seconds and milliseconds, which are unbounded, or to
+    // years, which have their own check.
     let bounded = !matches!(name, "year" | "isoWeekYear" | "second" | "millisecond");
     if bounded && !(-32_768..=32_767).contains(&n) {
         return Err(CommandError::location(

@@ -45,8 +45,8 @@ fn difference(
     match unit {
         Unit::Millis(1) => end.checked_sub(start),
         Unit::Millis(unit) => {
-            // Unit boundaries are counted in local time. Any change of UTC offset (daylight saving)
-            // is then subtracted, because it moves the clock without time passing.
+            // Count the unit boundaries in local time. Then subtract any change of UTC offset
+            // (daylight saving), which moves the clock although no time passes.
             let clocks = (to - end).checked_sub(from - start)?;
             let local = to.div_euclid(unit).checked_sub(from.div_euclid(unit))?;
             local.checked_sub(clocks / unit)

@@ -257,7 +257,8 @@ impl Fields {
                     .and_then(|time| days.checked_mul(MILLIS_PER_DAY)?.checked_add(time))
             }
             (None, Some(year)) => match self.day_of_year {
-                // MongoDB parses `%j` one day too late, so its own output does not round-trip.
+                // Quire deliberately does not copy MongoDB here, which parses `%j` one day too late
+                // and so cannot read back its own output.
                 Some(day) => Civil { year, day, ..clock }.to_millis(),
                 None => match (self.month, self.day) {
                     (Some(month), Some(day)) => Civil { year, month, day, ..clock }.to_millis(),

@@ -1,4 +1,4 @@
-//! Time units for pipeline stages, which shift dates like `$dateAdd` in UTC.
+//! Time units used by pipeline stages. Dates are shifted as by `$dateAdd`, in UTC.
 
 use super::Zone;
 use super::arithmetic::add_units;

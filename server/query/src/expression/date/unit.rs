@@ -6,9 +6,9 @@ use quire_errors::{CommandError, Result};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Unit {
-    /// A number of months: 12, 3 or 1.
+    /// The unit's length in months: 12 for a year, 3 for a quarter, 1 for a month.
     Months(i64),
-    /// A number of days: 7 or 1.
+    /// The unit's length in days: 7 for a week, 1 for a day.
     Days(i64),
     /// A number of milliseconds, for units of an hour or less.
     Millis(i64),

@@ -22,8 +22,8 @@ pub(super) enum Notation {
 }
 
 impl Notation {
-    /// Converts a value to Extended JSON. `wrapper_bytes` accumulates the memory used by type
-    /// wrappers.
+    /// Converts a value to Extended JSON. Adds the memory used by wrapper objects such as `{$oid:
+    /// …}` to `wrapper_bytes`.
     pub(super) fn value(
         self,
         value: Bson,

@@ -8,7 +8,7 @@ use crate::limits::working_memory::WorkingMemory;
 use quire_bson::RawValue;
 use quire_errors::{CommandError, Result};
 
-/// An operand that may be unreachable, with its constant folding errors.
+/// An operand that may never be evaluated, with the deferred errors from folding its constants.
 pub(in crate::expression) struct Branch {
     node: ExpressionNode,
     failures: Vec<CommandError>,
@@ -41,7 +41,8 @@ impl Parser<'_> {
         Ok(Branch { node, failures: self.failures.split_off(before) })
     }
 
-    /// Accepts a conditional branch as reachable, so that its constant folding errors are reported.
+    /// Marks a conditional branch as reachable, so that any errors from folding its constants are
+    /// reported.
     pub(in crate::expression) fn keep(&mut self, branch: Branch) -> ExpressionNode {
         self.failures.extend(branch.failures);
         branch.node
@@ -91,8 +92,8 @@ impl Parser<'_> {
         self.setting_errors.push(error);
     }
 
-    /// Folds an operator that has its own parser. `constant` is true if all its operands are
-    /// constant.
+    /// Constant-folds an operator that has a dedicated parse function. `constant` is true if all
+    /// its operands are constant.
     pub(in crate::expression) fn fold_operator(
         &mut self,
         node: ExpressionNode,

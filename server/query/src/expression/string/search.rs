@@ -95,8 +95,8 @@ fn index_of_code_points(operands: Vec<Value>) -> Result<Value> {
     if value.is_empty() && wanted.is_empty() && start == 0 {
         return Ok(Some(Bson::Int32(0)));
     }
-    // In `$indexOfCP`, the bounds apply to the start of the match, which may extend past the end
-    // bound.
+    // In `$indexOfCP`, only the start of the match must be within the bounds. The rest may extend
+    // past `end`.
     let rest = value.char_indices().nth(start).and_then(|(byte, _)| value.get(byte..));
     let before = rest.and_then(|rest| rest.split_once(wanted.as_str())).map(|(before, _)| before);
     let at = before.map(|before| start + before.chars().count());

@@ -406,8 +406,8 @@ fn null_operand_precedes_later_invalid_operand() {
                 bson!({ "$dateTrunc": { "date": "$d", "unit": "day", "startOfWeek": "$n" } }),
                 at("2024-07-18T00:00:00Z"),
             ),
-            // Twelve-hour bins are counted from a midnight in standard time, so they shift by an
-            // hour during daylight saving.
+            // Twelve-hour bins start at midnight standard time, so in local time they start an hour
+            // later during daylight saving.
             (
                 bson!({ "$dateTrunc": { "date": "$d", "unit": "hour", "binSize": 12,
                                  "timezone": "Europe/Berlin" } }),

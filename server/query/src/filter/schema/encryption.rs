@@ -87,7 +87,7 @@ fn check_key_option(keyword: RawElement<'_>, option: RawElement<'_>) -> Result<(
         ("keyId", RawValue::String(pointer)) if is_json_pointer(pointer) => Ok(()),
         ("keyId", RawValue::Array(keys)) if keys.iter().all(|key| is_uuid(key.value())) => Ok(()),
         ("keyId", _) => invalid("a JSON pointer or an array of UUIDs"),
-        _ => Err(fields::unknown(&format!("{field}"))),
+        _ => Err(fields::unknown(&field)),
     }
 }
 

@@ -46,7 +46,7 @@ struct Rule {
 #[derive(Clone, Debug)]
 enum Test {
     Type(TypeSet),
-    /// The value must be a ciphertext, with a plaintext of one of these types if any are specified.
+    /// The value must be encrypted. If types are given, its plaintext must have one of them.
     Encrypted(Option<TypeSet>),
     Enum(Vec<Operand>),
     Bound {

@@ -180,7 +180,8 @@ fn json_type(element: RawElement<'_>) -> Result<TypeSet> {
     })
 }
 
-/// Resolves a schema type name through its BSON type alias.
+/// Returns the types denoted by the BSON type alias `bson_name`. `schema_name` is the name as
+/// written in the schema.
 fn type_named(schema_name: &str, bson_name: &str) -> Result<TypeSet> {
     if schema_name == "integer" {
         let message = "$jsonSchema type 'integer' is not currently supported.";
@@ -230,8 +231,8 @@ fn bound(
     Ok(Test::Bound { side, exclusive, limit: number(element)? })
 }
 
-/// Validates `exclusiveMinimum` or `exclusiveMaximum`. The corresponding bound must be present, and
-/// its parser reads the flag.
+/// Validates `exclusiveMinimum` or `exclusiveMaximum`, which requires the matching `minimum` or
+/// `maximum`. The flag takes effect when that bound is parsed.
 fn exclusive(element: RawElement<'_>, schema: RawDoc<'_>) -> Result<Test> {
     flag(element)?;
     let name = element.key();

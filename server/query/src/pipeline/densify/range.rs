@@ -15,7 +15,7 @@ pub(super) struct DenseRange {
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum DenseBounds {
-    /// From the minimum to the maximum value across all documents.
+    /// The range runs from the minimum to the maximum value across all documents.
     Full,
     /// From the minimum to the maximum value of each partition.
     Partition,

@@ -116,8 +116,8 @@ impl Stage for Running {
         let mut flow = Flow::End;
         for (at, chain) in self.chains.iter_mut().enumerate().filter(|(_, it)| !it.is_input_ended())
         {
-            // The input pipelines of a fusion stage never read other collections, so they never
-            // have to pause for such a read.
+            // An input pipeline of `$rankFusion` or `$scoreFusion` never reads other collections,
+            // so this push never pauses for such a read.
             if chain.push(row, &mut |row: PipelineRow<'_>| self.candidates.add(at, row))?
                 != Flow::End
             {

@@ -50,8 +50,8 @@ impl StageDefinition for Score {
         }
     }
 
-    /// `$score` writes only metadata, but declares that it writes every field, so that the
-    /// optimiser moves no stage that reads the score before it.
+    /// `$score` writes only metadata. It claims to write every field, which stops the optimiser
+    /// from moving a stage that reads the score ahead of `$score`.
     fn writes(&self) -> FieldSet {
         FieldSet::ALL
     }
@@ -66,7 +66,8 @@ struct Running {
     metadata: ScratchBuffer,
 }
 
-/// The metadata field that holds the raw score until it can be normalised.
+/// The metadata field that holds a document's raw score while the document is buffered for
+/// normalisation.
 const RAW: &str = "score";
 
 impl Stage for Running {

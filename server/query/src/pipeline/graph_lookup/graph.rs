@@ -77,7 +77,8 @@ impl Graph {
         self.is_full_scan = true;
     }
 
-    /// Records that the current query on the foreign collection has returned all its documents.
+    /// Called when a query on the foreign collection ends. If it was a full scan, the graph is now
+    /// complete.
     pub(super) fn complete(&mut self) {
         self.is_complete = self.is_full_scan;
     }
@@ -170,7 +171,8 @@ impl Graph {
         self.found.get(value).map_or(&[], IdList::as_slice)
     }
 
-    /// Returns the ids of a document's `connectFromField` values.
+    /// Returns the ids that the graph assigned to the `connectFromField` values of the document
+    /// `node`.
     pub(super) fn next(&self, node: usize) -> &[usize] {
         self.nodes.get(node).map_or(&[], |node| node.next.as_slice())
     }

@@ -21,7 +21,7 @@ use std::sync::Arc;
 pub(super) struct GraphWalk {
     spec: Arc<Spec>,
     variables: Variables,
-    /// The graph traversals of the first rows in the batch, one per row.
+    /// One graph traversal for each row being processed. These rows are at the front of the batch.
     traversals: VecDeque<Traversal>,
     /// Maximum number of simultaneous traversals.
     traversals_max: usize,
@@ -194,8 +194,8 @@ impl GraphWalk {
         foreign.open(query(spec.restrict.clone()))
     }
 
-    /// Restarts the traversals using less memory, either without caching the whole collection or
-    /// with half as many rows.
+    /// Restarts the traversals with less memory: either stops caching the whole foreign collection,
+    /// or halves the number of input documents processed at once.
     fn restart_with_less_memory(
         &mut self,
         rows: &LookupRowBatch,

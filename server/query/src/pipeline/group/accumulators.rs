@@ -247,7 +247,8 @@ impl Accumulation {
 pub(in crate::pipeline) struct AccumulatorOptions {
     pub(in crate::pipeline) argument: Expression,
     pub(in crate::pipeline) n: Option<Expression>,
-    /// The sort pattern, and whether the top or the bottom is kept.
+    /// For `$top`, `$bottom` and their `N` variants: the sort pattern, and which end of that order
+    /// to keep.
     pub(in crate::pipeline) ranking: Option<(SortPattern, TopOrBottom)>,
     pub(in crate::pipeline) shares: Option<PercentileRanks>,
 }

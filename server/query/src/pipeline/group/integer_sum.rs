@@ -37,7 +37,8 @@ impl IntegerSum {
         Sum::of_integers(self.total(), self.has_long())
     }
 
-    /// Converts a general sum to the compact form, if it fits.
+    /// Converts a `Sum` to this compact form. Returns `None` unless the total is an integer that
+    /// fits.
     pub(super) fn of(sum: &Sum) -> Option<IntegerSum> {
         let (total, has_long) = sum.as_integers()?;
         let mark = if has_long { HAS_LONG } else { 0 };

@@ -79,7 +79,8 @@ impl Functions {
         Ok((functions, arguments.ok_or_else(|| missing(4_544_710, "accumulateArgs"))?))
     }
 
-    /// Creates a new group's state by calling `init`. The document in `env` is the group's `_id`.
+    /// Creates a new group's state by calling `init`. `initArgs` is evaluated against the document
+    /// in `env`, which is the group's `_id`.
     pub(super) fn start(self: &Arc<Self>, env: Env<'_>) -> Result<Box<dyn AccumulatorState>> {
         let arguments = match &self.init_arguments {
             Some(arguments) => list(arguments.evaluate(env)?, 4_544_711, "initArgs")?,

@@ -90,12 +90,13 @@ impl AccumulatorSlot {
         is_inline && argument.number_in(env).is_some_and(|number| self.add_inline(number))
     }
 
-    /// Adds a number to an inline sum. Returns false if it does not fit.
+    /// Adds a number to the integer or double sum stored directly in this slot. Returns false if
+    /// the slot has no such sum, or the sum cannot take the number.
     fn add_inline(&mut self, number: Number) -> bool {
         match self {
             AccumulatorSlot::Integers(sum) => match (sum.with(number), number) {
                 (Some(more), _) => *sum = more,
-                // The integer sum is still zero, so it can become a double sum.
+                // The integer sum is still zero, so it can be replaced by a floating-point sum.
                 (None, Number::Double(x)) if *sum == IntegerSum::default() => {
                     let mut doubles = Compensated::default();
                     doubles.add(x);

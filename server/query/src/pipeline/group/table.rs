@@ -32,7 +32,8 @@ pub(super) struct GroupTable {
     /// One state per accumulated field for each group, stored contiguously.
     states: Vec<AccumulatorSlot>,
     memory: StageMemory,
-    /// Receives the documents of new groups once the memory limit has been reached.
+    /// The spill files, to which documents of new groups are written once the memory limit has been
+    /// reached.
     spill: Option<GroupSpill>,
     spills: u64,
 }
@@ -120,8 +121,8 @@ impl GroupTable {
         self.accumulate(spec, doc, self.ids.len().saturating_sub(1), held, arguments)
     }
 
-    /// Passes already evaluated accumulator arguments to the group at index `at`. The group's
-    /// growth, plus `held` more bytes, is counted against the memory limit.
+    /// Passes already evaluated accumulator arguments to the group at index `at`. Counts the
+    /// group's added memory, plus `held` more bytes, against the memory limit.
     fn accumulate<'a>(
         &mut self,
         spec: &GroupSpec,

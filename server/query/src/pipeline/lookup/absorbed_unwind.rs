@@ -18,7 +18,8 @@ use std::sync::Arc;
 #[derive(Clone, Debug)]
 pub(super) struct AbsorbedUnwind {
     pub(super) unwind: Unwind,
-    /// The absorbed filter on foreign documents.
+    /// The filter of a following `$match` that the optimiser merged into this stage. It applies to
+    /// the foreign documents.
     pub(super) filter: Option<Arc<Filter>>,
     emitted: usize,
     scratch: ScratchBuffer,
@@ -36,8 +37,8 @@ impl AbsorbedUnwind {
         }
     }
 
-    /// Emits a row once per match, resuming where the last call stopped. Also returns whether the
-    /// row is finished.
+    /// Emits one output row for each match of `row`, resuming where the last call stopped. The
+    /// returned flag is true once all its matches have been emitted.
     pub(super) fn emit_matches(
         &mut self,
         row: PipelineRow<'_>,
@@ -55,7 +56,7 @@ impl AbsorbedUnwind {
         self.end(row, output)
     }
 
-    /// Emits a row with its single match, keeping only the fields that `kept` selects.
+    /// Emits a row joined with its only matching document. `kept` selects the output fields.
     pub(super) fn emit_single_match(
         &mut self,
         row: PipelineRow<'_>,

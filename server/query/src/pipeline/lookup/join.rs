@@ -34,8 +34,9 @@ pub(super) struct Join {
 #[derive(Debug)]
 pub(super) enum Local {
     Field(FieldPath),
-    /// The index of a `let` variable that the sub-pipeline compares in `$expr`. Joining on it finds
-    /// a superset of the matches, which the sub-pipeline rechecks.
+    /// The index of a `let` variable that the sub-pipeline's `$expr` compares with the foreign
+    /// field. A join on this variable finds a superset of the matches, which the sub-pipeline then
+    /// filters.
     Variable(usize),
 }
 
@@ -53,8 +54,8 @@ impl Join {
         self.values(row, variables, &mut add).then_some(keys)
     }
 
-    /// Visits an input document's join values. Returns false if looking them up could miss some of
-    /// its matches.
+    /// Visits an input document's join values. Returns false if a lookup by these values could miss
+    /// matching foreign documents.
     fn values(
         &self,
         row: PipelineRow<'_>,
@@ -122,8 +123,8 @@ impl Join {
             && order.compare(first, second) == Ordering::Less
     }
 
-    /// Builds a range query from the first to the last row's join value, if the values are strictly
-    /// ascending.
+    /// If the rows' join values are strictly ascending, builds one range query on the foreign
+    /// collection from the first value to the last.
     pub(super) fn ascending_range<'a>(
         &self,
         rows: impl Iterator<Item = PipelineRow<'a>>,
@@ -296,7 +297,7 @@ pub(super) struct KeySearch {
 
 /// A foreign query that scans the whole range spanned by the keys.
 pub(super) struct JoinRange {
-    /// The join keys to look for. No matching foreign documents have been added yet.
+    /// A join key index that holds the keys to look for, but no matching foreign documents yet.
     pub(super) keys: JoinKeyIndex,
     pub(super) search: DocBuf,
 }

@@ -58,11 +58,11 @@ impl RowMatches {
 
 /// The result of looking up one row's matches by join key.
 pub(super) enum KeyLookupResult {
-    /// The matches are at these positions in the join table, and there is no sub-pipeline.
+    /// The positions of the matches in the join table. Used only if there is no sub-pipeline.
     InTable(JoinPositions),
     /// The candidate matches, to which the sub-pipeline must still be applied.
     Candidates(DocBuf),
-    /// A query that finds the matches.
+    /// The matches must be fetched by running this pipeline on the foreign collection.
     Query(Pipeline),
     /// A merge join is producing the matches.
     Merged,

@@ -36,7 +36,8 @@ impl JoinKeyIndex {
         JoinKeyIndex::Hashed { by_key, is_closed: true, pending: Vec::new() }
     }
 
-    /// Records a key of the current foreign document, if the index accepts it.
+    /// Records a join key of the current foreign document. An index that is restricted to known
+    /// keys ignores all other keys.
     pub(super) fn record_key(&mut self, key: &[u8]) {
         match self {
             JoinKeyIndex::Hashed { by_key, is_closed, pending } => {
@@ -48,7 +49,8 @@ impl JoinKeyIndex {
         }
     }
 
-    /// Returns whether any key of the current foreign document was recorded.
+    /// Returns whether the current foreign document has any join keys waiting to be added to the
+    /// index.
     pub(super) fn has_pending(&self) -> bool {
         match self {
             JoinKeyIndex::Hashed { pending, .. } => !pending.is_empty(),

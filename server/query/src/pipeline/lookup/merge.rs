@@ -40,7 +40,7 @@ pub(super) struct MergedRows<'r> {
 pub(super) enum MergeProgress {
     /// The merge join is suspended and will resume later.
     Stopped(Flow),
-    /// All rows with a match have been emitted.
+    /// The merge join is finished: it has emitted every input row that has a match.
     Complete(Flow),
     /// Too few foreign documents in the scanned range match the input, so another join strategy is
     /// faster for the remaining input.

@@ -311,20 +311,23 @@ impl Running {
         self.read_inner(foreign)
     }
 
-    /// Returns the positions of the first input document's matches in the join table, if the input
-    /// is sorted by join key and the matches can be emitted unchanged.
+    /// Returns where the join table holds the documents that match the first input document.
+    /// Returns `None` unless the input is sorted by join key and the matching documents can be
+    /// emitted unchanged.
     fn known_positions(&self) -> Option<JoinPositions> {
         let emits_unchanged = self.unwound.is_some() && self.spec.stages.is_empty();
         self.table.as_ref().filter(|_| emits_unchanged)?.of_next_row()
     }
 
-    /// Returns whether sub-pipeline results are streamed rather than collected. An uncorrelated
-    /// result is cached instead, unless it is too large.
+    /// Returns whether sub-pipeline results are streamed rather than collected. Streaming requires
+    /// a following `$unwind`, and a result that either differs per input row or is too large to
+    /// cache.
     fn streams_results(&self) -> bool {
         self.unwound.is_some() && (self.spec.runs_per_row() || self.result_too_large)
     }
 
-    /// Runs the sub-pipeline for the first row. Returns false if the time slice expired first.
+    /// Collects the sub-pipeline's results for the input row being joined. Returns false if the
+    /// time slice expired before it finished.
     fn read_inner(&mut self, foreign: &mut dyn ForeignCollections) -> Result<bool> {
         let Some(cursor) = &self.inner else { return Ok(true) };
         let (found, memory) = (&mut self.found, &mut self.memory);
@@ -398,16 +401,15 @@ impl Running {
                 ));
             }
         };
-        // The matching documents exceed the memory limit, but a sub-pipeline may reduce them, so
-        // query for this input document alone.
+        // The matching documents exceed the memory limit. If there is a sub-pipeline, it may reduce
+        // them, so run a separate query for the first input document.
         match spec.stages.is_empty() {
             true => Err(self.memory_error(full)),
             false => self.search_for_first(join).map(Some),
         }
     }
 
-    /// Builds a query on the foreign collection that finds the matches of only the batch's first
-    /// input row.
+    /// Builds a query on the foreign collection for the first input row of the batch alone.
     fn search_for_first(&self, join: &Join) -> Result<KeyLookupResult> {
         let constants = &self.spec.constants;
         let first = self.waiting.first().map(|first| (first.row, first.variables));

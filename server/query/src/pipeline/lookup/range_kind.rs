@@ -7,8 +7,8 @@ const INT64: u8 = 0x12;
 const OBJECT_ID: u8 = 0x07;
 const DATE: u8 = 0x09;
 
-/// A type bracket: values that a range filter compares with each other and that are adjacent in an
-/// index.
+/// A group of BSON types whose values are comparable in a range filter and adjacent in an index
+/// (MongoDB's type bracketing).
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum RangeKind {
     Number,
@@ -31,8 +31,8 @@ impl RangeKind {
     }
 }
 
-/// An order-preserving integer read directly from the bytes of an integer, date or ObjectId, which
-/// are the most common join keys.
+/// A join key mapped to an integer that sorts in the same order. It is read directly from the bytes
+/// of an integer, date or ObjectId, the most common join key types.
 #[derive(Clone, Copy)]
 pub(super) struct RangeOrdinal {
     pub(super) kind: RangeKind,

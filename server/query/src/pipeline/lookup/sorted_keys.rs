@@ -22,7 +22,8 @@ pub(super) struct SortedJoinKeys {
     positions: Vec<SmallVec<[usize; 2]>>,
     /// Where the previous key search ended: the index of that key, or its insertion point.
     at: usize,
-    /// Indexes of the current foreign document's keys.
+    /// The positions, among the sorted join keys, of the keys that the current foreign document
+    /// has.
     pending: Vec<usize>,
 }
 
@@ -55,7 +56,7 @@ impl SortedJoinKeys {
         self.bytes.get(start..*self.ends.get(number)?)
     }
 
-    /// Records a key of the current foreign document, if any row has that key.
+    /// Records a join key of the current foreign document, if an input row has the same key.
     pub(super) fn record_key(&mut self, key: &[u8]) {
         if self.find(key) {
             self.pending.push(self.at);
@@ -72,13 +73,13 @@ impl SortedJoinKeys {
         self.key(at) == Some(key)
     }
 
-    /// Returns whether the current foreign document matches any row.
+    /// Returns whether the current foreign document matches any input document.
     pub(super) fn is_wanted(&self) -> bool {
         !self.pending.is_empty()
     }
 
-    /// Adds the current foreign document to the index of join keys, at the given position in the
-    /// join table. Returns how many of its keys match input documents.
+    /// Records the current foreign document's position in the join table under each of its join
+    /// keys that matches an input document. Returns the number of those keys.
     pub(super) fn put(&mut self, position: usize) -> usize {
         let count = self.pending.len();
         for number in self.pending.drain(..) {

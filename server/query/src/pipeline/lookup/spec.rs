@@ -55,12 +55,13 @@ pub(super) struct LookupStage {
     pub(super) unwound: Option<AbsorbedUnwind>,
     /// The input fields to retain while a row waits in the batch.
     pub(super) local_fields: FieldSet,
-    /// The foreign fields needed by the sub-pipeline or, without one, by later stages.
+    /// The fields to read from foreign documents: those that the sub-pipeline needs or, if there is
+    /// none, those that later stages need.
     pub(super) foreign_fields: FieldSet,
 }
 
 impl LookupStage {
-    /// Creates a stage that assumes later stages need all fields.
+    /// Creates the stage without field pruning: it assumes that later stages need all fields.
     pub(super) fn new(
         spec: Arc<LookupSpec>,
         stages: Pipeline,

@@ -27,7 +27,8 @@ use std::sync::Arc;
 /// matched ones.
 const UNMATCHED_MIN: usize = 64;
 
-/// Returns whether a range scan has read too many documents that match no row.
+/// Returns whether a range scan of the foreign collection has read too many documents that match no
+/// input document.
 pub(super) fn is_sparse(unmatched: usize, wanted: usize) -> bool {
     unmatched > UNMATCHED_MIN.max(wanted.saturating_mul(2))
 }
@@ -68,7 +69,8 @@ pub(super) enum TableProgress {
 }
 
 impl JoinTable {
-    /// Creates a table for the next `rows` input rows, from a cursor over their matches.
+    /// Creates a join table for the next `rows` input rows. `cursor` yields the foreign documents
+    /// that match those rows.
     pub(super) fn of_rows(cursor: ForeignCursor, rows: usize, constants: &Constants) -> JoinTable {
         JoinTable {
             cursor: Some(cursor),
@@ -108,8 +110,8 @@ impl JoinTable {
         JoinTable { picker: FieldPicker::new(fields), ..self }
     }
 
-    /// Returns the table's in-memory size, if field pruning made it smaller than the source
-    /// documents.
+    /// Returns the size of an in-memory table that keeps only some fields of its documents. Returns
+    /// `None` for any other table, or an empty one.
     pub(super) fn pruned_size(&self) -> Option<ForeignSize> {
         let is_in_memory = matches!(self.documents, JoinedDocuments::InMemory(_));
         let is_less = is_in_memory && !self.picker.picks_all() && self.count > 0;
@@ -169,7 +171,8 @@ impl JoinTable {
         })
     }
 
-    /// Stores a document if it is needed. Returns a reason if loading should be abandoned.
+    /// Adds a foreign document to the table unless it cannot match. Returns `Sparse`, to abandon
+    /// loading, if too many scanned documents have matched no join key.
     fn add(&mut self, join: &Join, row: PipelineRow<'_>) -> Result<Option<TableProgress>> {
         let by_key = &mut self.by_key;
         join.foreign_keys(row.doc, &self.order, &mut self.key, &mut |key| by_key.record_key(key));

@@ -108,8 +108,8 @@ impl Running {
     }
 
     /// Starts a merge join if the foreign field is `_id` and the rows have strictly ascending join
-    /// values. Returns false otherwise. `preserveNullAndEmptyArrays` is excluded, since it could
-    /// require emitting several rows for one foreign document.
+    /// values. Returns false otherwise. A merge join is not used with `preserveNullAndEmptyArrays`,
+    /// which could require emitting several rows for one foreign document.
     fn start_merge(&mut self, join: &Join, foreign: &mut dyn ForeignCollections) -> Result<bool> {
         let drops_unmatched = self.unwound.as_ref().is_some_and(|unwound| !unwound.unwind.preserve);
         let is_by_id = join.foreign.as_str() == "_id" && self.strategy.may_merge();
@@ -152,7 +152,8 @@ impl Running {
         stages: Pipeline,
         foreign: &mut dyn ForeignCollections,
     ) -> Result<ForeignCursor> {
-        // Pass the current variables along, because a view's own variables are numbered after them.
+        // Pass the current variables to the foreign pipeline. If it reads a view, the view's
+        // variables use the slots that follow them.
         let variables = self.waiting.first().map_or(&self.outer, |first| first.variables);
         let pipeline = self.spec.source.clone().then(stages).with_variables(variables.clone());
         let constants = &self.spec.constants;

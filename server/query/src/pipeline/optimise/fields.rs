@@ -35,8 +35,8 @@ pub(super) fn prune_fields(stages: &mut [StageSpec]) {
     }
 }
 
-/// Returns whether the field order of a stage's input is observable, given whether that of its
-/// output is.
+/// Returns whether the field order of a stage's input can affect the pipeline's result.
+/// `downstream` is the same property for the stage's output.
 fn exposes_field_order(stage: &StageSpec, downstream: bool) -> bool {
     let is_whole = |reads: &FieldSet| matches!(reads, FieldSet::AllBut(_));
     match &stage.kind {
@@ -59,7 +59,7 @@ pub(in crate::pipeline) fn needed_for(stages: &[StageSpec], wanted: FieldSet) ->
     stages.iter().rev().fold(wanted, |wanted, stage| needed_before(stage, wanted))
 }
 
-/// Returns the subfields of `field` that `stages` need when all output fields are needed.
+/// Returns the subfields of `field` that `stages` need, assuming that their whole output is used.
 pub(in crate::pipeline) fn needed_below(stages: &[StageSpec], field: &str) -> FieldSet {
     let mut needed = FieldSet::NONE;
     for stage in stages.iter().take(LOOKAHEAD_STAGES_MAX) {

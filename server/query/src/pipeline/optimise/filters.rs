@@ -26,8 +26,8 @@ pub(super) fn push_down(
 ) -> Result<()> {
     let filter_bytes = stage.to_bson().as_bytes().len();
     let (mut written, mut reads) = (Some(stage), filter.reads());
-    // The filter moves before an earlier filter only if it can also pass a stage before that one,
-    // so adjacent filters keep their original order.
+    // Move the filter ahead of an earlier filter only if it can also move ahead of a stage before
+    // that filter. Adjacent filters therefore keep their original order.
     let mut push_down = placed.len();
     for at in (0..placed.len()).rev() {
         checkpoint()?;
@@ -131,8 +131,8 @@ fn rewrite_for_input(
     if passes && !writes.intersects(&condition.reads()) {
         return Ok(Some(condition.clone()));
     }
-    // A grouping stage outputs one representative of values that compare equal, so only predicates
-    // that merely compare values can move before it.
+    // A grouping stage keeps only one of several equal values (such as `1` and `1.0`). A predicate
+    // can therefore move before it only if it uses nothing but comparisons.
     if renames.is_empty() || !(passes || condition.only_compares()) {
         return Ok(None);
     }

@@ -45,7 +45,8 @@ impl<'a> WindowCall<'a> {
         Ok(WindowFunctionSpec { argument, bounds: self.bounds()?, aggregate })
     }
 
-    /// Builds a single-expression function with fixed `bounds`, rejecting an explicit `window`.
+    /// Builds a window function that takes one expression and always uses `bounds`. Fails if the
+    /// call specifies a `window`.
     pub(super) fn without_window(
         &self,
         bounds: WindowBounds,

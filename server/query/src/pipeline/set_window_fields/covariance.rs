@@ -14,7 +14,8 @@ pub(super) struct Covariance {
     y: MovingSum,
     /// The co-moment: the sum of the products of deviations from the means.
     products: Sum,
-    /// The contribution of pairs that contain NaN or an infinity.
+    /// The sum for pairs that contain NaN or an infinity, kept apart from the sums for finite
+    /// pairs.
     infinite: MovingSum,
 }
 
@@ -84,8 +85,8 @@ impl Removable for Covariance {
     }
 }
 
-/// Returns a pair's non-finite contribution to the covariance, or `None` if both numbers are
-/// finite.
+/// Returns the NaN or infinity that the pair `x`, `y` contributes to the covariance, or `None` if
+/// both numbers are finite.
 fn infinite(x: Number, y: Number) -> Option<Number> {
     let pair = [x, y];
     if pair.iter().all(|number| !number.is_nan() && !number.is_infinite()) {

@@ -47,7 +47,8 @@ fn bytes_of((_, value): &(AxisPoint, Value)) -> usize {
 
 impl WindowState for Derivative {
     fn add(&mut self, item: WindowItem) -> Result<()> {
-        // A window with a fixed start needs only its first and last points.
+        // If the window's start never moves, no point is ever removed, so keep only the first and
+        // last points.
         if !self.slides && self.points.len() > 1 {
             let dropped = self.points.pop_back().as_ref().map_or(0, bytes_of);
             self.bytes = self.bytes.saturating_sub(dropped);

@@ -1,6 +1,7 @@
 //! Computes the window frame of each document in a partition.
 //!
-//! Frames only move forwards, so each bound passes every document once.
+//! Frames only move forwards, so the start and the end of the frame each pass over every document
+//! only once.
 
 use super::bounds::{WindowBounds, WindowEdge};
 use crate::expression::TimeUnit;
@@ -145,8 +146,8 @@ impl WindowFrame {
         Ok(is_known && (is_at_current || self.is_known(self.window.end)))
     }
 
-    /// Returns the first index from `at` for which `is_passed` is false, or the number of documents
-    /// read.
+    /// Advances from index `at` while `is_passed` is true, and returns the index reached. Stops at
+    /// the end of the documents read so far.
     fn pass(&self, mut at: usize, is_passed: impl Fn(AxisPoint) -> bool) -> usize {
         while self.point(at).is_some_and(&is_passed) {
             at += 1;

@@ -1,4 +1,4 @@
-//! The interfaces of a running window function.
+//! The traits that window functions implement during execution.
 
 use crate::expression::{Value, size_of_value};
 use crate::pipeline::axis_point::AxisPoint;

@@ -19,8 +19,7 @@ pub(super) struct LinearFill {
     /// Number of documents received; `emitted` counts the results returned.
     taken: usize,
     emitted: usize,
-    /// The last point with a known value before the documents that are waiting to be filled.
-    /// `after` holds the later known points.
+    /// The last known point before the documents that are waiting to be filled.
     before: Option<Point>,
     after: VecDeque<Point>,
     is_complete: bool,

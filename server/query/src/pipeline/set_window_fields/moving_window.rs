@@ -1,4 +1,4 @@
-//! Drives a window aggregate as its frame slides over the partition.
+//! Keeps a window function's aggregate up to date as the window slides over a partition.
 
 use super::bounds::WindowBounds;
 use super::frame::WindowFrame;
@@ -59,7 +59,8 @@ impl MovingWindow {
 impl WindowFunction for MovingWindow {
     fn push(&mut self, item: WindowItem) -> Result<()> {
         self.frame.read(item.point);
-        // Fast path: the document belongs in the next frame, so add it without buffering.
+        // Fast path: the document lies in the window of the next result, so add it to the aggregate
+        // without buffering it.
         if self.is_all || self.ahead.is_empty() && self.frame.is_cumulative_at_last_row() {
             self.inside.end += 1;
             return self.state.add(item);

@@ -137,9 +137,9 @@ impl WindowPartition {
         Ok(self.rows.pop()?.map(|row| (row, results)))
     }
 
-    /// Stores the window functions' results for the latest document in `results`, starting at
-    /// variable index `first`. Returns false if the document must be buffered instead, because
-    /// earlier documents are waiting or a result is not ready.
+    /// Stores the window functions' results for the latest document in the variables `results`,
+    /// from index `first` on. Returns false if earlier documents are still buffered or a result is
+    /// not ready. The caller must then buffer the document.
     pub(super) fn put_results(&mut self, results: &mut Variables, first: usize) -> Result<bool> {
         if !self.rows.is_empty() || !self.is_next_ready()? {
             return Ok(false);

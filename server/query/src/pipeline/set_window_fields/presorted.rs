@@ -25,8 +25,8 @@ pub(super) struct PresortedWindowStage {
     needs_sort_key: bool,
     /// The pipeline's variables, followed by the current document's window function results.
     results: Variables,
-    /// `retained` selects the fields to keep in documents that must be buffered; `passed_through`
-    /// selects them for documents that are emitted immediately.
+    /// Selects the fields to keep in documents that must be buffered. `passed_through` does the
+    /// same for documents that are emitted immediately.
     retained: FieldPicker,
     passed_through: FieldPicker,
     resumed: OwnedPipelineRow,

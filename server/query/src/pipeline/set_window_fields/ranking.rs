@@ -35,8 +35,8 @@ pub(super) struct Ranking {
     values: BTreeMap<Rank, Bson>,
     bytes: usize,
     added: u64,
-    /// The sort keys of the window's values in the order they entered, so that the oldest can be
-    /// removed. `None` if the window does not slide.
+    /// The sort keys of the window's values in insertion order, used to remove the oldest value.
+    /// `None` if the window does not slide.
     insertion_order: Option<VecDeque<Option<Rank>>>,
 }
 

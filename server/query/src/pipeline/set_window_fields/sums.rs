@@ -45,7 +45,8 @@ pub(super) trait Removable: Send {
 /// the window.
 pub(super) struct Sliding<S: Removable> {
     summary: S,
-    /// The contribution of each document in the window. `None` if the window does not slide.
+    /// What each document in the window added to `summary`, oldest first. `None` if documents never
+    /// leave the window.
     parts: Option<VecDeque<Option<S::Part>>>,
 }
 

@@ -53,8 +53,8 @@ const TABLE: &[(&str, ReadCall)] = &[
     ("$topN", with_options),
 ];
 
-/// The rank functions, which reject a `window` option. That error is reported before any other
-/// error in the function's specification.
+/// The rank functions. They reject a `window` option, and report that before any other error in
+/// their specification.
 const RANK_FUNCTIONS: [&str; 3] = ["$denseRank", "$documentNumber", "$rank"];
 
 /// Returns the names of MongoDB 8.0's window functions, for query generators.

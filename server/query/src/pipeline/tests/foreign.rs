@@ -15,7 +15,8 @@ use std::collections::BTreeMap;
 pub(super) struct CollectionsInMemory {
     collections: BTreeMap<&'static str, Vec<Document>>,
     has_indexes: bool,
-    /// The reported size per document, or `None` to report no collection size.
+    /// The bytes per document used to compute a collection's reported size. If `None`, no size is
+    /// reported.
     document_bytes: Option<u64>,
     open: BTreeMap<usize, (YieldingInput, StageChain, CollectionsInMemory)>,
     /// The first stage of each query that was run on a foreign collection.

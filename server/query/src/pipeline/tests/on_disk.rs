@@ -99,7 +99,8 @@ fn docs() -> Vec<Document> {
     (0..12_000).map(document).collect()
 }
 
-/// Each accumulator runs beside a growing `$push`, which forces its state to be spilled.
+/// Each accumulator is paired with a growing `$push`, which forces the whole group's state to
+/// spill.
 #[test]
 fn every_accumulator_resumes_after_spill() {
     let docs = docs();

@@ -173,8 +173,8 @@ fn match_follows_field_renames() {
             None => assert_optimises_to([stage.clone(), eq(path, 1)], [stage, eq(path, 1)]),
         }
     }
-    // `$type` and `$exists` on a group's `_id` cannot move before `$group`: one key stands for
-    // equal values of different types, and null also stands for missing.
+    // A `$match` with `$type` or `$exists` on a group's `_id` cannot move before `$group`. One
+    // group holds equal values of different types, and the null group also holds missing values.
     for condition in [doc! { "$type": "int" }, doc! { "$exists": true }] {
         let stages = [doc! { "$group": { "_id": "$a" } }, doc! { "$match": { "_id": condition } }];
         assert_optimises_to(stages.clone(), stages);

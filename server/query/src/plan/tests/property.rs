@@ -348,7 +348,8 @@ fn a_sort() -> BoxedStrategy<Document> {
         .boxed()
 }
 
-/// Generates documents that differ mainly in where they have arrays.
+/// Generates documents with the same few fields and values, which differ mainly in which fields are
+/// arrays.
 fn dense_document() -> BoxedStrategy<Document> {
     let number = (0..3_i32).prop_map(Bson::Int32);
     let numbers = prop::collection::vec(number.clone(), 1..3).prop_map(Bson::Array);

@@ -11,7 +11,8 @@ use std::cmp::Ordering;
 #[derive(Debug)]
 struct Extreme {
     value: TreeValue,
-    /// The comparison result for which the argument replaces the current value.
+    /// The argument replaces the current value if comparing the two gives this result: `Less` for
+    /// `$min`, `Greater` for `$max`.
     wins_when: Ordering,
     order: ValueOrder,
 }

@@ -14,15 +14,16 @@ use quire_errors::{CommandError, Result};
 /// The condition that selects the elements to remove.
 #[derive(Debug)]
 enum Pull {
-    /// Documents that match a filter.
+    /// Array elements that are documents and match this filter.
     Documents(Box<Filter>),
-    /// Values that match query operators.
+    /// Elements that match a condition made of query operators, such as `{$gt: 5}`.
     Values(Box<ValueFilter>),
-    /// Values equal to one in this sorted list.
+    /// Elements that equal any value in this sorted list.
     Equal(Vec<TreeValue>, ValueOrder),
 }
 
-/// Operators that make the argument a condition on the element itself rather than on its fields.
+/// Query operators that make `$pull` test each array element itself, rather than the element's
+/// fields.
 const VALUE_OPERATORS: &[&str] = &[
     "$all",
     "$bitsAllClear",

@@ -97,8 +97,8 @@ fn replacement_keeps_id_first() {
         assert_eq!(update(before.clone(), replacement.clone()), expected, "{replacement}");
     }
     assert!(is_no_change(before.clone(), before.clone()));
-    // A replacement that differs from the stored bytes counts as a modification, even if the result
-    // is identical.
+    // This replacement lacks `_id`, so it differs from the stored document. It counts as a
+    // modification although the result is identical.
     assert_eq!(update(before.clone(), doc! { "a": 1, "b": 2 }), Ok(before));
 }
 
@@ -168,8 +168,8 @@ fn repeated_large_value_fails_before_materialising() {
         doc! { "$set": { "a.$[]": &long[..1 << 18], "b.$[]": &long[..1 << 18] } },
     ] {
         let (code, message) = update(before.clone(), change).unwrap_err();
-        // The size limit must be hit before the document is fully built; the error for a built
-        // document would quote its first element.
+        // The size limit must stop the update before the whole document is built. Otherwise the
+        // error message would contain "First element".
         assert!(code == 10334 && !message.contains("First element"), "{code} {message:.200}");
     }
     let change = doc! { "$set": { "a.$[]": &long[..1 << 18] } };

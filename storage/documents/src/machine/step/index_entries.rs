@@ -14,8 +14,9 @@ use quire_log::Timestamp;
 use std::sync::Arc;
 
 impl Step<'_> {
-    /// Applies one batch of a background index build. The build is not ordered against writes or an
-    /// index drop, so changed rows and missing indexes are skipped.
+    /// Applies one batch of a background index build. Writes or an index drop may have been applied
+    /// since the batch was prepared, so rows that have changed are skipped, and a dropped index is
+    /// ignored.
     pub(super) fn index_rows(
         &mut self,
         id: CollectionId,
@@ -98,8 +99,8 @@ impl Step<'_> {
         }
     }
 
-    /// Removes a row from the internal index that provides `$natural` order. If the row was not
-    /// indexed yet, decrements the count of missing rows instead.
+    /// Removes a row from the internal index that provides `$natural` order. If the row has no
+    /// entry there yet, decrements the collection's count of unindexed rows instead.
     pub(super) fn delete_insertion_entry(
         &mut self,
         collection: &Collection,
@@ -143,8 +144,8 @@ impl Step<'_> {
     }
 }
 
-/// Returns the index keys under which a stored document may have entries. Returns none if key
-/// generation fails, since such a document cannot have been indexed: the partial filter excludes
+/// Returns the index keys under which a stored document may have entries. Returns no keys if key
+/// generation fails. Such a document cannot have been indexed: either the partial filter excludes
 /// it, or the index build has not reached it.
 pub(super) fn stored_keys(index: &Index, generator: &mut KeyGenerator<'_>) -> IndexKeys {
     generator.keys(index).unwrap_or_default()

@@ -12,9 +12,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-/// Limits on merging copy-on-write layers, which copies the newer layer into the older one while a
-/// log entry is applied. A layer larger than the first limit is never merged; merges that exceed
-/// the second in total wait for later entries.
+/// Limits on merging copy-on-write layers. A merge copies the newer layer into the older one while
+/// a log entry is applied. A layer larger than `MERGED_LAYER_BYTES_MAX` is never merged. Once an
+/// entry's merges total `MERGED_ENTRY_BYTES_MAX`, the rest wait for later entries.
 const MERGED_LAYER_BYTES_MAX: usize = 4 << 20;
 const MERGED_ENTRY_BYTES_MAX: usize = 16 << 20;
 
@@ -23,9 +23,9 @@ const MERGED_ENTRY_BYTES_MAX: usize = 16 << 20;
 const KEY_COST_BYTES: usize = 32;
 
 impl<'a> Step<'a> {
-    /// Merges adjacent copy-on-write layers that no named snapshot needs separately any more.
-    /// Returns the writes that copy each newer layer into the older one; the newer layer is deleted
-    /// once unreferenced. The reader `unpacked` must return the same keys on every member.
+    /// Merges adjacent copy-on-write layers when no named snapshot needs them to stay separate.
+    /// Returns the writes that copy each newer layer into the older one. The newer layer is deleted
+    /// once nothing refers to it. `unpacked` must return the same keys on every member.
     pub(in crate::machine) fn merge_layers(
         &mut self,
         unpacked: &dyn Read,
@@ -80,8 +80,9 @@ impl<'a> Step<'a> {
         self.is_isolated = is_isolated;
     }
 
-    /// Creates, forks from or drops a named snapshot. The result depends on stored data, so the log
-    /// entry must have its own write batch to be deterministic.
+    /// Applies a change that creates or drops a named snapshot, or forks a collection from one. The
+    /// result depends on stored data, so the log entry needs its own write batch for every member
+    /// to get the same result.
     pub(super) fn apply_snapshot_effect(&mut self, effect: &Effect) -> Result<(), EngineError> {
         let outcome = match effect {
             _ if !self.is_isolated => Err(CatalogError::NoSnapshot),
@@ -127,7 +128,7 @@ impl<'a> Step<'a> {
         Ok(())
     }
 
-    /// Returns those of the collections' newest copy-on-write layers that contain no keys yet.
+    /// Returns the collections' writable copy-on-write layers that are still empty.
     fn unwritten_layers(
         &self,
         collections: &[CollectionId],

@@ -14,8 +14,8 @@ use quire_keys::{Key, KeySpace};
 use quire_log::Timestamp;
 use std::collections::BTreeMap;
 
-/// Finds rows that were already written to the current batch. Built lazily, since most changes need
-/// not read the existing row.
+/// A lookup table of the rows already written to the current write batch. It is built lazily, since
+/// most changes do not read the existing row.
 #[derive(Default)]
 pub(super) struct WrittenRows {
     /// The batch position of each key's latest write.
@@ -33,7 +33,7 @@ pub(super) struct Patch<'e> {
 }
 
 impl WrittenRows {
-    /// Returns the batch's latest write to `key`. The batch must be append-only.
+    /// Returns the batch's latest write to `key`. Between calls, the batch may only be appended to.
     fn last<'b>(&mut self, batch: &'b Batch, key: &[u8]) -> Option<BatchOperation<'b>> {
         for position in self.seen..batch.len() {
             if let Some((changed, BatchOperation::Put { key, .. } | BatchOperation::Delete { key })) =

@@ -44,8 +44,8 @@ impl<'a> Step<'a> {
         statements: &[Statements],
     ) -> Result<(), EngineError> {
         let before = self.header(session)?;
-        // A session keeps only its highest transaction number and rejects retries of lower ones, so
-        // this record could never be read.
+        // Skip the record if the session already has a higher transaction number. Retries with a
+        // lower number are rejected, so the record would never be read.
         if before.as_ref().is_some_and(|header| header.txn_number > txn_number) {
             return Ok(());
         }

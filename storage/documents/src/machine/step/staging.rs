@@ -29,8 +29,8 @@ impl Step<'_> {
         if let Some(whole) = whole {
             self.publish(whole)?;
         }
-        // Any log entry that is not a further part ends the multi-entry transaction, by commit or
-        // abort, so delete its stored parts.
+        // This entry does not continue the staged multi-entry transaction, so that transaction has
+        // now committed or aborted. Delete its staged entries.
         self.drop_staged(waiting);
         if parts.is_some() && whole.is_none() {
             return Err(mismatch(

@@ -50,7 +50,8 @@ fn store() -> Store {
     ])
 }
 
-/// Returns a transaction in entries 6 to 8, whose second part depends on the first.
+/// Returns log entries 6 to 8, which hold one transaction: two parts and the commit. The second
+/// part depends on the first.
 fn transaction() -> [Entry; 3] {
     [
         part(6, 0, vec![insert(701, doc! { "_id": 3, "a": 1 }), delete(1)]),

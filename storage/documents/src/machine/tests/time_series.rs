@@ -3,8 +3,8 @@
 use super::*;
 use quire_bson::{Bson, DateTime, bson};
 
-/// Returns a time series with `count` measurements, one per entry, and an index `a` that sorts them
-/// in reverse.
+/// Creates a time series collection with `count` measurements, each inserted by its own log entry.
+/// The index `a` orders them from last to first.
 pub(super) fn series(count: i32) -> (Arc<MemoryEngine>, Documents) {
     let series = doc! { "timeseries": { "timeField": "at", "metaField": "of" } };
     let created = Effect::CreateCollection {

@@ -4,7 +4,7 @@
 use super::*;
 use quire_engine::FailedCallEffect as Done;
 
-/// How far the installation has progressed, according to its successful calls.
+/// How far the snapshot installation has progressed, judged by which of its calls succeeded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Stage {
     Old,
@@ -145,8 +145,8 @@ fn unknown_write_outcome_marks_store_partial() {
         effect: Done::Unsynced,
         ..EngineFault::once(EngineCall::Write, 1, error())
     });
-    // Four reads find the ends of the key spaces; the fifth reloads the state after the failed
-    // write.
+    // Fail the fifth read, which reloads the state after the failed write. The first four reads
+    // find the ends of the key spaces.
     faults
         .fail(EngineFault { persistent: true, ..EngineFault::once(EngineCall::Read, 5, error()) });
     assert!(documents.begin_install().is_err());

@@ -33,10 +33,10 @@ type PagesByKey = BTreeMap<FirstKey, Arc<ScanPage>>;
 
 pub(super) struct PageArea {
     pub(super) number: usize,
-    /// Number of in-progress writes to this cache shard whose keys have not been recorded.
+    /// Number of in-progress writes to this cache shard for which the written keys are not tracked.
     writing: AtomicUsize,
-    /// Upper bound on the sequence numbers of the completed writes to this cache shard whose keys
-    /// were not recorded.
+    /// Some writes to this cache shard do not record their keys. This is an upper bound on the
+    /// sequence numbers of all such writes that have completed.
     untracked_until: AtomicU64,
     has_pages: AtomicBool,
     /// Number of point lookups that missed the cache since the last write to this shard.
@@ -47,7 +47,8 @@ pub(super) struct PageArea {
 #[derive(Default)]
 struct AreaState {
     pages: PagesByKey,
-    /// The keys of recent writes that started while this cache shard had pages.
+    /// The keys changed by recent writes. A write is recorded only if this cache shard held pages
+    /// when the write started.
     writes: TrackedWrites,
     /// The uncached key range that contains the last key written. The batch's next keys usually
     /// fall in it too, and then need no search for pages to invalidate.
@@ -106,8 +107,8 @@ impl PageArea {
         is_tracked
     }
 
-    /// Marks a write as finished, in a cache shard that did not record its keys. Its RocksDB
-    /// sequence number is at most `sequence`.
+    /// Ends a write whose keys this cache shard did not record. `sequence` is an upper bound on the
+    /// write's RocksDB sequence number.
     pub(super) fn end_write(&self, sequence: u64) {
         self.untracked_until.fetch_max(sequence, Ordering::SeqCst);
         self.writing.fetch_sub(1, Ordering::SeqCst);
@@ -133,8 +134,8 @@ impl PageArea {
         self.update_has_pages(&state.pages);
     }
 
-    /// Notes that all of a write's keys have been recorded. From then on, the write prevents
-    /// caching only of pages that overlap those keys.
+    /// Called once the shard has recorded all the keys of a write. Until then the write blocks all
+    /// caching in this shard; afterwards it blocks only pages that overlap those keys.
     pub(super) fn finish_tracking(&self) {
         self.writing.fetch_sub(1, Ordering::SeqCst);
     }
@@ -149,8 +150,8 @@ impl PageArea {
         self.has_pages.load(Ordering::SeqCst)
     }
 
-    /// Returns whether pages read from `snapshot` may be cached. They may not if the shard has had
-    /// a later write whose keys it did not record, because any page could then be stale.
+    /// Returns whether pages read from `snapshot` may be cached. Returns false if this shard had a
+    /// later write whose keys were not recorded, because any page could then be stale.
     pub(super) fn accepts_snapshot(&self, snapshot: u64) -> bool {
         self.untracked_until.load(Ordering::SeqCst) <= snapshot
     }
@@ -218,8 +219,8 @@ impl PageArea {
         self.misses.fetch_add(keys, Ordering::Relaxed)
     }
 
-    /// Returns the cached page, or the uncached key range, from which a forward scan at key `at`
-    /// continues.
+    /// Returns the cached page that covers key `at`. If there is none, returns the uncached range
+    /// that a forward scan from `at` must read.
     pub(super) fn find_forward(&self, at: &[u8], snapshot: u64) -> PageSearchResult {
         if !self.has_pages() {
             return PageSearchResult::NOTHING;
@@ -242,8 +243,8 @@ impl PageArea {
         }
     }
 
-    /// Returns the cached page, or the uncached key range, from which a backward scan just before
-    /// key `at` continues.
+    /// Finds where a backward scan from just before key `at` continues: in a cached page, or in an
+    /// uncached key range.
     pub(super) fn find_backward(&self, at: &[u8], snapshot: u64) -> PageSearchResult {
         if !self.has_pages() {
             return PageSearchResult::NOTHING;
@@ -265,7 +266,7 @@ fn floor_page<'p>(pages: &'p PagesByKey, key: &[u8]) -> Option<&'p Arc<ScanPage>
     pages.range(..=FirstKey::of(key)).next_back().map(|(_, page)| page)
 }
 
-/// Returns the gap from the uncached `key` to the start of the next page.
+/// Returns the uncached key range that starts at `key` and ends where the next cached page begins.
 fn gap_from(pages: &PagesByKey, key: &[u8]) -> KeysBetween {
     let next = pages.range(FirstKey::of(key)..).next();
     KeysBetween { from: key.to_vec(), to: next.map(|(_, page)| page.from().to_vec()) }

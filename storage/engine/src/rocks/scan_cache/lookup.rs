@@ -17,8 +17,8 @@ use std::sync::Arc;
 /// Point lookups start to create cache pages only after this many cache misses with no write to the
 /// shard.
 pub(super) const QUIET_LOOKUPS: usize = 16_384;
-/// Point lookups create at most one cache page per this many misses. Building the page costs about
-/// a third as much as those lookups.
+/// Point lookups create at most one cache page per this many misses. Building a page costs about a
+/// third as much as that many uncached lookups.
 pub(super) const LOOKUPS_PER_PAGE: usize = 128;
 
 pub(in super::super) type UncachedRangeReader<'r> =
@@ -72,8 +72,8 @@ impl PageLookup<'_> {
         CandidatePages(self.area.covering(keys, self.snapshot))
     }
 
-    /// Records cache misses and, once enough have accumulated, builds a page around the first
-    /// missed key.
+    /// Records cache misses. After enough misses, builds a cache page for the key range around the
+    /// first of `keys`.
     pub(in super::super) fn record_misses(&self, keys: &[&[u8]], read: &UncachedRangeReader<'_>) {
         let before = self.area.count_misses(keys.len());
         let pages = |misses: usize| misses.saturating_sub(QUIET_LOOKUPS) / LOOKUPS_PER_PAGE;
@@ -87,7 +87,8 @@ impl PageLookup<'_> {
         }
     }
 
-    /// Builds a page centred on `key`, or adjacent to the previous page if that is close.
+    /// Caches a page of entries centred on `key`. If another cached page ends shortly before `key`,
+    /// the new page starts there instead.
     fn build_page_around(&self, key: &[u8], read: &UncachedRangeReader<'_>) -> EngineResult<()> {
         let PageLookup { cache, area, snapshot, id } = *self;
         let after_key = successor(key);

@@ -42,8 +42,8 @@ pub(super) struct ScanPageBuilder {
 /// An immutable copy of all entries in the key range `[from, to)`.
 pub(super) struct ScanPage {
     entries: ScanPageBuilder,
-    /// Length of the prefix shared by all keys. `heads` holds the next bytes of each key, for
-    /// cache-friendly binary search.
+    /// Length of the prefix shared by all keys. `heads` holds the bytes that follow this prefix in
+    /// each key, for cache-friendly binary search.
     common: usize,
     heads: Vec<KeyHead>,
     to: Vec<u8>,
@@ -56,7 +56,8 @@ pub(super) struct ScanPage {
 }
 
 pub(in super::super) enum PageLookupResult<'p> {
-    /// A page covers the key: its value, or `None` if the key does not exist.
+    /// The key is within a cached page's range. Holds the key's value, or `None` if the key does
+    /// not exist.
     Known(Option<&'p [u8]>),
     Unknown,
 }
@@ -155,8 +156,8 @@ impl ScanPage {
         ScanPage { entries, common, heads, to, since, area, used, _charge: charge }
     }
 
-    /// Returns the position of the first entry in the page that may equal `key`, which must not
-    /// sort before the page.
+    /// Returns the position of the first entry in the page that may equal `key`. The key must not
+    /// be less than the start of the page's range.
     #[inline]
     pub(super) fn slot_of(&self, key: &[u8]) -> usize {
         let head = head_of(key, self.common);

@@ -13,8 +13,8 @@ const CHANGES_MAX: usize = 32;
 /// Sentinel sequence number of a write that is still in progress.
 const IN_PROGRESS: u64 = u64::MAX;
 
-/// An approximate key range, bounded by the first 16 bytes after the collection or index id.
-/// Distinct keys may share those bytes.
+/// An approximate key range. Each bound keeps only the first 16 bytes of a key after its collection
+/// or index id, so different keys may give the same bound.
 #[derive(Clone, Copy)]
 pub(super) struct KeySpan {
     first: u128,
@@ -64,7 +64,8 @@ impl KeySpan {
     }
 }
 
-/// Returns the first 16 bytes after the id as a zero-padded integer.
+/// Returns the 16 bytes that follow the key's id prefix, as a big-endian integer. A shorter key is
+/// padded with zeros.
 fn number(key: &[u8]) -> u128 {
     let mut bytes = [0; 16];
     for (byte, of_key) in bytes.iter_mut().zip(key.iter().skip(ID_BYTES)) {
@@ -74,16 +75,16 @@ fn number(key: &[u8]) -> u128 {
 }
 
 impl TrackedWrites {
-    /// Starts recording the keys of a write. If that evicts an older write, returns the sequence
-    /// number up to which written keys are now unknown.
+    /// Starts recording the keys that a write changes. If this evicts the record of an older write,
+    /// returns the sequence number up to which the changed keys are no longer known.
     pub(super) fn begin(&mut self, number: u64) -> Option<u64> {
         let evicted = (self.0.len() >= WRITES_MAX).then(|| self.evict_one());
         self.0.push_back(TrackedWrite { number, until: IN_PROGRESS, keys: Vec::new() });
         evicted
     }
 
-    /// Evicts the oldest completed write and returns its sequence number. If all writes are in
-    /// progress, drops them all and returns `u64::MAX`.
+    /// Evicts the record of the oldest completed write and returns its sequence number. If no write
+    /// has completed, evicts all records and returns `u64::MAX`.
     fn evict_one(&mut self) -> u64 {
         let ended = self.0.iter().position(|write| write.until != IN_PROGRESS);
         match ended.and_then(|position| self.0.remove(position)) {

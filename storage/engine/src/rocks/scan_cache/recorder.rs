@@ -32,8 +32,8 @@ impl<'p> PageRecorder<'p> {
         let mut recorder = PageRecorder { cache, area, snapshot, draft: None, pause };
         // Resumed scans and full scans are usually long, so start caching immediately.
         if before.is_some() || at.len() == ID_BYTES {
-            // If the query left a half-empty page here when it last yielded, extend that page
-            // instead of starting a new one.
+            // If the scan left a partly filled cache page at this position when it last yielded,
+            // extend that page instead of starting a new one.
             let short = before.filter(|page| page.is_short(cache.page_bytes));
             recorder.open(|| match short {
                 Some(page) => ScanPageBuilder::continuing(&page),
@@ -79,8 +79,8 @@ impl<'p> PageRecorder<'p> {
 
     fn open(&mut self, draft: impl FnOnce() -> ScanPageBuilder) {
         if !self.area.accepts_snapshot(self.snapshot) {
-            // The cache shard has had a write since this snapshot without recording its keys, so
-            // any page from this scan could be stale. Stop caching.
+            // Stop caching: a write newer than this snapshot touched the cache shard, and its keys
+            // were not recorded, so any page from this scan could be stale.
             self.pause = usize::MAX;
         } else if self.cache.can_admit() {
             self.draft = Some(draft());

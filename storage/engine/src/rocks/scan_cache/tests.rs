@@ -292,7 +292,8 @@ enum Step {
     Scan(Scan),
     /// Scans all keys of one collection or index twice.
     ScanId(Space, u32),
-    /// Looks up keys often enough to create pages, in the n-th newest snapshot.
+    /// Looks up the keys in the n-th newest snapshot, where n is the first field. Repeats the
+    /// lookups often enough to create cache pages.
     LookUp(usize, Space, Vec<Vec<u8>>),
 }
 
@@ -404,7 +405,7 @@ proptest! {
     }
 }
 
-/// Total number of steps of two interleaved writes.
+/// The total number of steps in the two interleaved writes, three for each.
 const STEPS: usize = 6;
 const POSITIONS: usize = STEPS + 1;
 
@@ -412,8 +413,7 @@ const POSITIONS: usize = STEPS + 1;
 struct SteppedWrites<'e> {
     store: &'e Store,
     writes: [(Batch, ScanCacheWrite, usize); 2],
-    /// The interleaving of two writes: one bit for each step, which selects the write that performs
-    /// it.
+    /// The interleaving of the two writes: bit `n` selects which write advances at step `n`.
     order: u32,
     done: usize,
 }
@@ -454,8 +454,9 @@ fn check_against_store(reader: &dyn Read) {
     assert_eq!(scan(KeyRange::between(&from, &to)), stored);
 }
 
-/// Runs a scan interleaved with writes. The three positions say how many write steps have run when
-/// the snapshot is taken, when the scan searches for pages, and when its page is cached.
+/// Runs a scan interleaved with writes. `taken`, `looks` and `ends` are the numbers of write steps
+/// completed before the snapshot is taken, before the scan looks for cached pages, and before the
+/// scan caches its own page.
 fn scan_during_writes(
     engine: &RocksEngine,
     mut writes: SteppedWrites<'_>,
@@ -493,8 +494,8 @@ fn no_interleaving_leaves_stale_page() {
             if !positions.is_sorted() {
                 continue;
             }
-            // Written keys are recorded if the cache shard has any page, even one of another
-            // collection, so test both cases.
+            // A scan cache shard tracks written keys only if it holds a page, of any collection.
+            // Test with and without a cached page.
             for has_page in [false, true] {
                 value += 1;
                 for id in [IDS[0], IDS[1]] {
@@ -517,8 +518,8 @@ fn no_interleaving_leaves_stale_page() {
     assert!(engine.store.pages.bytes() > 0);
 }
 
-/// Each write sets two distant rows to the same new value, so a reader can detect a stale cached
-/// page by an old value or by rows that differ.
+/// Each write sets two rows with distant keys to the same new value. A reader has hit a stale
+/// cached page if it sees an old value, or if the two rows differ.
 #[test]
 fn concurrent_readers_see_no_stale_or_torn_state() {
     const ROWS_OF_EACH: u32 = 32;

@@ -10,8 +10,8 @@ use std::io;
 /// Maximum number of unsynced writes that a simulated power failure can roll back.
 const MAX_VERSIONS: usize = 8;
 
-/// A small file with its version history since the last sync. A simulated power failure restores
-/// any one of these versions.
+/// A small file that keeps every version written since the last sync. A simulated power failure
+/// leaves a random one of them.
 #[derive(Default)]
 pub(super) struct MemoryAckFile(Mutex<Vec<Vec<u8>>>);
 
@@ -47,7 +47,8 @@ impl SegmentFile for MemoryAckFile {
     fn write_at(&self, _: u64, bytes: &[u8]) -> io::Result<()> {
         let mut versions = self.0.lock();
         if versions.len() > MAX_VERSIONS {
-            // Simulate background writeback by dropping the oldest version.
+            // Simulate background writeback: a newer version has reached the disk, so a crash can
+            // no longer restore the oldest one.
             versions.remove(0);
         }
         versions.push(bytes.to_vec());

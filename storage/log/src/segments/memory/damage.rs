@@ -65,8 +65,8 @@ impl MemorySegments {
 }
 
 impl MemorySegments {
-    /// Returns an independent copy of all files, for which `is_copy` returns true, like a restored
-    /// backup.
+    /// Returns an independent copy of all files, to simulate a restored backup. `is_copy` returns
+    /// true for the result.
     #[must_use]
     pub fn copy(&self) -> MemorySegments {
         let copy = MemorySegments::default();

@@ -24,8 +24,8 @@ fn voted() -> HardState {
     HardState { term: Term(9), vote: 5, commit: LogIndex(LAST - 1) }
 }
 
-/// Asserts that the log reports its gap, retains term, vote and node id, and closes the gap once
-/// the entries are restored.
+/// Asserts that the log reports its lost entries as a gap, keeps its term, vote and node id, and
+/// clears the gap once the entries are appended again.
 fn assert_gap_detected(files: &Arc<MemorySegments>, what: &str) {
     for start in 0..2 {
         let log = open(files).unwrap();

@@ -7,7 +7,7 @@ use crate::{DiskFiles, Entry, LogError, LogIndex, LogStore, SegmentFiles, Segmen
 use std::path::Path;
 use std::sync::Arc;
 
-/// The files that are always open: the active segment and the preallocated one.
+/// The number of files that are always open: the active segment and the preallocated next segment.
 const ALWAYS_OPEN: usize = 2;
 
 fn entries(count: u64) -> Vec<Entry> {
@@ -75,7 +75,8 @@ fn descriptor_exhaustion_fails_reads_not_writes() {
     );
     assert!(log.term(LogIndex(3)).is_err());
     assert!(log.first_since(Timestamp::new(3, 0)).is_err());
-    // These appends use the active and the preallocated segment.
+    // These appends need no new file descriptor, because the active and the preallocated segment
+    // are already open.
     for index in 41..=42 {
         log.append(&[entry(index, 1, 1_500)], None).unwrap();
     }
@@ -164,8 +165,8 @@ fn timestamp_search_opens_one_segment() {
     assert_eq!(watched.take_counts(), (0, 0));
     assert_eq!(log.first_since(Timestamp::new(70, 0)).unwrap(), LogIndex(70));
     assert_eq!(watched.take_counts().0, 1);
-    // A timestamp search must also open at most one segment after a reopen, when only the newest
-    // segment has been scanned.
+    // After the log is reopened, only the newest segment has been scanned. A timestamp search must
+    // still open at most one segment.
     drop(log);
     let log = super::open(&files).unwrap();
     for index in 101..=110 {

@@ -67,7 +67,8 @@ impl Run {
     fn compact(&mut self, log: &SegmentLog) -> bool {
         let mut model = self.acknowledged();
         let wanted = LogIndex(self.below(model.hard_state.commit.0 + 1));
-        // The log purges only up to a position whose term is known without I/O.
+        // Purging stops at the last index whose term is known without I/O, which may be before
+        // `wanted`.
         let through = log.state.read().known_up_to(wanted).0;
         assert!(through <= wanted);
         if log.compact(wanted).is_ok() {

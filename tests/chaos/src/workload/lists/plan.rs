@@ -42,7 +42,7 @@ enum StepKind {
     /// A read from any member, which is not possible in a transaction.
     ReadAnywhere,
     Append,
-    /// Appends and returns the previous list.
+    /// Appends a value and returns the list as it was before the append.
     FindAndAppend,
     /// Appends by reading the list and replacing the whole document, which is safe only in a
     /// transaction.
@@ -80,7 +80,8 @@ impl ListPlan {
         worker: &mut Worker,
         session: &mut ClientSession,
     ) -> ListAttempt {
-        // Until a write or commit is sent, nothing can take effect.
+        // The attempt counts as rejected until a write or commit is sent, because it cannot have
+        // had any effect before then.
         let mut attempt = ListAttempt { actions: Vec::new(), status: ClientWriteStatus::Rejected };
         match self {
             ListPlan::Alone(step) => {

@@ -1,5 +1,6 @@
-//! The operations of the linearizable register workload. Each operation provides two entries for
-//! the history: what happened if it gets a reply, and what may have happened if it does not.
+//! The operations of the linearizable register workload. Each operation describes itself for the
+//! history in two ways: what happened if it gets a reply, and what may have happened if it gets
+//! none.
 
 use super::super::{Worker, unless_rejected};
 use mongodb::Collection;

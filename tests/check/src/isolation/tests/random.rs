@@ -56,7 +56,7 @@ fn tiny_history(plans: &[TinyPlan]) -> (Vec<ObservedTransaction>, Lists) {
 #[derive(Clone)]
 struct Store {
     lists: Lists,
-    /// For each transaction, its snapshot once taken and whether it has committed.
+    /// For each transaction: its snapshot (`None` until it is taken), and whether it has committed.
     transactions: Vec<(Option<Lists>, bool)>,
 }
 
@@ -86,7 +86,8 @@ impl Store {
         true
     }
 
-    /// Returns whether any order of the remaining snapshots and commits produces `end`.
+    /// Returns whether the remaining transactions can start and commit in some order that produces
+    /// the final state `end`.
     fn leads_to(&self, history: &[ObservedTransaction], end: &Lists) -> bool {
         if self.transactions.iter().all(|(_, has_committed)| *has_committed) {
             return self.lists == *end;

@@ -22,8 +22,8 @@ use quire_query::update::{Update, UpdateOptions};
 use quire_request::command::PrivilegeAction;
 use std::sync::Arc;
 
-/// Maximum attempts to merge one document while its matching target document is being concurrently
-/// inserted or deleted.
+/// Maximum number of attempts to merge one document. An attempt is retried if the matching target
+/// document is concurrently inserted or deleted.
 const ATTEMPTS_MAX: u32 = 10;
 
 struct Merge {
@@ -97,8 +97,8 @@ impl Merge {
         catalog.find(target).map_or(Ok(()), |existing| check_target(existing))?;
         let on = &self.spec.on.resolve(&catalog, target, sink_context.constants)?;
         let backlog = CommitBacklog::default();
-        // A write can start before the previous one is applied only when `$merge` matches on `_id`.
-        // Matching on other fields reads committed data, so it must wait for the previous write.
+        // Writes are pipelined only when `$merge` matches on `_id` alone. Matching on other fields
+        // reads committed data, so each write must then wait until the previous one is applied.
         let writer =
             WriteContext { backlog: Some(&backlog), more_follows: on.is_id_alone(), ..writer };
         let written = async {
@@ -219,7 +219,8 @@ impl Merge {
             Some(stages) if names.len() == self.spec.variables.len() => {
                 Ok(stages.with_variables(variables))
             }
-            // A variable whose value is missing stays undefined, so referring to it is an error.
+            // Parse the stages again without the variables whose values are missing, so that
+            // referring to one of them is an error.
             _ => {
                 let stages = self.spec.stages().unwrap_or(RawValue::Null);
                 let names = names.into_iter().cloned().collect();

@@ -86,8 +86,8 @@ impl Granularity {
         }
     }
 
-    /// Returns the largest series number less than `number`. Zero and infinity are returned
-    /// unchanged.
+    /// Returns the largest number in the granularity's series that is less than `number`. Zero and
+    /// infinity are returned unchanged.
     pub(super) fn below(self, number: Number) -> Number {
         match self {
             _ if number.is_zero() || number.is_infinite() => number,
@@ -107,9 +107,9 @@ impl Granularity {
     }
 }
 
-/// Returns the preferred numbers between the two powers of ten that enclose `number`, followed by
-/// the next larger preferred number. `is_beyond` decides whether a `number` exactly on a boundary
-/// belongs to the range below or above it.
+/// Finds the two powers of ten that enclose `number`. Returns the series values (such as R5 or E12)
+/// between them, and the first series value after those. `is_beyond` decides whether an exact power
+/// of ten belongs to the lower or the upper range.
 fn steps(
     numbers: &'static [u16],
     every: usize,

@@ -149,8 +149,8 @@ struct BucketFiller {
     target_size: u64,
     started: u32,
     bucket: Option<Bucket>,
-    /// The previous bucket's upper boundary, which with a `granularity` is the next bucket's lower
-    /// boundary.
+    /// The previous bucket's upper boundary. If `granularity` is set, this is also the next
+    /// bucket's lower boundary.
     end: Option<Bson>,
     memory: StageMemory,
     scratch: ScratchBuffer,

@@ -144,8 +144,8 @@ fn distinct_numbers() -> impl Strategy<Value = Vec<Bson>> {
     })
 }
 
-/// Converts the numbers to dates or ObjectIds in the same order, or keeps them, depending on
-/// `kind`.
+/// Converts the numbers to dates if `kind` is 0, or to ObjectIds if it is 1, preserving their
+/// order. Otherwise returns them unchanged.
 fn of_kind(kind: u8, numbers: Vec<Bson>) -> Vec<Bson> {
     let of_ordinal = |ordinal: i64| match kind {
         0 => Bson::DateTime(quire_bson::DateTime::from_millis(ordinal)),
